@@ -21,6 +21,7 @@ import { ReplicaHandler } from './replication/replica-handler.js';
 import { Spreader } from './replication/spreader.js';
 import { Writer, type WriterOptions } from './replication/writer.js';
 import { isForeign, refute, type Self, selfInfo } from './self.js';
+import type { Serving } from './serving.js';
 import { JoinAdmission } from './topology/join-admission.js';
 import type { JoinTokens } from './topology/join-tokens.js';
 import { type GossipStart, Joiner } from './topology/joiner.js';
@@ -92,8 +93,7 @@ export class Gossip {
    * no capacity for.
    */
   readonly writes: EventQueue<PutMessage>;
-  /** An operator has removed this node: once. */
-  readonly removals: EventQueue<Tombstone>;
+  readonly serving: Serving;
   /** What operators have asked of the cluster. */
   readonly tasks: TaskBook;
   /** Tells members of tasks and removals. */
@@ -114,7 +114,6 @@ export class Gossip {
   readonly #reachability: ReachabilityCheck | undefined;
   readonly #unreached: Unreached;
   readonly #received: MessageCounters;
-  #removal: Tombstone | undefined;
 
   constructor(ports: GossipPorts, self: Self, options: GossipOptions, start: GossipStart = {}) {
     const { invited } = options;
@@ -125,9 +124,9 @@ export class Gossip {
     this.members = members;
     this.otherClusters = members.otherClusters;
     this.#membership = new Membership(ports, peers, options);
-    const { capacities, tasks, updateReceiver } = this.#membership;
+    const { capacities, tasks } = this.#membership;
     this.capacities = capacities;
-    this.removals = updateReceiver.removals;
+    this.serving = peers.serving;
     this.tasks = tasks;
     this.notices = new Notices(ports.rng, peers, tasks, this.#membership.updateSender);
     this.presence = this.#membership.presence;
@@ -167,7 +166,7 @@ export class Gossip {
     this.#received = countMessages(ports.metrics, 'repram_messages_received_total', help);
     peers.sender.replies.subscribe((reply) => this.#receiveReply(reply));
     members.subscribe((event) => this.#memberChanged(event));
-    this.removals.subscribe((tombstone) => this.#removed(tombstone));
+    this.serving.removals.subscribe((tombstone) => this.#removed(tombstone));
     this.#listen();
   }
 
@@ -245,11 +244,6 @@ export class Gossip {
   /** Whether others answer this node, and none of them has ever reached it. */
   get isUnreached(): boolean {
     return this.#unreached.isUnreached;
-  }
-
-  /** Set where an operator has removed this node from the cluster: it takes no part any more until it is restarted. */
-  get removal(): Tombstone | undefined {
-    return this.#removal;
   }
 
   /** Handles one message from a peer. Never throws. */
@@ -352,10 +346,8 @@ export class Gossip {
    * This node takes no part any more, and goes on answering. It probes others until they hold all that it holds, so that it
    * knows who is there.
    */
-  #removed(tombstone: Tombstone): void {
+  #removed({ by }: Tombstone): void {
     const { log } = this.#ports;
-    const { by } = tombstone;
-    this.#removal = tombstone;
     this.#spreader.stop();
     this.#sync.stop();
     this.#unreached.stop();

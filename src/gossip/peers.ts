@@ -10,18 +10,21 @@ import type { GossipPorts } from './ports/gossip-ports.js';
 import { type Counter, type Metrics, type Rng, sample } from './ports/ports.js';
 import type { SendOutcome } from './ports/transport.js';
 import type { Self } from './self.js';
+import { Serving } from './serving.js';
 import { backoffMs } from './timers.js';
 import type { Message, MoveAsk, Seat, Task, Tombstone } from './wire/message.js';
 
 /** This node among its peers: who it is, which members it knows, and how it writes and sends messages to them. */
 export class Peers {
   readonly self: Self;
+  readonly serving: Serving;
   readonly members: MemberTable;
   readonly composer: Composer;
   readonly sender: Sender;
 
   constructor(ports: Omit<GossipPorts, 'store'>, self: Self, gate?: JoinGate) {
     this.self = self;
+    this.serving = new Serving(ports.log);
     this.members = new MemberTable(ports, self, gate);
     this.composer = new Composer(ports.clock, self);
     this.sender = new Sender(ports, this.members);

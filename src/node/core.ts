@@ -4,6 +4,7 @@ import { Gossip } from '../gossip/gossip.js';
 import { PROFILES, tuned } from '../gossip/membership/timing.js';
 import type { Ports } from '../gossip/ports/ports.js';
 import type { Self } from '../gossip/self.js';
+import type { Serving } from '../gossip/serving.js';
 import { JoinTokens, shareTokenUses } from '../gossip/topology/join-tokens.js';
 import { ReachabilityCheck } from '../gossip/topology/reachability.js';
 import type { ClaimsFile } from '../gossip/voting/claims-memory.js';
@@ -65,6 +66,7 @@ export interface Core {
   readonly store: MemoryStore;
   readonly transport: HttpTransport;
   readonly gossip: Gossip;
+  readonly serving: Serving;
   readonly search: SeedSearch;
   readonly tree: TreeManager;
   readonly seeds: Seeds;
@@ -73,7 +75,7 @@ export interface Core {
   readonly operations: Operations & Pick<ClusterOperations, 'stopBy'>;
   readonly invitations: Invitations;
   readonly groups: Groups;
-  readonly moves: Pick<Moves, 'successor' | 'all' | 'get' | 'begin' | 'cancel'>;
+  readonly moves: Pick<Moves, 'all' | 'get' | 'begin' | 'cancel'>;
   /** Where this node is a manager. */
   readonly healer: Healer | undefined;
 }
@@ -139,7 +141,7 @@ export function createCore(
     return { isAttached: parent !== undefined, objection };
   };
   const isolation = new IsolationCheck(ports, self, gossip, seeds, attachment);
-  gossip.removals.subscribe(() => {
+  gossip.serving.removals.subscribe(() => {
     isolation.stop();
     search.stop();
     seeds.stop();
@@ -196,6 +198,7 @@ export function createCore(
     store,
     transport,
     gossip,
+    serving: gossip.serving,
     search,
     seeds,
     tree,

@@ -15,7 +15,6 @@ export interface Drainable {
   readonly clock: Clock;
   readonly log: Log;
   readonly router: {
-    readonly admission: { refuseClients(): void };
     /** The writes of clients in progress. */
     readonly data: { readonly writes: { finished(): Promise<void> } };
     readonly events: { close(): void };
@@ -25,7 +24,7 @@ export interface Drainable {
   readonly search: Stoppable;
   readonly healer?: Stoppable | undefined;
   readonly seeds: Stoppable;
-  readonly gossip: Pick<Gossip, 'stop' | 'leave' | 'members' | 'repair' | 'voters'>;
+  readonly gossip: Pick<Gossip, 'serving' | 'stop' | 'leave' | 'members' | 'repair' | 'voters'>;
   readonly server: { close(): Promise<void>; destroy(): void };
   readonly transport: { close(): void };
   readonly store: Stoppable;
@@ -60,7 +59,7 @@ export async function drainAndStop(
   const { clock, log, router, search, seeds, gossip, server, transport, store, standstill, tree } = node;
   log.info('draining', { timeoutMs });
   const steps = new StopSteps(log, onStep);
-  router.admission.refuseClients();
+  gossip.serving.drain();
   router.events.close();
   search.stop();
   seeds.stop();

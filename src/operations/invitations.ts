@@ -61,7 +61,7 @@ export interface InvitationParts {
   readonly rng: Rng;
   readonly self: Self;
   readonly tokens: JoinTokens;
-  readonly gossip: Pick<Gossip, 'members' | 'joiner' | 'removal'>;
+  readonly gossip: Pick<Gossip, 'members' | 'joiner' | 'serving'>;
   readonly seeds: Pick<Seeds, 'current' | 'invite'>;
   readonly tree: Pick<TreeManager, 'role'>;
 }
@@ -82,7 +82,7 @@ export class Invitations {
     if (!Number.isInteger(ttlMs) || ttlMs < minMs || ttlMs > maxMs) {
       return { kind: 'bad-ttl', detail: 'a join token counts for 1 second to 7 days' };
     }
-    if (tree.role !== 'substrate' || gossip.removal !== undefined) {
+    if (tree.role !== 'substrate' || gossip.serving.removal !== undefined) {
       return { kind: 'no-member', detail: 'this node is no member of the cluster; ask one that is' };
     }
     const others = sample(rng, gossip.members.enclavePeers().filter(isCapable), MAX_TOKEN_SEEDS - 1);
@@ -98,7 +98,7 @@ export class Invitations {
   /** Joins the cluster that a token is for. For a node that runs and has no members yet; what it holds, it keeps. */
   async accept(text: string): Promise<JoinAnswer> {
     const { tokens, gossip, tree } = this.#node;
-    if (gossip.removal !== undefined) {
+    if (gossip.serving.removal !== undefined) {
       return { kind: 'cannot-join', detail: 'this node was removed from its cluster; restart it first' };
     }
     if (tree.role !== 'substrate') {

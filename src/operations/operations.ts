@@ -164,7 +164,7 @@ export class ClusterOperations implements Operations {
   async #remove(id: string, force: boolean): Promise<RemovalAnswer> {
     const { self, gossip } = this.#parts;
     if (id === self.id) return { kind: 'self' };
-    if (gossip.removal !== undefined) return { kind: 'outside' };
+    if (gossip.serving.removal !== undefined) return { kind: 'outside' };
     const known = gossip.tasks.get(taskIdOf('remove', id));
     if (known?.state === 'running') return { kind: 'accepted', task: known };
     const { members } = gossip;
@@ -292,7 +292,7 @@ export class ClusterOperations implements Operations {
   /** Whether this node takes care of what others leave behind: the live node with the lowest id does. */
   get #isHeir(): boolean {
     const { self, gossip } = this.#parts;
-    if (gossip.removal !== undefined) return false;
+    if (gossip.serving.removal !== undefined) return false;
     return !gossip.members
       .live()
       .some(({ id, state, speaksExtension }) => speaksExtension && state === 'alive' && id < self.id);
@@ -302,7 +302,7 @@ export class ClusterOperations implements Operations {
     const { self, gossip } = this.#parts;
     const { id, address, enclave, incarnation } = self;
     const answer = this.#parts.answer();
-    const state = gossip.removal === undefined ? 'alive' : 'removed';
+    const state = gossip.serving.removal === undefined ? 'alive' : 'removed';
     return { id, isSelf: true, address, enclave, state, incarnation, silentMs: 0, failedProbes: 0, answer };
   }
 

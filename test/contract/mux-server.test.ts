@@ -55,8 +55,8 @@ describe('what peers post many at a time', () => {
     const gate = {
       refusalOfUpgrade: (_req: IncomingMessage) => refuse.upgrade,
       refusalOfPeer: () => refuse.peer,
-      get draining() {
-        return draining;
+      get serving() {
+        return { isDraining: draining };
       },
     };
     muxes = new MuxServer({ metrics, log }, { message: (body) => answer(body) }, gate, { trustProxy: false });

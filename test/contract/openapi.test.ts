@@ -294,7 +294,7 @@ describe('as described', () => {
   test('a node whose place another one has taken names it', async () => {
     const left = await startScriptedNode();
     onTestFinished(() => left.stop());
-    left.moves.successor = { host: '127.0.0.1', port: 8081 };
+    left.moveTo({ host: '127.0.0.1', port: 8081 });
     await callAll(left.port, 307);
   });
 

@@ -54,7 +54,7 @@ test('a node that a seed turns away is not ready, whatever became of the others'
 });
 
 test('a node that stops says that the next may not', async () => {
-  const admission = { draining: false };
+  const serving = { isDraining: false };
   const nodes = ['a', 'b'].map((id) => ({
     ...{ id, isSelf: id === 'a', address: { host: id, port: 1 }, enclave: 'default', state: 'alive', failedProbes: 0 },
     answer: { role: 'substrate', children: [], peers: ['a', 'b'] },
@@ -63,13 +63,13 @@ test('a node that stops says that the next may not', async () => {
     { begin: () => false },
     { beginNow: () => false },
     { nodes: async () => nodes, tasks: () => [] },
-    admission,
+    serving,
   );
   const server = createServer((req, res) => routes.next(req, res)).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const next = async () => JSON.parse((await ask(server.address().port, 'GET', '/')).body.toString());
   expect(await next()).toMatchObject({ ok: true });
-  admission.draining = true;
+  serving.isDraining = true;
   expect(await next()).toEqual({ ok: false, detail: 'the node that was asked stops' });
   server.close();
 });

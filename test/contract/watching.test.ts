@@ -78,15 +78,14 @@ describe('a request that waits', () => {
   );
 
   test('is sent to the node that has taken the place, and away by one that stops', async () => {
-    const leaving = await startScriptedNode();
+    const [moving, leaving] = [await startScriptedNode(), await startScriptedNode()];
+    onTestFinished(() => moving.stop());
     onTestFinished(() => leaving.stop());
-    const asked = () => ask(leaving.port, 'GET', '/v1/data/k?wait=5m');
-    const moved = asked();
-    await waitsAre(1, leaving);
-    Object.assign(leaving.moves, { successor: { host: '192.0.2.1', port: 80 } });
+    const moved = ask(moving.port, 'GET', '/v1/data/k?wait=5m');
+    await waitsAre(1, moving);
+    moving.moveTo({ host: '192.0.2.1', port: 80 });
     expect(await moved).toMatchObject({ status: 307, headers: { location: 'http://192.0.2.1:80/v1/data/k?wait=5m' } });
-    leaving.moves.successor = undefined;
-    const stopped = asked();
+    const stopped = ask(leaving.port, 'GET', '/v1/data/k?wait=5m');
     await waitsAre(1, leaving);
     leaving.refuseClients();
     expect(await stopped).toMatchObject({ status: 503, headers: { 'retry-after': '1' } });

@@ -91,6 +91,6 @@ describe('a removed node that is started again', () => {
       ['n1', 'n3'],
       ['n1', 'n2'],
     ]);
-    expect(invited.core.gossip.removal).toBeUndefined();
+    expect(invited.core.serving.removal).toBeUndefined();
   });
 });

@@ -80,7 +80,7 @@ const CASES = [
 const leftOver = () =>
   world.nodes.flatMap(({ id, self, core }) => [
     ...(self.learner ? [`${id} is a learner`] : []),
-    ...(core.moves.successor ? [`${id} sends clients elsewhere`] : []),
+    ...(core.serving.successor ? [`${id} sends clients elsewhere`] : []),
   ]);
 
 /** Who should be there once the move is done. A source that is started again after it was done without it is one more node. */

@@ -147,7 +147,7 @@ describe('a silent node', () => {
       world.stall(e, pauseMs);
       expect(await remove(a, e)).toMatchObject({ kind: 'accepted' });
       await world.run(10 * SECOND_MS);
-      expect([tasksOf(a), e.core.gossip.removal]).toEqual([[['remove', e.id, 'failed']], undefined]);
+      expect([tasksOf(a), e.core.serving.removal]).toEqual([[['remove', e.id, 'failed']], undefined]);
       expect(stepsOf(a)).toEqual([expect.stringMatching(/^(available|slow): .* not removed without force$/)]);
       for (const node of [a, b, c, d]) expect(node.peers).toContain(e.id);
     }
@@ -166,10 +166,10 @@ describe('a silent node', () => {
 describe('a removal that is refused', () => {
   test('of a node that answers, unless it is forced; then it says who removed it', async () => {
     expect(await remove(a, e)).toMatchObject({ kind: 'alive', detail: expect.stringContaining('available') });
-    expect(e.core.gossip.removal).toBeUndefined();
+    expect(e.core.serving.removal).toBeUndefined();
     expect(await remove(a, e, true)).toMatchObject({ kind: 'accepted' });
     await world.run(5 * SECOND_MS);
-    expect(e.core.gossip.removal?.by).toBe(a.id);
+    expect(e.core.serving.removal?.by).toBe(a.id);
     for (const node of [a, b, c, d]) expect(node.peers).not.toContain(e.id);
     expect(tasksOf(d)).toEqual([['remove', e.id, 'done']]);
     expect(await remove(e, a, true)).toEqual({ kind: 'outside' });

@@ -11,7 +11,6 @@ export class ScriptedMoves {
   answer = { kind: 'unknown', reason: 'no node x is known here' };
   cancelled = 'cancelled';
   asked = [];
-  successor = undefined;
 
   all() {
     return this.known;

@@ -1,8 +1,8 @@
-import { EventQueue } from '../event-queue.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Clock, Log, Ports } from '../ports/ports.js';
 import { DUPLICATE_ID_WARNING, raiseAbove, refute, type Self, selfInfo } from '../self.js';
+import type { Serving } from '../serving.js';
 import type {
   LeaveMessage,
   MembershipUpdate,
@@ -210,10 +210,9 @@ type Claim = Extract<MembershipUpdate, { readonly kind: 'suspect' | 'dead' }>;
  * too if it is wrong.
  */
 export class UpdateReceiver {
-  /** An operator has removed this node: once. */
-  readonly removals: EventQueue<Tombstone>;
   readonly #clock: Clock;
   readonly #self: Self;
+  readonly #serving: Serving;
   /**
    * A sign of life is worth telling when it is later than the known one by this, in milliseconds. This is more than
    * an update takes to a member: a sign of life does not age on its way, and two members must not tell each other
@@ -225,20 +224,19 @@ export class UpdateReceiver {
   readonly #detector: FailureDetector;
   readonly #sender: UpdateSender;
   readonly #tasks: TaskBook;
-  #isRemoved = false;
   #reassertedMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     ports: Ports,
     timing: DetectorTiming,
-    { self, members }: Peers,
+    { self, serving, members }: Peers,
     watch: SuspicionWatch,
     detector: FailureDetector,
     sender: UpdateSender,
     tasks: TaskBook,
   ) {
     this.#tasks = tasks;
-    this.removals = new EventQueue(ports.log, 'own removal');
+    this.#serving = serving;
     this.#clock = ports.clock;
     this.#self = self;
     this.#laterByMs = timing.timeoutMs;
@@ -361,9 +359,7 @@ export class UpdateReceiver {
   }
 
   #takeOwnRemoval(told: Tombstone): void {
-    if (this.#isRemoved || this.#clock.nowMs() >= told.expiresAtMs || !this.#isMeant(told)) return;
-    this.#isRemoved = true;
-    this.removals.add(told);
+    if (this.#clock.nowMs() < told.expiresAtMs && this.#isMeant(told)) this.#serving.removed(told);
   }
 
   /** Whether this process was removed, and not a former one, whose clock may have been ahead. */

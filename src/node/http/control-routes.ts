@@ -47,14 +47,13 @@ export function controlRoutes(
   { network, replication }: Pick<NodeConfig, 'network' | 'replication'>,
   { id: nodeId, enclave }: Self,
   core: Core,
-  admission: { readonly draining: boolean },
   description: Handler,
   omega?: { status(): OmegaStatus },
 ): ControlRoutes {
   const { gossip, tree, isolation } = core;
   const startedMs = clock.monotonicMs();
   const health = (): object => {
-    const word = gossip.removal === undefined ? 'healthy' : 'removed';
+    const word = core.serving.removal === undefined ? 'healthy' : 'removed';
     return { status: word, node_id: nodeId, network, enclave };
   };
 
@@ -74,7 +73,7 @@ export function controlRoutes(
       tree.role === 'substrate'
         ? { peers: topology(gossip, isVerbose(query)), dead: deadOf(gossip) }
         : { peers: parentCandidates(tree) };
-    const own = { storage: storageOf(core.store), ...waitingOf(core, admission) };
+    const own = { storage: storageOf(core.store), ...waitingOf(core) };
     return { node_id: nodeId, enclave, ...known, ...treeTopology(tree), ...own };
   };
   const json =
@@ -89,7 +88,7 @@ export function controlRoutes(
     [
       READY_PATH,
       (req, res, { query }) => {
-        const report = readinessOf(core, admission);
+        const report = readinessOf(core);
         replyText(req, res, report.ready ? 200 : 503, isVerbose(query) ? report.text : report.summary);
       },
     ],

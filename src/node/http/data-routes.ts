@@ -25,7 +25,7 @@ import {
   replyRemoved,
   replyText,
 } from './replies.js';
-import { clientAddress, type RequestAdmission } from './request-admission.js';
+import { clientAddress } from './request-admission.js';
 import { countMalformed, parameterIn, percentDecode, type Target } from './request-target.js';
 import { Waits } from './waits.js';
 
@@ -48,7 +48,7 @@ const VALUE_TYPE = 'application/octet-stream';
 
 const ABSENT: HttpReply = { status: 404, headers: [], body: EMPTY };
 
-type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'moves'>;
+type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'serving'>;
 
 /**
  * `GET`, `HEAD`, `PUT` and `DELETE /v1/data/{key}`, directly on node:http, since they are on the path of every read and write.
@@ -61,28 +61,21 @@ export class DataRoutes {
   readonly #core: DataCore;
   readonly #bodies: BodyReader;
   readonly #writer: AnswerWriter;
-  readonly #admission: Pick<RequestAdmission, 'draining'>;
   readonly #trustProxy: boolean;
 
   constructor(
     metrics: Metrics,
     core: DataCore,
     options: { readonly trustProxy: boolean },
-    admission: Pick<RequestAdmission, 'draining'>,
     bodies: BodyReader,
     writer: AnswerWriter,
   ) {
-    this.waits = new Waits(
-      { clock: core.clock, metrics },
-      core.store,
-      () => admission.draining || core.moves.successor !== undefined || core.gossip.removal !== undefined,
-    );
+    this.waits = new Waits({ clock: core.clock, metrics }, core.store, () => core.serving.refusal !== undefined);
     this.#trustProxy = options.trustProxy;
     this.#malformed = countMalformed(metrics);
     this.#core = core;
     this.#bodies = bodies;
     this.#writer = writer;
-    this.#admission = admission;
   }
 
   /** What is answered to a plain read that found `entry`. */
@@ -193,7 +186,7 @@ export class DataRoutes {
     seconds: number,
     target: Target,
   ): Promise<void> {
-    const { store, moves, gossip } = this.#core;
+    const { store, serving } = this.#core;
     const isReady = (): boolean => isNews(req, store.entry(key));
     if (!isReady()) {
       const address = clientAddress(req, this.#trustProxy);
@@ -207,9 +200,9 @@ export class DataRoutes {
     }
     const entry = store.get(key);
     if (!isNews(req, entry)) {
-      if (moves.successor !== undefined) return redirect(req, res, moves.successor, target);
-      if (this.#admission.draining) return replyText(req, res, 503, 'Shutting down', [...RETRY, 'Connection', 'close']);
-      if (gossip.removal !== undefined) return replyRemoved(req, res);
+      if (serving.successor !== undefined) return redirect(req, res, serving.successor, target);
+      if (serving.isDraining) return replyText(req, res, 503, 'Shutting down', [...RETRY, 'Connection', 'close']);
+      if (serving.removal !== undefined) return replyRemoved(req, res);
     }
     this.#answer(req, res, entry);
   }
@@ -242,7 +235,7 @@ export class DataRoutes {
     const body = await this.#bodies.read(req, MAX_VALUE_BYTES, 'clients');
     if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_VALUE_BYTES);
     // Others are being given what it held by then.
-    if (this.#core.gossip.removal !== undefined) return replyRemoved(req, res);
+    if (this.#core.serving.removal !== undefined) return replyRemoved(req, res);
     const answer = await new Promise<HttpReply>((resolve) => {
       this.write(key, body.bytes, ttlSeconds, condition, resolve);
     });

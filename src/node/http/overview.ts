@@ -19,7 +19,6 @@ export interface OverviewParts {
   readonly config: NodeConfig;
   readonly self: Self;
   readonly core: Core;
-  readonly admission: { readonly draining: boolean };
   readonly askNode: AskNode;
 }
 
@@ -52,7 +51,7 @@ export class ClusterOverview {
       storage: storageOf(core.store),
       writes: this.#writes(),
       alone: core.isolation.report()?.detail ?? null,
-      unready: readinessOf(core, this.#parts.admission).failed,
+      unready: readinessOf(core).failed,
       enclaves: role === 'substrate' ? this.#enclaves() : [],
       nodes: [this.#own(), ...others],
     };
@@ -77,7 +76,7 @@ export class ClusterOverview {
       address: self.address.host,
       http_port: self.address.port,
       enclave: self.enclave,
-      state: core.gossip.removal === undefined ? 'alive' : 'removed',
+      state: core.serving.removal === undefined ? 'alive' : 'removed',
       last_heard_ms: 0,
       failed_probes: 0,
       self: true,

@@ -52,7 +52,6 @@ const INVALID_SIGNATURE = textAnswer(403, 'Invalid signature');
  */
 export class PeerHandler {
   readonly #core: Pick<Core, 'gossip' | 'keys' | 'ageBound' | 'tree'>;
-  readonly #node: { readonly draining: boolean };
   readonly #admitsJoiners: () => boolean;
   readonly #unsigned: Counter;
   readonly #malformed: Counter;
@@ -65,11 +64,9 @@ export class PeerHandler {
   constructor(
     metrics: Metrics,
     core: Pick<Core, 'gossip' | 'keys' | 'ageBound' | 'tree'>,
-    node: { readonly draining: boolean },
     admitsJoiners: () => boolean = () => true,
   ) {
     this.#core = core;
-    this.#node = node;
     this.#admitsJoiners = admitsJoiners;
     this.#unsigned = metrics.counter('repram_signature_failures_total', 'Gossip refused: signature missing or wrong.');
     this.#malformed = metrics.counter('repram_malformed_messages_total', 'Gossip refused: malformed.');
@@ -138,7 +135,7 @@ export class PeerHandler {
     // A stale PING for another node must not be answered as if it had reached that node. That it was misdirected is
     // no secret.
     if (!ageBound.admits(message)) return gossip.isMisdirected(message) ? MISDIRECTED : staleAnswer(ageBound);
-    if (this.#node.draining && (message.type === 'PUT' || message.type === 'PUTS')) return DRAINING;
+    if (gossip.serving.isDraining && (message.type === 'PUT' || message.type === 'PUTS')) return DRAINING;
     const receipt = gossip.receive(message);
     switch (receipt.kind) {
       case 'ok':
@@ -157,7 +154,7 @@ export class PeerHandler {
 
   #bootstrap(body: Uint8Array, signature: string | undefined): PeerReply | Promise<PeerReply> {
     const { gossip, keys, ageBound } = this.#core;
-    if (this.#node.draining) return DRAINING;
+    if (gossip.serving.isDraining) return DRAINING;
     if (!this.#admitsJoiners()) return NO_ROOT;
     const decoded = decodeBootstrapRequest(body);
     if (!decoded.ok) return this.#refuse(decoded.error);
@@ -196,8 +193,8 @@ export class PeerHandler {
     const { request } = decoded;
     if (!ageBound.admitsReplica(request.from, request, body.byteLength)) return staleAnswer(ageBound);
     if (request.op === 'give') {
-      if (this.#node.draining) return DRAINING;
-      if (gossip.removal !== undefined) return PARTING;
+      if (gossip.serving.isDraining) return DRAINING;
+      if (gossip.serving.removal !== undefined) return PARTING;
     }
     const receipt = gossip.replica.receive(request);
     switch (receipt.kind) {

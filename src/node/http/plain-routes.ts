@@ -16,7 +16,7 @@ const MAX_COPIED_BYTES = 16 * 1024;
 
 interface Parts {
   readonly log: Log;
-  readonly core: Pick<Core, 'store' | 'moves' | 'gossip'>;
+  readonly core: Pick<Core, 'store' | 'serving' | 'gossip'>;
   readonly admission: RequestAdmission;
   readonly access: ClientAccess;
   readonly data: DataRoutes;
@@ -38,7 +38,7 @@ export class PlainRoutes implements PlainHandler {
     const { method, url, fields } = request;
     if (!fields.isUsual || !url.startsWith(DATA_PREFIX)) return false;
     const { core, access } = this.#parts;
-    if (access.isAsked || core.moves.successor !== undefined || core.gossip.removal !== undefined) return false;
+    if (access.isAsked || core.serving.refusal !== undefined) return false;
     const target = parseTarget(url);
     if (target === undefined) return false;
     const path = target.path.slice(DATA_PREFIX.length);

@@ -24,19 +24,13 @@ export interface ReadinessReport {
  * Whether the node should receive requests. One failed check makes it not ready. Checks that always pass are there
  * for information.
  */
-export function readinessOf(core: Core, admission: { readonly draining: boolean }): ReadinessReport {
-  return reportOf([
-    servingCheck(core, admission),
-    memberCheck(core),
-    peersCheck(core),
-    treeCheck(core),
-    dataCheck(core),
-  ]);
+export function readinessOf(core: Core): ReadinessReport {
+  return reportOf([servingCheck(core), memberCheck(core), peersCheck(core), treeCheck(core), dataCheck(core)]);
 }
 
 /** For who asks a node about itself: why it is not ready, and nothing where it is. */
-export function waitingOf(core: Core, admission = { draining: false }): { readonly waiting?: string } {
-  const { failed } = readinessOf(core, admission);
+export function waitingOf(core: Core): { readonly waiting?: string } {
+  const { failed } = readinessOf(core);
   return failed.length === 0 ? {} : { waiting: failed.join('; ') };
 }
 
@@ -48,17 +42,16 @@ export function reportOf(checks: readonly ReadinessCheck[]): ReadinessReport {
   return { ready, summary, text: `${[...lines, summary].join('\n')}\n`, failed };
 }
 
-function servingCheck({ moves }: Core, { draining }: { readonly draining: boolean }): ReadinessCheck {
-  const { successor } = moves;
+function servingCheck({ serving: { successor, isDraining } }: Core): ReadinessCheck {
   if (successor !== undefined) {
     const detail = `clients are sent to ${formatHostPort(successor)}, which has taken the place of this node`;
     return { name: 'serving', ok: false, detail };
   }
-  return { name: 'serving', ok: !draining, detail: draining ? 'draining' : 'accepting requests' };
+  return { name: 'serving', ok: !isDraining, detail: isDraining ? 'draining' : 'accepting requests' };
 }
 
 /** A node that an operator has removed turns clients away. It is to be restarted once others hold what it held. */
-function memberCheck({ gossip: { removal, repair } }: Core): ReadinessCheck {
+function memberCheck({ serving: { removal }, gossip: { repair } }: Core): ReadinessCheck {
   if (removal === undefined) return { name: 'member', ok: true, detail: 'not removed' };
   const { isDone = false, left = 0 } = repair.lastDuty ?? {};
   const rest = isDone

@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP, type Socket } from 'node:net';
 import { LRUCache } from 'lru-cache';
 import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
+import type { Serving } from '../../gossip/serving.js';
 import { fullBucket, type TokenBucket, type TokenLimit, takeToken } from '../../gossip/timers.js';
 import { type PeerReply, rawResponse, replyText } from './replies.js';
 
@@ -124,13 +125,19 @@ export interface PeerCertificates {
  * clients.
  */
 export class RequestAdmission {
+  readonly serving: Pick<Serving, 'isDraining'>;
   readonly #clients: RateLimiter;
   readonly #peers: RateLimiter;
   readonly #trustProxy: boolean;
   readonly #certificates: PeerCertificates | undefined;
-  #draining = false;
 
-  constructor(ports: Pick<Ports, 'clock' | 'metrics'>, options: AdmissionOptions, certificates?: PeerCertificates) {
+  constructor(
+    ports: Pick<Ports, 'clock' | 'metrics'>,
+    options: AdmissionOptions,
+    serving: Pick<Serving, 'isDraining'>,
+    certificates?: PeerCertificates,
+  ) {
+    this.serving = serving;
     this.#certificates = certificates;
     const { clock, metrics } = ports;
     this.#trustProxy = options.trustProxy;
@@ -152,18 +159,9 @@ export class RequestAdmission {
     });
   }
 
-  get draining(): boolean {
-    return this.#draining;
-  }
-
-  /** From now on, clients get 503 and their connections are closed. */
-  refuseClients(): void {
-    this.#draining = true;
-  }
-
   /** Returns whether a client's request is admitted. If not, the request has been answered. */
   admitClient(req: IncomingMessage, res: ServerResponse): boolean {
-    if (this.#draining) {
+    if (this.serving.isDraining) {
       replyText(req, res, 503, 'Shutting down', ['Retry-After', '1', 'Connection', 'close']);
       return false;
     }
@@ -172,7 +170,7 @@ export class RequestAdmission {
 
   /** Whether a client's request is admitted that no proxy has passed on. It is not refused yet. */
   admitsPlain(socket: Socket): boolean {
-    return !this.#draining && this.#clients.takeIfAny(networkOf(socket));
+    return this.#clients.takeIfAny(networkOf(socket));
   }
 
   /**

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Serving } from '../../gossip/serving.js';
 import type { VoterKeeper } from '../../gossip/voting/voter-keeper.js';
 import type { Arrival } from '../../omega/arrival.js';
 import type { Operations } from '../../operations/operations.js';
@@ -12,24 +13,24 @@ export class RolloutRoutes {
   readonly #arrival: Pick<Arrival, 'begin'>;
   readonly #voters: Pick<VoterKeeper, 'beginNow'>;
   readonly #operations: Pick<Operations, 'nodes' | 'tasks'>;
-  readonly #admission: { readonly draining: boolean };
+  readonly #serving: Pick<Serving, 'isDraining'>;
 
   constructor(
     arrival: Pick<Arrival, 'begin'>,
     voters: Pick<VoterKeeper, 'beginNow'>,
     operations: Pick<Operations, 'nodes' | 'tasks'>,
-    admission: { readonly draining: boolean },
+    serving: Pick<Serving, 'isDraining'>,
   ) {
     this.#arrival = arrival;
     this.#voters = voters;
     this.#operations = operations;
-    this.#admission = admission;
+    this.#serving = serving;
   }
 
   async next(req: IncomingMessage, res: ServerResponse): Promise<void> {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
     const answer = nextNode(await this.#operations.nodes(), this.#operations.tasks());
-    replyJson(req, res, 200, this.#admission.draining ? STOPPING : answer);
+    replyJson(req, res, 200, this.#serving.isDraining ? STOPPING : answer);
   }
 
   begin(req: IncomingMessage, res: ServerResponse): void {

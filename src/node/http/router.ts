@@ -104,8 +104,7 @@ export class Router {
   readonly #peers: PeerRoutes;
   /** What clients ask for besides values, by path. */
   readonly #routes: ReadonlyMap<string, Handler>;
-  readonly #moves: Core['moves'];
-  readonly #gossip: Pick<Core['gossip'], 'removal'>;
+  readonly #serving: Core['serving'];
   readonly #access: ClientAccess;
   readonly #cluster: ClusterRoutes;
   readonly #page: PageRoutes;
@@ -117,15 +116,14 @@ export class Router {
     this.#bodies = new BodyReader(ports, config);
     this.#unread = new UnreadAnswers(ports, config);
     core.store.onRelease((entry) => this.#unread.releasedByStore(entry));
-    this.admission = new RequestAdmission(ports, config, ports.peerCertificates);
-    const peers = new PeerHandler(ports.metrics, core, this.admission, omega && (() => omega.admitsJoiners()));
+    this.admission = new RequestAdmission(ports, config, core.serving, ports.peerCertificates);
+    const peers = new PeerHandler(ports.metrics, core, omega && (() => omega.admitsJoiners()));
     this.muxes = new MuxServer(ports, peers, this.admission, config);
     this.#peers = new PeerRoutes(peers, this.admission, this.#bodies, this.#unread);
     const answers = new AnswerWriter(ports, this.#unread);
-    this.data = new DataRoutes(ports.metrics, core, config, this.admission, this.#bodies, answers);
+    this.data = new DataRoutes(ports.metrics, core, config, this.#bodies, answers);
     const keys = new KeyRoutes(ports.metrics, core, answers);
-    this.#moves = core.moves;
-    this.#gossip = core.gossip;
+    this.#serving = core.serving;
     this.#access = new ClientAccess(ports.clientTokens, config);
     const { admission, data } = this;
     this.plain = new PlainRoutes({ log: ports.log, core, admission, access: this.#access, data, unread: this.#unread });
@@ -159,7 +157,7 @@ export class Router {
     const invitations = new InvitationRoutes(core.invitations, this.#bodies);
     const groups = new GroupRoutes(core.groups);
     const migrations = new MigrationRoutes(clock, core.moves, this.#bodies);
-    const rollout = new RolloutRoutes(core.arrival, core.gossip.voters, operations, this.admission);
+    const rollout = new RolloutRoutes(core.arrival, core.gossip.voters, operations, core.serving);
     const routes = { invitations, groups, migrations, rollout };
     this.#cluster = new ClusterRoutes({ ...ports, clock }, config, operations, routes);
     this.#page = new PageRoutes({
@@ -168,10 +166,9 @@ export class Router {
       config,
       self,
       core,
-      admission: this.admission,
     });
     const description = descriptionRoute(config, () => this.#paths);
-    this.#control = controlRoutes(ports, config, self, core, this.admission, description, omega);
+    this.#control = controlRoutes(ports, config, self, core, description, omega);
   }
 
   /** What clients and operators may call, with names in braces for what changes. */
@@ -221,13 +218,14 @@ export class Router {
 
   async #toClient(req: IncomingMessage, res: ServerResponse, target: Target): Promise<void> {
     const { path } = target;
-    const successor = this.#moves.successor && isSharedPath(path) ? this.#moves.successor : undefined;
+    const successor = isSharedPath(path) ? this.#serving.successor : undefined;
     // Also while this node drains: the other one serves.
     const isAdmitted = successor ? this.admission.admitOperator(req, res) : this.admission.admitClient(req, res);
     if (!isAdmitted) return;
     if (!this.#access.admit(req, res, path)) return;
     if (successor !== undefined) return redirect(req, res, successor, target);
-    if (this.#gossip.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH) return replyRemoved(req, res);
+    if (this.#serving.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH)
+      return replyRemoved(req, res);
     if (path.startsWith(DATA_PREFIX)) return this.data.handle(req, res, target);
     const answer = this.#routes.get(path);
     return answer === undefined ? this.#toControl(req, res, target) : answer(req, res, target);

@@ -47,7 +47,7 @@ export class WatchRoutes {
   constructor(
     ports: Pick<Ports, 'clock' | 'metrics'>,
     nodeId: string,
-    { clock, store, gossip }: Pick<Core, 'clock' | 'store' | 'gossip'>,
+    { clock, store, serving }: Pick<Core, 'clock' | 'store' | 'serving'>,
     options: { readonly trustProxy: boolean },
   ) {
     this.#nodeId = nodeId;
@@ -58,7 +58,7 @@ export class WatchRoutes {
     });
     const names = { readers: 'changed keys', metric: 'repram_watch_streams' };
     this.#streams = new EventStreams(ports, names, options, () => this.#endIfUnread());
-    gossip.removals.subscribe(() => this.close());
+    serving.removals.subscribe(() => this.close());
   }
 
   handle(req: IncomingMessage, res: ServerResponse, query: string): void {

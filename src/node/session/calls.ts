@@ -27,8 +27,8 @@ const MAX_TOKEN_BYTES = 4096;
 const WATCH_QUERY = /^(\d{0,15})\n(.*)$/s;
 
 export interface CallParts {
-  readonly core: Pick<Core, 'store' | 'gossip' | 'moves'>;
-  readonly admission: Pick<RequestAdmission, 'draining' | 'admitCall' | 'retryAfterSeconds'>;
+  readonly core: Pick<Core, 'store' | 'gossip' | 'serving'>;
+  readonly admission: Pick<RequestAdmission, 'admitCall' | 'retryAfterSeconds'>;
   readonly access: Pick<ClientAccess, 'refusalOf' | 'revision'>;
   /** The writes of clients in progress, by whatever way they came. */
   readonly writes: Pick<InFlight, 'begin' | 'end'>;
@@ -82,9 +82,9 @@ export class SessionCalls {
 
   /** In the order in which requests for values are refused. */
   #refusalOf(session: Session, call: Call): CallAnswer | undefined {
-    const { admission } = this.#parts;
+    const { admission, core } = this.#parts;
     const departure = this.#departureOf(call);
-    if (admission.draining && departure?.status === 503) return departure;
+    if (core.serving.refusal === 'draining') return departure;
     if (!admission.admitCall(session.address))
       return refuse(call, 429, 'Rate limit exceeded', admission.retryAfterSeconds);
     const refusal = this.#rightsOf(session)[WRITES.has(call.operation) ? 'write' : 'read'];
@@ -99,10 +99,16 @@ export class SessionCalls {
 
   /** The answer of a node that clients are to leave. */
   #departureOf(call: Call): CallAnswer | undefined {
-    const { admission, core } = this.#parts;
-    if (core.moves.successor !== undefined) return { id: call.id, status: BY_HTTP };
-    if (admission.draining) return refuse(call, 503, 'Shutting down', 1);
-    return core.gossip.removal && refuse(call, 503, REMOVED, REMOVED_FOR_S);
+    switch (this.#parts.core.serving.refusal) {
+      case 'moved':
+        return { id: call.id, status: BY_HTTP };
+      case 'draining':
+        return refuse(call, 503, 'Shutting down', 1);
+      case 'removed':
+        return refuse(call, 503, REMOVED, REMOVED_FOR_S);
+      default:
+        return undefined;
+    }
   }
 
   #rightsOf(session: Session): Rights {

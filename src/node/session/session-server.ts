@@ -199,7 +199,7 @@ export class SessionServer extends WebSocketEndpoint {
       'repram_sessions_displaced_total',
       'Sessions cut off: their clients read no answers, and others needed the memory.',
     );
-    parts.core.gossip.removals.subscribe(() => this.leave());
+    parts.core.serving.removals.subscribe(() => this.leave());
     metrics.gauge('repram_sessions_open', 'Open sessions of clients.', () => this.#open.size);
   }
 
@@ -249,8 +249,7 @@ export class SessionServer extends WebSocketEndpoint {
 
   /** Whether clients should go to another node. */
   get #isLeaving(): boolean {
-    const { admission, core } = this.#parts;
-    return admission.draining || core.moves.successor !== undefined || core.gossip.removal !== undefined;
+    return this.#parts.core.serving.refusal !== undefined;
   }
 
   protected get mayAccept(): boolean {

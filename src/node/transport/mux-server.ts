@@ -35,7 +35,7 @@ const FAILED: PeerReply = { status: 500, headers: {}, body: Buffer.from('Interna
 export class MuxServer extends WebSocketEndpoint {
   readonly #log: Log;
   readonly #handler: Pick<PeerHandler, 'message' | 'question'>;
-  readonly #admission: Pick<RequestAdmission, 'refusalOfUpgrade' | 'refusalOfPeer' | 'draining'>;
+  readonly #admission: Pick<RequestAdmission, 'refusalOfUpgrade' | 'refusalOfPeer' | 'serving'>;
   readonly #trustProxy: boolean;
   readonly #faults: Counter;
   /**
@@ -47,7 +47,7 @@ export class MuxServer extends WebSocketEndpoint {
   constructor(
     { log, metrics }: Pick<Ports, 'log' | 'metrics'>,
     handler: Pick<PeerHandler, 'message' | 'question'>,
-    admission: Pick<RequestAdmission, 'refusalOfUpgrade' | 'refusalOfPeer' | 'draining'>,
+    admission: Pick<RequestAdmission, 'refusalOfUpgrade' | 'refusalOfPeer' | 'serving'>,
     options: { readonly trustProxy: boolean },
   ) {
     super(MUX_PATH, OPTIONS, admission, {
@@ -70,7 +70,7 @@ export class MuxServer extends WebSocketEndpoint {
   protected override readonly headerLines: readonly string[] = [`${MUX_HEADER}: ${MUX_WITH_CBOR}`];
 
   protected get mayAccept(): boolean {
-    return !this.#admission.draining && (this.#open.size < MAX_MUXES || this.#unused !== undefined);
+    return !this.#admission.serving.isDraining && (this.#open.size < MAX_MUXES || this.#unused !== undefined);
   }
 
   protected opened({ ws, req, socket }: Opened): void {

@@ -101,7 +101,7 @@ export class Healer {
   #tick(): void {
     const { tree, gossip } = this.#parts;
     if (this.#own.place === SPARE || this.#isLooking || tree.role !== 'substrate') return;
-    if (gossip.removal !== undefined) return this.#wasRemoved(gossip.removal.by);
+    if (gossip.serving.removal !== undefined) return this.#wasRemoved(gossip.serving.removal.by);
     this.#isLooking = true;
     void this.#look().finally(() => {
       this.#isLooking = false;

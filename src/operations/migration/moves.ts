@@ -1,4 +1,3 @@
-import type { HostPort } from '../../gossip/address.js';
 import type { ClusterClock } from '../../gossip/cluster-clock.js';
 import type { Gossip } from '../../gossip/gossip.js';
 import { isLive } from '../../gossip/membership/member.js';
@@ -100,11 +99,6 @@ export class Moves {
     new AwayTargets(parts);
     parts.gossip.onMove = (message) => this.#does(message);
     parts.gossip.tasks.changes.subscribe((task) => this.#taskChanged(task));
-  }
-
-  /** Where clients find the node that has taken the place of this one. */
-  get successor(): HostPort | undefined {
-    return this.#asSource?.isForward ? this.#asSource.target.address : undefined;
   }
 
   /** The latest first. */

@@ -103,6 +103,7 @@ export class SourceMove {
     if (this.#record.phase !== 'Cutover') return this.#await();
     if (this.#isLeaving) return;
     this.#isLeaving = true;
+    gossip.serving.moved(this.target.address);
     const by = this.target.id;
     log.warn('another node has taken the place of this one, which ends: it may join anew when it is started again', {
       by,

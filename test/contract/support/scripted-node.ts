@@ -1,3 +1,4 @@
+import type { HostPort } from '../../../src/gossip/address.js';
 import type { Entry } from '../../../src/gossip/ports/store.js';
 import { ClientTokens } from '../../../src/node/client-tokens.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
@@ -24,6 +25,8 @@ export interface ScriptedNode {
   hold(entry: Entry): void;
   /** As a node does that stops. */
   refuseClients(): void;
+  /** Another node replaces this one. */
+  moveTo(successor: HostPort): void;
   /** As others do with a node that they take for lost. */
   remove(): void;
   stop(): void;
@@ -42,7 +45,6 @@ export async function startScriptedNode(parts: Partial<NodeConfig> = {}, port = 
   const operations = new ScriptedOperations();
   const groups = new ScriptedGroups();
   const moves = new ScriptedMoves();
-  let admission: Router['admission'] | undefined;
   let gossip: Core['gossip'] | undefined;
   let store: Core['store'] | undefined;
   const bound = await server.listen(port, '127.0.0.1', (boundPort) => {
@@ -51,7 +53,6 @@ export async function startScriptedNode(parts: Partial<NodeConfig> = {}, port = 
     const real = createCore(config, self, platform, { localHealth: false, sources: [] });
     const core = { ...real, operations, groups, moves };
     const router = new Router({ ...ports, clientTokens }, config, self, core, new EventLog(ports));
-    admission = router.admission;
     ({ gossip, store } = real);
     store.start();
     return {
@@ -65,8 +66,9 @@ export async function startScriptedNode(parts: Partial<NodeConfig> = {}, port = 
     operations,
     groups,
     moves,
-    refuseClients: () => admission?.refuseClients(),
-    remove: () => gossip?.removals.add({ id: 'a', incarnation: 1, removedAtMs: 0, expiresAtMs: 1, by: 'b' }),
+    refuseClients: () => gossip?.serving.drain(),
+    moveTo: (successor) => gossip?.serving.moved(successor),
+    remove: () => gossip?.serving.removed({ id: 'a', incarnation: 1, removedAtMs: 0, expiresAtMs: 1, by: 'b' }),
     hold: (entry) => void store?.put(entry),
     stop: () => {
       store?.stop();

@@ -46,7 +46,7 @@ function watchSeniority(world: World, managers: SimManagers): void {
     ended: (host) => {
       endedMs.set(host, world.elapsedMs);
       if (!(host instanceof SimNode) || host.config.group !== managers.name || !hasSteppedDown(host)) return;
-      const isSettled = host.core.gossip.removal === undefined ? isEarlier : isAnother;
+      const isSettled = host.core.serving.removal === undefined ? isEarlier : isAnother;
       if (world.everyHost.some((other) => isSettled(other, host))) return;
       world.violated('nobody steps down for a later one', `${host.id} has`);
     },

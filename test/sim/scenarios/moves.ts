@@ -135,7 +135,7 @@ function leftOver(movers: Movers): string | undefined {
       return `${id} takes ${running.id} for running, by ${running.by}, of ${running.target}: ${at?.name} ${at?.detail}`;
     }
     if (self.learner) return `${id} is a learner`;
-    if (core.moves.successor !== undefined) return `${id} sends clients elsewhere`;
+    if (core.serving.successor !== undefined) return `${id} sends clients elsewhere`;
   }
   return undefined;
 }

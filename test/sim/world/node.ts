@@ -154,15 +154,6 @@ const NO_SERVER = { close: (): Promise<void> => Promise.resolve(), destroy: (): 
 const NOTHING_OPEN = { close: (): void => undefined };
 const NO_STANDSTILL = { stop: (): void => undefined };
 
-/** Turns clients away once the node shuts down. */
-class SimGate {
-  draining = false;
-
-  refuseClients(): void {
-    this.draining = true;
-  }
-}
-
 /** The configuration of a node, and what nobody but a measurement sets. */
 export interface SimConfig extends NodeConfig {
   /** Whether its failure detector is slower to judge while the node itself fares badly. True unless set. */
@@ -210,7 +201,6 @@ export class SimNode implements SimHost {
   readonly #peers: PeerHandler;
   readonly #log: NodeLog;
   readonly #writes = new InFlight();
-  readonly #gate = new SimGate();
   #onStep: StepListener | undefined;
 
   constructor(parts: NodeParts, config: SimConfig) {
@@ -251,7 +241,7 @@ export class SimNode implements SimHost {
     });
     const { omega } = this;
     const { tree } = this.core;
-    this.#peers = new PeerHandler(this.metrics, this.core, this.#gate, omega && (() => omega.admitsJoiners()));
+    this.#peers = new PeerHandler(this.metrics, this.core, omega && (() => omega.admitsJoiners()));
     this.links = { mayAccept: () => tree.mayAccept, accept: (link) => tree.accept(link) };
   }
 
@@ -270,7 +260,13 @@ export class SimNode implements SimHost {
 
   /** Whether it shuts down. */
   get isLeaving(): boolean {
-    return this.#gate.draining;
+    return this.core.serving.isDraining;
+  }
+
+  /** A node that has moved redirects clients, which isn't simulated: it answers them itself. */
+  get #refusesClients(): boolean {
+    const { isDraining, removal } = this.core.serving;
+    return isDraining || removal !== undefined;
   }
 
   get address(): HostPort {
@@ -307,7 +303,7 @@ export class SimNode implements SimHost {
   }
 
   async put(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<PutStatus> {
-    if (this.#gate.draining || this.core.gossip.removal !== undefined) return 503;
+    if (this.#refusesClients) return 503;
     return this.#writes.during(async () => STATUS[await this.core.gossip.writer.write(key, bytes, ttlSeconds)]);
   }
 
@@ -317,7 +313,7 @@ export class SimNode implements SimHost {
 
   /** A write of a client under a condition, or a deletion; `undefined` where clients are turned away. */
   async change(change: Change): Promise<ChangeOutcome | undefined> {
-    if (this.#gate.draining || this.core.gossip.removal !== undefined) return undefined;
+    if (this.#refusesClients) return undefined;
     return this.#writes.during(() => this.core.gossip.conditional.make(change));
   }
 
@@ -335,7 +331,6 @@ export class SimNode implements SimHost {
       server: NO_SERVER,
       standstill: NO_STANDSTILL,
       router: {
-        admission: this.#gate,
         data: { writes: this.#writes },
         events: NOTHING_OPEN,
         muxes: NOTHING_OPEN,

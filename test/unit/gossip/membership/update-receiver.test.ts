@@ -231,7 +231,7 @@ describe('UpdateReceiver', () => {
       ['an earlier one, which this process has refuted since', incarnation - 1, { instance: SELF.instance }, 1],
     ])('of this node in %s', async (_name, barred, process, times) => {
       let removals = 0;
-      bench.gossip.removals.subscribe(() => void removals++);
+      bench.gossip.serving.removals.subscribe(() => void removals++);
       const tombstone = { ...tombstoneOf(SELF.id, barred), ...process };
       for (const teller of ['b', 'c']) tell(teller, { kind: 'removed', tombstone });
       await bench.clock.run(0);

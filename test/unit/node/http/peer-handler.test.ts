@@ -20,10 +20,8 @@ const JOIN = encodeBootstrapRequest(
 );
 
 let bench: GossipBench;
-let gate: { draining: boolean };
 beforeEach(() => {
   bench = new GossipBench();
-  gate = { draining: false };
 });
 afterEach(() => bench.gossip.stop());
 
@@ -34,7 +32,7 @@ function handler(...secrets: string[]): PeerHandler {
     metrics: bench.metrics,
     maxAgeMs: secrets.length === 0 ? 0 : 300_000,
   });
-  return new PeerHandler(bench.metrics, { gossip: bench.gossip, ...guards }, gate);
+  return new PeerHandler(bench.metrics, { gossip: bench.gossip, ...guards });
 }
 
 /** A request of a member, sent `agoMs` milliseconds ago. */
@@ -68,7 +66,7 @@ test('a node that is attached itself sends on whoever can only be attached, and 
   const status = { parent: { id: 'parent' } };
   const tree = { role: 'transient', transient: { members: [infoOf('parent')], status } } as never;
   const guards = peerGuards([], { ...bench, maxAgeMs: 0 });
-  const attached = new PeerHandler(bench.metrics, { gossip: bench.gossip, ...guards, tree }, gate);
+  const attached = new PeerHandler(bench.metrics, { gossip: bench.gossip, ...guards, tree });
   const answer = ask(attached, BOOTSTRAP_PATH, EMBEDDED, undefined);
   expect(answer.status).toBe(200);
   expect(JSON.parse(textOf(answer)[1])).toMatchObject({ success: true, peers: [{ id: 'parent' }] });
@@ -155,7 +153,7 @@ describe('questions between replicas', () => {
   });
 
   test('that bring values are sent elsewhere while draining, and others are answered', () => {
-    gate.draining = true;
+    bench.gossip.serving.drain();
     expect(textOf(ask(handler(), REPLICA_PATH, giveOf(), undefined))).toEqual([503, 'Shutting down']);
     const sentMs = bench.clock.nowMs();
     const read = encodeReplicaRequest({
@@ -188,7 +186,7 @@ describe('while draining', () => {
     ['a write', MESSAGE_PATH, PUT],
     ['a node that wants to join', BOOTSTRAP_PATH, JOIN],
   ] as const)('%s is sent elsewhere', (_, path, body) => {
-    gate.draining = true;
+    bench.gossip.serving.drain();
     const answer = ask(handler(), path, body, undefined);
     expect(textOf(answer)).toEqual([503, 'Shutting down']);
     expect(answer.headers).toMatchObject({ 'retry-after': '1', connection: 'close' });
@@ -196,7 +194,7 @@ describe('while draining', () => {
   });
 
   test('messages other than writes still count: the writes that are left need their acknowledgements', () => {
-    gate.draining = true;
+    bench.gossip.serving.drain();
     const ping = encodeMessage({ type: 'PING', from: 'peer', timestampS: 1, messageId: 'p', to: '' });
     expect(ask(handler(), MESSAGE_PATH, ping, undefined).status).toBe(200);
   });

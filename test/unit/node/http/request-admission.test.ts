@@ -152,8 +152,7 @@ describe('admission', () => {
 
   test('counts upgrades against the budget of their address, and passes them while draining', () => {
     const [clock, metrics] = [new VirtualClock(), new ReadableMetrics()];
-    const gate = new RequestAdmission({ clock, metrics }, { rateLimit: 2, trustProxy: false });
-    gate.refuseClients();
+    const gate = new RequestAdmission({ clock, metrics }, { rateLimit: 2, trustProxy: false }, { isDraining: true });
     const ask = (address: string) => gate.refusalOfUpgrade(from(address));
     expect([1, 2, 3, 4].map(() => ask('10.0.0.1'))).toEqual([undefined, undefined, undefined, undefined]);
     expect(ask('10.0.0.1')).toMatch(/^HTTP\/1\.1 429 Too Many Requests\r\n.*\r\nRetry-After: 1\r\n/s);

@@ -1,0 +1,95 @@
+import type { HostPort } from './address.js';
+import { EventQueue } from './event-queue.js';
+import type { Log } from './ports/ports.js';
+import type { Tombstone } from './wire/message.js';
+
+/**
+ * - `serving`: the node answers clients.
+ * - `moved`: another node has replaced it, and clients are redirected there.
+ * - `removed`: an operator removed it from the cluster.
+ * - `draining`: it is shutting down.
+ * - `moved-draining`: it is shutting down after a move, and still redirects clients.
+ */
+export const SERVING_STATES = ['serving', 'moved', 'removed', 'draining', 'moved-draining'] as const;
+export type ServingState = (typeof SERVING_STATES)[number];
+
+export const SERVING_EVENTS = ['move', 'remove', 'drain'] as const;
+export type ServingEvent = (typeof SERVING_EVENTS)[number];
+
+/** Why clients have to use another node. */
+export type Refusal = 'moved' | 'removed' | 'draining';
+
+interface Row {
+  readonly refusal?: Refusal;
+  readonly isDraining?: true;
+  /** Events that aren't listed keep the state. */
+  readonly next: Readonly<Partial<Record<ServingEvent, ServingState>>>;
+}
+
+/** A redirect helps a client more than a 503, so `moved` outlasts the other events. No event leads back to `serving`. */
+const TABLE: Readonly<Record<ServingState, Row>> = {
+  serving: { next: { move: 'moved', remove: 'removed', drain: 'draining' } },
+  moved: { refusal: 'moved', next: { drain: 'moved-draining' } },
+  removed: { refusal: 'removed', next: { move: 'moved', drain: 'draining' } },
+  draining: { refusal: 'draining', isDraining: true, next: { move: 'moved-draining' } },
+  'moved-draining': { refusal: 'moved', isDraining: true, next: {} },
+};
+
+export function servingTransition(state: ServingState, event: ServingEvent): ServingState {
+  return TABLE[state].next[event] ?? state;
+}
+
+/**
+ * Decides whether this node serves clients. Shutdown, migration and removal report their events here. Routes, sessions
+ * and operations ask here.
+ */
+export class Serving {
+  /** Fires once, when an operator has removed this node. */
+  readonly removals: EventQueue<Tombstone>;
+  #state: ServingState = 'serving';
+  #successor: HostPort | undefined;
+  #removal: Tombstone | undefined;
+
+  constructor(log: Log) {
+    this.removals = new EventQueue(log, 'own removal');
+  }
+
+  /** `undefined` while the node serves clients. */
+  get refusal(): Refusal | undefined {
+    return TABLE[this.#state].refusal;
+  }
+
+  get isDraining(): boolean {
+    return TABLE[this.#state].isDraining === true;
+  }
+
+  /** The node that has replaced this one. */
+  get successor(): HostPort | undefined {
+    return this.#successor;
+  }
+
+  /** Stays set while a removed node shuts down. */
+  get removal(): Tombstone | undefined {
+    return this.#removal;
+  }
+
+  drain(): void {
+    this.#handle('drain');
+  }
+
+  moved(successor: HostPort): void {
+    this.#successor = successor;
+    this.#handle('move');
+  }
+
+  removed(tombstone: Tombstone): void {
+    if (this.#removal !== undefined) return;
+    this.#removal = tombstone;
+    this.#handle('remove');
+    this.removals.add(tombstone);
+  }
+
+  #handle(event: ServingEvent): void {
+    this.#state = servingTransition(this.#state, event);
+  }
+}
