@@ -33,6 +33,7 @@ const nodeOf = (n: number): Self => ({
   address: { host: `10.${n >> 16}.${(n >> 8) & 255}.${n & 255}`, port: 8080 },
   gossipPort: 9090,
   enclave: 'default',
+  identity: { id: 'bench', epoch: 0 },
   incarnation: Date.now() + n,
   instance: n.toString(16).padStart(16, '0'),
   conflicts: new Map(),

@@ -63,7 +63,26 @@ export function sameHostPort(a: HostPort, b: HostPort): boolean {
   return a.port === b.port && a.host === b.host;
 }
 
-/** Each address once, where it comes first. */
-export function distinctHostPorts(addresses: readonly HostPort[]): readonly HostPort[] {
-  return [...new Map(addresses.map((address) => [formatHostPort(address), address])).values()];
+/** Each address once, at its first position. */
+export function distinctHostPorts(addresses: readonly Seed[]): readonly Seed[] {
+  return [...new Map(addresses.map((address) => [formatSeed(address), address])).values()];
+}
+
+/** An address at which a node looks for its cluster. */
+export interface Seed extends HostPort {
+  /** Set if `host` is a name with several addresses: the one to connect to. TLS still checks the name. */
+  readonly ip?: string;
+}
+
+/** @param host as `normaliseHost` returns it */
+export function isIp(host: string): boolean {
+  return host.includes(':') || IPV4.test(host);
+}
+
+export function formatSeed(seed: Seed): string {
+  return seed.ip === undefined ? formatHostPort(seed) : `${formatHostPort(seed)} (${seed.ip})`;
+}
+
+export function seedIsAt(seed: Seed, address: HostPort): boolean {
+  return seed.port === address.port && (seed.host === address.host || seed.ip === address.host);
 }

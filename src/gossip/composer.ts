@@ -22,6 +22,11 @@ import type {
   ViewDigest,
 } from './wire/message.js';
 
+/** The sender's process, which every message id from `Composer` starts with. `undefined` for other ids. */
+export function instanceIn(messageId: string): string | undefined {
+  return /^([\da-f]{16})-\d+-\d+$/.exec(messageId)?.[1];
+}
+
 /** Writes the messages this node sends in its own name. */
 export class Composer {
   readonly #clock: Pick<ClusterClock, 'clusterMs'>;

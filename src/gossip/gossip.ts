@@ -1,8 +1,10 @@
 import { type HostPort, sameHostPort } from './address.js';
+import { Belonging, type BelongingStart } from './belonging/belonging.js';
+import { instanceIn } from './composer.js';
 import type { EventQueue } from './event-queue.js';
 import type { Capacities } from './membership/capacity.js';
 import { JoinGate, type OtherClusters } from './membership/kept-out.js';
-import { evictionCause, isGone, isQuiet, type Member, type MemberEvent } from './membership/member.js';
+import { evictionCause, isGone, isQuiet, type Member, type MemberEvent, mayBeProcessOf } from './membership/member.js';
 import type { MemberTable } from './membership/member-table.js';
 import { Membership, type MembershipOptions } from './membership/membership.js';
 import type { PresenceCheck } from './membership/probe.js';
@@ -24,8 +26,7 @@ import { isForeign, refute, type Self, selfInfo } from './self.js';
 import type { Serving } from './serving.js';
 import { JoinAdmission } from './topology/join-admission.js';
 import type { JoinTokens } from './topology/join-tokens.js';
-import { type GossipStart, Joiner } from './topology/joiner.js';
-import { type ReachabilityCheck, Unreached } from './topology/reachability.js';
+import { Joiner } from './topology/joiner.js';
 import { TopologySync } from './topology/sync.js';
 import type { ConditionalWriter } from './voting/conditional-writer.js';
 import type { VoterKeeper } from './voting/voter-keeper.js';
@@ -58,6 +59,8 @@ export interface InvitedOnly {
 }
 
 const OK: Receipt = { kind: 'ok' };
+
+const FROM_MEMBERS_ONLY: ReadonlySet<Message['type']> = new Set(['PUTS', 'NEWS', 'LEAVE', 'CONSENT', 'MOVE']);
 
 /**
  * One node's gossip, and the way into this room: what a node can do in its cluster, and which part takes in each
@@ -93,6 +96,7 @@ export class Gossip {
    * no capacity for.
    */
   readonly writes: EventQueue<PutMessage>;
+  readonly belonging: Belonging;
   readonly serving: Serving;
   /** What operators have asked of the cluster. */
   readonly tasks: TaskBook;
@@ -111,11 +115,9 @@ export class Gossip {
   readonly #applier: Applier;
   readonly #receiver: Receiver;
   readonly #spreader: Spreader;
-  readonly #reachability: ReachabilityCheck | undefined;
-  readonly #unreached: Unreached;
   readonly #received: MessageCounters;
 
-  constructor(ports: GossipPorts, self: Self, options: GossipOptions, start: GossipStart = {}) {
+  constructor(ports: GossipPorts, self: Self, options: GossipOptions, start?: BelongingStart) {
     const { invited } = options;
     const peers = new Peers(ports, self, invited && new JoinGate(ports, invited.exempt));
     const { members } = peers;
@@ -131,10 +133,10 @@ export class Gossip {
     this.notices = new Notices(ports.rng, peers, tasks, this.#membership.updateSender);
     this.presence = this.#membership.presence;
     this.#sync = new TopologySync(ports, peers, this.#membership, options.syncIntervalMs);
-    this.#reachability = start.reachability;
-    this.joiner = new Joiner(ports, peers, start);
-    this.joinAdmission = new JoinAdmission(ports, peers, invited?.tokens);
-    this.#unreached = new Unreached(ports, peers, options.timing.periodMs);
+    const belonging = new Belonging(ports, peers, options, start);
+    this.belonging = belonging;
+    this.joiner = new Joiner(ports, peers, belonging);
+    this.joinAdmission = new JoinAdmission(ports, peers, belonging, invited?.tokens);
 
     // Where a write does not wait for its quorum, reads and proxied writes still wait for theirs.
     const timeoutMs = options.writeTimeoutMs || SEND_TIMEOUT_MS;
@@ -148,6 +150,7 @@ export class Gossip {
       ports,
       peers,
       client,
+      belonging,
       { timeoutMs, maxSeconds: options.ttl.maxSeconds, tagOf: options.tagOf, claimsFile: options.claimsFile },
       (entry) => this.writer.spread(entry),
     );
@@ -155,11 +158,11 @@ export class Gossip {
     this.voters = voting.keeper;
     this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters);
     const quorum = { replication: options.replication, timeoutMs };
-    this.reader = new QuorumReader(ports, quorum, members, client, applier, this.conditional, this.joiner);
-    this.repair = new Repair(ports, peers, local, client, options.replication, start.firstSearch);
+    this.reader = new QuorumReader(ports, quorum, members, client, applier, this.conditional, belonging);
+    this.repair = new Repair(ports, peers, local, client, options.replication, belonging);
     this.#receiver = new Receiver(ports, peers, applier);
     this.#spreader = new Spreader(ports, peers, this.repair, quorum);
-    this.writer = new Writer(ports, options, peers, applier, this.repair, this.#spreader, this.joiner);
+    this.writer = new Writer(ports, options, peers, applier, this.repair, this.#spreader, belonging);
     this.proxyWriter = new ProxyWriter(ports, peers, applier, this.#spreader, quorum);
 
     const help = 'Gossip messages taken in, by type.';
@@ -167,6 +170,12 @@ export class Gossip {
     peers.sender.replies.subscribe((reply) => this.#receiveReply(reply));
     members.subscribe((event) => this.#memberChanged(event));
     this.serving.removals.subscribe((tombstone) => this.#removed(tombstone));
+    this.#membership.reunion.splits.subscribe(() => this.repair.merged());
+    belonging.actions.subscribe((action) => {
+      if (action === 'announce') this.become({});
+      if (action === 'catch-up') this.repair.catchUpAgain();
+      if (action === 'compare') this.repair.merged();
+    });
     this.#listen();
   }
 
@@ -178,7 +187,7 @@ export class Gossip {
     this.#spreader.start();
     this.repair.start();
     this.voters.start();
-    this.#unreached.start();
+    this.belonging.start();
   }
 
   stop(): void {
@@ -211,7 +220,7 @@ export class Gossip {
   }
 
   /** Changes what this node is to others: a later incarnation says so to everybody. */
-  become(change: Pick<Self, 'seat' | 'learner' | 'seeking'>): void {
+  become(change: Pick<Self, 'seat' | 'learner'>): void {
     const { self } = this.#peers;
     Object.assign(self, change);
     refute(self, self.incarnation);
@@ -226,7 +235,8 @@ export class Gossip {
    */
   remove(memberId: string, member: Member | undefined = this.members.get(memberId)): Tombstone | undefined {
     if (member === undefined) return undefined;
-    const tombstone = tombstoneFor(member, this.#ports.clock.nowMs(), this.#peers.self.id);
+    const { clock } = this.#ports;
+    const tombstone = this.members.tombstones.aboveLifted(tombstoneFor(member, clock.nowMs(), this.#peers.self.id));
     this.members.remove(tombstone);
     this.#membership.updateSender.removed(tombstone);
     return tombstone;
@@ -241,17 +251,9 @@ export class Gossip {
     return this.#ports.transport.forget(address);
   }
 
-  /** Whether others answer this node, and none of them has ever reached it. */
-  get isUnreached(): boolean {
-    return this.#unreached.isUnreached;
-  }
-
   /** Handles one message from a peer. Never throws. */
   receive(message: Message): Receipt {
-    if (message.from !== this.#peers.self.id) {
-      this.#reachability?.dialled();
-      this.#unreached.heard();
-    }
+    if (message.from !== this.#peers.self.id) this.belonging.reachability.heard();
     return this.#receive(message);
   }
 
@@ -269,6 +271,31 @@ export class Gossip {
     const speaker = 'nodeInfo' in message && message.nodeInfo?.id === message.from ? message.nodeInfo : undefined;
     const isOfOtherCluster = speaker !== undefined && isForeign(this.#peers.self, speaker.extension);
     if (isOfOtherCluster) return this.#receiveForeign(message, speaker);
+    if (speaker !== undefined && this.members.hasOtherIdentity(speaker)) return this.#receiveOther(message, speaker);
+    return this.#isFromStranger(message) ? OK : this.#dispatch(message);
+  }
+
+  /**
+   * Most messages carry no cluster identity. They may be meant for the previous owner of this address, so those that
+   * change values or members count only if they come from a known process.
+   */
+  #isFromStranger({ type, from, messageId }: Message): boolean {
+    const instance = FROM_MEMBERS_ONLY.has(type) ? instanceIn(messageId) : undefined;
+    const sender = instance === undefined ? undefined : this.members.get(from);
+    return instance !== undefined && (sender === undefined || !mayBeProcessOf(sender, instance));
+  }
+
+  /** A PING for this node's id may come from the cluster that it belonged to before a restart. */
+  #receiveOther(message: Message, speaker: NodeInfo): Receipt {
+    const expects = message.type === 'PING' ? message.to : undefined;
+    const close = this.belonging.called(speaker, { isSeed: false, expects, seedDigests: [] });
+    if (close === undefined) return this.#receiveForeign(message, speaker);
+    const receipt = this.#dispatch(message);
+    close();
+    return receipt;
+  }
+
+  #dispatch(message: Message): Receipt {
     switch (message.type) {
       case 'PUT':
         return this.#receivePut(message);
@@ -350,7 +377,7 @@ export class Gossip {
     const { log } = this.#ports;
     this.#spreader.stop();
     this.#sync.stop();
-    this.#unreached.stop();
+    this.belonging.stop();
     log.warn('this node was removed from the cluster: it gives others what only it holds', { by });
     void this.repair.giveAll().then((isDone) => {
       if (!isDone) return;
@@ -369,7 +396,7 @@ export class Gossip {
     this.#sync.stop();
     this.repair.stop();
     this.voters.stop();
-    this.#unreached.stop();
+    this.belonging.stop();
   }
 
   #memberChanged({ member, previous, kind }: MemberEvent): void {

@@ -1,3 +1,4 @@
+import { Identity } from './belonging/identity.js';
 import { Composer } from './composer.js';
 import { EventQueue } from './event-queue.js';
 import type { JoinGate } from './membership/kept-out.js';
@@ -17,6 +18,7 @@ import type { Message, MoveAsk, Seat, Task, Tombstone } from './wire/message.js'
 /** This node among its peers: who it is, which members it knows, and how it writes and sends messages to them. */
 export class Peers {
   readonly self: Self;
+  readonly identity: Identity;
   readonly serving: Serving;
   readonly members: MemberTable;
   readonly composer: Composer;
@@ -24,8 +26,9 @@ export class Peers {
 
   constructor(ports: Omit<GossipPorts, 'store'>, self: Self, gate?: JoinGate) {
     this.self = self;
+    this.identity = new Identity(ports.log, self);
     this.serving = new Serving(ports.log);
-    this.members = new MemberTable(ports, self, gate);
+    this.members = new MemberTable(ports, self, gate, this.identity);
     this.composer = new Composer(ports.clock, self);
     this.sender = new Sender(ports, this.members);
   }
@@ -187,11 +190,14 @@ export class Sender {
     const isThere = outcome.kind === 'stale' && message.type === 'PING';
     if (isThere && member.address === address) this.#members.answered(member.id);
     if (outcome.kind !== 'ok') return outcome;
-    if (member.address === address && vouchesFor(member, message, outcome)) this.#members.answered(member.id);
+    const author = outcome.reply?.type === 'PONG' ? outcome.reply.nodeInfo : undefined;
+    const isForeign = author !== undefined && this.#members.hasOtherIdentity(author);
+    if (!isForeign && member.address === address && vouchesFor(member, message, outcome))
+      this.#members.answered(member.id);
     // A reply names its author, wherever it comes from. A list of nodes is for the caller, and so is the ACK of several
     // writes.
     if (outcome.reply !== undefined && message.type !== 'PUTS') this.replies.add(outcome.reply);
-    return outcome;
+    return isForeign ? { kind: 'foreign' } : outcome;
   }
 
   #pauseBeforeRetry(outcome: SendOutcome, attempt: number, resets: number, rng: Rng): number | undefined {

@@ -1,5 +1,5 @@
 import type { HostPort } from './address.js';
-import type { BootstrapRequest, NodeExtension, NodeInfo, Seat } from './wire/message.js';
+import type { BootstrapRequest, ClusterIdentity, NodeExtension, NodeInfo, Seat } from './wire/message.js';
 
 /** What this node says about itself. */
 export interface Self {
@@ -10,6 +10,8 @@ export interface Self {
   readonly enclave: string;
   /** The name of the cluster this node is meant for; absent where it has none, and takes part in whatever it meets. */
   readonly cluster?: string;
+  /** Only `Identity` and `Belonging` change it. */
+  identity: ClusterIdentity;
   /** Rises, and only here: see `raiseAbove` and `refute`. */
   incarnation: number;
   /** It has said, or is about to say, that it leaves, and does not refute what others say of that. */
@@ -21,8 +23,9 @@ export interface Self {
   learner?: true | undefined;
   /** It can take part in a move. */
   readonly moves?: true;
-  /** It does not know yet whether there is a cluster for it. */
+  /** The state of `Belonging`, as far as peers need it. Code in this node asks `Belonging`. */
   seeking?: true | undefined;
+  returning?: true | undefined;
   /**
    * Incarnation conflicts: how often this node has raised its incarnation above that of another instance of its id.
    * Bounded by `MAX_CONFLICTS`: further instances are ignored while they live, and one that is gone takes the place
@@ -119,16 +122,19 @@ export function selfInfo(self: Self): NodeInfo {
   };
 }
 
-function selfExtension({ incarnation, instance, cluster, seat, learner, moves, seeking }: Self): NodeExtension {
+function selfExtension(self: Self): NodeExtension {
+  const { incarnation, instance, cluster, identity, seat, learner, moves, seeking, returning } = self;
   return {
     incarnation,
     instance,
     ...(cluster !== undefined && { cluster }),
+    identity,
     spreads: true,
     ...(seat && { seat }),
     ...(learner && { learner }),
     ...(moves && { moves }),
     ...(seeking && { seeking }),
+    ...(returning && { returning }),
   };
 }
 

@@ -1,15 +1,14 @@
+import type { Belonging } from '../gossip/belonging/belonging.js';
+import type { ClusterFile } from '../gossip/belonging/memory.js';
 import { ClusterClock } from '../gossip/cluster-clock.js';
-import { FirstSearch } from '../gossip/first-search.js';
 import { Gossip } from '../gossip/gossip.js';
 import { PROFILES, tuned } from '../gossip/membership/timing.js';
 import type { Ports } from '../gossip/ports/ports.js';
 import type { Self } from '../gossip/self.js';
 import type { Serving } from '../gossip/serving.js';
 import { JoinTokens, shareTokenUses } from '../gossip/topology/join-tokens.js';
-import { ReachabilityCheck } from '../gossip/topology/reachability.js';
 import type { ClaimsFile } from '../gossip/voting/claims-memory.js';
-import { Arrival } from '../omega/arrival.js';
-import { type Attachment, IsolationCheck } from '../omega/isolation-check.js';
+import type { ResolveName } from '../omega/seed-names.js';
 import { SeedSearch } from '../omega/seed-search.js';
 import { type SeedSource, Seeds, throttled } from '../omega/seeds.js';
 import { ClusterGroups, type Groups } from '../operations/healing/cluster-groups.js';
@@ -49,6 +48,10 @@ export interface CorePorts extends Ports {
   readonly moves?: { readonly memory: MoveMemory; readonly remembered: Remembered } | undefined;
   /** Where this node remembers until when its votes last. */
   readonly claimsFile?: ClaimsFile | undefined;
+  /** Where this node remembers its cluster. */
+  readonly clusterFile?: ClusterFile | undefined;
+  /** Without it, a seed's name is dialled as it stands. */
+  readonly resolveName?: ResolveName | undefined;
   readonly reached?: Reached;
   /** Whether this process stood still a moment ago. */
   readonly standstill?: { readonly isRecent: boolean };
@@ -70,8 +73,7 @@ export interface Core {
   readonly search: SeedSearch;
   readonly tree: TreeManager;
   readonly seeds: Seeds;
-  readonly arrival: Arrival;
-  readonly isolation: IsolationCheck;
+  readonly belonging: Belonging;
   readonly operations: Operations & Pick<ClusterOperations, 'stopBy'>;
   readonly invitations: Invitations;
   readonly groups: Groups;
@@ -89,28 +91,31 @@ export function createCore(
 ): Core {
   const clock = new ClusterClock(platform.clock);
   const ports = { ...platform, clock };
-  const seeds = new Seeds(config.peers, sources);
+  const seeds = new Seeds(config.peers, sources, platform.resolveName && { clock, resolve: platform.resolveName });
   const store = new MemoryStore(ports, { maxBytes: config.maxStorageBytes });
   const keys = new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned);
   const tokens = new JoinTokens(ports, self, keys);
-  const invited = config.joinPolicy === 'token' ? { tokens, exempt: config.peers } : undefined;
+  // After a restart of the whole cluster, nobody is a known member yet.
+  const remembered = platform.clusterFile?.former?.members.map(({ address }) => address) ?? [];
+  const invited = config.joinPolicy === 'token' ? { tokens, exempt: [...config.peers, ...remembered] } : undefined;
   const ageBound = new AgeBound(ports, { maxAgeMs: keys.areRequired ? config.maxMessageAgeMs : 0 });
   const transport = new HttpTransport(ports.metrics, ports.dial, { keys, ageBound, tlsMode: config.tlsMode });
   const ttl = { minSeconds: config.minTtlSeconds, maxSeconds: config.maxTtlSeconds };
   const timing = tuned(PROFILES[config.profile], config.pingIntervalMs, config.pingTimeoutMs);
-  const reachability = config.inbound === 'auto' ? new ReachabilityCheck(clock, () => attach()) : undefined;
-  // Until the first search ends, the node does not count its own copy as a quorum, since it may not be a member yet.
-  const firstSearch = new FirstSearch(clock, { isTold: seeds.areConfigured, settled: () => reachability?.settled() });
-  self.seeking = true;
   const gossip = new Gossip(
     { ...ports, transport, store },
     self,
     { ...config, ttl, timing, localHealth, invited, tagOf: entityTag, claimsFile: platform.claimsFile },
-    { firstSearch, reachability },
+    {
+      seeds,
+      network: config.network,
+      hasChosenId: config.nodeId !== undefined,
+      file: platform.clusterFile,
+      checksReachability: config.inbound === 'auto',
+    },
   );
   shareTokenUses(clock, self.id, tokens, { tasks: gossip.tasks, tell: (task) => gossip.notices.tell(task) });
-  const arrival = new Arrival(ports, self, gossip, seeds, firstSearch, config.replication);
-  const search = new SeedSearch(ports, { intervalMs: config.recoveryIntervalMs }, gossip, seeds, arrival);
+  const search = new SeedSearch(ports, { intervalMs: config.recoveryIntervalMs }, gossip, seeds);
   const codecs = { json: createFrameCodec('json', keys), cbor: createFrameCodec('cbor', keys) };
   const tree = new TreeManager(
     { ...ports, store, age: ageBound, codecs },
@@ -123,26 +128,14 @@ export function createCore(
       // start.
       refresh: throttled(clock, config.recoveryIntervalMs, () => seeds.refresh()),
     },
-    firstSearch,
   );
   seeds.subscribe(() => tree.seedsChanged());
-  // A node that cannot be dialled asks no seeds: its first search ends when it is attached.
-  void tree.attached.then(() => firstSearch.end());
-  void firstSearch.over.then(() => {
-    if (tree.role === 'substrate') gossip.become({ seeking: undefined });
-  });
-  const attach = (): void => {
+  gossip.belonging.actions.subscribe((action) => {
+    if (action !== 'attach') return;
     search.stop();
     tree.becomeTransient();
-  };
-  const attachment = (): Attachment => {
-    if (tree.role === 'substrate') return undefined;
-    const { parent, objection } = tree.transient.status;
-    return { isAttached: parent !== undefined, objection };
-  };
-  const isolation = new IsolationCheck(ports, self, gossip, seeds, attachment);
+  });
   gossip.serving.removals.subscribe(() => {
-    isolation.stop();
     search.stop();
     seeds.stop();
     tree.removed();
@@ -164,7 +157,6 @@ export function createCore(
     gossip,
     askNode: ports.askNode,
     answer,
-    replication: config.replication,
   });
   const invitations = new Invitations({ clock, rng: ports.rng, self, tokens, gossip, seeds, tree });
   const healAfterMs = config.healAfterMs ?? HEAL_AFTER_MS;
@@ -175,7 +167,7 @@ export function createCore(
     provisioner: platform.provisioner,
     healTimeoutMs: config.healTimeoutMs ?? HEAL_TIMEOUT_MS,
     askNode: ports.askNode,
-    remove: (id) => operations.remove(id, { force: false }),
+    remove: (id) => operations.remove(id, { force: false, isReplaced: true }),
     stepDown: (why) => void operations.drain(why),
   };
   const healer = place && new Healer(healerParts, place);
@@ -202,8 +194,7 @@ export function createCore(
     search,
     seeds,
     tree,
-    arrival,
-    isolation,
+    belonging: gossip.belonging,
     operations,
     invitations,
     groups,

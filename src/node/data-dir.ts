@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { access, constants, open, readdir, rename, unlink } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { dirname, join, resolve, sep } from 'node:path';
+import type { ClusterFile, ClusterRecord } from '../gossip/belonging/memory.js';
 import { RepramError } from '../gossip/error.js';
 import {
   type ClaimsFile,
@@ -21,6 +22,7 @@ import {
   readRecord,
   recordText,
 } from '../operations/migration/record.js';
+import { clusterFileText, MAX_CLUSTER_FILE_BYTES, readClusterFile } from './cluster-file.js';
 import { OPTIONS } from './config/options.js';
 import { type DataLock, lockDirectory } from './data-lock.js';
 import { makeDirectory, systemFiles } from './omega/files.js';
@@ -34,9 +36,11 @@ const MOVE_FILE = 'move.json';
 /** Until when conditional writes last that the node has voted for. Missing where it never has. */
 const CLAIMS_FILE = 'claims.json';
 const MAX_CLAIMS_BYTES = 8192;
+/** The identity and the members of the node's cluster. Missing until the node has been in one. */
+const CLUSTER_FILE = 'cluster.json';
 
 /** What an interrupted write leaves behind. */
-const UNFINISHED = /^(node-id|move\.json|claims\.json)\.\d+$/;
+const UNFINISHED = /^(node-id|move\.json|claims\.json|cluster\.json)\.\d+$/;
 
 const MAX_ID_FILE_BYTES = 4096;
 
@@ -49,6 +53,7 @@ export interface DataDir {
   readonly moves: { readonly memory: MoveMemory; readonly remembered: Remembered };
   /** Until when conditional writes last that the node has voted for. */
   readonly claims: ClaimsFile;
+  readonly cluster: ClusterFile;
   /** Why nothing keeps a second node out of the directory, for people; `undefined` where something does. */
   readonly unlocked: string | undefined;
   /** Lets another process use the directory. */
@@ -65,7 +70,7 @@ interface Identity {
 /**
  * Opens the directory, and makes it where it is missing.
  *
- * @throws RepramError `BAD_CONFIG` if it cannot be used or holds no valid id, `CANNOT_BIND` if another process uses it
+ * @throws RepramError `BAD_CONFIG` if it cannot be used or its id or cluster file is damaged, `CANNOT_BIND` if another process uses it
  */
 export async function openDataDir(path: string, identity: Identity): Promise<DataDir> {
   const directory = resolve(path);
@@ -81,7 +86,9 @@ export async function openDataDir(path: string, identity: Identity): Promise<Dat
     const nodeId = identity.given ?? (await keptId(directory, identity.create));
     const moves = { memory: new MoveFile(directory), remembered: await remembered(directory, nodeId) };
     const unlocked = lock.kind === 'impossible' ? faultText(lock.reason) : undefined;
-    return { nodeId, moves, claims: await openClaims(directory), unlocked, close: () => release(lock) };
+    const cluster = new ClusterJson(directory, await readCluster(directory));
+    const close = (): Promise<void> => cluster.close().then(() => release(lock));
+    return { nodeId, moves, claims: await openClaims(directory), cluster, unlocked, close };
   } catch (error) {
     await release(lock);
     throw error;
@@ -102,6 +109,7 @@ export async function checkDataDir(path: string, given: string | undefined): Pro
   const isRead = existing === directory ? constants.R_OK : 0;
   await orRefuse(directory, access(existing + sep, isRead | constants.W_OK | constants.X_OK));
   if (given === undefined) await readId(join(directory, ID_FILE));
+  await readCluster(directory);
 }
 
 function nameOf(directory: string): string {
@@ -164,6 +172,44 @@ async function remembered(directory: string, nodeId: string): Promise<Remembered
     rename(path, join(directory, aside)).then(() => syncDirectory(directory)),
   );
   return { ok: false, reason: `${reason}; see ${aside}` };
+}
+
+/** A damaged file is an error: a node that ignored it might start a second cluster. */
+async function readCluster(directory: string): Promise<ClusterRecord | undefined> {
+  const path = join(directory, CLUSTER_FILE);
+  const file = await systemFiles.read(path, MAX_CLUSTER_FILE_BYTES);
+  if (file.kind === 'failed' && file.reason === 'ENOENT') return undefined;
+  const record = file.kind === 'read' ? readClusterFile(file.text) : faultText(file.reason);
+  if (typeof record !== 'string') return record;
+  const advice = 'Restore the file, or delete it to let the node find its cluster through its seeds';
+  throw new RepramError('BAD_CONFIG', `${quoted(path)} cannot be read: ${record}. ${advice}`);
+}
+
+class ClusterJson implements ClusterFile {
+  readonly former: ClusterRecord | undefined;
+  readonly #directory: string;
+  #last: Promise<string | undefined> = Promise.resolve(undefined);
+  #isClosed = false;
+
+  constructor(directory: string, former: ClusterRecord | undefined) {
+    this.#directory = directory;
+    this.former = former;
+  }
+
+  write(record: ClusterRecord): Promise<string | undefined> {
+    if (this.#isClosed) return Promise.resolve(undefined);
+    this.#last = replace(join(this.#directory, CLUSTER_FILE), clusterFileText(record)).then(
+      () => undefined,
+      (error: unknown) => unwritable(nameOf(this.#directory), platformCode(error)),
+    );
+    return this.#last;
+  }
+
+  /** Waits for the write under way. Another process may use the directory afterwards. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#last;
+  }
 }
 
 /** What `claims.json` holds, in format 1: wall-clock times and the time since the machine started, in milliseconds, and ids. */

@@ -1,5 +1,6 @@
 import { hostname } from 'node:os';
 import { normaliseHost } from '../gossip/address.js';
+import { NO_IDENTITY } from '../gossip/belonging/identity.js';
 import { type Ports, type Rng, randomHex } from '../gossip/ports/ports.js';
 import type { Self } from '../gossip/self.js';
 import type { NodeConfig } from './config/node-config.js';
@@ -20,6 +21,7 @@ export function createSelf(config: NodeConfig, boundPort: number, ports: Pick<Po
     gossipPort: config.gossipPort,
     enclave: config.enclave,
     ...(config.cluster !== undefined && { cluster: config.cluster }),
+    identity: NO_IDENTITY,
     incarnation: ports.clock.nowMs(),
     instance: randomHex(ports.rng, 16),
     ...(config.dataDir !== undefined && { moves: true }),

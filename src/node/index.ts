@@ -12,6 +12,7 @@ export type {
   ClusterTaskStep,
   Joined,
   JoinToken,
+  Merged,
   Next,
   NodeStatus,
   PlannedStart,

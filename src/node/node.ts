@@ -31,6 +31,7 @@ import { systemClock, systemRng } from './runtime/system-clock.js';
 import { SeedDomains } from './seed-domains.js';
 import { drainAndStop } from './shutdown.js';
 import { PeerTls } from './tls/peer-tls.js';
+import { resolveName } from './transport/dialing.js';
 import { dialPeer } from './transport/muxed-link.js';
 import { ATTEMPT_MS, type DialPeer } from './transport/peer-link.js';
 import { WsLinks } from './transport/tree-links.js';
@@ -159,11 +160,18 @@ function assemble(
   if (reason !== undefined) log.warn('nothing keeps a second node out of the data directory', { reason });
   const askNode = createAskNode(config, dialTls);
   const standstill = new Standstill(ports);
-  const platform = { dial, dialer, askNode, standstill, provisioner: createProvisioner(config) };
+  const platform = { dial, dialer, resolveName, askNode, standstill, provisioner: createProvisioner(config) };
   const core = createCore(
     config,
     self,
-    { ...ports, ...platform, moves: dataDir?.moves, claimsFile: dataDir?.claims, ...(reached && { reached }) },
+    {
+      ...ports,
+      ...platform,
+      moves: dataDir?.moves,
+      claimsFile: dataDir?.claims,
+      clusterFile: dataDir?.cluster,
+      ...(reached && { reached }),
+    },
     { localHealth: true, sources: sources.filter((source) => source !== undefined) },
   );
   if (joinToken !== undefined) {
@@ -173,7 +181,6 @@ function assemble(
   observeCore(core, events);
   const stop: NodeStop = new NodeStop((onStep) => {
     parts.openFiles.stop();
-    core.isolation.stop();
     clientTokens.stop();
     tls?.stop();
     return drainAndStop(parts, config.drainTimeoutMs, onStep).finally(() => dataDir?.close());
@@ -262,7 +269,6 @@ function run(config: NodeConfig, node: NodeParts): RunningNode {
     search,
     tree,
     omega,
-    isolation,
     openFiles,
     standstill,
     stop,
@@ -275,7 +281,6 @@ function run(config: NodeConfig, node: NodeParts): RunningNode {
   logWarnings(config, log, omega !== undefined);
   store.start();
   gossip.start();
-  isolation.start();
   openFiles.start();
   standstill.start();
   clientTokens.start(node);

@@ -65,6 +65,7 @@ type DnsAnswer<T> =
  * with the configured port. If a resolver fails or is silent, its last answer stays in use.
  */
 export class SeedDomains extends RefreshedSeeds {
+  readonly namesSingleNodes = true;
   readonly #clock: Clock;
   readonly #rng: Rng;
   readonly #log: Log;

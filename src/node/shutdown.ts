@@ -24,7 +24,7 @@ export interface Drainable {
   readonly search: Stoppable;
   readonly healer?: Stoppable | undefined;
   readonly seeds: Stoppable;
-  readonly gossip: Pick<Gossip, 'serving' | 'stop' | 'leave' | 'members' | 'repair' | 'voters'>;
+  readonly gossip: Pick<Gossip, 'belonging' | 'serving' | 'stop' | 'leave' | 'members' | 'repair' | 'voters'>;
   readonly server: { close(): Promise<void>; destroy(): void };
   readonly transport: { close(): void };
   readonly store: Stoppable;
@@ -103,7 +103,7 @@ export async function drainAndStop(
     const told = await gossip.leave();
     steps.end('goodbye', { state: 'done', detail: `${counted(told, 'member')} took it` });
     router.muxes.close();
-    await server.close();
+    await Promise.all([server.close(), gossip.belonging.saved]);
     return 'drained';
   };
   const timeout = clock.sleep(timeoutMs, over.signal).then(() => 'cut off' as const);

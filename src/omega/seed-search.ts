@@ -1,9 +1,9 @@
-import { distinctHostPorts, formatHostPort, type HostPort } from '../gossip/address.js';
+import { formatSeed, type Seed } from '../gossip/address.js';
+import type { Belonging } from '../gossip/belonging/belonging.js';
 import type { MemberTable } from '../gossip/membership/member-table.js';
 import { type Counter, type Ports, shuffled } from '../gossip/ports/ports.js';
 import { backoffMs, within } from '../gossip/timers.js';
 import { type Joiner, NEXT_SEED_MS } from '../gossip/topology/joiner.js';
-import type { Arrival } from './arrival.js';
 import type { Seeds } from './seeds.js';
 
 export interface SeedSearchOptions {
@@ -15,8 +15,9 @@ export interface SeedSearchOptions {
 }
 
 interface GossipView {
-  readonly members: Pick<MemberTable, 'live' | 'all' | 'subscribe'>;
-  readonly joiner: Pick<Joiner, 'join' | 'unmet' | 'endRests' | 'forgetOthers'>;
+  readonly members: Pick<MemberTable, 'live' | 'subscribe'>;
+  readonly joiner: Pick<Joiner, 'join'>;
+  readonly belonging: Pick<Belonging, 'look' | 'isSettled' | 'hasSeeds' | 'places' | 'book'>;
 }
 
 /** How a recovery cycle ended: the node knows others again, or it was stopped. */
@@ -43,9 +44,6 @@ export const LONGEST_PAUSE_MS = 1000;
 /** The same where a member lives at every seed, in milliseconds. The loss of one ends the pause. */
 const LONGEST_PAUSE_MET_MS = 10_000;
 
-/** How long a node that stopped in order is expected back, in milliseconds. After that it has left for good. */
-export const RETURN_MS: number = 60 * 1000;
-
 /** A period in which the node knows no other. */
 interface Cycle {
   readonly sinceMs: number;
@@ -70,7 +68,6 @@ export class SeedSearch {
   readonly #options: SeedSearchOptions;
   readonly #gossip: GossipView;
   readonly #seeds: Seeds;
-  readonly #arrival: Pick<Arrival, 'look' | 'isOver'>;
   readonly #cycles: Counter;
   readonly #recoveries: Counter;
   /** Bounded by the wiring of the node: each subscriber subscribes once, before the start. */
@@ -86,28 +83,19 @@ export class SeedSearch {
   /** Pauses since the last interruption. The backoff grows with them. */
   #pauses = 0;
 
-  /** @param arrival judges after each round */
-  constructor(
-    ports: Ports,
-    options: SeedSearchOptions,
-    gossip: GossipView,
-    seeds: Seeds,
-    arrival: Pick<Arrival, 'look' | 'isOver'>,
-  ) {
+  constructor(ports: Ports, options: SeedSearchOptions, gossip: GossipView, seeds: Seeds) {
     this.#ports = ports;
     this.#options = options;
     this.#gossip = gossip;
     this.#seeds = seeds;
-    this.#arrival = arrival;
     this.#cycles = ports.metrics.counter('repram_recovery_cycles_total', 'Isolation recovery cycles begun.');
     this.#recoveries = ports.metrics.counter('repram_recoveries_total', 'Recovery cycles that ended the isolation.');
     seeds.subscribe(() => {
-      gossip.joiner.forgetOthers(seeds.current());
+      gossip.belonging.book.endRests();
       this.#interrupt();
     });
     gossip.members.subscribe(({ kind }) => {
       if (kind !== 'evicted' && kind !== 'left' && kind !== 'removed') return;
-      gossip.joiner.endRests();
       this.#wake.abort();
       // Deferred, so that all listeners hear of the lost member before they hear of the recovery cycle.
       queueMicrotask(() => void this.checkIsolation());
@@ -137,7 +125,7 @@ export class SeedSearch {
   checkIsolation(): Promise<void> {
     const isAlone = this.#gossip.members.live().length === 0;
     if (!isAlone) this.#endCycle('recovered');
-    else if (this.#state === 'running' && this.#seeds.areConfigured) this.#beginCycle();
+    else if (this.#state === 'running' && this.#gossip.belonging.hasSeeds) this.#beginCycle();
     return this.#cycle?.over ?? Promise.resolve();
   }
 
@@ -179,7 +167,7 @@ export class SeedSearch {
    */
   #askAll(cycle: Cycle): Promise<void> {
     this.#seeds.refreshNow();
-    const seeds = shuffled(this.#ports.rng, this.#places);
+    const seeds = shuffled(this.#ports.rng, this.#gossip.belonging.places);
     const round = this.#beginRound();
     const { signal } = round;
     return new Promise((resolve) => {
@@ -191,14 +179,14 @@ export class SeedSearch {
     });
   }
 
-  #afterRound(cycle: Cycle, seeds: readonly HostPort[]): void {
+  #afterRound(cycle: Cycle, seeds: readonly Seed[]): void {
     void this.checkIsolation();
     if (this.#cycle !== cycle || !this.#seeds.areComplete) return;
     if (!cycle.hasFailed && seeds.length > 0) {
       this.#ports.log.info('no seed has let this node join yet; serving alone and trying again');
     }
     cycle.hasFailed = true;
-    this.#arrival.look();
+    this.#gossip.belonging.look();
   }
 
   /**
@@ -206,36 +194,27 @@ export class SeedSearch {
    * the rest. The next round does not wait for seeds that are silent, and leaves them out: another one may have come
    * back, and listens for a short time only.
    */
-  async #askEach(unmet: readonly HostPort[]): Promise<void> {
-    const idle = unmet.filter((seed) => !this.#asking.has(formatHostPort(seed)));
-    if (idle.length === 0) return this.#arrival.look();
+  async #askEach(unmet: readonly Seed[]): Promise<void> {
+    const idle = unmet.filter((seed) => !this.#asking.has(formatSeed(seed)));
+    if (idle.length === 0) return this.#gossip.belonging.look();
     const round = this.#beginRound();
     const { signal } = round;
     const asked = Promise.all(idle.map((seed) => this.#askOne(seed, signal))).then(() => {
       this.#rounds.delete(round);
-      if (!signal.aborted) this.#arrival.look();
+      if (!signal.aborted) this.#gossip.belonging.look();
     });
     await within(this.#ports.clock, asked, NEXT_SEED_MS);
   }
 
   /** The places at which no member lives. */
-  get #unmet(): readonly HostPort[] {
-    const places = this.#places;
-    this.#gossip.joiner.forgetOthers(places);
-    return this.#gossip.joiner.unmet(places);
+  get #unmet(): readonly Seed[] {
+    const { places, book } = this.#gossip.belonging;
+    book.keepOnly(places);
+    return book.unmet(places);
   }
 
-  /** The seeds, and where members have just stopped: one that comes back may not know the others. */
-  get #places(): readonly HostPort[] {
-    const sinceMs = this.#ports.clock.monotonicMs() - RETURN_MS;
-    const stopped = [...this.#gossip.members.all()].filter(
-      (member) => member.state === 'left' && member.sinceMs > sinceMs,
-    );
-    return distinctHostPorts([...this.#seeds.current(), ...stopped.map(({ address }) => address)]);
-  }
-
-  async #askOne(seed: HostPort, signal: AbortSignal): Promise<void> {
-    const name = formatHostPort(seed);
+  async #askOne(seed: Seed, signal: AbortSignal): Promise<void> {
+    const name = formatSeed(seed);
     this.#asking.add(name);
     await this.#gossip.joiner.join([seed], { signal });
     this.#asking.delete(name);
@@ -247,7 +226,7 @@ export class SeedSearch {
     const longestMs = this.#cycle === undefined ? LONGEST_PAUSE_MS : LONGEST_PAUSE_ALONE_MS;
     const isNewlyAlone =
       this.#cycle !== undefined && clock.monotonicMs() - this.#cycle.sinceMs < this.#options.intervalMs;
-    const isShort = isNewlyAlone || (this.#cycle === undefined && !this.#arrival.isOver);
+    const isShort = isNewlyAlone || (this.#cycle === undefined && !this.#gossip.belonging.isSettled);
     const capMs = Math.min(longestMs, this.#options.intervalMs);
     this.#wake = new AbortController();
     if (isMet && !isShort && this.#cycle === undefined) {

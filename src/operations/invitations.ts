@@ -61,8 +61,8 @@ export interface InvitationParts {
   readonly rng: Rng;
   readonly self: Self;
   readonly tokens: JoinTokens;
-  readonly gossip: Pick<Gossip, 'members' | 'joiner' | 'serving'>;
-  readonly seeds: Pick<Seeds, 'current' | 'invite'>;
+  readonly gossip: Pick<Gossip, 'members' | 'joiner' | 'belonging' | 'serving'>;
+  readonly seeds: Pick<Seeds, 'invite'>;
   readonly tree: Pick<TreeManager, 'role'>;
 }
 
@@ -118,17 +118,17 @@ export class Invitations {
 
   async #join(token: string, named: readonly HostPort[]): Promise<JoinAnswer> {
     const { clock, gossip, seeds, tree } = this.#node;
-    const { joiner, members } = gossip;
+    const { joiner, belonging, members } = gossip;
     const former = joiner.token;
     joiner.token = token;
-    if (await within(clock, joiner.join(named), JOIN_TIMEOUT_MS)) {
+    if (await within(clock, joiner.join(named, { isOrdered: true }), JOIN_TIMEOUT_MS)) {
       // They are asked again whenever this node is alone.
       seeds.invite(named);
       return tree.role === 'substrate' ? { kind: 'joined', members: members.live().length } : { kind: 'attached' };
     }
-    const refusal = named.map((seed) => joiner.refusalOf(seed)).find((known) => known !== undefined);
+    const refusal = named.map((seed) => belonging.book.refusalOf(seed)).find((known) => known !== undefined);
     joiner.token = former;
-    joiner.forgetOthers(seeds.current());
+    belonging.book.keepOnly(belonging.places);
     if (refusal === undefined) return { kind: 'no-answer', detail: 'none of the members that the token names answers' };
     return { kind: 'refused', detail: `a member turns this node away: ${refusal.detail}` };
   }

@@ -13,8 +13,8 @@ import {
 import type { Finding } from '../gossip/membership/probe.js';
 import { newMember } from '../gossip/membership/transitions.js';
 import type { Log } from '../gossip/ports/ports.js';
-import { quorumSize } from '../gossip/replication/quorum.js';
 import type { Self } from '../gossip/self.js';
+import { majorityOf } from '../gossip/voting/voter-list.js';
 import type { NodeInfo, Task, TaskStep } from '../gossip/wire/message.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { MOVE } from './migration/record.js';
@@ -66,20 +66,33 @@ export interface NodeReport {
  *
  * - `alive`: it answers, or may: `detail` says how. `force` removes it all the same.
  * - `outside`: this node was removed itself, and nobody heeds it.
- * - `below-quorum`: its enclave would keep `live` nodes that answer, where a quorum takes `needed`. `force` helps too.
+ * - `below-quorum`: only `live` other nodes of its enclave answer, and a majority is `needed`. `force` helps too.
  */
 export type RemovalAnswer =
   | { readonly kind: 'accepted'; readonly task: Task }
   | { readonly kind: 'already-removed' | 'unknown' | 'self' | 'outside' }
   | { readonly kind: 'alive'; readonly detail: string }
-  | { readonly kind: 'below-quorum'; readonly enclave: string; readonly live: number; readonly needed: number };
+  | BelowQuorum;
+
+interface BelowQuorum {
+  readonly kind: 'below-quorum';
+  readonly enclave: string;
+  readonly live: number;
+  readonly needed: number;
+}
+
+export interface RemovalOptions {
+  readonly force: boolean;
+  /** Another manager holds the node's place, so no majority is needed: the healer has its own rule, and the dead may outnumber a healed group. */
+  readonly isReplaced?: true;
+}
 
 /** What an operator can ask of any node, about the whole cluster. Nothing here throws or rejects. */
 export interface Operations {
   /** This node first, then the others by id. Each live one is asked about itself. */
   nodes(): Promise<readonly NodeReport[]>;
   node(id: string): Promise<NodeReport | undefined>;
-  remove(id: string, options: { readonly force: boolean }): Promise<RemovalAnswer>;
+  remove(id: string, options: RemovalOptions): Promise<RemovalAnswer>;
   /** All tasks that are remembered, the latest first, whichever node carries them out. */
   tasks(): readonly Task[];
   task(id: string): Task | undefined;
@@ -101,8 +114,6 @@ export interface OperationsParts {
   readonly askNode: AskNode;
   /** What this node says of itself. */
   readonly answer: () => NodeAnswer;
-  /** Copies wanted of every value. */
-  readonly replication: number;
 }
 
 /** Stops this node in order, and tells each step as it ends. */
@@ -155,13 +166,13 @@ export class ClusterOperations implements Operations {
     return lostMembers(gossip, self.id, answers);
   }
 
-  async remove(id: string, { force }: { readonly force: boolean }): Promise<RemovalAnswer> {
-    const answer = await this.#remove(id, force);
+  async remove(id: string, options: RemovalOptions): Promise<RemovalAnswer> {
+    const answer = await this.#remove(id, options);
     if (answer.kind === 'accepted') await this.#parts.gossip.notices.share(answer.task);
     return answer;
   }
 
-  async #remove(id: string, force: boolean): Promise<RemovalAnswer> {
+  async #remove(id: string, { force, isReplaced }: RemovalOptions): Promise<RemovalAnswer> {
     const { self, gossip } = this.#parts;
     if (id === self.id) return { kind: 'self' };
     if (gossip.serving.removal !== undefined) return { kind: 'outside' };
@@ -176,7 +187,7 @@ export class ClusterOperations implements Operations {
       return { kind: members.tombstones.get(id) === undefined ? 'unknown' : 'already-removed' };
     }
     const finding = isLive(member) ? await gossip.presence.find(member, LIVES_MS) : undefined;
-    const objection = force ? undefined : this.#objection(member, finding, lost);
+    const objection = force ? undefined : await this.#objection(member, finding, lost, isReplaced);
     return objection ?? this.#beginRemoval(id, force, finding, member);
   }
 
@@ -211,29 +222,33 @@ export class ClusterOperations implements Operations {
     return taskIdOf('drain', `${id} ${instance}`);
   }
 
-  #objection(member: Member, finding: Finding | undefined, lost: readonly Member[]): RemovalAnswer | undefined {
+  async #objection(
+    member: Member,
+    finding: Finding | undefined,
+    lost: readonly Member[],
+    isReplaced = false,
+  ): Promise<RemovalAnswer | undefined> {
     if (finding === undefined || finding.presence === 'unavailable' || finding.presence === 'unknown') {
-      return this.#quorumObjection(member, lost);
+      return isReplaced ? undefined : this.#quorumObjection(member, lost);
     }
     return { kind: 'alive', detail: `${finding.presence}: ${finding.detail}` };
   }
 
   /**
-   * What is left of the enclave has to be a quorum of what it is now, or its writes would rest on fewer copies.
+   * The nodes that answer must be a majority of the whole enclave, whatever `--replication` says. Otherwise both sides of a
+   * partition could remove each other. They are probed, because just after a partition they all still count as alive.
    *
-   * @param lost members that only others count
+   * @param lost dead members that only other nodes count
    */
-  #quorumObjection({ id, enclave, verified }: Member, lost: readonly Member[]): RemovalAnswer | undefined {
-    const { gossip, self, replication } = this.#parts;
+  async #quorumObjection({ id, enclave, verified }: Member, lost: readonly Member[]): Promise<BelowQuorum | undefined> {
+    const { gossip, self } = this.#parts;
     if (!verified) return undefined;
     const others = gossip.members
       .live()
-      .filter(
-        (member) => member.enclave === enclave && member.verified && member.state === 'alive' && member.id !== id,
-      );
-    const live = others.length + Number(self.enclave === enclave);
+      .filter((member) => member.enclave === enclave && member.verified && member.id !== id);
     const replicas = gossip.members.replicaCount(enclave) + lost.filter((member) => member.enclave === enclave).length;
-    const needed = quorumSize(replicas, replication);
+    const live = (await gossip.presence.countAnswering(others, LIVES_MS)) + Number(self.enclave === enclave);
+    const needed = majorityOf(replicas);
     return live < needed ? { kind: 'below-quorum', enclave, live, needed } : undefined;
   }
 

@@ -1,6 +1,6 @@
 import { formatHostPort, sameHostPort } from '../gossip/address.js';
+import { RETURN_MS } from '../gossip/belonging/belonging.js';
 import type { Task } from '../gossip/wire/message.js';
-import { RETURN_MS } from '../omega/seed-search.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { sizeText } from './migration/progress.js';
 import type { NodeReport } from './operations.js';

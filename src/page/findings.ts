@@ -6,7 +6,7 @@ import { count, duration, names } from './format.js';
 const NEARLY_FULL = 0.9;
 
 /** What the page has advice on. */
-export type Topic = 'down' | 'slow' | 'alone' | 'adrift' | 'removed' | 'full' | 'silent';
+export type Topic = 'down' | 'slow' | 'alone' | 'adrift' | 'removed' | 'full' | 'silent' | 'other';
 
 /** Something that a stranger should know of the cluster. */
 export interface Finding {
@@ -35,6 +35,7 @@ export function findingsOf(overview: Overview, cluster: Cluster, recent: Recent)
     ...deadFindings(cluster),
     ...suspectFindings(cluster),
     ...adrift(cluster),
+    ...otherClusters(overview),
     ...why(overview),
     ...unready(overview),
     ...writes(recent),
@@ -126,6 +127,14 @@ function adrift({ transients }: Cluster): readonly Finding[] {
   if (lost.length === 0) return [];
   const [verb, it] = lost.length === 1 ? ['has', 'it was'] : ['have', 'they were'];
   return [{ tone: 'warn', text: `${names(lost)} ${verb} lost the node that ${it} attached to.`, advice: 'adrift' }];
+}
+
+function otherClusters({ other_clusters: others }: Overview): readonly Finding[] {
+  return others.map(({ id, address }) => ({
+    tone: 'warn',
+    text: `${address} belongs to another cluster, ${id}. The two are kept separate.`,
+    advice: 'other',
+  }));
 }
 
 function why({ alone }: Overview): readonly Finding[] {

@@ -55,9 +55,19 @@ function draw(overview: Overview): void {
   picture.show(overview, cluster);
   table.show(cluster);
   figures.show(overview, rates);
-  const { node_id: id, role, network, cluster: name, enclave, version, uptime_ms: uptimeMs } = overview;
+  const {
+    node_id: id,
+    role,
+    network,
+    cluster: name,
+    cluster_id: clusterId,
+    enclave,
+    version,
+    uptime_ms: uptimeMs,
+  } = overview;
   setText(byId('self'), id);
   const place = [role, `enclave ${enclave}`, name === null ? `${network} network` : `cluster ${name}`];
+  if (clusterId !== null) place.push(`cluster id ${clusterId}`);
   setText(byId('about'), [...place, `version ${version}`, `up ${duration(uptimeMs)}`].join(' · '));
   say(findingsOf(overview, cluster, rates.recent));
 }

@@ -1,4 +1,3 @@
-import type { FirstSearch } from '../gossip/first-search.js';
 import type { Gossip } from '../gossip/gossip.js';
 import type { Self } from '../gossip/self.js';
 import { type ChildLink, CLOSE, type SeedList, type TreePorts } from './ports.js';
@@ -18,22 +17,18 @@ export class TreeManager {
   readonly substrate: Substrate;
   readonly transient: Transient;
   readonly #gossip: Gossip;
-  readonly #firstSearch: FirstSearch | undefined;
 
-  constructor(
-    ports: TreePorts,
-    self: Self,
-    options: TreeOptions,
-    gossip: Gossip,
-    seeds: SeedList,
-    firstSearch?: FirstSearch,
-  ) {
+  constructor(ports: TreePorts, self: Self, options: TreeOptions, gossip: Gossip, seeds: SeedList) {
     this.#gossip = gossip;
-    this.#firstSearch = firstSearch;
     this.substrate = new Substrate(ports, self, options, gossip);
     this.transient = new Transient(ports, self, options, gossip, seeds);
     gossip.writes.subscribe((put) => this.substrate.sendDown(put));
     gossip.members.subscribe((event) => this.substrate.memberChanged(event));
+    gossip.belonging.attachment = () => {
+      if (this.role === 'substrate') return undefined;
+      const { parent, objection } = this.transient.status;
+      return { isAttached: parent !== undefined, objection };
+    };
     this.substrate.subscribe(() => this.#announceCapacity());
     this.#announceCapacity();
   }
@@ -49,6 +44,7 @@ export class TreeManager {
   becomeTransient(): void {
     if (this.role === 'transient') return;
     this.transient.start();
+    this.#gossip.belonging.undialable();
     void this.#releaseChildren(MOVE_MS);
     void this.#gossip.resign(this.transient);
   }
@@ -72,7 +68,7 @@ export class TreeManager {
    * alone would make a quorum for its children.
    */
   get mayAccept(): boolean {
-    return this.role === 'substrate' && !this.#firstSearch?.isHolding && this.substrate.mayAccept;
+    return this.role === 'substrate' && !this.#gossip.belonging.isHolding && this.substrate.mayAccept;
   }
 
   /** Takes over a link that somebody has opened. */

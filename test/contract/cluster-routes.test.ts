@@ -82,7 +82,7 @@ describe('removing a node', () => {
     [
       { kind: 'below-quorum', enclave: 'e', live: 1, needed: 2 },
       409,
-      'enclave "e" has 1 live node, and a quorum takes 2',
+      'enclave "e" has 1 live node, and a majority is 2',
     ],
     [{ kind: 'already-removed' }, 200, '{"status":"already_removed"}'],
     [{ kind: 'outside' }, 503, 'This node was removed from its cluster'],

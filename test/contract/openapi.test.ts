@@ -215,6 +215,28 @@ describe('as described', () => {
     await api.call(other.port, 'drainNode', 200, { with: { wait: 'true' } });
   });
 
+  test('two clusters are merged, and a merge that fails says why', async () => {
+    const [left, right] = await Promise.all([startTestNode({ nodeId: 'left' }), startTestNode({ nodeId: 'right' })]);
+    onTestFinished(async () => void (await Promise.all([left.stop(), right.stop()])));
+    for (const { port } of [left, right]) await api.call(port, 'beginCluster', 200);
+    const clusterOf = async ({ port }: RunningNode) => json(await api.call(port, 'getStatus', 200))['cluster_id'];
+    const merge = ({ port }: { readonly port: number }, status: number) =>
+      api.call(left.port, 'mergeClusters', status, { with: { with: `127.0.0.1:${port}` } });
+    const [ours, theirs] = [await clusterOf(left), await clusterOf(right)];
+    expect(ours).not.toBe(theirs);
+
+    await api.call(left.port, 'mergeClusters', 400);
+    await api.call(left.port, 'mergeClusters', 400, { with: { with: '127.0.0.1:port' } });
+    expect((await merge(left, 409)).body.toString()).toContain('is this node');
+    expect((await merge(node, 409)).body.toString()).toContain('cluster secret');
+    // The scripted node answers, but isn't in any cluster.
+    await merge(scripted, 504);
+    expect(await clusterOf(left)).toBe(ours);
+
+    expect(json(await merge(right, 200))).toEqual({ status: 'merged', cluster_id: theirs });
+    expect(json(await merge(right, 200))).toEqual({ status: 'same_cluster', cluster_id: theirs });
+  });
+
   test('an operator hears how a removal, a join, a group, a task or a migration is', async () => {
     const { port, operations, groups, moves } = scripted;
     const removals: readonly (readonly [RemovalAnswer, number])[] = [

@@ -34,9 +34,11 @@ async function pair(parts = {}) {
 
 test('a node of an enclave that is not there is not ready, and stops a rollout, until it is told to begin it', async () => {
   const [first] = await pair();
-  await expect.poll(() => operatorOf(first).next()).toEqual({ ok: true, detail: 'all 2 nodes are ready' });
+  await expect
+    .poll(() => operatorOf(first).next())
+    .toEqual({ ok: true, detail: 'all 2 nodes are ready', cluster_id: expect.stringMatching(/^[\da-f]{16}$/) });
   const strange = await start({ nodeId: 'strange', peers: [seedAt(first)], enclave: 'defualt' });
-  await expect.poll(async () => (await readiness(strange))[1]).toContain('no other node is of its enclave, defualt');
+  await expect.poll(async () => (await readiness(strange))[1]).toContain('no other node is in its enclave, defualt');
   await expect.poll(async () => (await operatorOf(first).next()).detail).toMatch(/^strange is not ready: .*defualt/);
   expect(await operatorOf(strange).begin()).toEqual({ status: 'begun' });
   await strange.caughtUp;
@@ -53,24 +55,26 @@ test('a node that a seed turns away is not ready, whatever became of the others'
   expect((await readiness(wrong))[0]).toBe(503);
 });
 
-test('a node that stops says that the next may not', async () => {
+test('next says no while the node stops, and while two halves of the cluster reunite', async () => {
   const serving = { isDraining: false };
+  const repair = { isMerging: false };
   const nodes = ['a', 'b'].map((id) => ({
     ...{ id, isSelf: id === 'a', address: { host: id, port: 1 }, enclave: 'default', state: 'alive', failedProbes: 0 },
     answer: { role: 'substrate', children: [], peers: ['a', 'b'] },
   }));
-  const routes = new RolloutRoutes(
-    { begin: () => false },
-    { beginNow: () => false },
-    { nodes: async () => nodes, tasks: () => [] },
-    serving,
-  );
+  const routes = new RolloutRoutes({
+    self: { identity: { id: 'c1', epoch: 0 } },
+    gossip: { serving, repair },
+    operations: { nodes: async () => nodes, tasks: () => [] },
+  });
   const server = createServer((req, res) => routes.next(req, res)).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const next = async () => JSON.parse((await ask(server.address().port, 'GET', '/')).body.toString());
   expect(await next()).toMatchObject({ ok: true });
+  repair.isMerging = true;
+  expect(await next()).toMatchObject({ ok: false, detail: expect.stringContaining('have just merged') });
   serving.isDraining = true;
-  expect(await next()).toEqual({ ok: false, detail: 'the node that was asked stops' });
+  expect(await next()).toEqual({ ok: false, detail: 'the node that was asked stops', cluster_id: 'c1' });
   server.close();
 });
 

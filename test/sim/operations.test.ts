@@ -178,7 +178,7 @@ describe('a removal that is refused', () => {
   test('of one that the quorum needs, with the numbers', async () => {
     for (const node of [b, c, d, e]) world.kill(node);
     await world.run(30 * SECOND_MS);
-    expect(await remove(a, e)).toEqual({ kind: 'below-quorum', enclave: 'default', live: 1, needed: 2 });
+    expect(await remove(a, e)).toEqual({ kind: 'below-quorum', enclave: 'default', live: 1, needed: 3 });
   });
 
   test('of itself, and of a node that nobody knows', async () => {

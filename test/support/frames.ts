@@ -19,7 +19,8 @@ export function signerOf(secret: string): Signer {
 /** Arbitrary valid frames, for property tests. */
 const frameExtensions: fc.Arbitrary<FrameExtension> = fc
   .tuple(extensions, fc.oneof(fc.nat(), fc.constant(1_795_215_357_970)))
-  .map(([extension, sentMs]) => ({ ...extension, sentMs }));
+  // A welcome carries the cluster identity in its topology instead.
+  .map(([{ identity: _, ...extension }, sentMs]) => ({ ...extension, sentMs }));
 
 const candidates: fc.Arbitrary<Candidate> = fc.record(
   { id: names, address: hosts, httpPort: ports, enclave: names, capacity: fc.maxSafeNat() },

@@ -1,12 +1,12 @@
 import type { HostPort } from '../../src/gossip/address.js';
+import type { BelongingStart } from '../../src/gossip/belonging/belonging.js';
 import { ClusterClock } from '../../src/gossip/cluster-clock.js';
 import { Gossip, type GossipOptions } from '../../src/gossip/gossip.js';
 import type { Member, MemberEventKind } from '../../src/gossip/membership/member.js';
 import { PROFILES } from '../../src/gossip/membership/timing.js';
 import type { SendOutcome } from '../../src/gossip/ports/transport.js';
 import type { Self } from '../../src/gossip/self.js';
-import type { GossipStart } from '../../src/gossip/topology/joiner.js';
-import type { Message, NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
+import type { ClusterIdentity, Message, NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
 import { entityTag } from '../../src/node/store/entry-facts.js';
 import { MemoryStore } from '../../src/node/store/memory-store.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from './ports.js';
@@ -25,11 +25,14 @@ const GOSSIP_DEFAULTS: GossipOptions = {
   repairBandwidth: 16 * 1024 * 1024,
 };
 
+export const IDENTITY: ClusterIdentity = { id: 'c1', epoch: 0 };
+
 export const SELF: Self = {
   id: 'self',
   address: { host: 'self.test', port: 8080 },
   gossipPort: 9090,
   enclave: 'default',
+  identity: IDENTITY,
   incarnation: 1000,
   instance: 'aaaa',
   conflicts: new Map(),
@@ -61,7 +64,7 @@ interface BenchOptions {
   readonly maxBytes?: number;
   readonly cluster?: string;
   /** What the node has to find out; nothing unless set. */
-  readonly start?: GossipStart;
+  readonly start?: BelongingStart;
   /** Where the test needs it before the bench. */
   readonly clock?: VirtualClock;
 }
@@ -80,7 +83,8 @@ export class GossipBench {
     // What the node of a former test has made of it.
     SELF.incarnation = 1000;
     SELF.conflicts.clear();
-    delete SELF.leaving;
+    SELF.identity = IDENTITY;
+    for (const flag of ['leaving', 'seeking', 'returning'] as const) delete SELF[flag];
     this.clock = options.clock ?? new VirtualClock();
     this.transport = new ScriptedTransport(this.clock);
     const { clock, transport, metrics, log } = this;

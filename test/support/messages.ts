@@ -14,6 +14,7 @@ import {
   MAX_WIRE_TTL_S,
 } from '../../src/gossip/wire/limits.js';
 import type {
+  ClusterIdentity,
   MembershipUpdate,
   Message,
   NodeExtension,
@@ -41,8 +42,13 @@ export const hosts: fc.Arbitrary<string> = fc
 
 const instances = text(MAX_INSTANCE_BYTES).filter((s) => isName(s));
 
+const identities: fc.Arbitrary<ClusterIdentity> = fc.record({
+  id: fc.oneof(fc.constant(''), instances),
+  epoch: fc.oneof(fc.constant(0), fc.maxSafeNat()),
+});
+
 export const extensions: fc.Arbitrary<NodeExtension> = fc.record(
-  { incarnation: fc.maxSafeNat(), instance: instances, cluster: names },
+  { incarnation: fc.maxSafeNat(), instance: instances, cluster: names, identity: identities },
   { requiredKeys: ['incarnation', 'instance'] },
 );
 
@@ -55,8 +61,13 @@ const seats: fc.Arbitrary<Seat> = fc
 
 /** As a node says it of itself. */
 const ownExtensions: fc.Arbitrary<NodeExtension> = fc
-  .tuple(extensions, fc.boolean(), fc.option(seats, { nil: undefined }))
-  .map(([extension, spreads, seat]) => ({ ...extension, ...(spreads && { spreads }), ...(seat && { seat }) }));
+  .tuple(extensions, fc.boolean(), fc.boolean(), fc.option(seats, { nil: undefined }))
+  .map(([extension, spreads, returning, seat]) => ({
+    ...extension,
+    ...(spreads && { spreads }),
+    ...(returning && { returning }),
+    ...(seat && { seat }),
+  }));
 
 export const nodeInfos: fc.Arbitrary<NodeInfo> = fc.record(
   {
@@ -93,7 +104,7 @@ export const membershipUpdates: fc.Arbitrary<MembershipUpdate> = fc.oneof(
   }),
   fc.record({ kind: fc.constant('heard' as const), ...subject, silentMs: fc.maxSafeNat() }),
   fc.record({ kind: fc.constant('left' as const), ...subject }),
-  fc.record({ kind: fc.constant('removed' as const), tombstone: tombstones }),
+  fc.record({ kind: fc.constantFrom('removed' as const, 'restored' as const), tombstone: tombstones }),
 );
 
 const updates = fc.array(membershipUpdates, { minLength: 1, maxLength: 6 });

@@ -94,9 +94,10 @@ const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
 
 /** Every question a node can ask. */
 export const replicaRequests: fc.Arbitrary<ReplicaRequest> = fc
-  .tuple(questions, names, names, fc.option(names), times)
-  .map(([question, from, enclave, cluster, sentMs]) => {
-    return { ...question, from, enclave, ...(cluster !== null && { cluster }), sentMs, clusterMs: sentMs };
+  .tuple(questions, names, names, fc.option(names), fc.option(fc.stringMatching(/^[\da-f]{1,16}$/)), times)
+  .map(([question, from, enclave, cluster, instance, sentMs]) => {
+    const optional = { ...(cluster !== null && { cluster }), ...(instance !== null && { instance }) };
+    return { ...question, from, enclave, ...optional, sentMs, clusterMs: sentMs };
   });
 
 /** Every answer a node can give. */

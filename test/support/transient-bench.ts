@@ -1,4 +1,6 @@
 import { formatHostPort, type HostPort, parseHostPort } from '../../src/gossip/address.js';
+import type { Belonging } from '../../src/gossip/belonging/belonging.js';
+import { NO_IDENTITY } from '../../src/gossip/belonging/identity.js';
 import { ClusterClock } from '../../src/gossip/cluster-clock.js';
 import type { Gossip } from '../../src/gossip/gossip.js';
 import type { UplinkWrite } from '../../src/gossip/ports/ports.js';
@@ -18,6 +20,7 @@ import { Replica } from './replica.js';
 import { settle, timeOf, VIRTUAL_START_MS, VirtualClock } from './virtual-clock.js';
 
 export const CHILD: Self = {
+  identity: NO_IDENTITY,
   id: 'child',
   address: { host: 'child.test', port: 8080 },
   gossipPort: 9090,
@@ -235,7 +238,9 @@ export class TransientBench {
       codecs: { json: fakeFrameCodec, cbor: fakeFrameCodec },
       age: { admitsFrom: () => this.isTimely, admitsData: () => true, met: () => undefined },
     };
-    const gossip: Pick<Gossip, 'receive' | 'applier'> = {
+    const belonging: Pick<Belonging, 'remembered' | 'attached'> = { remembered: [], attached: () => undefined };
+    const gossip: Pick<Gossip, 'receive' | 'applier' | 'belonging'> = {
+      belonging: belonging as Belonging,
       receive: (message) => {
         if (message.type === 'PUT') this.received.push(message);
         return { kind: 'ok' };

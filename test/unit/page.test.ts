@@ -18,6 +18,8 @@ function overview(nodes: readonly OverviewNode[], parts: Partial<Overview> = {})
   return {
     ...{ node_id: 'a', version: '1', network: 'private', cluster: null, enclave: 'default', role: 'substrate' },
     ...{
+      cluster_id: 'c1',
+      other_clusters: [],
       parent: null,
       uptime_ms: 0,
       memory_bytes: 0,
@@ -88,6 +90,26 @@ describe('what the page says', () => {
       ['bad', 'Enclave reports has no quorum: 0 of 1 replicas answer, 1 is needed.', 'down'],
       ['bad', 'd has not answered', 'down'],
       ['good', 'Writes reach their quorum: 3 of 3 replicas answer, 2 are needed.', undefined],
+    ]);
+  });
+
+  test('warns about each other cluster that the node has met, and links to the advice', () => {
+    const others = [
+      { id: 'c2', address: '10.0.0.7:8080' },
+      { id: 'c3', address: '[fd00::7]:8080' },
+    ];
+    const seen = overview([node('a'), node('b'), node('c')], { other_clusters: others });
+    expect(findingsOf(seen, clusterOf(seen), CALM).filter(({ tone }) => tone !== 'good')).toEqual([
+      {
+        tone: 'warn',
+        text: '10.0.0.7:8080 belongs to another cluster, c2. The two are kept separate.',
+        advice: 'other',
+      },
+      {
+        tone: 'warn',
+        text: '[fd00::7]:8080 belongs to another cluster, c3. The two are kept separate.',
+        advice: 'other',
+      },
     ]);
   });
 

@@ -1,4 +1,5 @@
 import { sameHostPort } from '../address.js';
+import { Identity } from '../belonging/identity.js';
 import { EventQueue } from '../event-queue.js';
 import type { Clock, Ports } from '../ports/ports.js';
 import { isForeign, type Self } from '../self.js';
@@ -39,6 +40,7 @@ import {
   removed,
   renewed,
   replaced,
+  restored,
   spokeUp,
   type Verdict,
   verification,
@@ -66,6 +68,7 @@ export class MemberTable {
   readonly gate: JoinGate | undefined;
   readonly #clock: Clock;
   readonly #self: Self;
+  readonly #identity: Identity;
   readonly #members = new Map<string, MutableMember>();
   readonly #events: EventQueue<MemberEvent>;
   readonly #metrics: MemberMetrics;
@@ -78,7 +81,13 @@ export class MemberTable {
   #isCrowded = false;
   #arrivals = 0;
 
-  constructor(ports: Pick<Ports, 'clock' | 'log' | 'metrics'>, self: Self, gate?: JoinGate) {
+  constructor(
+    ports: Pick<Ports, 'clock' | 'log' | 'metrics'>,
+    self: Self,
+    gate?: JoinGate,
+    identity: Identity = new Identity(ports.log, self),
+  ) {
+    this.#identity = identity;
     this.#clock = ports.clock;
     this.#events = new EventQueue(ports.log, 'members');
     this.#self = self;
@@ -159,6 +168,11 @@ export class MemberTable {
     return teller !== undefined && !isGone(teller);
   }
 
+  /** Whether the node is kept out because it has another cluster identity, or none yet. */
+  hasOtherIdentity(info: NodeInfo): boolean {
+    return this.#identity.excludes(info, this.#members.get(info.id));
+  }
+
   /** Takes in a node that speaks for itself and has been let in: by its join token, or because this node asked it. */
   admit(info: NodeInfo): boolean {
     return this.#take(info, 'direct', true);
@@ -178,6 +192,7 @@ export class MemberTable {
     if (!isDialable(info)) return false;
     if (isForeign(this.#self, info.extension)) return this.#keepOut(info);
     if (info.id === this.#self.id || sameHostPort(addressOf(info), this.#self.address)) return false;
+    if (this.hasOtherIdentity(info)) return false;
     if (this.tombstones.bars(info)) {
       this.#metrics.barred.inc();
       return false;
@@ -186,6 +201,7 @@ export class MemberTable {
       this.gate?.refused();
       return false;
     }
+    this.#identity.seen(info.extension?.identity);
     const known = this.#members.get(info.id);
     if (known === undefined) return this.#add(info, evidence);
     const age = compareIncarnations(info, known);
@@ -260,6 +276,14 @@ export class MemberTable {
     if (member === undefined || member.state === 'removed') return isNew;
     if (isNew && this.tombstones.bars(memberInfo(member))) this.#apply(member, removed());
     return isNew;
+  }
+
+  /** Undoes a removal. The member counts as dead until it answers. Returns false if the removal was undone already. */
+  restore(tombstone: Tombstone): boolean {
+    if (!this.tombstones.lift(tombstone)) return false;
+    const member = this.#members.get(tombstone.id);
+    if (member?.state === 'removed' && !this.tombstones.bars(memberInfo(member))) this.#apply(member, restored());
+    return true;
   }
 
   /**

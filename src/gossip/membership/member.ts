@@ -21,6 +21,8 @@ export interface Member {
    * that of the former process, as a bound on later incarnations.
    */
   readonly extension: NodeExtension | undefined;
+  /** The instance of the previous process with this id. It may still be running, as in a start-first update. */
+  readonly formerInstance?: string | undefined;
   /** Whether the node knows the extension, by the latest it said of itself. */
   readonly speaksExtension: boolean;
   readonly state: MemberState;
@@ -87,6 +89,13 @@ export function spreads({ speaksExtension, extension }: Member): boolean {
  */
 export function countsForQuorum({ verified, extension }: Member): boolean {
   return verified && extension?.learner === undefined;
+}
+
+/** Two clusters may use the same node ids, so the id alone doesn't show that a message comes from this member. */
+export function mayBeProcessOf({ extension, formerInstance }: Member, instance: string | undefined): boolean {
+  return (
+    instance === undefined || extension === undefined || instance === extension.instance || instance === formerInstance
+  );
 }
 
 /** The incarnation others know the member by; 0 for a node that does not know the extension. */

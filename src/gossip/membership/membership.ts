@@ -21,6 +21,7 @@ import { FailureDetector } from './failure-detector.js';
 import { incarnationOf, isGone, lastSignMs, type Member, memberInfo, speaksExtension } from './member.js';
 import type { MemberTable } from './member-table.js';
 import { IndirectProbes, PresenceCheck, ProbeRound } from './probe.js';
+import { Reunion } from './reunion.js';
 import { SuspicionWatch } from './suspicion.js';
 import { TaskBook } from './task-book.js';
 import { type DetectorTiming, LocalHealth } from './timing.js';
@@ -59,6 +60,7 @@ export class Membership {
   readonly updateReceiver: UpdateReceiver;
   readonly tasks: TaskBook;
   readonly presence: PresenceCheck;
+  readonly reunion: Reunion;
   readonly #log: Log;
   readonly #peers: Peers;
   readonly #watch: SuspicionWatch;
@@ -79,8 +81,9 @@ export class Membership {
     members.subscribe((event) => this.updateSender.memberChanged(event));
     this.tasks = new TaskBook(ports);
     this.presence = new PresenceCheck(ports.clock, timing, peers, this.#indirect);
-    const { updateSender: sender, tasks } = this;
-    this.updateReceiver = new UpdateReceiver(ports, timing, peers, this.#watch, this.detector, sender, tasks);
+    this.reunion = new Reunion(ports, peers, this.updateSender);
+    const { updateSender: sender, tasks, reunion } = this;
+    this.updateReceiver = new UpdateReceiver(ports, timing, peers, this.#watch, this.detector, sender, tasks, reunion);
   }
 
   start(): void {
@@ -101,7 +104,7 @@ export class Membership {
       case 'PING':
         return this.#receivePing(message);
       case 'PONG':
-        if (message.nodeInfo?.id === message.from) this.#peers.members.learn(message.nodeInfo, 'direct');
+        this.#learnSpeaker(message);
         this.capacities.said(message.from, message.capacity);
         this.#receiveUpdates(message);
         return OK;
@@ -136,9 +139,15 @@ export class Membership {
     if (conflict === 'duplicate-id') this.#log.warn(DUPLICATE_ID_WARNING, { peer: from });
   }
 
+  #learnSpeaker({ from, nodeInfo, updates }: PingMessage | PongMessage): void {
+    if (nodeInfo?.id !== from) return;
+    if (updates !== undefined) this.reunion.check(nodeInfo, updates);
+    this.#peers.members.learn(nodeInfo, 'direct');
+  }
+
   #receivePing(message: PingMessage): Receipt {
     const { members, composer, sender } = this.#peers;
-    if (message.nodeInfo?.id === message.from) members.learn(message.nodeInfo, 'direct');
+    this.#learnSpeaker(message);
     const pinger = members.get(message.from);
     if (pinger === undefined || pinger.state === 'removed') return this.#receivePingOfTheRemoved(message, pinger);
     this.#receiveUpdates(message);
@@ -224,6 +233,7 @@ export class UpdateReceiver {
   readonly #detector: FailureDetector;
   readonly #sender: UpdateSender;
   readonly #tasks: TaskBook;
+  readonly #reunion: Reunion;
   #reassertedMs = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -234,7 +244,9 @@ export class UpdateReceiver {
     detector: FailureDetector,
     sender: UpdateSender,
     tasks: TaskBook,
+    reunion: Reunion,
   ) {
+    this.#reunion = reunion;
     this.#tasks = tasks;
     this.#serving = serving;
     this.#clock = ports.clock;
@@ -293,6 +305,8 @@ export class UpdateReceiver {
           : this.goodbye(update.id, update.incarnation);
       case 'removed':
         return this.#takeRemoved(update.tombstone);
+      case 'restored':
+        return void this.#reunion.lift(update.tombstone);
       case 'task':
         if (this.#tasks.set(update.task)) this.#sender.tell(update);
     }
@@ -353,6 +367,8 @@ export class UpdateReceiver {
   }
 
   #takeRemoved(told: Tombstone): void {
+    // The teller has missed that this removal was undone.
+    if (this.#members.tombstones.isLifted(told)) return this.#sender.tell({ kind: 'restored', tombstone: told });
     if (told.id === this.#self.id) return this.#takeOwnRemoval(told);
     const tombstone = told.instance === undefined ? this.#bounded(told) : this.#raised(told);
     if (this.#members.remove(tombstone)) this.#sender.removed(this.#members.tombstones.get(told.id) ?? tombstone);

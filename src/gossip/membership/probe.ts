@@ -271,8 +271,17 @@ export class PresenceCheck {
     return known(outcome, tookMs, this.#timing.timeoutMs) ?? judged(member, outcome, await others, helpers.length);
   }
 
+  /** How many of the members answer a probe right now. */
+  async countAnswering(members: readonly Member[], withinMs: number): Promise<number> {
+    const { composer, sender } = this.#peers;
+    const outcomes = await Promise.all(
+      members.map((member) => sender.once(member, composer.ping(member.id), withinMs)),
+    );
+    return outcomes.filter(({ kind }) => kind === 'ok' || kind === 'busy' || kind === 'stale').length;
+  }
+
   /**
-   * The same, but where nobody can tell it asks again, until the failure detector has had the time to judge.
+   * The same as `find`, but where nobody can tell it asks again, until the failure detector has had the time to judge.
    *
    * @param onWait is told what is known meanwhile
    */
@@ -296,6 +305,8 @@ function known(outcome: SendOutcome, tookMs: number, timeoutMs: number): Finding
       return { presence: tookMs <= timeoutMs ? 'available' : 'slow', detail: `it answered after ${tookMs} ms` };
     case 'misdirected':
       return { presence: 'unavailable', detail: 'another node answers at its address', hasEnded: true };
+    case 'foreign':
+      return { presence: 'unavailable', detail: 'a node of another cluster answers at its address', hasEnded: true };
     case 'busy':
       return { presence: 'refusing', detail: 'it is there, and too busy to answer' };
     case 'stale':

@@ -31,6 +31,8 @@ export class Tombstones {
   readonly #forgotten: Counter;
   /** By node id. Bounded by `MAX_TOMBSTONES`: the one that expires first goes first. */
   readonly #tombstones = new Map<string, Tombstone>();
+  /** Removals that were undone, by node id and instance, kept until they would have expired. Bounded by `MAX_TOMBSTONES`. */
+  readonly #lifted = new Map<string, Tombstone>();
 
   constructor(ports: { readonly clock: Clock; readonly metrics: Metrics }) {
     this.#clock = ports.clock;
@@ -46,15 +48,43 @@ export class Tombstones {
    * a wrong clock must not bar another for years.
    */
   set(received: Tombstone): TombstoneOutcome {
-    const latestMs = this.#clock.nowMs() + REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS;
-    const expiresAtMs = Math.min(received.expiresAtMs, latestMs);
-    const tombstone = { ...received, incarnation: highestBarred(received), expiresAtMs };
+    const tombstone = this.#bounded(received);
     if (this.#isOver(tombstone)) return 'expired';
+    if (this.isLifted(tombstone)) return 'known';
     const known = this.get(tombstone.id);
     if (known !== undefined && compareTombstones(tombstone, known) <= 0) return 'known';
     this.#tombstones.set(tombstone.id, tombstone);
     if (this.#tombstones.size > MAX_TOMBSTONES) this.#makeRoom();
     return this.#tombstones.has(tombstone.id) ? 'new' : 'refused';
+  }
+
+  /** Undoes a removal, and ignores it from now on. Returns false if it was undone already, or has expired. */
+  lift(received: Tombstone): boolean {
+    const tombstone = this.#bounded(received);
+    if (this.#isOver(tombstone) || this.isLifted(tombstone) || this.#lifted.size >= MAX_TOMBSTONES) return false;
+    const former = this.#lifted.get(processOf(tombstone));
+    if (former !== undefined && former.incarnation >= tombstone.incarnation) return false;
+    this.#lifted.set(processOf(tombstone), tombstone);
+    const known = this.get(tombstone.id);
+    if (known !== undefined && this.isLifted(known)) this.#tombstones.delete(known.id);
+    return true;
+  }
+
+  isLifted(tombstone: Tombstone): boolean {
+    const isSameRemoval = ({ id, removedAtMs }: Tombstone): boolean =>
+      id === tombstone.id && removedAtMs === tombstone.removedAtMs;
+    // Earlier releases pass a tombstone on without its instance.
+    if (tombstone.instance === undefined) return [...this.#lifted.values()].some(isSameRemoval);
+    const lifted = this.#lifted.get(processOf(tombstone));
+    return lifted !== undefined && (isSameRemoval(lifted) || tombstone.incarnation <= lifted.incarnation);
+  }
+
+  /** A new removal must name a higher incarnation than one that was undone, whatever the remover's clock shows. */
+  aboveLifted(tombstone: Tombstone): Tombstone {
+    const lifted = this.#lifted.get(processOf(tombstone));
+    return lifted === undefined || !this.isLifted(tombstone)
+      ? tombstone
+      : { ...tombstone, incarnation: lifted.incarnation + 1 };
   }
 
   get(id: string): Tombstone | undefined {
@@ -79,9 +109,14 @@ export class Tombstones {
 
   /** Forgets what has expired. */
   expire(): void {
-    for (const tombstone of this.#tombstones.values()) {
-      if (this.#isOver(tombstone)) this.#tombstones.delete(tombstone.id);
+    for (const table of [this.#tombstones, this.#lifted]) {
+      for (const [key, tombstone] of table) if (this.#isOver(tombstone)) table.delete(key);
     }
+  }
+
+  #bounded(received: Tombstone): Tombstone {
+    const latestMs = this.#clock.nowMs() + REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS;
+    return { ...received, incarnation: highestBarred(received), expiresAtMs: Math.min(received.expiresAtMs, latestMs) };
   }
 
   #makeRoom(): void {
@@ -125,6 +160,11 @@ export function compareTombstones(a: Tombstone, b: Tombstone): number {
     compareTexts(a.by, b.by) ||
     compareTexts(a.instance ?? '', b.instance ?? '')
   );
+}
+
+/** Node ids have no control characters. */
+function processOf({ id, instance = '' }: Tombstone): string {
+  return `${id}\n${instance}`;
 }
 
 function compareTexts(a: string, b: string): number {

@@ -213,6 +213,11 @@ export function removed(): Verdict {
   return { fields: { ...GONE, state: 'removed' }, kind: 'removed' };
 }
 
+/** The removal was undone. `mentioned` makes the failure detector probe the member. */
+export function restored(): Verdict {
+  return { fields: { state: 'dead', verified: true }, kind: 'mentioned' };
+}
+
 const GONE = { reachable: false, introduced: false, verified: false } as const;
 
 /** A member is verified once it has spoken and answered. A dead one must have done both since it died. */
@@ -224,7 +229,7 @@ export function verification(known: Member): Verdict | undefined {
   return known.verified ? undefined : { fields: { verified: true }, kind: 'verified' };
 }
 
-type Details = Pick<Member, 'address' | 'gossipPort' | 'enclave' | 'extension' | 'speaksExtension'>;
+type Details = Pick<Member, 'address' | 'formerInstance' | 'gossipPort' | 'enclave' | 'extension' | 'speaksExtension'>;
 
 /**
  * What `info` says about a member. The address object stays the same where the address does. Where an older node has
@@ -238,6 +243,7 @@ function detailsOf(info: NodeInfo, known: Member): Details {
     gossipPort: info.port,
     enclave: info.enclave,
     extension: extensionOf(info, known),
+    formerInstance: isSameProcess(info, known) ? known.formerInstance : known.extension?.instance,
     speaksExtension: info.extension !== undefined,
   };
 }

@@ -25,7 +25,7 @@ const SLACK_BYTES = 8;
 type Heard = Extract<MembershipUpdate, { readonly kind: 'heard' }>;
 type Status = Exclude<MembershipUpdate, Heard>;
 
-const RANKS = { alive: 0, suspect: 1, dead: 2, left: 3, removed: 4, task: 0 } as const satisfies Record<
+const RANKS = { alive: 0, suspect: 1, dead: 2, left: 3, removed: 4, restored: 5, task: 0 } as const satisfies Record<
   Status['kind'],
   number
 >;
@@ -102,7 +102,7 @@ function relationOfStatuses(update: Status, queued: Status): 'obsoletes' | 'besi
 }
 
 function orderWithinKind(update: Status, queued: Status): number {
-  if (update.kind === 'removed' && queued.kind === 'removed') {
+  if ('tombstone' in update && 'tombstone' in queued) {
     return compareTombstones(update.tombstone, queued.tombstone);
   }
   return update.kind === 'task' && queued.kind === 'task' ? compareTasks(update.task, queued.task) : 0;

@@ -1,6 +1,13 @@
-import type { HostPort } from '../address.js';
+import type { HostPort, Seed } from '../address.js';
 import type { ReplicaAnswer, ReplicaOp, ReplicaRequest } from '../replication/requests.js';
-import type { BootstrapAnswer, BootstrapRequest, MembershipUpdate, Message, NodeInfo } from '../wire/message.js';
+import type {
+  BootstrapAnswer,
+  BootstrapRequest,
+  MembershipUpdate,
+  Message,
+  NodeInfo,
+  OtherCluster,
+} from '../wire/message.js';
 
 /**
  * How a send ended.
@@ -12,6 +19,7 @@ import type { BootstrapAnswer, BootstrapRequest, MembershipUpdate, Message, Node
  * - `rejected`: the peer is alive and will not take this message (any other status).
  * - `stale`: the clocks of this node and the peer differ by more than either accepts. The peer is alive.
  * - `misdirected`: another node answers at this address (421).
+ * - `foreign`: a node with the member's id answered a probe, and has another cluster identity.
  * - `refused`: no process listens there, or the address may not be dialled. `unreachable`: that was said by the network,
  *   the resolver or this node, and not by the machine that has the address.
  * - `reset`: the connection broke before an answer.
@@ -27,7 +35,7 @@ export type SendOutcome =
       readonly updates?: readonly MembershipUpdate[];
     }
   | { readonly kind: 'refused'; readonly unreachable?: true }
-  | { readonly kind: 'reset' | 'timeout' | 'aborted' | 'overflow' | 'misdirected' | 'stale' }
+  | { readonly kind: 'reset' | 'timeout' | 'aborted' | 'overflow' | 'misdirected' | 'foreign' | 'stale' }
   | { readonly kind: 'busy'; readonly retryAfterMs: number | undefined }
   | { readonly kind: 'rejected'; readonly status: number };
 
@@ -44,6 +52,7 @@ export type ReplicaOutcome<Op extends ReplicaOp = ReplicaOp> =
  * How a request to join ended.
  *
  * - `joined`: the seed answered with the nodes it knows.
+ * - `other-cluster`: the seed has another cluster identity. `members` is a sample of its cluster.
  * - `self`: the seed is this very node (421).
  * - `id-taken`: the seed has the id of this node, and is another one (409).
  * - `turned-away`: the seed lives and does not admit this node, for example because it has another secret (403).
@@ -53,6 +62,7 @@ export type ReplicaOutcome<Op extends ReplicaOp = ReplicaOp> =
  */
 export type BootstrapOutcome =
   | { readonly kind: 'joined'; readonly answer: BootstrapAnswer }
+  | { readonly kind: 'other-cluster'; readonly cluster: OtherCluster; readonly members: readonly NodeInfo[] }
   | { readonly kind: 'self' }
   | { readonly kind: 'id-taken' }
   | { readonly kind: 'turned-away'; readonly reason: string }
@@ -76,7 +86,7 @@ export interface Transport {
    * one. Gives up after `timeoutMs`, or later by `patience`, or when `signal` aborts.
    */
   bootstrap(
-    seed: HostPort,
+    seed: Seed,
     request: BootstrapRequest,
     timeoutMs: number,
     signal?: AbortSignal,

@@ -1,5 +1,5 @@
+import type { Belonging } from '../belonging/belonging.js';
 import type { ClusterClock } from '../cluster-clock.js';
-import type { FirstSearch } from '../first-search.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Counter, Log, Timer } from '../ports/ports.js';
 import { AntiEntropySession, type Ask, type OneWay, type SessionOutcome } from './anti-entropy-session.js';
@@ -35,6 +35,8 @@ export const LEFT_ALONE_MS = 60_000;
  * milliseconds.
  */
 export const GIVE_UP_MS = 30_000;
+
+type Settling = Pick<Belonging, 'isSettled' | 'settled'>;
 
 /** Another replica that this node can compare with. */
 export interface Partner {
@@ -122,12 +124,12 @@ export class AntiEntropy {
     ports: Omit<GossipPorts, 'store' | 'transport'>,
     local: LocalReplica,
     partners: Partners,
-    firstSearch?: FirstSearch,
+    belonging?: Settling,
   ) {
     this.#ports = ports;
     this.#local = local;
     this.#partners = partners;
-    this.#catchUp = new CatchUp(ports, partners, firstSearch);
+    this.#catchUp = new CatchUp(ports, partners, belonging);
     const counter = (outcome: SessionOutcome): Counter =>
       ports.metrics.counter('repram_repair_sessions_total', 'Comparisons with another replica, by outcome.', {
         outcome,
@@ -199,12 +201,8 @@ export class AntiEntropy {
     return this.#ports.clock.monotonicMs() - this.#startedMs;
   }
 
-  /**
-   * This node has met another of its enclave. Where it began alone, and the other belonged to a cluster before, that is
-   * the cluster that was there: this node has to catch up with it.
-   */
-  met(isNew: boolean): void {
-    if (this.#catchUp.met(isNew)) this.compareWithin(0);
+  catchUpAgain(): void {
+    if (this.#catchUp.reopen()) this.compareWithin(0);
   }
 
   /** Writes may be missing somewhere: for a while, sessions follow each other faster; the next one with `partner`. */
@@ -320,24 +318,22 @@ class CatchUp {
   readonly #startedMs: number;
   #end: () => void = () => undefined;
   #isActive = true;
-  readonly #firstSearch: FirstSearch | undefined;
+  readonly #belonging: Settling | undefined;
   #isOver = false;
-  /** Whether no other replica has been there since the start. */
-  #isAlone = true;
   #progressedMs: number;
   /** Entries that were lacking, of partners that were gone through. */
   #keys = 0;
   #hasCompared = false;
 
-  /** @param firstSearch a node that has not looked for the others does not know that it is alone */
-  constructor(ports: Pick<GossipPorts, 'clock' | 'log'>, partners: Partners, firstSearch: FirstSearch | undefined) {
+  /** @param belonging a node that has not looked for the others does not know that it is alone */
+  constructor(ports: Pick<GossipPorts, 'clock' | 'log'>, partners: Partners, belonging: Settling | undefined) {
     this.#clock = ports.clock;
     this.#log = ports.log;
     this.#partners = partners;
     this.#startedMs = ports.clock.monotonicMs();
     this.#progressedMs = this.#startedMs;
-    this.#firstSearch = firstSearch;
-    void firstSearch?.over.then(() => {
+    this.#belonging = belonging;
+    void belonging?.settled.then(() => {
       this.#progressedMs = this.#clock.monotonicMs();
     });
     this.over = new Promise((resolve) => {
@@ -355,11 +351,9 @@ class CatchUp {
     this.#isActive = false;
   }
 
-  /** Returns whether there is something to catch up with after all. */
-  met(isNew: boolean): boolean {
-    const wasAlone = this.#isAlone;
-    this.#isAlone = false;
-    if (!wasAlone || isNew || !this.#isOver) return false;
+  /** Returns false if the catch-up is still under way. */
+  reopen(): boolean {
+    if (!this.#isOver) return false;
     this.#isOver = false;
     this.#progressedMs = this.#clock.monotonicMs();
     return true;
@@ -383,7 +377,7 @@ class CatchUp {
     if (members > 0 && !this.#hasCompared && this.#partners.mustTell) return { kind: 'comparing', members };
     const givesUpMs = Math.max(this.#progressedMs, movedMs) + GIVE_UP_MS - this.#clock.monotonicMs();
     if (members > 0 && givesUpMs > 0) return { kind: 'comparing', members, givesUpMs };
-    if (this.#firstSearch?.isOver === false || (left.length === 0 && !this.#isActive)) return { kind: 'looking' };
+    if (this.#belonging?.isSettled === false || (left.length === 0 && !this.#isActive)) return { kind: 'looking' };
     this.#isOver = true;
     this.#end();
     this.#tell(left);

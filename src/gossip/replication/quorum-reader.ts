@@ -1,9 +1,9 @@
+import type { Belonging } from '../belonging/belonging.js';
 import { countsForQuorum, type Member, speaksExtension } from '../membership/member.js';
 import type { MemberTable } from '../membership/member-table.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { type Counter, shuffled, type Uplink } from '../ports/ports.js';
 import type { Entry } from '../ports/store.js';
-import type { Joiner } from '../topology/joiner.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
 import type { ConditionalWriter } from '../voting/conditional-writer.js';
 import { forwards, type QuorumOptions, readQuorumSize } from './quorum.js';
@@ -57,14 +57,14 @@ export class QuorumReader {
   readonly #client: ReplicaClient;
   readonly #applier: Applier;
   readonly #decisions: Decisions;
-  readonly #joiner: Pick<Joiner, 'arrival' | 'mayBeAlone'>;
+  readonly #belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>;
   readonly #outcomes: Readonly<Record<ReadOutcome['kind'], Counter>>;
   readonly #repaired: Counter;
   #uplink: Uplink | undefined;
   #pending = 0;
 
   /**
-   * @param joiner reads wait for its word: this node does not take itself for the only replica before
+   * @param belonging reads wait for its word: this node does not take itself for the only replica before
    */
   constructor(
     ports: GossipPorts,
@@ -73,7 +73,7 @@ export class QuorumReader {
     client: ReplicaClient,
     applier: Applier,
     decisions: Decisions,
-    joiner: Pick<Joiner, 'arrival' | 'mayBeAlone'>,
+    belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>,
   ) {
     this.#ports = ports;
     this.#options = options;
@@ -81,7 +81,7 @@ export class QuorumReader {
     this.#client = client;
     this.#applier = applier;
     this.#decisions = decisions;
-    this.#joiner = joiner;
+    this.#belonging = belonging;
     const { metrics } = ports;
     const outcome = (name: ReadOutcome['kind']) =>
       metrics.counter('repram_quorum_reads_total', 'Reads of clients on quorum, by outcome.', { outcome: name });
@@ -113,7 +113,7 @@ export class QuorumReader {
   async #read(key: string): Promise<ReadOutcome> {
     if (this.#pending >= MAX_PENDING_READS) return { kind: 'overloaded' };
     this.#pending++;
-    await this.#joiner.arrival(this.#options.timeoutMs);
+    await this.#belonging.arrival(this.#options.timeoutMs);
     const uplink = this.#uplink;
     const outcome = uplink === undefined ? await this.#askAll(key) : await this.#askUplink(uplink, key);
     this.#pending--;
@@ -142,7 +142,7 @@ export class QuorumReader {
     const { replication, timeoutMs } = this.#options;
     const peers = members.enclavePeers();
     const others = readQuorumSize(members.replicaCount(), replication) - members.ownCopies;
-    const needed = members.ownCopies + (this.#joiner.mayBeAlone ? others : Math.max(1, others));
+    const needed = members.ownCopies + (this.#belonging.mayBeAlone ? others : Math.max(1, others));
     const askable = peers.filter((member) => countsForQuorum(member) && speaksExtension(member));
     const reading = new Reading(this.#ports.store.lastVersion(key), members.ownCopies);
     if (needed === members.ownCopies) return this.#conclude(key, reading);

@@ -1,4 +1,4 @@
-import type { FirstSearch } from '../first-search.js';
+import type { Belonging } from '../belonging/belonging.js';
 import {
   incarnationOf,
   isCapable,
@@ -41,6 +41,8 @@ const SPREAD_MS = 5;
  * For so long after its own start, a node takes no member for a newcomer, in milliseconds: they all start together.
  */
 const YOUNG_MS = 15_000;
+/** How long the two sides of a merge are given to exchange their values, before a rollout may go on. */
+const MERGING_MS = 30_000;
 
 /** Makes the members of an enclave equal again, by comparing. Older nodes, which do not compare, are sent again what they missed. */
 export class Repair {
@@ -55,6 +57,7 @@ export class Repair {
   readonly #replication: number;
   #lastDuty: LastDuty | undefined;
   #isStopping = false;
+  #mergedMs = Number.NEGATIVE_INFINITY;
 
   /** @param replication copies that the operator wants of each value */
   constructor(
@@ -63,7 +66,7 @@ export class Repair {
     local: LocalReplica,
     client: ReplicaClient,
     replication: number,
-    firstSearch?: FirstSearch,
+    belonging: Pick<Belonging, 'isSettled' | 'settled'>,
   ) {
     this.#ports = ports;
     this.#peers = peers;
@@ -71,7 +74,7 @@ export class Repair {
     this.#client = client;
     this.#replication = replication;
     this.#partners = new MemberPartners(ports, peers.members, client);
-    this.#antiEntropy = new AntiEntropy(ports, local, this.#partners, firstSearch);
+    this.#antiEntropy = new AntiEntropy(ports, local, this.#partners, belonging);
     this.hints = new HintedHandoff(ports, peers);
     ports.metrics.gauge(
       'repram_repair_ranges_left',
@@ -103,6 +106,23 @@ export class Repair {
   /** Resolves when this node holds what its enclave holds, as far as it can find out. */
   get caughtUp(): Promise<void> {
     return this.#antiEntropy.caughtUp;
+  }
+
+  /** This node was alone and has found its enclave. It isn't ready until it holds that enclave's values. */
+  catchUpAgain(): void {
+    this.#antiEntropy.catchUpAgain();
+  }
+
+  /** Whether two clusters, or two halves of one, have just merged and may not hold each other's values yet. */
+  get isMerging(): boolean {
+    return this.#ports.clock.monotonicMs() - this.#mergedMs < MERGING_MS;
+  }
+
+  /** The members that join after a merge aren't catching up, so they aren't left alone as newcomers are. */
+  merged(): void {
+    this.#mergedMs = this.#ports.clock.monotonicMs();
+    this.#partners.forgetNewcomers();
+    this.#antiEntropy.hurry();
   }
 
   /** For a while, sessions follow each other faster. */
@@ -154,9 +174,8 @@ export class Repair {
   #memberChanged(event: MemberEvent): void {
     const { kind, member } = event;
     if (member.enclave !== this.#peers.self.enclave) return;
-    this.#partners.memberChanged(event, this.#antiEntropy.ageMs < YOUNG_MS);
-    const isSeeking = member.extension?.seeking === true;
-    if (isSeeking || isCapable(member)) this.#antiEntropy.met(isSeeking);
+    const ageMs = Math.min(this.#antiEntropy.ageMs, this.#ports.clock.monotonicMs() - this.#mergedMs);
+    this.#partners.memberChanged(event, ageMs < YOUNG_MS);
     if (kind === 'evicted' || isGone(member)) this.#antiEntropy.forget(member.id);
     if (isGone(member)) this.hints.forget(member.id);
     if (ALARMING.has(kind)) this.#antiEntropy.hurry();
@@ -246,7 +265,7 @@ class MemberPartners implements Partners {
     this.#hasHeldAll ||= this.unheld === 0 && this.awaited().length === 0;
   }
 
-  /** @param isYoung whether this node itself has started lately: then all members join, and none is a newcomer */
+  /** @param isYoung whether this node has started or merged lately: then all members join, and none is a newcomer */
   memberChanged({ kind, member }: MemberEvent, isYoung: boolean): void {
     if (!isYoung && (kind === 'joined' || kind === 'restarted')) {
       this.#newcomers.set(member.id, this.#clock.monotonicMs() + this.#leftAloneMs(member));
@@ -254,6 +273,10 @@ class MemberPartners implements Partners {
     if (kind !== 'evicted' && !isGone(member)) return;
     this.#newcomers.delete(member.id);
     this.#unheld.delete(member.id);
+  }
+
+  forgetNewcomers(): void {
+    this.#newcomers.clear();
   }
 
   /** Whether this node still has to compare with the member. */

@@ -25,6 +25,7 @@ const REASONS = {
   aborted: 'this node has closed the connection',
   overflow: 'too much is on its way there already',
   misdirected: 'another node answers at its address',
+  foreign: 'a node of another cluster answers at its address',
   stale: 'its answer came too late to count',
   busy: 'it has too much to do',
   unreadable: 'its answer cannot be read, or is not signed with a secret of this node',
@@ -102,8 +103,8 @@ export class ReplicaClient {
   ): Promise<ReplicaOutcome<Op>> {
     const { address } = member;
     const { self, members } = this.#peers;
-    const { id: from, enclave, cluster } = self;
-    const asker = { from, enclave, ...(cluster !== undefined && { cluster }) };
+    const { id: from, instance, enclave, cluster } = self;
+    const asker = { from, instance, enclave, ...(cluster !== undefined && { cluster }) };
     const request: ReplicaRequest<Op> = { ...question, ...asker, ...this.#ports.clock.sent() };
     const outcome = await this.#ports.transport.ask<Op>(address, request, timeoutMs);
     if (outcome.kind !== 'ok') return outcome;

@@ -1,5 +1,5 @@
 import type { ClusterClock } from '../cluster-clock.js';
-import { isGone, type Member } from '../membership/member.js';
+import { isGone, type Member, mayBeProcessOf } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Counter } from '../ports/ports.js';
@@ -93,7 +93,7 @@ export class ReplicaHandler {
     const asker = members.get(request.from);
     const isElsewhere = request.enclave !== enclave || (asker !== undefined && asker.enclave !== enclave);
     const isRefused = isElsewhere || isForeign(self, request);
-    const isMember = asker !== undefined && !isGone(asker);
+    const isMember = asker !== undefined && !isGone(asker) && mayBeProcessOf(asker, request.instance);
     if (isRefused || !(isMember || this.#isParting(request, asker))) {
       this.#refused.inc();
       return { kind: isRefused ? 'foreign' : 'stranger' };

@@ -94,6 +94,8 @@ export interface Sent {
 export type ReplicaRequest<Op extends ReplicaOp = ReplicaOp> = QuestionOf<Op> &
   Sent & {
     readonly from: string;
+    /** The asker's process. Earlier releases and transients don't send it. */
+    readonly instance?: string;
     readonly enclave: string;
     /** The name of the asker's cluster, where it has one. */
     readonly cluster?: string;

@@ -1,3 +1,4 @@
+import type { Belonging } from '../belonging/belonging.js';
 import { faultOf } from '../error.js';
 import {
   countsForQuorum,
@@ -11,7 +12,6 @@ import type { Peers } from '../peers.js';
 import type { Clock, Counter, Log, Ports, Uplink } from '../ports/ports.js';
 import type { Entry } from '../ports/store.js';
 import { Deadlines } from '../timers.js';
-import type { Joiner } from '../topology/joiner.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';
 import { forwards, quorumSize } from './quorum.js';
 import type { Applier } from './receiver.js';
@@ -124,7 +124,7 @@ export class Writer {
   readonly #applier: Applier;
   readonly #repair: Repair;
   readonly #spreader: Spreader;
-  readonly #joiner: Joiner;
+  readonly #belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>;
   /** Bounded by `MAX_PENDING_WRITES`. */
   readonly #pending: Deadlines<PendingWrite>;
   /** Those of them that older members are sent too, who acknowledge by the id of the write. */
@@ -136,7 +136,7 @@ export class Writer {
   #uplink: Uplink | undefined;
   readonly #outcomes: Readonly<Record<WriteOutcome, Counter>>;
 
-  /** @param joiner knows whether others are there: without them this node's own copy is no quorum */
+  /** @param belonging knows whether others are there: without them this node's own copy is no quorum */
   constructor(
     ports: Ports,
     options: WriterOptions,
@@ -144,7 +144,7 @@ export class Writer {
     applier: Applier,
     repair: Repair,
     spreader: Spreader,
-    joiner: Joiner,
+    belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>,
   ) {
     this.#clock = ports.clock;
     this.#log = ports.log;
@@ -153,7 +153,7 @@ export class Writer {
     this.#applier = applier;
     this.#repair = repair;
     this.#spreader = spreader;
-    this.#joiner = joiner;
+    this.#belonging = belonging;
     this.#pending = new Deadlines(ports.clock, options.writeTimeoutMs, (write) => write.settle(false));
     const outcome = (name: WriteOutcome) =>
       ports.metrics.counter('repram_writes_total', 'Writes of clients, by outcome.', { outcome: name });
@@ -209,7 +209,7 @@ export class Writer {
     };
     if (this.#pending.size + this.#held >= MAX_PENDING_WRITES) return done('overloaded', undefined);
     if (this.#uplink?.hasCapacity === false) return done('overloaded', undefined);
-    const arrival = this.#joiner.arrival(this.#options.writeTimeoutMs);
+    const arrival = this.#belonging.arrival(this.#options.writeTimeoutMs);
     if (arrival === undefined) return this.#write(key, bytes, ttlSeconds, done);
     this.#held++;
     void arrival.then(() => {
@@ -273,7 +273,7 @@ export class Writer {
     for (const member of newcomers) this.#repair.missed(member, message.key);
     if (needed === 0 || voters.length < needed) {
       this.#spreader.begin({ message }, needed);
-      return onSettled(needed === 0 && this.#joiner.mayBeAlone);
+      return onSettled(needed === 0 && this.#belonging.mayBeAlone);
     }
     const write = new PendingWrite(needed, forwards(voters.length) ? undefined : voters, (reached) => {
       this.#pending.delete(deadline);

@@ -1,19 +1,20 @@
 import { sameHostPort } from '../address.js';
+import type { Belonging } from '../belonging/belonging.js';
 import { incarnationOf, isLive, memberInfo } from '../membership/member.js';
 import { wordToRemoved } from '../membership/tombstones.js';
 import { addressOf, isSameProcess } from '../membership/transitions.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Counter } from '../ports/ports.js';
+import { type Counter, sample } from '../ports/ports.js';
 import { isForeign, selfInfo } from '../self.js';
-import type { BootstrapAnswer, BootstrapRequest, NodeInfo } from '../wire/message.js';
+import type { BootstrapAnswer, BootstrapRequest, JoinerLinks, NodeInfo } from '../wire/message.js';
 import { isDialable } from '../wire/node-info.js';
 import { type JoinTokens, TOKEN_FAULTS } from './join-tokens.js';
 
 /**
- * - `welcome`: the joiner is a member, and the answer lists all nodes. Two joiners are answered alike without being
- *   members: one that asked to be dialled back and could not be, which is told so; and an older one that names no
- *   address to dial, which attaches to a listed node.
+ * - `welcome`: the joiner is a member, and the answer lists all nodes. Three kinds of joiners get this answer without
+ *   becoming members: one with another identity, one that could not be dialled back, and an older one without an
+ *   address, which attaches to a listed node.
  * - `self`: the joiner is this very node, which found itself among its seeds.
  * - `id-taken`: the joiner has the id of this node, and is another one.
  * - `refused`: the member table is full, the joiner names this node's address, or an operator removed it.
@@ -34,6 +35,11 @@ export const MAX_DIAL_BACKS = 256;
 /** How long a joiner has to answer when it is dialled back, in milliseconds. */
 const DIAL_BACK_MS = 1500;
 
+/** The maximum number of members that are named to a node with another identity. */
+const MAX_SAMPLED = 16;
+
+const NO_LINKS: JoinerLinks = { isSeed: false, seedDigests: [] };
+
 /** Stands for a removed process whose instance nobody knows. Instances are hexadecimal digits. */
 const UNKNOWN_INSTANCE = 'unknown';
 
@@ -41,12 +47,14 @@ const UNKNOWN_INSTANCE = 'unknown';
 export class JoinAdmission {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
+  readonly #belonging: Belonging;
   readonly #tokens: JoinTokens | undefined;
   readonly #busy: Counter;
   #dialBacks = 0;
 
   /** @param tokens where unknown nodes need one */
-  constructor(ports: GossipPorts, peers: Peers, tokens?: JoinTokens) {
+  constructor(ports: GossipPorts, peers: Peers, belonging: Belonging, tokens?: JoinTokens) {
+    this.#belonging = belonging;
     this.#ports = ports;
     this.#peers = peers;
     this.#tokens = tokens;
@@ -56,13 +64,31 @@ export class JoinAdmission {
     );
   }
 
-  /** Answers a joiner. The answer comes at once unless the joiner asks to be dialled back first. Never rejects. */
+  /** Answers a joiner. Never rejects. */
   receive(request: BootstrapRequest): JoinDecision | Promise<JoinDecision> {
     const { cluster } = this.#peers.self;
     if (cluster !== undefined && isForeign(this.#peers.self, request.extension)) {
       this.#peers.members.learn(infoOf(request), 'direct');
       return { kind: 'foreign', cluster };
     }
+    const joiner = infoOf(request);
+    // A new process with this node's id has no identity yet, and has to hear that the id is taken.
+    const isTwin = joiner.id === this.#peers.self.id && !request.extension?.identity?.id;
+    return isTwin || !this.#peers.members.hasOtherIdentity(joiner) ? this.#admit(request) : this.#receiveOther(request);
+  }
+
+  /** The joiner has another identity. Either this node joins the joiner's cluster, or it describes its own. */
+  async #receiveOther(request: BootstrapRequest): Promise<JoinDecision> {
+    const { self, members } = this.#peers;
+    const joiner = infoOf(request);
+    const links = request.links ?? NO_LINKS;
+    const close = this.#belonging.called(joiner, links);
+    if (close !== undefined) return Promise.resolve(this.#admit(request)).finally(close);
+    const peers = [...sample(this.#ports.rng, members.live(), MAX_SAMPLED).map(memberInfo), selfInfo(self)];
+    return { kind: 'welcome', answer: { peers, other: this.#belonging.describeTo(joiner, links) } };
+  }
+
+  #admit(request: BootstrapRequest): JoinDecision | Promise<JoinDecision> {
     if (!request.wantsReach || request.nodeId === this.#peers.self.id) return this.#receive(request);
     if (this.#hasAnswered(infoOf(request))) return withReach(this.#receive(request));
     if (this.#dialBacks < MAX_DIAL_BACKS) return this.#receiveAfterLook(request);

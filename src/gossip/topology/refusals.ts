@@ -1,11 +1,10 @@
 import { TOKEN_FAULTS } from './join-tokens.js';
 
 /**
- * Why a seed that answers does not admit this node. `itself`: the seed is this very node. `token`: no member knows this
- * node, and it has no join token that counts.
+ * Why a running seed rejects this node. `token`: no member knows this node, and it has no valid join token.
  */
 export interface Refusal {
-  readonly cause: 'itself' | 'id-taken' | 'secret' | 'tls' | 'cluster' | 'token' | 'refused';
+  readonly cause: 'id-taken' | 'secret' | 'tls' | 'cluster' | 'token' | 'refused';
   /** For people: what is wrong with the seed. */
   readonly detail: string;
 }

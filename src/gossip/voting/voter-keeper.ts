@@ -180,7 +180,7 @@ export class VoterKeeper {
 
   /** Returns when to look again, in milliseconds. */
   async #improve(): Promise<number | undefined> {
-    if (this.#peers.self.seeking) return AGAIN_MS;
+    if (!this.#voters.isSettled) return AGAIN_MS;
     if (this.#voters.list === undefined) await this.#askForList();
     const list = this.#voters.list;
     if (list === undefined) return this.#begin(0);

@@ -1,4 +1,5 @@
 import { formatHostPort } from '../address.js';
+import type { Belonging } from '../belonging/belonging.js';
 import { isGone, isLive } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
@@ -48,6 +49,7 @@ export class Voters implements VotersView, ElectorView {
   readonly #client: ReplicaClient;
   readonly #registers: Registers;
   readonly #memory: ClaimsMemory;
+  readonly #belonging: Pick<Belonging, 'isSettled'>;
   /** This node's own, as voters have it. */
   readonly #address: string;
   #list: VoterList | undefined;
@@ -65,7 +67,15 @@ export class Voters implements VotersView, ElectorView {
   /** The last list under which this node could vote. It remembers all that was decided until then. */
   #lastVoted: VoterList | undefined;
 
-  constructor(ports: GossipPorts, peers: Peers, client: ReplicaClient, registers: Registers, memory: ClaimsMemory) {
+  constructor(
+    ports: GossipPorts,
+    peers: Peers,
+    client: ReplicaClient,
+    registers: Registers,
+    memory: ClaimsMemory,
+    belonging: Pick<Belonging, 'isSettled'>,
+  ) {
+    this.#belonging = belonging;
     this.#ports = ports;
     this.#peers = peers;
     this.#client = client;
@@ -82,6 +92,11 @@ export class Voters implements VotersView, ElectorView {
 
   get list(): VoterList | undefined {
     return this.#list;
+  }
+
+  /** A node that doesn't know its cluster yet neither votes nor starts a list. */
+  get isSettled(): boolean {
+    return this.#belonging.isSettled;
   }
 
   get knowsAll(): boolean {
@@ -242,7 +257,7 @@ export class Voters implements VotersView, ElectorView {
    */
   isPrepared(): boolean {
     const list = this.#list;
-    if (this.isLeaving || this.#peers.self.seeking || list === undefined || this.isLost) return false;
+    if (this.isLeaving || !this.isSettled || list === undefined || this.isLost) return false;
     if (isIn(list.voters, this.#peers.self)) return this.#knowsAll;
     const isRecent = this.#ports.clock.monotonicMs() - this.#preparedMs < PREPARED_MS;
     if (!isRecent && !this.#isPreparing) void this.#prepare(list);

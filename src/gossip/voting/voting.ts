@@ -1,3 +1,4 @@
+import type { Belonging } from '../belonging/belonging.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Entry } from '../ports/store.js';
@@ -27,11 +28,19 @@ export class Voting {
     ports: GossipPorts,
     peers: Peers,
     client: ReplicaClient,
+    belonging: Pick<Belonging, 'isSettled'>,
     options: VotingOptions,
     spread: (entry: Entry) => void,
   ) {
     const registers = new Registers(ports, (key) => void this.decider.decide(key, RECALL));
-    this.voters = new Voters(ports, peers, client, registers, new ClaimsMemory(ports.clock, options.claimsFile));
+    this.voters = new Voters(
+      ports,
+      peers,
+      client,
+      registers,
+      new ClaimsMemory(ports.clock, options.claimsFile),
+      belonging,
+    );
     this.keeper = new VoterKeeper(ports, peers, client, this.voters);
     const polls = new Polls(ports.clock, peers, this.voters);
     this.decider = new Decider(ports, peers.self, polls, options.timeoutMs, spread);

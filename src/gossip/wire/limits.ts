@@ -48,6 +48,11 @@ export const MAX_TOKEN_TEXT_BYTES: number = 4 * MAX_JOIN_TOKEN_BYTES;
 export const MAX_BOOTSTRAP_ANSWER_BYTES: number = 4 * 1024 * 1024;
 export const MAX_BOOTSTRAP_PEERS = 10_000;
 
+/** The maximum number of hashes of its seed lists that a joiner sends. */
+export const MAX_SEED_DIGESTS = 8;
+/** The largest 32-bit hash. */
+export const MAX_HASH: number = 2 ** 32 - 1;
+
 /** Most JSON values in a bootstrap answer: sixteen a peer, where eight are in use. */
 export const MAX_BOOTSTRAP_ANSWER_VALUES: number = 16 * MAX_BOOTSTRAP_PEERS;
 

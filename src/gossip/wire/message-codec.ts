@@ -3,6 +3,7 @@ import {
   MAX_CAPACITY,
   MAX_GROUP_BYTES,
   MAX_GROUP_SIZE,
+  MAX_HASH,
   MAX_INSTANCE_BYTES,
   MAX_MESSAGE_BYTES,
   MAX_MESSAGE_VALUES,
@@ -144,9 +145,6 @@ export type MessageError = 'Invalid JSON' | `Invalid message: ${string}`;
 export type MessageResult =
   | { readonly ok: true; readonly message: DecodedMessage }
   | { readonly ok: false; readonly error: MessageError };
-
-/** The largest hash of 32 bits. */
-const MAX_HASH = 2 ** 32 - 1;
 
 const BOUNDS = { maxBytes: MAX_MESSAGE_BYTES, maxValues: MAX_MESSAGE_VALUES };
 const PUTS_BOUNDS = { maxBytes: MAX_MESSAGE_BYTES, maxValues: MAX_PUTS_VALUES };

@@ -27,6 +27,8 @@ export interface NodeExtension {
   readonly instance: string;
   /** The name of its cluster; absent where it has none, or is spoken of by a node that does not know names. */
   readonly cluster?: string;
+  /** Absent for earlier releases, and in what they pass on. */
+  readonly identity?: ClusterIdentity;
   /** It takes several writes in one message, and passes them on (`spreads`); absent for former versions. */
   readonly spreads?: true;
   /** Its place in a group of managers, where it has taken one. */
@@ -37,6 +39,16 @@ export interface NodeExtension {
   readonly moves?: true;
   /** It does not know yet whether there is a cluster for it. Nobody has found one by meeting it. */
   readonly seeking?: true;
+  /** It is seeking, and waits for the members that its data directory remembers. */
+  readonly returning?: true;
+}
+
+/** What tells one cluster from another (`x.cluster_id`, `x.epoch`). */
+export interface ClusterIdentity {
+  /** Random. Empty while the node has no cluster. */
+  readonly id: string;
+  /** Rises when clusters merge, so that the identity of the merged cluster outranks the old ones. */
+  readonly epoch: number;
 }
 
 /** A place in a group of managers, and who holds it since when. */
@@ -102,6 +114,7 @@ export interface Task {
  * - `heard`: the latest sign of life of a suspect that is known.
  * - `left`: it said that it leaves.
  * - `removed`: an operator removed it.
+ * - `restored`: that removal is undone, because two halves of the cluster had removed each other.
  * - `task`: how a task of the cluster stands.
  */
 export type MembershipUpdate =
@@ -115,7 +128,7 @@ export type MembershipUpdate =
     }
   | { readonly kind: 'heard'; readonly id: string; readonly incarnation: number; readonly silentMs: number }
   | { readonly kind: 'left'; readonly id: string; readonly incarnation: number }
-  | { readonly kind: 'removed'; readonly tombstone: Tombstone }
+  | { readonly kind: 'removed' | 'restored'; readonly tombstone: Tombstone }
   | { readonly kind: 'task'; readonly task: Task };
 
 /**
@@ -357,11 +370,36 @@ export interface BootstrapRequest {
   readonly clockMs?: number;
   /** The join token that the joiner was given (`x.token`). */
   readonly token?: string;
+  /** Absent for earlier releases. */
+  readonly links?: JoinerLinks;
+}
+
+/** Why a node asks at this address. It matters only if the two nodes have different identities. */
+export interface JoinerLinks {
+  /** The address is one of the joiner's configured seeds (`x.seed`). */
+  readonly isSeed: boolean;
+  /** The id of the member that the joiner last knew at this address (`x.expects`). */
+  readonly expects?: string | undefined;
+  /** Hashes of the joiner's seed lists (`x.seeds`). */
+  readonly seedDigests: readonly number[];
+}
+
+/** What a seed tells a joiner that has another identity (`x.other`). */
+export interface OtherCluster {
+  readonly identity: ClusterIdentity;
+  /** The seed started this cluster because it found no other. */
+  readonly isProvisional: boolean;
+  /** The joiner was a member at the same address, or that address is one of the seed's own seeds. */
+  readonly knowsYou: boolean;
+  /** The seed is configured for the joiner's cluster: one of its seeds is there, or both have the same seeds. */
+  readonly wantsYou: boolean;
 }
 
 /** The nodes a seed knows, itself and the joiner included. Malformed entries have been left out. */
 export interface BootstrapAnswer {
   readonly peers: readonly NodeInfo[];
+  /** Set if the joiner was not admitted because it has another identity. `peers` is only a sample then. */
+  readonly other?: OtherCluster;
   /** Whether the seed could dial the joiner, where it was asked (`x.reachable`). If not, it has not taken it in. */
   readonly reachable?: boolean;
   /** The time of the cluster, above that of every write that the seed knows of (`x.at`). */

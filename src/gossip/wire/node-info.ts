@@ -1,4 +1,13 @@
-import { decodeBase64, encodeBase64, FieldReader, isCount, isJsonObject, parseJsonObject } from './fields.js';
+import {
+  decodeBase64,
+  encodeBase64,
+  FieldReader,
+  isCount,
+  isJsonObject,
+  isName,
+  type JsonObject,
+  parseJsonObject,
+} from './fields.js';
 import {
   MAX_BOOTSTRAP_ANSWER_BYTES,
   MAX_BOOTSTRAP_ANSWER_VALUES,
@@ -6,17 +15,22 @@ import {
   MAX_BOOTSTRAP_REQUEST_BYTES,
   MAX_GROUP_BYTES,
   MAX_GROUP_SIZE,
+  MAX_HASH,
   MAX_INSTANCE_BYTES,
   MAX_JOIN_TOKEN_BYTES,
   MAX_MESSAGE_VALUES,
+  MAX_SEED_DIGESTS,
   MAX_TIMESTAMP_MS,
 } from './limits.js';
 import type {
   BootstrapAnswer,
   BootstrapRequest,
+  ClusterIdentity,
+  JoinerLinks,
   MembershipUpdate,
   NodeExtension,
   NodeInfo,
+  OtherCluster,
   Seat,
   ViewDigest,
 } from './message.js';
@@ -28,7 +42,7 @@ export interface NodeInfoJson {
   readonly port: number;
   readonly http_port: number;
   readonly enclave: string;
-  readonly x: NodeExtension | undefined;
+  readonly x: JsonObject | undefined;
 }
 
 export function readNodeInfo(fields: FieldReader): NodeInfo {
@@ -59,12 +73,26 @@ export function readNodeExtension(fields: FieldReader): NodeExtension {
     incarnation: fields.count('incarnation', Number.MAX_SAFE_INTEGER),
     instance: fields.id('instance', MAX_INSTANCE_BYTES),
     ...readCluster(fields),
+    ...readIdentity(fields),
     ...(fields.flag('spreads') && { spreads: true }),
     ...readSeatOf(fields),
     ...(fields.flag('learner') && { learner: true }),
     ...(fields.flag('moves') && { moves: true }),
     ...(fields.flag('seeking') && { seeking: true }),
+    ...(fields.flag('returning') && { returning: true }),
   };
+}
+
+export function readIdentity(fields: FieldReader): { readonly identity?: ClusterIdentity } {
+  if (!fields.has('cluster_id')) return {};
+  const id = fields.certain('cluster_id', (value) =>
+    value === '' || isName(value, MAX_INSTANCE_BYTES) ? value : undefined,
+  );
+  return { identity: { id: id ?? '', epoch: fields.optionalCount('epoch', Number.MAX_SAFE_INTEGER) } };
+}
+
+function identityJson({ id, epoch }: ClusterIdentity): JsonObject {
+  return { cluster_id: id, ...(epoch > 0 && { epoch }) };
 }
 
 /** What stands there may be of a later version: then it is as if nothing did. */
@@ -104,18 +132,20 @@ export function nodeInfoJson(info: NodeInfo): NodeInfoJson {
   };
 }
 
-export function nodeExtensionJson(extension: NodeExtension | undefined): NodeExtension | undefined {
+export function nodeExtensionJson(extension: NodeExtension | undefined): JsonObject | undefined {
   if (extension === undefined) return undefined;
-  const { incarnation, instance, cluster, spreads, seat, learner, moves, seeking } = extension;
+  const { incarnation, instance, cluster, identity, spreads, seat, learner, moves, seeking, returning } = extension;
   return {
     incarnation,
     instance,
     ...(cluster !== undefined && { cluster }),
+    ...(identity && identityJson(identity)),
     ...(spreads && { spreads }),
     ...(seat && { seat }),
     ...(learner && { learner }),
     ...(moves && { moves }),
     ...(seeking && { seeking }),
+    ...(returning && { returning }),
   };
 }
 
@@ -214,7 +244,7 @@ export function decodeBootstrapRequest(bytes: Uint8Array): BootstrapRequestResul
   return { ok: true, request: { ...request, ...extension } };
 }
 
-type JoinerExtension = Pick<BootstrapRequest, 'extension' | 'wantsReach' | 'clockMs' | 'token'>;
+type JoinerExtension = Pick<BootstrapRequest, 'extension' | 'wantsReach' | 'clockMs' | 'token' | 'links'>;
 
 function readJoinerExtension(x: FieldReader): JoinerExtension {
   return {
@@ -222,6 +252,17 @@ function readJoinerExtension(x: FieldReader): JoinerExtension {
     ...(x.flag('reach') && { wantsReach: true }),
     ...(x.has('clock') && { clockMs: x.count('clock', MAX_TIMESTAMP_MS) }),
     ...(x.has('token') && { token: x.id('token', MAX_JOIN_TOKEN_BYTES) }),
+    ...(x.has('seeds') && { links: readLinks(x) }),
+  };
+}
+
+function readLinks(x: FieldReader): JoinerLinks {
+  const digests = x.list('seeds').slice(0, MAX_SEED_DIGESTS);
+  const expects = x.optionalId('expects');
+  return {
+    isSeed: x.flag('seed'),
+    ...(expects !== '' && { expects }),
+    seedDigests: digests.filter((digest) => isCount(digest, MAX_HASH)),
   };
 }
 
@@ -238,6 +279,9 @@ export function encodeBootstrapRequest(request: BootstrapRequest): Uint8Array {
         reach: request.wantsReach,
         clock: request.clockMs,
         token: request.token,
+        seed: request.links?.isSeed || undefined,
+        expects: request.links?.expects,
+        seeds: request.links?.seedDigests,
       },
     }),
   );
@@ -258,17 +302,33 @@ export function decodeBootstrapAnswer(bytes: Uint8Array): BootstrapAnswerResult 
   return { ok: true, answer: { peers: nodes, ...readAnswerExtension(object['x']) }, skipped };
 }
 
-export function encodeBootstrapAnswer({ peers, reachable, atMs, clockMs }: BootstrapAnswer): Uint8Array {
-  const isExtended = reachable !== undefined || atMs !== undefined;
-  const x = isExtended ? { reachable, at: atMs, clock: clockMs } : undefined;
+export function encodeBootstrapAnswer({ peers, other, reachable, atMs, clockMs }: BootstrapAnswer): Uint8Array {
+  const isExtended = reachable !== undefined || atMs !== undefined || other !== undefined;
+  const x = isExtended ? { reachable, at: atMs, clock: clockMs, other: other && otherClusterJson(other) } : undefined;
   return Buffer.from(JSON.stringify({ success: true, peers: peers.map(nodeInfoJson), x }));
 }
 
-/** Whatever else stands there is as if nothing did: the answer says who is there all the same. */
-function readAnswerExtension(x: unknown): Pick<BootstrapAnswer, 'reachable' | 'atMs' | 'clockMs'> {
-  if (!isJsonObject(x)) return {};
-  const { reachable, at, clock } = x;
+function otherClusterJson({ identity, isProvisional, knowsYou, wantsYou }: OtherCluster): JsonObject {
+  return { ...identityJson(identity), provisional: isProvisional, knows: knowsYou, wants: wantsYou };
+}
+
+/** A malformed description still says that the joiner was not admitted. */
+function readOtherCluster(json: unknown): OtherCluster {
+  const fields = new FieldReader(isJsonObject(json) ? json : {});
   return {
+    identity: readIdentity(fields).identity ?? { id: '', epoch: 0 },
+    isProvisional: fields.flag('provisional'),
+    knowsYou: fields.flag('knows'),
+    wantsYou: fields.flag('wants'),
+  };
+}
+
+/** Whatever else stands there is as if nothing did: the answer says who is there all the same. */
+function readAnswerExtension(x: unknown): Omit<BootstrapAnswer, 'peers'> {
+  if (!isJsonObject(x)) return {};
+  const { reachable, at, clock, other } = x;
+  return {
+    ...(other !== undefined && other !== null && { other: readOtherCluster(other) }),
     ...(typeof reachable === 'boolean' && { reachable }),
     ...(isCount(at, MAX_TIMESTAMP_MS) && { atMs: at }),
     ...(isCount(clock, MAX_TIMESTAMP_MS) && { clockMs: clock }),

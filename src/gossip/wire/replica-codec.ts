@@ -143,9 +143,9 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
 };
 
 export function encodeReplicaRequest<Op extends ReplicaOp>(request: ReplicaRequest<Op>): Uint8Array {
-  const { from, enclave, cluster, op } = request;
+  const { from, instance, enclave, cluster, op } = request;
   const question = codecOf<Op>(op).question(request);
-  return encodeCbor({ op, ...cborFields({ from, enclave, cluster, ...sentFields(request), ...question }) });
+  return encodeCbor({ op, ...cborFields({ from, instance, enclave, cluster, ...sentFields(request), ...question }) });
 }
 
 /**
@@ -162,6 +162,7 @@ export function decodeReplicaRequest(bytes: Uint8Array, clock: OwnTime): Replica
   const origin = {
     from: fields.id('from'),
     enclave: fields.id('enclave'),
+    ...(fields.has('instance') && { instance: fields.id('instance', MAX_INSTANCE_BYTES) }),
     ...(fields.has('cluster') && { cluster: fields.id('cluster') }),
     ...readSent(fields),
   };

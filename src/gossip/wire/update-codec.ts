@@ -41,6 +41,7 @@ export function updateJson(update: MembershipUpdate): Readonly<Record<string, un
     case 'left':
       return { k: update.kind, id: update.id, inc: update.incarnation };
     case 'removed':
+    case 'restored':
       return { k: update.kind, ...tombstoneJson(update.tombstone) };
     case 'task':
       return { k: update.kind, ...taskJson(update.task) };
@@ -49,7 +50,7 @@ export function updateJson(update: MembershipUpdate): Readonly<Record<string, un
 
 /** The member that an update is about, or the task: no node can have such an id. */
 export function subjectOf(update: MembershipUpdate): { readonly id: string; readonly incarnation: number } {
-  if (update.kind === 'removed') return update.tombstone;
+  if ('tombstone' in update) return update.tombstone;
   if (update.kind === 'task') return { id: `\n${update.task.id}`, incarnation: update.task.revision };
   return update.kind === 'alive'
     ? { id: update.info.id, incarnation: update.info.extension?.incarnation ?? 0 }
@@ -73,6 +74,7 @@ const READERS = {
   heard: (fields) => ({ kind: 'heard', ...readSubject(fields), silentMs: readSilence(fields) }),
   left: (fields) => ({ kind: 'left', ...readSubject(fields) }),
   removed: (fields) => ({ kind: 'removed', tombstone: readTombstone(fields) }),
+  restored: (fields) => ({ kind: 'restored', tombstone: readTombstone(fields) }),
   task: (fields) => ({ kind: 'task', task: readTask(fields) }),
 } as const satisfies Record<MembershipUpdate['kind'], Reader>;
 

@@ -158,6 +158,11 @@ Examples:
   repram-node next --wait 5m && systemctl --host 10.0.0.2 restart repram-node
 
 The exit code is 0 for yes and 1 for no. The one line says why.`,
+  merge: `
+Examples:
+  repram-node merge node-b1.example:8080 --url node-a1.example:8080
+
+All members of the node at --url follow it into the other cluster. If both clusters hold a key, the later write wins.`,
   begin: `
 Examples:
   repram-node begin --url http://localhost:8080

@@ -1,11 +1,12 @@
 import { createReadStream } from 'node:fs';
 import { MAX_TOKEN_TEXT_BYTES } from '../../gossip/wire/limits.js';
 import type { Next } from '../client/answers.js';
-import { printable } from '../text.js';
+import { printable, quoted } from '../text.js';
 import { askInTurn, type ClientFlags, type Clients } from './client-options.js';
 import { EXIT, isTransient, messageOf } from './errors.js';
+import type { ChangeFlags } from './following.js';
 import { type CliIo, readInput } from './io.js';
-import { operatorClients, tell } from './operator-options.js';
+import { isConfirmed, operatorClients, tell } from './operator-options.js';
 
 export interface TokenFlags extends ClientFlags {
   readonly ttl?: string;
@@ -65,6 +66,9 @@ async function ask(clients: Clients): Promise<Next> {
       }
     }),
   );
+  const clusters = new Set(verdicts.flatMap(({ cluster_id: id }) => id ?? []));
+  if (clusters.size > 1)
+    return { ok: false, detail: `the nodes are in different clusters: ${[...clusters].join(', ')}` };
   return verdicts.find(({ ok }) => !ok) ?? verdicts[0] ?? { ok: false, detail: 'no node was named' };
 }
 
@@ -74,4 +78,20 @@ export async function runBegin(io: CliIo, flags: ClientFlags): Promise<number> {
   const { status } = await client.begin();
   const text = status === 'begun' ? `${client.url} has begun it` : `${client.url} is in a cluster already`;
   return tell(io, flags, { status }, text);
+}
+
+/** `merge`: makes the cluster of a node join another cluster. */
+export async function runMerge(io: CliIo, address: string, flags: ChangeFlags): Promise<number> {
+  const [client] = operatorClients(io, flags);
+  const question = async (): Promise<string> =>
+    `Merge the cluster of ${client.url} into the cluster of ${quoted(address)}? Their values are mixed for good.`;
+  if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
+  const answer = await client.merge(address);
+  const cluster = printable(answer.cluster_id);
+  return tell(
+    io,
+    flags,
+    answer,
+    answer.status === 'merged' ? `merged into cluster ${cluster}` : `both nodes are in cluster ${cluster} already`,
+  );
 }

@@ -122,6 +122,13 @@ function addJoining(program: Command, io: CliIo, run: Run): void {
 
   const begin = program.command('begin').description('Have a waiting node begin a cluster, or its enclave');
   addOperatorOptions(begin).action((flags: ClientFlags) => run(async () => (await load()).runBegin(io, flags)));
+
+  const merge = program.command('merge').description('Merge this cluster into another one');
+  merge.argument('<address>', 'host:port of a node in the other cluster');
+  merge.option('-y, --yes', 'Do not ask for confirmation');
+  addOperatorOptions(merge).action((address: string, flags: ChangeFlags) =>
+    run(async () => (await load()).runMerge(io, address, flags)),
+  );
 }
 
 /** Adds the commands that see and change a cluster. */

@@ -42,9 +42,10 @@ function readableRows({ status, members, quorum, storage, memory, ...others }: N
 
 /** Nodes call themselves healthy for as long as they serve. That says nothing of what becomes of a write. */
 function judged(status: NodeStatus): NodeStatus {
-  const { quorum } = status;
-  const isServing = status.status === 'healthy';
-  return isServing && quorum !== undefined && quorum.live < quorum.needed ? { ...status, status: 'no quorum' } : status;
+  const { quorum, waiting } = status;
+  if (status.status !== 'healthy') return status;
+  if (waiting !== undefined) return { ...status, status: 'not ready' };
+  return quorum !== undefined && quorum.live < quorum.needed ? { ...status, status: 'no quorum' } : status;
 }
 
 /** `status`: prints how the node and its cluster do. */

@@ -67,6 +67,12 @@ export interface NodeStatus {
    * Why the node has no other to share its data with. Absent if it has one, and on older nodes. Nodes may add causes.
    */
   readonly alone?: { readonly cause: string; readonly detail: string } | undefined;
+  /** The identity of its cluster; `null` until it has one. This field and the next two are absent on earlier releases. */
+  readonly cluster_id?: string | null | undefined;
+  /** `seeking`, `returning`, `provisional`, `member`, `minority`, `unattached` or `transient`. */
+  readonly belonging?: string | undefined;
+  /** Why the node is not ready. Absent if it is. */
+  readonly waiting?: string | undefined;
   /** Absent if no signed root list is configured, and on older nodes. */
   readonly omega?: RootListStatus | undefined;
   /** `substrate` or `transient`. What follows is that of one or the other. */
@@ -88,6 +94,14 @@ export interface NodeStatus {
 export interface Next {
   readonly ok: boolean;
   readonly detail: string;
+  /** Absent while the node has no cluster, and on earlier releases. */
+  readonly cluster_id?: string | undefined;
+}
+
+/** `POST /v1/cluster/merge`, as on the wire: `merged` or `same_cluster`, and the identity of the resulting cluster. */
+export interface Merged {
+  readonly status: string;
+  readonly cluster_id: string;
 }
 
 /** `POST /v1/cluster/begin`, as on the wire: `begun`, or `in_a_cluster` where there is nothing to begin. */
@@ -279,6 +293,9 @@ export const nodeStatus: z.ZodType<NodeStatus> = z.looseObject({
     .describe('The copies that a write takes, and the nodes that live to hold them.'),
   storage: storage.optional(),
   alone: z.looseObject(texts('cause', 'detail')).optional().describe('Why it has nobody to share its data with.'),
+  cluster_id: z.string().nullish().describe('The identity of its cluster.'),
+  belonging: z.string().optional().describe('Whether it has found its cluster, and reaches a majority of it.'),
+  waiting: z.string().optional().describe('Why it is not ready.'),
   omega: rootListStatus.optional().describe('The signed root list that it knows.'),
   role: z.string().optional().describe('`substrate` or `transient`.'),
   children: whole.optional().describe('How many nodes are attached to it.'),
@@ -289,7 +306,12 @@ export const nodeStatus: z.ZodType<NodeStatus> = z.looseObject({
   writes_waiting: whole.optional().describe('Its writes that no quorum is known to hold yet.'),
 });
 
-export const next: z.ZodType<Next> = z.looseObject({ ok: z.boolean(), detail: z.string() });
+export const next: z.ZodType<Next> = z.looseObject({
+  ok: z.boolean(),
+  detail: z.string(),
+  cluster_id: z.string().optional(),
+});
+export const merged: z.ZodType<Merged> = z.looseObject(texts('status', 'cluster_id'));
 export const begun: z.ZodType<Begun> = z.looseObject(texts('status'));
 export const keysAnswer: z.ZodType<KeysAnswer> = z.object({
   keys: listOf(z.string()),

@@ -12,6 +12,7 @@ import {
   GROUPS_PATH,
   JOIN_PATH,
   JOIN_TOKEN_PATH,
+  MERGE_PATH,
   MIGRATIONS_PATH,
   NEXT_PATH,
   NODES_PATH,
@@ -26,6 +27,7 @@ import type {
   ClusterTask,
   Joined,
   JoinToken,
+  Merged,
   Next,
   NodeStatus,
   Topology,
@@ -260,6 +262,11 @@ export class ApiClient {
   /** Has the node that is asked begin a cluster or an enclave, where it cannot tell whether there is one. */
   begin(): Promise<Begun> {
     return this.#order('POST', BEGIN_PATH, ({ begun }) => begun);
+  }
+
+  /** Makes the cluster of this node join the cluster of the node at `address` (`host:port`). This can't be undone. */
+  merge(address: string): Promise<Merged> {
+    return this.#order('POST', MERGE_PATH + search({ with: address }), ({ merged }) => merged);
   }
 
   /**

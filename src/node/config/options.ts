@@ -274,7 +274,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     dataDir: {
       name: 'data-dir',
-      summary: 'Directory of what outlives a restart: the id of the node, and moves that it takes part in',
+      summary: 'Directory for what must survive a restart: the node id, its cluster and members, and moves',
       type: path('directory'),
     },
     migrationAbortAfterMs: {

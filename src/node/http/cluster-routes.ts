@@ -11,6 +11,7 @@ import {
   GROUPS_PATH,
   JOIN_PATH,
   JOIN_TOKEN_PATH,
+  MERGE_PATH,
   MIGRATIONS_PATH,
   NEXT_PATH,
   NODES_PATH,
@@ -63,6 +64,7 @@ export class ClusterRoutes {
       [DRAIN_PATH, (req, res, query) => this.#drain(req, res, query)],
       [NEXT_PATH, (req, res) => rollout.next(req, res)],
       [BEGIN_PATH, (req, res) => rollout.begin(req, res)],
+      [MERGE_PATH, (req, res, query) => rollout.merge(req, res, query)],
       [JOIN_TOKEN_PATH, (req, res, query) => invitations.create(req, res, query)],
       [JOIN_PATH, (req, res) => invitations.accept(req, res)],
       [GROUPS_PATH, (req, res) => groups.list(req, res)],
@@ -180,8 +182,9 @@ function refusalOf(
       return [409, `The node may be alive: ${answer.detail}. force=true removes it all the same`];
     case 'below-quorum': {
       const { enclave, live, needed } = answer;
-      const left = `${live} live ${live === 1 ? 'node' : 'nodes'}, and a quorum takes ${needed}`;
-      return [409, `Without it, enclave ${quoted(enclave)} has ${left}. force=true removes it all the same`];
+      const left = `${live} live ${live === 1 ? 'node' : 'nodes'}, and a majority is ${needed}`;
+      const risk = 'the other nodes may still be running behind a partition';
+      return [409, `Without it, enclave ${quoted(enclave)} has ${left}: ${risk}. force=true removes it all the same`];
     }
     case 'self':
       return [400, 'A node does not remove itself: drain it instead, with POST /v1/cluster/drain'];

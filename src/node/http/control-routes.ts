@@ -50,7 +50,7 @@ export function controlRoutes(
   description: Handler,
   omega?: { status(): OmegaStatus },
 ): ControlRoutes {
-  const { gossip, tree, isolation } = core;
+  const { gossip, tree, belonging } = core;
   const startedMs = clock.monotonicMs();
   const health = (): object => {
     const word = core.serving.removal === undefined ? 'healthy' : 'removed';
@@ -61,12 +61,13 @@ export function controlRoutes(
     const { rss, heapUsed, heapTotal, external } = process.memoryUsage();
     const memory = { rss, heap_used: heapUsed, heap_total: heapTotal, external };
     const uptime = `${Math.floor((clock.monotonicMs() - startedMs) / 1000)}s`;
-    const report = isolation.report();
+    const report = belonging.alone;
     const why = report && { alone: { cause: report.cause, detail: report.detail } };
     const list = omega && { omega: omega.status() };
     const cluster = tree.role === 'substrate' ? clusterStatus(gossip, replication) : {};
     const storage = storageOf(core.store);
-    return { ...health(), uptime, memory, storage, ...cluster, ...why, ...treeStatus(tree), ...list };
+    const place = { cluster_id: core.self.identity.id || null, belonging: belonging.state, ...waitingOf(core) };
+    return { ...health(), uptime, memory, storage, ...place, ...cluster, ...why, ...treeStatus(tree), ...list };
   };
   const topologyOf = ({ query }: Target): object => {
     const known =

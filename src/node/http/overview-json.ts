@@ -34,6 +34,10 @@ export interface Overview {
   readonly version: string;
   readonly network: string;
   readonly cluster: string | null;
+  /** `null` until the node has found or started a cluster. */
+  readonly cluster_id: string | null;
+  /** Clusters with another identity that this node has met lately, each with the `host:port` of one node. */
+  readonly other_clusters: readonly { readonly id: string; readonly address: string }[];
   readonly enclave: string;
   readonly role: 'substrate' | 'transient';
   /** The node that this one is attached to. */

@@ -1,4 +1,4 @@
-import type { HostPort } from '../../gossip/address.js';
+import { formatHostPort, type HostPort } from '../../gossip/address.js';
 import { countsForQuorum, isLive, lastSignMs, type Member } from '../../gossip/membership/member.js';
 import type { Clock } from '../../gossip/ports/ports.js';
 import { quorumSize } from '../../gossip/replication/quorum.js';
@@ -43,6 +43,8 @@ export class ClusterOverview {
       version: VERSION,
       network: config.network,
       cluster: self.cluster ?? null,
+      cluster_id: self.identity.id || null,
+      other_clusters: core.belonging.otherClusters.map(({ id, address }) => ({ id, address: formatHostPort(address) })),
       enclave: self.enclave,
       role,
       parent: role === 'transient' ? (transient.status.parent?.id ?? null) : null,
@@ -50,7 +52,7 @@ export class ClusterOverview {
       memory_bytes: process.memoryUsage.rss(),
       storage: storageOf(core.store),
       writes: this.#writes(),
-      alone: core.isolation.report()?.detail ?? null,
+      alone: core.belonging.alone?.detail ?? null,
       unready: readinessOf(core).failed,
       enclaves: role === 'substrate' ? this.#enclaves() : [],
       nodes: [this.#own(), ...others],

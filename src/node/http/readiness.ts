@@ -1,4 +1,5 @@
 import { formatHostPort } from '../../gossip/address.js';
+import { sightingText } from '../../gossip/belonging/sightings.js';
 import type { CatchUpState, RepairStatus } from '../../gossip/replication/anti-entropy.js';
 import { BRANCHES } from '../../gossip/replication/key-space.js';
 import type { Core } from '../core.js';
@@ -25,7 +26,14 @@ export interface ReadinessReport {
  * for information.
  */
 export function readinessOf(core: Core): ReadinessReport {
-  return reportOf([servingCheck(core), memberCheck(core), peersCheck(core), treeCheck(core), dataCheck(core)]);
+  return reportOf([
+    servingCheck(core),
+    memberCheck(core),
+    clusterCheck(core),
+    peersCheck(core),
+    treeCheck(core),
+    dataCheck(core),
+  ]);
 }
 
 /** For who asks a node about itself: why it is not ready, and nothing where it is. */
@@ -60,18 +68,24 @@ function memberCheck({ serving: { removal }, gossip: { repair } }: Core): Readin
   return { name: 'member', ok: false, detail: `removed by ${removal.by}; ${rest}` };
 }
 
+/** For information only: a stranger at a seed's address must not take a healthy cluster out of service. */
+function clusterCheck({ self, belonging }: Core): ReadinessCheck {
+  const others = belonging.otherClusters.map((sighting) => `${sightingText(sighting)}, and is kept separate`);
+  return { name: 'cluster', ok: true, detail: [self.identity.id || 'none yet', ...others].join('; ') };
+}
+
 /**
  * A node that does not know where it belongs, or that the others do not reach, would be followed by the next one with
  * the same fault: a rollout has to stop here.
  */
-function peersCheck({ gossip, arrival, isolation, tree, self }: Core): ReadinessCheck {
+function peersCheck({ gossip, belonging, tree, self }: Core): ReadinessCheck {
   const live = `${gossip.members.live().length} live`;
-  const report = isolation.report();
+  const report = belonging.alone;
   const why = report === undefined ? '' : `; this node is alone: ${report.detail}`;
-  if (tree.role === 'transient') return { name: 'peers', ok: arrival.isOver, detail: live + why };
-  const { doubt } = arrival;
+  if (tree.role === 'transient') return { name: 'peers', ok: belonging.isSettled, detail: live + why };
+  const { doubt } = belonging;
   if (doubt !== undefined) return { name: 'peers', ok: false, detail: `${live}; ${doubt}` };
-  if (gossip.isUnreached) {
+  if (belonging.reachability.isUnreached) {
     const detail = `${live}; none of them has reached this node at ${formatHostPort(self.address)}: see --address`;
     return { name: 'peers', ok: false, detail };
   }

@@ -1,41 +1,63 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Serving } from '../../gossip/serving.js';
-import type { VoterKeeper } from '../../gossip/voting/voter-keeper.js';
-import type { Arrival } from '../../omega/arrival.js';
-import type { Operations } from '../../operations/operations.js';
+import { parseHostPort } from '../../gossip/address.js';
+import { type MergeAnswer, mergeWith } from '../../operations/merge.js';
 import { type NextAnswer, nextNode } from '../../operations/rollout.js';
-import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed } from './replies.js';
+import type { Core } from '../core.js';
+import { quoted } from '../text.js';
+import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } from './replies.js';
 
 const STOPPING: NextAnswer = { ok: false, detail: 'the node that was asked stops' };
+const MERGING: NextAnswer = {
+  ok: false,
+  detail: 'two clusters, or two halves of one, have just merged and are exchanging their values',
+};
 
-/** What a change that goes from node to node needs to know, and the word that begins a cluster. Who may was decided before. */
+const MERGE_STATUS: Readonly<Record<Exclude<MergeAnswer['kind'], 'merged' | 'same-cluster'>, number>> = {
+  'cannot-merge': 409,
+  refused: 409,
+  'no-answer': 504,
+};
+
+type RolloutCore = Pick<Core, 'clock' | 'self' | 'gossip' | 'operations'>;
+
+/** The admin routes for rollouts, and for an operator's word on where a node belongs. */
 export class RolloutRoutes {
-  readonly #arrival: Pick<Arrival, 'begin'>;
-  readonly #voters: Pick<VoterKeeper, 'beginNow'>;
-  readonly #operations: Pick<Operations, 'nodes' | 'tasks'>;
-  readonly #serving: Pick<Serving, 'isDraining'>;
+  readonly #core: RolloutCore;
 
-  constructor(
-    arrival: Pick<Arrival, 'begin'>,
-    voters: Pick<VoterKeeper, 'beginNow'>,
-    operations: Pick<Operations, 'nodes' | 'tasks'>,
-    serving: Pick<Serving, 'isDraining'>,
-  ) {
-    this.#arrival = arrival;
-    this.#voters = voters;
-    this.#operations = operations;
-    this.#serving = serving;
+  constructor(core: RolloutCore) {
+    this.#core = core;
   }
 
   async next(req: IncomingMessage, res: ServerResponse): Promise<void> {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
-    const answer = nextNode(await this.#operations.nodes(), this.#operations.tasks());
-    replyJson(req, res, 200, this.#serving.isDraining ? STOPPING : answer);
+    const { self, gossip, operations } = this.#core;
+    const ofNodes = nextNode(await operations.nodes(), operations.tasks());
+    const answer = gossip.serving.isDraining ? STOPPING : ofNodes.ok && gossip.repair.isMerging ? MERGING : ofNodes;
+    replyJson(req, res, 200, { ...answer, cluster_id: self.identity.id || undefined });
   }
 
   begin(req: IncomingMessage, res: ServerResponse): void {
     if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
-    const hasBegun = [this.#arrival.begin(), this.#voters.beginNow()].includes(true);
+    const { belonging, voters } = this.#core.gossip;
+    const hasBegun = [belonging.begin(), voters.beginNow()].includes(true);
     replyJson(req, res, 200, { status: hasBegun ? 'begun' : 'in_a_cluster' });
+  }
+
+  async merge(req: IncomingMessage, res: ServerResponse, query: string): Promise<void> {
+    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    const text = new URLSearchParams(query).getAll('with').join();
+    const address = parseHostPort(text);
+    if (address === undefined) {
+      return replyText(
+        req,
+        res,
+        400,
+        `Invalid with ${quoted(text)}: it takes the host:port of a node in the other cluster`,
+      );
+    }
+    const answer = await mergeWith(this.#core, address);
+    if ('detail' in answer) return replyText(req, res, MERGE_STATUS[answer.kind], answer.detail);
+    const status = answer.kind === 'merged' ? 'merged' : 'same_cluster';
+    replyJson(req, res, 200, { status, cluster_id: this.#core.self.identity.id });
   }
 }

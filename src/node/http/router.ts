@@ -157,7 +157,7 @@ export class Router {
     const invitations = new InvitationRoutes(core.invitations, this.#bodies);
     const groups = new GroupRoutes(core.groups);
     const migrations = new MigrationRoutes(clock, core.moves, this.#bodies);
-    const rollout = new RolloutRoutes(core.arrival, core.gossip.voters, operations, core.serving);
+    const rollout = new RolloutRoutes(core);
     const routes = { invitations, groups, migrations, rollout };
     this.#cluster = new ClusterRoutes({ ...ports, clock }, config, operations, routes);
     this.#page = new PageRoutes({

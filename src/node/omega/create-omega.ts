@@ -59,6 +59,9 @@ export interface Omega {
   subscribe(listener: () => void): void;
   /** The present seeds. Empty if no list is in use and no peers are configured. */
   seeds(): readonly HostPort[];
+  readonly isSigned: true;
+  /** The roots among the seeds. */
+  ownSeeds(): readonly HostPort[];
   /**
    * Whether other nodes may join through this one. On a public network only roots admit joiners; other nodes answer
    * 403.
@@ -98,12 +101,14 @@ export function createOmega(
   warnOfManualPeers(config, ports.log);
   return {
     label: 'the signed root list',
+    isSigned: true,
     start: () => refresher.start(),
     stop: () => refresher.stop(),
     refresh: () => refresher.refresh(),
     refreshNow: () => refresher.refreshNow(),
     subscribe: (listener) => holder.subscribe(() => listener()),
     seeds: () => seedsOf(config, holder.current()?.roots ?? []),
+    ownSeeds: () => (config.peers.length > 0 && config.network === 'public' ? [] : (holder.current()?.roots ?? [])),
     admitsJoiners: () => {
       const isAdmitted = config.network === 'private' || root.isRoot();
       if (!isAdmitted) refreshThrottled();

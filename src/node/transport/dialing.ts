@@ -3,7 +3,7 @@ import { lookup } from 'node:dns/promises';
 import { BlockList, isIP } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import { LRUCache } from 'lru-cache';
-import type { HostPort } from '../../gossip/address.js';
+import { type HostPort, normaliseHost, type Seed } from '../../gossip/address.js';
 import { platformCode } from '../platform-code.js';
 
 export type Resolve = (hostname: string, options: LookupOptions) => Promise<readonly LookupAddress[]>;
@@ -109,12 +109,33 @@ type LookupCallback = (
   family?: number | undefined,
 ) => void;
 
-/** Options for `net.connect` that every dialler uses. `attemptMs` is a value of `ATTEMPT_MS`. */
-export function connectOptions(attemptMs: number): {
+/** All addresses of a name that may be dialled: see `ResolveName`. */
+export async function resolveName(name: string): Promise<readonly string[] | undefined> {
+  try {
+    const addresses = await names.resolve(name, {});
+    return addresses.flatMap(({ address }) => normaliseHost(address) ?? []).filter(mayDial);
+  } catch (error) {
+    return platformCode(error) === 'ENOTFOUND' ? [] : undefined;
+  }
+}
+
+/**
+ * Options for `net.connect` that every dialler uses.
+ *
+ * @param attemptMs a value of `ATTEMPT_MS`
+ * @param to its `ip` replaces the lookup of the name
+ */
+export function connectOptions(
+  attemptMs: number,
+  to?: Seed,
+): {
   readonly lookup: typeof guardedLookup;
   readonly autoSelectFamilyAttemptTimeout: number;
 } {
-  return { lookup: guardedLookup, autoSelectFamilyAttemptTimeout: attemptMs };
+  const ip = to?.ip;
+  const lookup: typeof guardedLookup =
+    ip === undefined ? guardedLookup : (_, options, callback) => guardedLookup(ip, options, callback);
+  return { lookup, autoSelectFamilyAttemptTimeout: attemptMs };
 }
 
 /** A `lookup` function for `net.connect` that leaves out forbidden addresses. */

@@ -1,5 +1,5 @@
 import { LRUCache } from 'lru-cache';
-import { formatHostPort, type HostPort } from '../../gossip/address.js';
+import { formatHostPort, formatSeed, type HostPort, type Seed } from '../../gossip/address.js';
 import type { Counter, Metrics } from '../../gossip/ports/ports.js';
 import type {
   BootstrapOutcome,
@@ -171,7 +171,7 @@ export class HttpTransport implements Transport {
   }
 
   async bootstrap(
-    seed: HostPort,
+    seed: Seed,
     request: BootstrapRequest,
     timeoutMs: number,
     signal?: AbortSignal,
@@ -192,14 +192,23 @@ export class HttpTransport implements Transport {
     if (status === 403 || status === 426)
       return { kind: 'turned-away', reason: quoted(Buffer.from(result.answer.body).toString()) };
     if (status !== 200) return { kind: 'failed', reason: `status ${status}` };
-    const decoded = decodeBootstrapAnswer(result.answer.body);
+    return this.#welcomeIn(seed, result.answer);
+  }
+
+  #welcomeIn(seed: Seed, received: PeerAnswer): BootstrapOutcome {
+    const decoded = decodeBootstrapAnswer(received.body);
     if (!decoded.ok) return { kind: 'failed', reason: decoded.error };
     this.#skippedPeers.inc(decoded.skipped);
-    const { atMs, ...answer } = decoded.answer;
+    const { atMs, other, ...answer } = decoded.answer;
+    if (other !== undefined) {
+      // This answer can make the whole cluster join another one, so it counts only if it is signed.
+      if (!this.#isGenuine(received)) return { kind: 'turned-away', reason: 'Invalid signature' };
+      return { kind: 'other-cluster', cluster: other, members: answer.peers };
+    }
     this.#ageBound.met(formatHostPort(seed), answer.clockMs);
     // Any seed may say which members there are. The time moves the clock of the whole cluster, so it counts only if
     // it is signed.
-    const isBelieved = atMs !== undefined && this.#isGenuine(result.answer);
+    const isBelieved = atMs !== undefined && this.#isGenuine(received);
     return { kind: 'joined', answer: { ...answer, ...(isBelieved && { atMs }) } };
   }
 
@@ -208,7 +217,7 @@ export class HttpTransport implements Transport {
    * a signature.
    */
   async #askToJoin(
-    seed: HostPort,
+    seed: Seed,
     body: Uint8Array,
     limits: Pick<PeerRequest, 'timeoutMs' | 'patience' | 'signal'>,
   ): Promise<PeerResult> {
@@ -236,9 +245,9 @@ export class HttpTransport implements Transport {
     this.#peers.clear();
   }
 
-  #post(to: HostPort, request: PeerRequest, keepBytes?: number): Promise<PeerResult> {
+  #post(to: Seed, request: PeerRequest, keepBytes?: number): Promise<PeerResult> {
     if (this.#closed) return Promise.resolve({ failure: { kind: 'aborted' } });
-    const name = formatHostPort(to);
+    const name = formatSeed(to);
     let link = this.#peers.get(name);
     if (link === undefined) {
       link = this.#dial(to, () => this.onConnectionLost?.(to));

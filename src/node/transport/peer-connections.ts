@@ -2,7 +2,7 @@ import { Agent, type AgentOptions, type ClientRequest, type IncomingMessage, req
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { formatHostPort, type HostPort } from '../../gossip/address.js';
+import { formatHostPort, type Seed } from '../../gossip/address.js';
 import type { Patience, SendOutcome } from '../../gossip/ports/transport.js';
 import { certificateFault, isTlsFault } from '../tls/certificate-faults.js';
 import { connectOptions, type DialTls, mayDial } from './dialing.js';
@@ -26,7 +26,7 @@ const MAX_DISCARDED_BYTES: number = 64 * 1024;
 
 /** The keep-alive connections to one peer. */
 export class PeerConnections implements PeerLink {
-  readonly #address: HostPort;
+  readonly #address: Seed;
   /** As requests name the peer. `undefined`: the address may not or cannot be dialled, such as `xn--a`, which decodes to nothing. */
   readonly #host: string | undefined;
   readonly #onLost: () => void;
@@ -40,7 +40,7 @@ export class PeerConnections implements PeerLink {
   #bytes = 0;
   #closed = false;
 
-  constructor(address: HostPort, onLost: () => void, attemptMs: number, tls?: DialTls) {
+  constructor(address: Seed, onLost: () => void, attemptMs: number, tls?: DialTls) {
     const url = `http://${formatHostPort(address)}`;
     this.#address = address;
     this.#host = mayDial(address.host) && URL.canParse(url) ? new URL(url).host : undefined;
@@ -106,7 +106,7 @@ export class PeerConnections implements PeerLink {
     const known = this.#agents.get(lane);
     if (known !== undefined) return known;
     const options: AgentOptions = {
-      ...connectOptions(this.#attemptMs),
+      ...connectOptions(this.#attemptMs, this.#address),
       keepAlive: lane !== 'join',
       keepAliveMsecs: IDLE_TIMEOUT_MS,
       maxSockets: LANE_CONNECTIONS[lane],

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { type ClientOptions, WebSocket } from 'ws';
-import { formatHostPort, type HostPort } from '../../gossip/address.js';
+import { formatHostPort, type Seed } from '../../gossip/address.js';
 import type { Ports } from '../../gossip/ports/ports.js';
 import { CBOR_SUBPROTOCOL, type ChildLink, type DialOutcome, type LinkDialer } from '../../tree/ports.js';
 import { isTlsFault } from '../tls/certificate-faults.js';
@@ -69,21 +69,26 @@ const OFFERED = [JSON_SUBPROTOCOL, CBOR_SUBPROTOCOL];
 /** Opens links over WebSocket. */
 export class WsDialer implements LinkDialer {
   readonly #links: WsLinks;
-  readonly #options: ClientOptions;
+  readonly #attemptMs: number;
   readonly #tls: DialTls | undefined;
 
   constructor(links: WsLinks, attemptMs: number = ATTEMPT_MS.lan, tls?: DialTls) {
     this.#links = links;
     this.#tls = tls;
-    this.#options = { ...WS_OPTIONS, ...connectOptions(attemptMs), followRedirects: false };
+    this.#attemptMs = attemptMs;
   }
 
-  async dial(address: HostPort, timeoutMs: number, signal: AbortSignal): Promise<DialOutcome> {
+  async dial(address: Seed, timeoutMs: number, signal: AbortSignal): Promise<DialOutcome> {
     const authority = formatHostPort(address);
     if (signal.aborted) return { kind: 'aborted' };
     const url = `${this.#tls === undefined ? 'ws' : 'wss'}://${authority}${TREE_PATH}`;
     if (!mayDial(address.host) || !URL.canParse(url)) return { kind: 'refused' };
-    const ws = new WebSocket(url, OFFERED, { ...this.#options, ...this.#tls?.dialOptions });
+    const options: ClientOptions = {
+      ...WS_OPTIONS,
+      ...connectOptions(this.#attemptMs, address),
+      followRedirects: false,
+    };
+    const ws = new WebSocket(url, OFFERED, { ...options, ...this.#tls?.dialOptions });
     ws.on('error', (error) => this.#tls?.dialFailed(address, error));
     return new Promise((resolve) => new Dialling(this.#links, ws, authority, resolve).begin(timeoutMs, signal));
   }

@@ -29,6 +29,7 @@ export const DRAIN_PATH: string = `${CLUSTER_PREFIX}drain`;
 export const JOIN_TOKEN_PATH: string = `${CLUSTER_PREFIX}join-token`;
 export const JOIN_PATH: string = `${CLUSTER_PREFIX}join`;
 export const BEGIN_PATH: string = `${CLUSTER_PREFIX}begin`;
+export const MERGE_PATH: string = `${CLUSTER_PREFIX}merge`;
 export const NEXT_PATH: string = `${CLUSTER_PREFIX}next`;
 
 /** `text` as one segment of a path, whatever well-formed text it is. */

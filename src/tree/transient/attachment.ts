@@ -1,3 +1,4 @@
+import type { RosterEntry } from '../../gossip/belonging/roster.js';
 import type { Timer } from '../../gossip/ports/ports.js';
 import type { Self } from '../../gossip/self.js';
 import { fullJitterMs } from '../../gossip/timers.js';
@@ -93,7 +94,11 @@ export class Attachment implements ParentListener, SearchListener {
     return this.#candidates.count;
   }
 
-  start(): void {
+  /** @param remembered the members in the data directory */
+  start(remembered: readonly RosterEntry[] = []): void {
+    this.#candidates.setMembers(
+      remembered.map(({ id, address: { host, port }, enclave }) => ({ id, address: host, httpPort: port, enclave })),
+    );
     this.#depart('start');
     this.#startSearch();
   }

@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort, sameHostPort } from '../../gossip/address.js';
+import { formatSeed, type HostPort, type Seed, sameHostPort, seedIsAt } from '../../gossip/address.js';
 import { type Counter, type Ports, type Rng, shuffledByWeight } from '../../gossip/ports/ports.js';
 import type { Self } from '../../gossip/self.js';
 import { type Candidate, MAX_ALTERNATIVES, MAX_VIEW_MEMBERS } from '../frame.js';
@@ -44,6 +44,10 @@ export class Candidates {
     return this.#members.map(candidateOf);
   }
 
+  get seeds(): readonly Seed[] {
+    return this.#seeds.current();
+  }
+
   /** How many addresses can be tried. */
   get count(): number {
     return this.#usable(this.#groups().flat()).length;
@@ -82,7 +86,7 @@ export class Candidates {
 
   /** The node at this address is this one, or has its id. It is not tried again. */
   exclude(address: HostPort): void {
-    if (this.#ownAddresses.size < MAX_OWN_ADDRESSES) this.#ownAddresses.add(formatHostPort(address));
+    if (this.#ownAddresses.size < MAX_OWN_ADDRESSES) this.#ownAddresses.add(formatSeed(address));
     else this.#dropped.inc();
   }
 
@@ -125,7 +129,7 @@ export class Candidates {
   #usable(targets: readonly Target[]): readonly Target[] {
     const seen = new Set<string>();
     return targets.filter((target) => {
-      const name = formatHostPort(target.address);
+      const name = formatSeed(target.address);
       const isNew = !seen.has(name) && this.#isUsable(target);
       seen.add(name);
       return isNew;
@@ -133,8 +137,8 @@ export class Candidates {
   }
 
   #isUsable({ id, address }: Target): boolean {
-    const isSelf = id === this.#self.id || sameHostPort(address, this.#self.address);
-    return !isSelf && !this.#ownAddresses.has(formatHostPort(address));
+    const isSelf = id === this.#self.id || seedIsAt(address, this.#self.address);
+    return !isSelf && !this.#ownAddresses.has(formatSeed(address));
   }
 
   /** Full candidates come last. */

@@ -1,9 +1,10 @@
-import { formatHostPort, type HostPort, sameHostPort } from '../../gossip/address.js';
+import { formatSeed, type HostPort, sameHostPort } from '../../gossip/address.js';
 import type { Counter, Log, Timer } from '../../gossip/ports/ports.js';
 import { type Self, UNIQUE_IDS } from '../../gossip/self.js';
 import { type Frame, type GoodbyeFrame, type HelloFrame, MORE_ROOM_ELSEWHERE, type WelcomeFrame } from '../frame.js';
 import { CLOSE, type DialOutcome, type TreePorts } from '../ports.js';
 import type { Candidates, Scope } from './candidates.js';
+import { ClusterCheck } from './cluster-check.js';
 import { type Target, UpstreamLink } from './parent.js';
 
 /** Why candidates refuse this node, as far as its operator can do something about it. */
@@ -12,6 +13,10 @@ const OBJECTIONS = {
   'of another cluster': {
     level: 'warn',
     means: 'a candidate is of another cluster: it has another --cluster than this node',
+  },
+  'another identity': {
+    level: 'warn',
+    means: 'a candidate belongs to another cluster than the one this node was attached to',
   },
   'at capacity': { level: 'info', means: 'a candidate has no room for this node' },
   'no WebSocket': {
@@ -108,6 +113,7 @@ export class ParentSearch {
   readonly #candidates: Candidates;
   readonly #listener: SearchListener;
   readonly #objections: Objections;
+  readonly #clusters: ClusterCheck;
   readonly #cut: Counter;
   #round: Round | undefined;
   #greeted: UpstreamLink | undefined;
@@ -122,6 +128,7 @@ export class ParentSearch {
     this.#candidates = candidates;
     this.#listener = listener;
     this.#objections = new Objections(ports.log);
+    this.#clusters = new ClusterCheck(self, candidates);
     this.#cut = ports.metrics.counter(
       'repram_tree_rounds_cut_total',
       'Searches for a parent that ended because too many candidates had been dialled.',
@@ -188,6 +195,7 @@ export class ParentSearch {
     if (target === undefined) {
       if (round.dialling > 0 || round.reserves.length > 0) return;
       this.stop();
+      this.#clusters.roundFailed();
       return this.#listener.exhausted();
     }
     round.dialling++;
@@ -198,7 +206,7 @@ export class ParentSearch {
 
   #nextTarget(round: Round): Target | undefined {
     for (let target = round.waiting.shift(); target !== undefined; target = round.waiting.shift()) {
-      const name = formatHostPort(target.address);
+      const name = formatSeed(target.address);
       if (round.tried.has(name)) continue;
       if (round.tried.size >= MAX_DIALS) {
         this.#cut.inc();
@@ -258,6 +266,10 @@ export class ParentSearch {
     if (parentId === this.#self.id || extension?.instance === this.#self.instance) return this.#selfDialled(link);
     const { age } = this.#ports;
     if (extension !== undefined && !age.admitsFrom(parentId, extension.sentMs)) return this.#failed(link);
+    if (!this.#clusters.accepts(link.target, welcome)) {
+      this.#objections.add('another identity', link.target);
+      return this.#failed(link);
+    }
     age.met(parentId, extension?.clockMs);
     this.#endGreeting();
     this.stop();
@@ -277,7 +289,7 @@ export class ParentSearch {
     if (reason === MORE_ROOM_ELSEWHERE && !this.#isRedirected) {
       this.#isRedirected = true;
       // It has capacity too, and the one that it names may be out of reach from here: it is tried again, last of all.
-      round.tried.delete(formatHostPort(target.address));
+      round.tried.delete(formatSeed(target.address));
       round.waiting.push(target);
     }
     const named = this.#candidates.setAlternatives(alternatives, round.scope);

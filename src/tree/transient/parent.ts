@@ -1,4 +1,4 @@
-import type { HostPort } from '../../gossip/address.js';
+import type { HostPort, Seed } from '../../gossip/address.js';
 import type { Clock, Counter, Ports, Timer } from '../../gossip/ports/ports.js';
 import type { Self } from '../../gossip/self.js';
 import type { PingMessage } from '../../gossip/wire/message.js';
@@ -9,7 +9,7 @@ import type { FrameCodec, FrameFault } from '../wire/payloads.js';
 
 /** An address to attach to, and what is known of the node there. */
 export interface Target {
-  readonly address: HostPort;
+  readonly address: Seed;
   readonly id?: string;
   readonly enclave?: string;
   /** How many more children it accepts, if that is known. */

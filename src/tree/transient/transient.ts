@@ -6,11 +6,12 @@ import type { RepairStatus } from '../../gossip/replication/anti-entropy.js';
 import type { Self } from '../../gossip/self.js';
 import { Ticker } from '../../gossip/timers.js';
 import type { Change, ChangeOutcome } from '../../gossip/voting/outcomes.js';
-import type { AckMessage, PutMessage } from '../../gossip/wire/message.js';
+import type { AckMessage, ClusterIdentity, PutMessage } from '../../gossip/wire/message.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import type { Candidate, Frame, WelcomeFrame } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
 import { Attachment, type AttachmentListener, type Departure, type TransientState } from './attachment.js';
+import { identityOf } from './cluster-check.js';
 import { Outbox, type OutboxOptions, OutboxSender, QuorumView } from './outbox.js';
 import type { LossCause, Parent, ParentAnswer, ParentInfo } from './parent.js';
 import { UpstreamRepair, type UpstreamRepairOptions } from './upstream-repair.js';
@@ -139,7 +140,7 @@ export class Transient implements Uplink, AttachmentListener {
     if (this.#isUsed) return;
     this.#isUsed = true;
     this.#sweeper.start();
-    this.#attachment.start();
+    this.#attachment.start(this.#gossip.belonging.remembered);
   }
 
   seedsChanged(): void {
@@ -223,6 +224,7 @@ export class Transient implements Uplink, AttachmentListener {
       cause,
       ms: Math.round(durationMs),
     });
+    this.#remember(identityOf(welcome));
     this.#sender.setParent(parent);
     this.#repair.setParent(this.#isAskable(info) ? parent : undefined);
     this.#emit({ kind: 'attached', parent: info, cause, durationMs });
@@ -254,12 +256,23 @@ export class Transient implements Uplink, AttachmentListener {
         return this.#acked(parent, frame.message);
       case 'view':
         if (parent.info.isOurs) this.#quorum.viewed(frame);
+        if (parent === this.#attachment.parent) this.#remember();
         break;
       case 'topology_sync':
         this.#quorum.named(frame.message.nodeInfo);
         break;
     }
     this.#outbox.replicas = this.#quorum.replicas;
+  }
+
+  #remember(identity?: ClusterIdentity): void {
+    this.#gossip.belonging.attached(identity, () =>
+      this.members.map(({ id, address, httpPort, enclave }) => ({
+        id,
+        address: { host: address, port: httpPort },
+        enclave,
+      })),
+    );
   }
 
   /** A former parent may still forward ACKs. If it runs this implementation, those of other nodes count. */

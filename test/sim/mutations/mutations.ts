@@ -1,6 +1,8 @@
 // Deliberate defects. What they patch of `src` is imported here alone: where it is renamed, this file does not compile.
+
+import { Belonging } from '../../../src/gossip/belonging/belonging.js';
+import { SeedBook } from '../../../src/gossip/belonging/seed-book.js';
 import { ClusterClock } from '../../../src/gossip/cluster-clock.js';
-import { FirstSearch } from '../../../src/gossip/first-search.js';
 import { FailureDetector } from '../../../src/gossip/membership/failure-detector.js';
 import type { Member } from '../../../src/gossip/membership/member.js';
 import { MemberTable } from '../../../src/gossip/membership/member-table.js';
@@ -146,8 +148,11 @@ const WRITES: readonly Mutation[] = [
     caughtBy: CHECKS.early,
     scenario: 'early-write',
     plant: both(
-      getter(FirstSearch, 'isHolding', () => false),
-      getter(FirstSearch, 'mayLackOthers', () => false),
+      getter(Belonging, 'isHolding', () => false),
+      both(
+        getter(Belonging, 'mayBeAlone', () => true),
+        method(Belonging, 'arrival', () => undefined),
+      ),
     ),
   },
   {
@@ -318,7 +323,7 @@ const TRAFFIC: readonly Mutation[] = [
     name: 'seeds-are-asked-for-ever',
     caughtBy: INVARIANTS.seeds,
     scenario: 'idle',
-    plant: method(Joiner, 'unmet', (_, __, seeds) => seeds),
+    plant: method(SeedBook, 'unmet', (_, __, seeds) => seeds),
   },
   {
     name: 'seeds-are-asked-twice-at-a-time',

@@ -1,4 +1,4 @@
-import { sameHostPort } from '../../../src/gossip/address.js';
+import { type HostPort, sameHostPort } from '../../../src/gossip/address.js';
 import { isGone, type MemberEvent } from '../../../src/gossip/membership/member.js';
 import type { SimHost } from '../world/host.js';
 import type { HostAnswer, Machine } from '../world/links.js';
@@ -85,15 +85,21 @@ export class EvictionTakesEvidence implements Invariant {
     const id = type === 'PING' ? readMessage(request.body)?.to : undefined;
     if (id === undefined) return;
     const evidence = this.#of(node, id);
-    if (isFailure(result) || this.#wasGivenUp(post, result)) {
-      const failure = { atMs: this.#world.elapsedMs, isCertain: isFailure(result) && isCertain(result) };
+    const isFailed = isFailure(result) || isFromOutsider(node, reply);
+    if (isFailed || this.#wasGivenUp(post, result)) {
+      const failure = { atMs: this.#world.elapsedMs, isCertain: isFailed && isCertain(result) };
       if (evidence.failures.length < MAX_REMEMBERED) evidence.failures.push(failure);
     } else if ('answer' in result && result.answer.status === 200) {
-      const member = node.core.gossip.members.get(id);
-      if (member === undefined || !sameHostPort(member.address, to)) return;
-      evidence.failures.length = 0;
-      evidence.heardMs = this.#world.elapsedMs;
+      this.#answered(node, id, to);
     }
+  }
+
+  #answered(node: SimNode, id: string, address: HostPort): void {
+    const member = node.core.gossip.members.get(id);
+    if (member === undefined || !sameHostPort(member.address, address)) return;
+    const evidence = this.#of(node, id);
+    evidence.failures.length = 0;
+    evidence.heardMs = this.#world.elapsedMs;
   }
 
   memberChanged(node: SimNode, { kind, member }: MemberEvent): void {
@@ -166,6 +172,13 @@ function isSignOfLife(node: SimNode, sender: SimHost, { type, wantsReply }: Wire
   if (!isOurs(sender) || member.extension === undefined) return true;
   const { incarnation, instance } = sender.self;
   return instance === member.extension.instance || incarnation >= member.extension.incarnation;
+}
+
+/** Whether a new process with the member's id answered, which isn't in this cluster. The member itself is gone then. */
+function isFromOutsider(node: SimNode, reply: WireMessage | undefined): boolean {
+  const author = reply?.node;
+  if (author?.incarnation === undefined || author.clusterId === node.self.identity.id) return false;
+  return author.instance !== node.core.gossip.members.get(author.id)?.extension?.instance;
 }
 
 /** How many of the failures are `apartMs` after the one counted before. */

@@ -5,6 +5,9 @@ import type { HostAnswer } from '../world/links.js';
 interface WireNode {
   readonly id: string;
   readonly incarnation: number | undefined;
+  readonly instance: string;
+  /** Empty for a node that has no cluster yet, and for earlier releases. */
+  readonly clusterId: string;
 }
 
 /** What an oracle reads of a message; empty text and undefined where it is absent. */
@@ -108,7 +111,14 @@ function departuresIn(news: unknown): readonly Departure[] {
 }
 
 function nodeOf(fields: Fields | undefined): WireNode | undefined {
-  return fields && { id: text(fields, 'id'), incarnation: number(objectIn(fields, 'x'), 'incarnation') };
+  if (fields === undefined) return undefined;
+  const x = objectIn(fields, 'x') ?? {};
+  return {
+    id: text(fields, 'id'),
+    incarnation: number(x, 'incarnation'),
+    instance: text(x, 'instance'),
+    clusterId: text(x, 'cluster_id'),
+  };
 }
 
 type Text = Uint8Array;

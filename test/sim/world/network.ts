@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort } from '../../../src/gossip/address.js';
+import { formatHostPort, type HostPort, type Seed } from '../../../src/gossip/address.js';
 import { type Rng, randomInt } from '../../../src/gossip/ports/ports.js';
 import type { SendOutcome } from '../../../src/gossip/ports/transport.js';
 import { isPutsCbor } from '../../../src/gossip/wire/puts-cbor.js';
@@ -82,6 +82,8 @@ export class Network {
   readonly #clock: VirtualClock;
   readonly #rng: Rng;
   readonly #observer: NetworkObserver;
+  /** DNS: the addresses of each name. Any other host is a machine's own name. */
+  readonly names = new Map<string, readonly string[]>();
   /** By address. Bounded by the addresses of the run. */
   readonly #machines = new Map<string, Machine>();
   readonly #links = new Links();
@@ -96,7 +98,8 @@ export class Network {
   }
 
   /** The machine at an address; a new one where there is none yet. */
-  machineAt(address: HostPort): Machine {
+  machineAt({ host, port, ip = this.names.get(host)?.[0] ?? host }: Seed): Machine {
+    const address = { host: ip, port };
     const name = formatHostPort(address);
     let machine = this.#machines.get(name);
     if (machine === undefined) {

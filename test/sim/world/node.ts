@@ -1,4 +1,5 @@
 import type { HostPort } from '../../../src/gossip/address.js';
+import type { ClusterFile, ClusterRecord } from '../../../src/gossip/belonging/memory.js';
 import { memberInfo } from '../../../src/gossip/membership/member.js';
 import type { Clock, Rng } from '../../../src/gossip/ports/ports.js';
 import type { ReadOutcome } from '../../../src/gossip/replication/quorum-reader.js';
@@ -7,6 +8,7 @@ import type { Self } from '../../../src/gossip/self.js';
 import { type ClaimsFile, type Clocks, type FormerVoter, leftSince } from '../../../src/gossip/voting/claims-memory.js';
 import type { Change, ChangeOutcome } from '../../../src/gossip/voting/outcomes.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
+import { clusterFileText, readClusterFile } from '../../../src/node/cluster-file.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import { defaultConfig } from '../../../src/node/config/resolve.js';
 import { type Core, createCore } from '../../../src/node/core.js';
@@ -59,6 +61,20 @@ export class SimDisk {
         this.#claims = { at, leftMs, voters };
       },
     };
+  }
+
+  /** As `cluster.json`; '' if there is none. */
+  clusterText = '';
+
+  cluster(clock: Clock): ClusterFile {
+    const former = this.clusterText === '' ? undefined : readClusterFile(this.clusterText);
+    if (typeof former === 'string') throw new Error(former);
+    const write = async (record: ClusterRecord): Promise<string | undefined> => {
+      await clock.sleep(WRITE_MS);
+      if (this.fault === undefined) this.clusterText = clusterFileText(record);
+      return this.fault;
+    };
+    return { former, write };
   }
 
   moves(): { readonly memory: MoveMemory; readonly remembered: Remembered } {
@@ -231,6 +247,8 @@ export class SimNode implements SimHost {
         provisioner: parts.provisioner,
         moves: parts.disk?.moves(),
         claimsFile: parts.disk?.claims(this.clock, () => parts.clock.monotonicMs()),
+        clusterFile: parts.disk?.cluster(this.clock),
+        resolveName: (name) => this.clock.sleep(1).then(() => network.names.get(name)),
         ...(parts.reached && { reached: parts.reached }),
       },
       { localHealth, sources: this.omega ? [this.omega] : [] },

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { HostPort } from '../../../src/gossip/address.js';
+import type { SeedBook } from '../../../src/gossip/belonging/seed-book.js';
 import type { Member, MemberEvent } from '../../../src/gossip/membership/member.js';
 import { type JoinOptions, NEXT_SEED_MS } from '../../../src/gossip/topology/joiner.js';
 import {
@@ -49,21 +50,25 @@ function searchAmong(seeds: Seeds, intervalMs: number = INTERVAL_MS): SeedSearch
   restsEnded = 0;
   const members = {
     live: () => (isAlone ? [] : [{} as Member]),
-    all: () => [],
     subscribe: (listener: (event: MemberEvent) => void) => {
       changed = ({ kind }) => listener({ kind } as MemberEvent);
     },
   };
-  const joiner = { join, unmet: () => unmet, endRests: () => void restsEnded++, forgetOthers: () => undefined };
+  const book: Partial<SeedBook> = { unmet: () => unmet, endRests: () => void restsEnded++, keepOnly: () => undefined };
   looks = 0;
-  const arrival = {
-    get isOver() {
+  const belonging = {
+    book: book as SeedBook,
+    hasSeeds: seeds.areConfigured,
+    get places() {
+      return seeds.current();
+    },
+    get isSettled() {
       return !isAlone;
     },
     look: () => void looks++,
   };
   const ports = { clock, rng: new SeededRng(1), log: new RecordingLog(), metrics };
-  return new SeedSearch(ports, { intervalMs }, { members, joiner }, seeds, arrival);
+  return new SeedSearch(ports, { intervalMs }, { members, joiner: { join }, belonging }, seeds);
 }
 
 async function join(seeds: readonly HostPort[], { signal, onAsked }: JoinOptions = {}): Promise<boolean> {
@@ -219,15 +224,12 @@ describe('SeedSearch of a node that is not alone', () => {
     expect(asked('a.test')).toBe(2);
   });
 
-  it.each(['evicted', 'left', 'removed'] as const)(
-    'a member that is gone %s may come back at a seed that names it otherwise',
-    (kind) => {
-      changed({ kind });
-      expect(restsEnded).toBe(1);
-      changed({ kind: 'suspected' });
-      expect(restsEnded).toBe(1);
-    },
-  );
+  it('resting seeds are asked again when the seeds change', () => {
+    const source = new Source();
+    search = searchAmong(new Seeds([], [source]));
+    source.changed();
+    expect(restsEnded).toBe(1);
+  });
 
   it('rounds come ever more rarely, but never stop and never rest for long', async () => {
     unmet = SEEDS.slice(1);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { RETURN_MS } from '../../../src/omega/seed-search.js';
+import { RETURN_MS } from '../../../src/gossip/belonging/belonging.js';
 import { nextNode } from '../../../src/operations/rollout.js';
 
 const IDS = ['a', 'b', 'c'];

@@ -6,6 +6,7 @@ import {
   GROUPS_PATH,
   JOIN_PATH,
   JOIN_TOKEN_PATH,
+  MERGE_PATH,
   MIGRATIONS_PATH,
   NEXT_PATH,
   NODES_PATH,
@@ -84,6 +85,19 @@ export const CLUSTER_PATHS: Paths = {
       operationId: 'beginCluster',
       summary: 'Have a node that waits for others begin a cluster or an enclave',
       responses: { 200: json('`begun`, or `in_a_cluster` where there was nothing to begin.', 'Begun') },
+    },
+  },
+  [MERGE_PATH]: {
+    post: {
+      operationId: 'mergeClusters',
+      summary: 'Make this cluster join another one',
+      parameters: [{ ...optional('query', 'with', 'The `host:port` of a node in the other cluster.'), required: true }],
+      responses: {
+        200: json('`merged`, or `same_cluster` if the two nodes were in one cluster already.', 'Merged'),
+        400: text('`with` is not a `host:port`.'),
+        409: text('The other node rejects this one, or this node is not a member.'),
+        504: text('No node answers there.'),
+      },
     },
   },
   [JOIN_TOKEN_PATH]: {

@@ -49,6 +49,8 @@ const overviewNode: z.ZodType<OverviewNode> = z.object({
 const overview: z.ZodType<Overview> = z.object({
   ...texts('node_id', 'version', 'network', 'enclave'),
   cluster: z.string().nullable(),
+  cluster_id: z.string().nullable(),
+  other_clusters: z.array(z.object(texts('id', 'address'))).describe('Other clusters that this node has met lately.'),
   role: z.enum(['substrate', 'transient']),
   parent: z.string().nullable().describe('The node that this one is attached to.'),
   uptime_ms: whole,
@@ -81,6 +83,7 @@ export type SchemaName =
   | 'KeyDetailsPage'
   | 'KeyEvent'
   | 'KeyPage'
+  | 'Merged'
   | 'Migration'
   | 'MigrationPossible'
   | 'MigrationWish'
@@ -100,6 +103,7 @@ export type SchemaName =
 const SCHEMAS: Readonly<Record<SchemaName, z.ZodType>> = {
   AlreadyRemoved: answers.alreadyRemoved,
   Begun: answers.begun,
+  Merged: answers.merged,
   Group: answers.clusterGroup,
   GroupPlan: answers.clusterGroupPlan,
   Groups: answers.clusterGroups,

@@ -103,3 +103,53 @@ describe('Tombstones', () => {
     expect(metrics.value('repram_tombstones_forgotten_early_total')).toBe(2);
   });
 });
+
+describe('lifting a removal', () => {
+  const removal = (parts: Partial<Tombstone> = {}): Tombstone => tombstoneOf({ instance: 'n5', ...parts });
+
+  it('admits the node again, and is news only once', () => {
+    tombstones.set(removal());
+    expect([barred(5), tombstones.lift(removal()), tombstones.lift(removal())]).toEqual([true, true, false]);
+    expect([barred(5), tombstones.all()]).toEqual([false, []]);
+  });
+
+  it('wins over the removal if that arrives later', () => {
+    tombstones.lift(removal());
+    expect([tombstones.set(removal()), barred(5)]).toEqual(['known', false]);
+  });
+
+  it('covers the same removal with a raised incarnation, and earlier removals of the process', () => {
+    tombstones.lift(removal());
+    const earlier = removal({ incarnation: 4, removedAtMs: clock.nowMs() - 1 });
+    expect([removal({ incarnation: 9 }), earlier].map((other) => tombstones.set(other))).toEqual(['known', 'known']);
+  });
+
+  it.each([
+    ['a later removal of the same process', { incarnation: 6, removedAtMs: 1 }],
+    ['the removal of another process', { instance: 'other' }],
+  ])('leaves %s in force', (_, parts) => {
+    tombstones.set(removal(parts));
+    tombstones.lift(removal());
+    expect(tombstones.all()).toEqual([removal(parts)]);
+  });
+
+  it('lets an operator remove the node again, even from a node whose clock is behind', () => {
+    tombstones.lift(removal());
+    const again = tombstones.aboveLifted(removal({ incarnation: 3, removedAtMs: clock.nowMs() - 1000 }));
+    expect([again.incarnation, tombstones.set(again), barred(5)]).toEqual([6, 'new', true]);
+    expect(tombstones.aboveLifted(again)).toBe(again);
+  });
+
+  it('is forgotten when the removal would have expired', () => {
+    const tombstone = removal();
+    tombstones.lift(tombstone);
+    clock.advance(3_600_000);
+    tombstones.expire();
+    expect([tombstones.isLifted(tombstone), tombstones.lift(tombstone)]).toEqual([false, false]);
+  });
+
+  it('is refused when the table of lifted removals is full', () => {
+    for (let n = 0; n < MAX_TOMBSTONES; n++) tombstones.lift(removal({ id: `n${n}` }));
+    expect(tombstones.lift(removal())).toBe(false);
+  });
+});

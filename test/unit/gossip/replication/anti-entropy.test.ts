@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { FirstSearch } from '../../../../src/gossip/first-search.js';
 import type { ReplicaOutcome } from '../../../../src/gossip/ports/transport.js';
 import {
   GIVE_UP_MS,
@@ -8,6 +7,7 @@ import {
   QUIET_PERIOD_MS,
 } from '../../../../src/gossip/replication/anti-entropy.js';
 import { MET_MS } from '../../../../src/gossip/replication/repair.js';
+import { FakeSeeds } from '../../../support/belonging.js';
 import { entry } from '../../../support/entries.js';
 import { answerOf, GossipBench, infoOf } from '../../../support/gossip-bench.js';
 import { Replica } from '../../../support/replica.js';
@@ -96,13 +96,11 @@ describe('a node that joins', () => {
   });
 
   it('has nothing to catch up with where it knows nobody, once it has looked', async () => {
-    const { clock } = bench;
-    const firstSearch = new FirstSearch(clock, { isTold: true });
-    open({ clock, start: { firstSearch } });
+    open({ start: { seeds: new FakeSeeds('a') } });
     bench.gossip.repair.start();
     await bench.clock.run(LEFT_ALONE_MS);
     expect(catchUp().kind).toBe('looking');
-    firstSearch.end();
+    bench.gossip.belonging.begin();
     await bench.clock.run(0);
     expect(catchUp().kind).toBe('over');
   });

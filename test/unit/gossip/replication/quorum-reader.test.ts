@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { FirstSearch } from '../../../../src/gossip/first-search.js';
 import type { Entry } from '../../../../src/gossip/ports/store.js';
 import type { ReplicaOutcome } from '../../../../src/gossip/ports/transport.js';
 import { readQuorumSize } from '../../../../src/gossip/replication/quorum.js';
 import { MAX_PENDING_READS, type ReadOutcome } from '../../../../src/gossip/replication/quorum-reader.js';
 import type { ReplicaReply, ReplicaRequest } from '../../../../src/gossip/replication/requests.js';
 import { DELETED, type Version } from '../../../../src/gossip/version.js';
+import { FakeSeeds } from '../../../support/belonging.js';
 import { entry } from '../../../support/entries.js';
 import { GossipBench, infoOf } from '../../../support/gossip-bench.js';
 
@@ -326,20 +326,19 @@ describe('QuorumReader', () => {
   });
 
   it('reads wait until the node has looked for the others', async () => {
-    const { clock } = bench;
-    const firstSearch = new FirstSearch(clock, { isTold: true });
-    open({ clock, start: { firstSearch } });
+    open({ start: { seeds: new FakeSeeds('a') } });
     const outcome = bench.gossip.reader.read('k');
-    await joined('a', 'b');
     answers.set('a', { entry: made(1000, 'newest') });
-    firstSearch.end();
+    await bench.clock.run(99);
+    await joined('a', 'b');
+    bench.gossip.belonging.look();
     await bench.clock.run(0);
     expect((await outcome).kind).toBe('found');
   });
 
   it('a node that has not found its cluster does not say that there is no value', async () => {
     const { clock } = bench;
-    open({ clock, start: { firstSearch: new FirstSearch(clock, { isTold: true }) } });
+    open({ clock, start: { seeds: new FakeSeeds('a') } });
     const outcome = bench.gossip.reader.read('k');
     await clock.run(1000);
     expect(await outcome).toEqual({ kind: 'unreached', answered: 1, needed: 2 });

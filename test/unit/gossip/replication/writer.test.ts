@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { FirstSearch } from '../../../../src/gossip/first-search.js';
 import { SEND_TIMEOUT_MS } from '../../../../src/gossip/peers.js';
 import type { SendOutcome } from '../../../../src/gossip/ports/transport.js';
 import { quorumSize } from '../../../../src/gossip/replication/quorum.js';
 import { MAX_PENDING_WRITES, PendingWrite, type WriteOutcome } from '../../../../src/gossip/replication/writer.js';
 import type { PutMessage } from '../../../../src/gossip/wire/message.js';
+import { FakeSeeds, meet } from '../../../support/belonging.js';
 import { answerOf, GossipBench, infoOf } from '../../../support/gossip-bench.js';
-import { settle, VirtualClock } from '../../../support/virtual-clock.js';
+import { settle } from '../../../support/virtual-clock.js';
 
 describe('a write that waits for its quorum', () => {
   it.each<[string, number, string | undefined, string, boolean]>([
@@ -70,21 +70,18 @@ describe('Writer', () => {
     bench.clock.sleep(timeoutMs).then(() => ({ kind: 'timeout' as const }));
 
   /** A node that has not found the others yet. */
-  function searching(): FirstSearch {
-    const clock = new VirtualClock();
-    const firstSearch = new FirstSearch(clock, { isTold: true });
-    bench = new GossipBench({ clock, start: { firstSearch } });
-    return firstSearch;
+  function searching(): void {
+    bench = new GossipBench({ start: { seeds: new FakeSeeds('a') } });
   }
 
   it('a held write begins when the hold ends, and counts who was found meanwhile', async () => {
-    const firstSearch = searching();
+    searching();
     bench.transport.onSend = answerOf;
     const held = write();
     await bench.clock.run(99);
     expect([held.outcome, bench.store.get('k')]).toEqual([undefined, undefined]);
-    await bench.verify(infoOf('a'));
-    firstSearch.end();
+    await meet(bench.gossip.members, infoOf('a'));
+    bench.gossip.belonging.look();
     await bench.clock.run(0);
     expect([held.outcome, putHosts()]).toEqual(['quorum', ['a.test']]);
     expect(await bench.gossip.writer.write('next', bytes(), 600)).toBe('quorum');

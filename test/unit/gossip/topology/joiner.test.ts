@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { HostPort } from '../../../../src/gossip/address.js';
+import { DIAL_AGAIN_MS, LEAST_DOUBT_MS, type Reachability } from '../../../../src/gossip/belonging/reachability.js';
 import type { BootstrapOutcome, Transport } from '../../../../src/gossip/ports/transport.js';
 import { selfInfo } from '../../../../src/gossip/self.js';
 import { ALIAS_REST_MS, NEXT_SEED_MS } from '../../../../src/gossip/topology/joiner.js';
-import { DIAL_AGAIN_MS, LEAST_DOUBT_MS, ReachabilityCheck } from '../../../../src/gossip/topology/reachability.js';
+import { FakeSeeds } from '../../../support/belonging.js';
 import { GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
-import { VirtualClock } from '../../../support/virtual-clock.js';
 
 describe('Joiner', () => {
   let bench: GossipBench;
@@ -127,8 +127,8 @@ describe('Joiner', () => {
   ])('turned away with %s is for %s', async (reason, cause) => {
     seedsAnswer({ 'a.test': { kind: 'turned-away', reason } });
     await bench.gossip.joiner.join([seed('a')]);
-    expect(bench.gossip.joiner.refusalOf(seed('a'))).toMatchObject({ cause });
-    expect(bench.gossip.joiner.refusalOf(seed('b'))).toBeUndefined();
+    expect(bench.gossip.belonging.book.refusalOf(seed('a'))).toMatchObject({ cause });
+    expect(bench.gossip.belonging.book.refusalOf(seed('b'))).toBeUndefined();
   });
 
   it.each([{ kind: 'turned-away', reason: '"Invalid signature"' }, { kind: 'id-taken' }] as const)(
@@ -150,11 +150,11 @@ describe('Joiner', () => {
   it('seeds that are no more are forgotten, and that one turned this node away', async () => {
     seedsAnswer({ 'a.test': { kind: 'id-taken' }, 'b.test': { kind: 'self' } });
     await bench.gossip.joiner.join([seed('a'), seed('b')]);
-    bench.gossip.joiner.forgetOthers([seed('a')]);
-    expect(bench.gossip.joiner.unmet([seed('b')])).toEqual([seed('b')]);
-    expect(bench.gossip.joiner.isTurnedAway).toBe(true);
-    bench.gossip.joiner.forgetOthers([]);
-    expect(bench.gossip.joiner.isTurnedAway).toBe(false);
+    bench.gossip.belonging.book.keepOnly([seed('a')]);
+    expect(bench.gossip.belonging.book.unmet([seed('b')])).toEqual([seed('b')]);
+    expect(bench.gossip.belonging.book.isTurnedAway).toBe(true);
+    bench.gossip.belonging.book.keepOnly([]);
+    expect(bench.gossip.belonging.book.isTurnedAway).toBe(false);
   });
 
   it('seed that puts a former goodbye down to this process is a conflict, and asked once more', async () => {
@@ -193,39 +193,38 @@ describe('Joiner', () => {
     seedsAnswer({ 'all.test': { kind: 'joined', answer: { peers: [infoOf('a'), infoOf('b')] } } });
     await bench.gossip.joiner.join([seed('all')]);
     await bench.clock.run(ALIAS_REST_MS - 1);
-    expect(bench.gossip.joiner.unmet([seed('all')])).toEqual([]);
+    expect(bench.gossip.belonging.book.unmet([seed('all')])).toEqual([]);
     await bench.clock.run(1);
-    expect(bench.gossip.joiner.unmet([seed('all')])).toEqual([seed('all')]);
+    expect(bench.gossip.belonging.book.unmet([seed('all')])).toEqual([seed('all')]);
     await bench.gossip.joiner.join([seed('all')]);
-    bench.gossip.joiner.endRests();
-    expect(bench.gossip.joiner.unmet([seed('all')])).toEqual([seed('all')]);
+    bench.gossip.belonging.book.endRests();
+    expect(bench.gossip.belonging.book.unmet([seed('all')])).toEqual([seed('all')]);
   });
 
   it('a seed that was this node rests likewise: it may be a name of others too', async () => {
     seedsAnswer({ 'all.test': { kind: 'self' } });
     await bench.gossip.joiner.join([seed('all')]);
     await bench.clock.run(ALIAS_REST_MS - 1);
-    expect(bench.gossip.joiner.unmet([seed('all')])).toEqual([]);
+    expect(bench.gossip.belonging.book.unmet([seed('all')])).toEqual([]);
     await bench.clock.run(1);
-    expect(bench.gossip.joiner.unmet([seed('all')])).toEqual([seed('all')]);
+    expect(bench.gossip.belonging.book.unmet([seed('all')])).toEqual([seed('all')]);
   });
 
   it('seeds are met once they answer, a member lives there, or they are this node', async () => {
     seedsAnswer({ 'a.test': { kind: 'joined', answer: { peers: [infoOf('b')] } }, 'me.test': { kind: 'self' } });
     const seeds = ['me', 'a', 'b', 'c'].map(seed);
     await bench.gossip.joiner.join(seeds);
-    expect(bench.gossip.joiner.unmet([...seeds, SELF.address])).toEqual([seed('c')]);
+    expect(bench.gossip.belonging.book.unmet([...seeds, SELF.address])).toEqual([seed('c')]);
     expect(bench.log.messages('warn')).toEqual([]);
   });
 
   describe('of a node that does not know whether it can be dialled', () => {
-    let check: ReachabilityCheck;
+    let check: Reachability;
     beforeEach(() => {
-      const clock = new VirtualClock();
-      check = new ReachabilityCheck(clock, () => undefined);
-      bench = new GossipBench({ clock, start: { reachability: check } });
+      bench = new GossipBench({ start: { seeds: new FakeSeeds(), checksReachability: true } });
+      check = bench.gossip.belonging.reachability;
     });
-    const found = () => (check.isOpen ? 'nothing yet' : check.isUnreachable ? 'unreachable' : 'reachable');
+    const found = () => (check.isOpen ? 'nothing yet' : check.isUndialable ? 'unreachable' : 'reachable');
     const answer = (reachable?: boolean): BootstrapOutcome => ({
       kind: 'joined',
       answer: { peers: [infoOf('a'), infoOf('x')], ...(reachable !== undefined && { reachable }) },

@@ -285,6 +285,17 @@ describe('next', () => {
     expect([said.code, said.stdout]).toEqual([code, line]);
   });
 
+  test.each([
+    ['is no if the nodes are in different clusters', 'c2', 1, 'no: the nodes are in different clusters: c1, c2\n'],
+    ['is yes if the nodes are in the same cluster', 'c1', 0, 'yes: ready\n'],
+    ['is yes if a node of an earlier release names no cluster', undefined, 0, 'yes: ready\n'],
+  ])('%s', async (_, second, code, line) => {
+    const readyIn = (id: string | undefined) => [jsonAnswer({ ok: true, detail: 'ready', cluster_id: id })];
+    const answers = { [PATH]: readyIn('c1'), [`http://10.0.0.2:8080 ${PATH}`]: readyIn(second) };
+    const said = await run({ answer: script(answers) }, 'next', ...URLS);
+    expect([said.code, said.stdout]).toEqual([code, line]);
+  });
+
   test('--wait asks again until it is yes', async () => {
     const said = await run({ answer: script({ [PATH]: [no, no, yes] }) }, 'next', '--wait', '1m');
     expect([said.code, said.pauses.length]).toEqual([0, 2]);
@@ -297,6 +308,56 @@ test.each([
 ])('begin says what came of it: %s', async (status, text) => {
   const said = await run({ answer: script({ 'POST /v1/cluster/begin': [jsonAnswer({ status })] }) }, 'begin');
   expect([said.code, said.stderr]).toEqual([0, `repram-node: http://localhost:8080 ${text}\n`]);
+});
+
+describe('merge', () => {
+  const PATH = 'POST /v1/cluster/merge?with=b1%3A8080';
+  const MERGED = { status: 'merged', cluster_id: 'c2' };
+  const answering = (reply = jsonAnswer(MERGED)) => ({ answer: script({ [PATH]: [reply] }) });
+
+  test.each([
+    ['merged', 'merged into cluster c2\\x1b'],
+    ['same_cluster', 'both nodes are in cluster c2\\x1b already'],
+  ])('prints the result, with control characters escaped: %s', async (status, text) => {
+    const ran = await run(answering(jsonAnswer({ status, cluster_id: 'c2\u001b' })), 'merge', 'b1:8080', '--yes');
+    expect([ran.code, ran.stderr]).toEqual([0, `repram-node: ${text}\n`]);
+  });
+
+  test('--json prints the answer of the node', async () => {
+    const ran = await run(answering(), 'merge', 'b1:8080', '--yes', '--json');
+    expect(JSON.parse(ran.stdout)).toEqual(MERGED);
+  });
+
+  test.each([
+    ['y', 0, 1],
+    ['n', 1, 0],
+    ['', 1, 0],
+  ])('asks on a terminal, and merges only after a yes: %j', async (typed, code, calls) => {
+    const ran = await run({ ...answering(), tty: true, typed: `${typed}\n` }, 'merge', 'b1:8080', '--url', 'a1');
+    expect(ran.stderr).toContain('Merge the cluster of http://a1:8080 into the cluster of "b1:8080"?');
+    expect([ran.code, ran.calls.length]).toEqual([code, calls]);
+  });
+
+  test.each([
+    ['--yes if there is no terminal', ['b1:8080'], 'give --yes'],
+    ['an address', ['--yes'], 'address'],
+  ])('requires %s', async (_, args, text) => {
+    const ran = await run(answering(), 'merge', ...args);
+    expect(ran).toMatchObject({ code: 2, calls: [], stderr: expect.stringContaining(text) });
+  });
+
+  test.each([
+    [409, 4, 'b1:8080 rejects this node: it has another cluster secret'],
+    [504, 5, 'No node that is in a cluster answers at b1:8080'],
+  ])('fails with the reason that the node gave: %i', async (status, code, reason) => {
+    const ran = await run(answering(answer(status, reason)), 'merge', 'b1:8080', '--yes');
+    expect(ran).toMatchObject({ code, stderr: expect.stringContaining(reason) });
+  });
+
+  test('never goes on to a second node, which may be in another cluster', async () => {
+    const ran = await run({ answer: failing('ECONNREFUSED') }, 'merge', 'b1:8080', '--yes', '--url', 'a1,a2');
+    expect([ran.code, ran.calls.map(({ origin }) => origin)]).toEqual([5, ['http://a1:8080']]);
+  });
 });
 
 describe('drain', () => {

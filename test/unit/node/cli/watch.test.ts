@@ -23,6 +23,16 @@ describe('status', () => {
     );
   });
 
+  test.each([
+    ['healthy', 'not ready'],
+    ['draining', 'draining'],
+  ])('shows a waiting node that calls itself %s as "%s", with the reason', async (own, shown) => {
+    const waiting = { ...status, status: own, waiting: 'looking for its cluster', quorum: { needed: 2, live: 1 } };
+    const lines = (await run({ answer: () => jsonAnswer(waiting) }, 'status')).stdout.split('\n');
+    expect(lines).toEqual(expect.arrayContaining([`status\t${shown}`, 'waiting\tlooking for its cluster']));
+    expect(JSON.parse((await run({ answer: () => jsonAnswer(waiting) }, 'status', '--json')).stdout)).toEqual(waiting);
+  });
+
   test('says on a terminal how the cluster does, sizes for people', async () => {
     const members = { up: 0, down: 2 };
     const storage = { keys: 3, bytes: 2048, max_bytes: null };

@@ -4,63 +4,72 @@ import {
   LEAST_DOUBT_MS,
   LONGEST_DOUBT_MS,
   LOOK_MS,
-  ReachabilityCheck,
+  Reachability,
   UNREACHED_WARNING,
-} from '../../../../src/gossip/topology/reachability.js';
-import { answerOf, GossipBench, infoOf, putOf } from '../../../support/gossip-bench.js';
+} from '../../../../src/gossip/belonging/reachability.js';
+import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
+import { Peers } from '../../../../src/gossip/peers.js';
+import { answerOf, GossipBench, infoOf, putOf, SELF } from '../../../support/gossip-bench.js';
+import { ReadableMetrics, RecordingLog, SeededRng } from '../../../support/ports.js';
+import { ScriptedTransport } from '../../../support/scripted-transport.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
-describe('whether a node can be dialled', () => {
+describe('the reachability check', () => {
   let clock: VirtualClock;
   let told: number;
-  let check: ReachabilityCheck;
+  let check: Reachability;
   beforeEach(() => {
     clock = new VirtualClock();
     told = 0;
-    check = new ReachabilityCheck(clock, () => void told++);
+    const ports = {
+      ...{ clock: new ClusterClock(clock), log: new RecordingLog(), metrics: new ReadableMetrics() },
+      ...{ rng: new SeededRng(1), transport: new ScriptedTransport(clock) },
+    };
+    const options = { isChecked: true, periodMs: 1000, onUndialable: () => void told++ };
+    check = new Reachability(ports, new Peers(ports, SELF), options);
   });
 
   const fail = (times: number): void => {
     for (let i = 0; i < times; i++) check.failed();
   };
 
-  it('is known by one dial that got through, and said once', () => {
+  it('passes after one successful dial-back', () => {
     fail(FAILED_DIAL_BACKS - 1);
     check.dialled();
     check.dialled();
-    expect([told, check.isOpen, check.isUnreachable]).toEqual([0, false, false]);
+    expect([told, check.isOpen, check.isUndialable]).toEqual([0, false, false]);
   });
 
-  it('is not denied by failures at one moment, however many: this machine may have stood still', async () => {
+  it('does not fail on a burst of failures, because this machine may have been paused', async () => {
     fail(10 * FAILED_DIAL_BACKS);
     await clock.run(LEAST_DOUBT_MS - 1);
     check.failed();
     expect([told, check.isOpen]).toEqual([0, true]);
     await clock.run(1);
     check.failed();
-    expect([told, check.isUnreachable]).toEqual([1, true]);
+    expect([told, check.isUndialable]).toEqual([1, true]);
   });
 
-  it('is not denied by few failures, however long they take', async () => {
+  it('does not fail on too few failures, however long they take', async () => {
     for (let i = 1; i < FAILED_DIAL_BACKS; i++) {
       check.failed();
       await clock.run(10 * LEAST_DOUBT_MS);
     }
     expect(check.isOpen).toBe(true);
     check.failed();
-    expect(check.isUnreachable).toBe(true);
+    expect(check.isUndialable).toBe(true);
   });
 
-  it('stays as it was found', async () => {
+  it('keeps its first result', async () => {
     check.dialled();
     for (let i = 0; i < FAILED_DIAL_BACKS; i++) {
       check.failed();
       await clock.run(LEAST_DOUBT_MS);
     }
-    expect([told, check.isUnreachable]).toEqual([0, false]);
+    expect([told, check.isUndialable]).toEqual([0, false]);
   });
 
-  it('is waited for while it is in doubt, and not for ever', async () => {
+  it('is waited for after a failed dial-back, for a limited time', async () => {
     let settled = 0;
     const wait = (): void => void check.settled().then(() => settled++);
     wait();
@@ -114,7 +123,7 @@ describe('a node that reaches others', () => {
     expect(warnings()).toBe(0);
   });
 
-  it('older nodes probe seldom, and are not awaited', async () => {
+  it('is not warned if its members are older nodes, which rarely probe', async () => {
     await bench.verify(infoOf('old'));
     bench.gossip.start();
     await bench.clock.run(10 * LOOK_MS);

@@ -1,0 +1,78 @@
+import { formatSeed } from '../address.js';
+import type { MemberTable } from '../membership/member-table.js';
+import type { Self } from '../self.js';
+import type { Refusal } from '../topology/refusals.js';
+import type { ConfiguredSeeds, SeedBook } from './seed-book.js';
+import { refusalText, strangersText } from './start-rule.js';
+
+/**
+ * Why a node has no other node to share its data with.
+ *
+ * - `enclave`: all other nodes are in other enclaves.
+ * - `lost`: its enclave had other nodes, and none of them answers.
+ * - `itself`: its only seed is the node itself.
+ * - `secret`, `tls`, `cluster`, `token`, `id-taken`, `refused`: a seed rejects the node.
+ * - `no-answer`: no seed has answered yet.
+ * - `unattached`: the node can't be dialled and has no parent.
+ */
+export type AloneCause = 'enclave' | 'lost' | 'itself' | 'no-answer' | 'unattached' | Refusal['cause'];
+
+export interface AloneReport {
+  readonly cause: AloneCause;
+  readonly detail: string;
+}
+
+/** Whether a transient has a parent, and if not, why the last candidate rejected it. */
+export interface Attachment {
+  readonly isAttached: boolean;
+  readonly objection?: string | undefined;
+}
+
+export interface AloneFacts {
+  readonly self: Self;
+  readonly members: Pick<MemberTable, 'live' | 'enclavePeers' | 'replicaCount'>;
+  readonly seeds: Pick<ConfiguredSeeds, 'current'>;
+  readonly book: Pick<SeedBook, 'findingOf' | 'onePerMachine'>;
+  /** `undefined` for a node that can be dialled. */
+  readonly attachment: Attachment | undefined;
+}
+
+/** `undefined` if the node knows others in its enclave, or is meant to be alone. */
+export function whyAlone(facts: AloneFacts): AloneReport | undefined {
+  const { self, members, attachment } = facts;
+  if (attachment !== undefined) {
+    const { isAttached, objection = 'none has answered yet' } = attachment;
+    return isAttached ? undefined : { cause: 'unattached', detail: `no node has accepted it: ${objection}` };
+  }
+  if (members.enclavePeers().length > 0) return undefined;
+  const live = members.live();
+  const rejection = live.length === 0 ? rejectionOf(facts) : undefined;
+  if (rejection !== undefined) return rejection;
+  const lost = members.replicaCount() - 1;
+  if (lost > 0) return { cause: 'lost', detail: `no other node of its enclave answers; there were ${lost}` };
+  return live.length > 0 ? { cause: 'enclave', detail: strangersText(self.enclave, live) } : silenceOf(facts);
+}
+
+function rejectionOf({ seeds, book }: AloneFacts): AloneReport | undefined {
+  for (const seed of seeds.current()) {
+    const finding = book.findingOf(seed);
+    if (finding?.state === 'closed')
+      return { cause: finding.refusal.cause, detail: refusalText(seed, finding.refusal) };
+    if (finding?.state === 'other') {
+      return {
+        cause: 'cluster',
+        detail: `${formatSeed(seed)} belongs to another cluster, ${finding.cluster.identity.id}`,
+      };
+    }
+  }
+  return undefined;
+}
+
+function silenceOf({ seeds, book }: AloneFacts): AloneReport | undefined {
+  const all = book.onePerMachine(seeds.current());
+  const [first] = all;
+  if (first === undefined) return undefined;
+  return all.every((seed) => book.findingOf(seed)?.state === 'itself')
+    ? { cause: 'itself', detail: `${formatSeed(first)}, its only seed, is the node itself` }
+    : { cause: 'no-answer', detail: 'no other seed has answered yet' };
+}

@@ -1,0 +1,484 @@
+import { distinctHostPorts, type HostPort, type Seed, seedIsAt } from '../address.js';
+import { EventQueue } from '../event-queue.js';
+import { isCapable, isGone, isQuiet, type Member, type MemberEvent } from '../membership/member.js';
+import { addressOf } from '../membership/transitions.js';
+import type { Peers } from '../peers.js';
+import type { GossipPorts } from '../ports/gossip-ports.js';
+import type { Counter } from '../ports/ports.js';
+import { quorumSize } from '../replication/quorum.js';
+import { Ticker, within } from '../timers.js';
+import type { ClusterIdentity, JoinerLinks, NodeExtension, NodeInfo, OtherCluster } from '../wire/message.js';
+import { type AloneCause, type AloneReport, type Attachment, whyAlone } from './alone.js';
+import { type ClusterFile, ClusterMemory, type ClusterRecord } from './memory.js';
+import { describeCluster, isConfigured, joinsCaller, joinsCluster, linksTo, type MergeFacts } from './merge-rule.js';
+import { Reachability } from './reachability.js';
+import { Roster, type RosterEntry } from './roster.js';
+import { type ConfiguredSeeds, SeedBook } from './seed-book.js';
+import { type Sighting, Sightings } from './sightings.js';
+import { judgeStart, type StartVerdict } from './start-rule.js';
+import {
+  type BelongingAction,
+  type BelongingEvent,
+  type BelongingState,
+  belongingTransition,
+  isSettled,
+} from './state.js';
+
+/** How long a node that finds no cluster waits for a call. Clusters call their missing seeds every second. */
+export const LISTEN_MS = 2000;
+/** How long a new node waits for its slower seeds before it joins the only cluster that has answered. */
+const ASK_MS = 500;
+/** How long writes, quorum reads and children wait for a starting node to settle. */
+const MAX_HOLD_MS = 1000;
+/** How long a member that shut down is expected back. */
+export const RETURN_MS: number = 60 * 1000;
+/** The time between two checks whether the node is alone. A cause is logged if two checks in a row find it. */
+export const CHECK_MS = 5000;
+/** The maximum number of former members that are asked besides the seeds. */
+const MAX_FORMER = 16;
+/** The joiner and the failure detector log the other causes. */
+const LOGGED_CAUSES: ReadonlySet<AloneCause> = new Set(['enclave', 'itself']);
+
+/** What a starting node needs in order to find its cluster. */
+export interface BelongingStart {
+  readonly seeds: ConfiguredSeeds;
+  readonly network?: string;
+  /** Whether the operator set `--node-id`. */
+  readonly hasChosenId?: boolean;
+  readonly file?: ClusterFile | undefined;
+  /** Whether seeds are asked to dial this node back (`--inbound auto`). */
+  readonly checksReachability?: boolean;
+}
+
+interface BelongingOptions {
+  readonly replication: number;
+  readonly timing: { readonly periodMs: number };
+}
+
+const NO_SEEDS: ConfiguredSeeds = {
+  current: () => [],
+  bySource: () => [],
+  options: '',
+  areConfigured: false,
+  areComplete: true,
+  unnamed: undefined,
+};
+
+/**
+ * Decides where this node belongs; everything else asks here.
+ *
+ * It collects the evidence: the answers of seeds (`SeedBook`), the members (`Roster`), the data directory
+ * (`ClusterMemory`) and dial-backs (`Reachability`). Two rules judge it. `judgeStart` says when a starting node has
+ * arrived or may start a cluster, and `joinsCluster` says when a node joins another one. Their results are the events of
+ * the state table in `state.ts`.
+ */
+export class Belonging {
+  /**
+   * Besides the actions of the table: `announce` if this node's description has changed, and `compare` if two clusters have
+   * merged and must exchange their values.
+   */
+  readonly actions: EventQueue<Exclude<BelongingAction, 'settle'> | 'announce' | 'compare'>;
+  readonly book: SeedBook;
+  readonly reachability: Reachability;
+  /** Resolves when this node knows where it belongs. */
+  readonly settled: Promise<void>;
+  /** Set by the tree. */
+  attachment: () => Attachment | undefined = () => undefined;
+  readonly #ports: GossipPorts;
+  readonly #peers: Peers;
+  readonly #seeds: ConfiguredSeeds;
+  readonly #memory: ClusterMemory;
+  readonly #roster: Roster;
+  readonly #sightings: Sightings;
+  readonly #quorum: number;
+  readonly #startedMs: number;
+  readonly #ticker: Ticker;
+  readonly #merges: Counter;
+  readonly #hadSeeds: boolean;
+  readonly #hasChosenId: boolean;
+  readonly #released: Promise<void>;
+  readonly #metEnclave: Promise<void>;
+  /** Members that this node removed without a majority: they may be running as a cluster. Bounded by `MAX_FORMER`. */
+  #cutOff: readonly RosterEntry[] = [];
+  #state: BelongingState;
+  #isHolding: boolean;
+  #cameFirst = false;
+  #hasMetEnclave = false;
+  #calledMs = Number.NEGATIVE_INFINITY;
+  #aloneCause: { readonly cause: AloneCause | undefined; checks: number } = { cause: undefined, checks: 0 };
+  #onSettled: () => void = () => undefined;
+  #onMetEnclave: () => void = () => undefined;
+
+  /** @param start without it, the node is a member from the beginning */
+  constructor(ports: GossipPorts, peers: Peers, options: BelongingOptions, start?: BelongingStart) {
+    const { clock, log, metrics } = ports;
+    const { self, members, identity } = peers;
+    this.#ports = ports;
+    this.#peers = peers;
+    this.#seeds = start?.seeds ?? NO_SEEDS;
+    this.#hasChosenId = start?.hasChosenId === true;
+    this.#quorum = quorumSize(options.replication, options.replication);
+    this.#startedMs = clock.monotonicMs();
+    this.#memory = new ClusterMemory(log, self, start?.file, {
+      network: start?.network ?? '',
+      seeds: this.#seeds.options,
+    });
+    this.#roster = new Roster(members);
+    this.#sightings = new Sightings(ports, this.#roster);
+    this.#ticker = new Ticker(clock, CHECK_MS, () => this.#checkAlone());
+    this.#merges = metrics.counter('repram_cluster_merges_total', 'Times that this node has joined another cluster.');
+    this.actions = new EventQueue(log, 'belonging');
+    this.book = new SeedBook(clock, self, members, (id) => this.#cutOff.some((entry) => entry.id === id));
+    this.reachability = new Reachability(ports, peers, {
+      isChecked: start?.checksReachability === true,
+      periodMs: options.timing.periodMs,
+      onUndialable: () => this.undialable(),
+    });
+    this.settled = new Promise((resolve) => {
+      this.#onSettled = resolve;
+    });
+    this.#metEnclave = new Promise((resolve) => {
+      this.#onMetEnclave = resolve;
+    });
+    this.#state = start === undefined ? 'member' : 'seeking';
+    if (start === undefined) this.#onSettled();
+    else self.seeking = true;
+    this.#hadSeeds = this.hasSeeds;
+    // New seeds come first: the operator may be moving this machine to another cluster.
+    if (this.#memory.former?.seeds === this.#seeds.options || !this.#seeds.areConfigured) this.#recall();
+    this.#isHolding = this.#hadSeeds;
+    this.#released = this.#hold();
+    members.subscribe((event) => this.#memberChanged(event));
+    identity.changes.subscribe((previous) => this.#identityChanged(previous));
+  }
+
+  start(): void {
+    this.reachability.start();
+    this.#ticker.start();
+  }
+
+  stop(): void {
+    this.reachability.stop();
+    this.#ticker.stop();
+  }
+
+  get state(): BelongingState {
+    return this.#state;
+  }
+
+  get isSettled(): boolean {
+    return isSettled(this.#state);
+  }
+
+  /** Whether there is anybody to look for. */
+  get hasSeeds(): boolean {
+    return this.#seeds.areConfigured || (!this.isSettled && (this.#memory.former?.members.length ?? 0) > 0);
+  }
+
+  /** The members in the data directory. Empty once this node has settled. */
+  get remembered(): readonly RosterEntry[] {
+    return this.isSettled ? [] : (this.#record?.members ?? []);
+  }
+
+  /** The addresses at which this node looks for its cluster: the seeds, and former members. */
+  get places(): readonly Seed[] {
+    const seeds = this.#seeds.current();
+    // The failure detector probes lost members anyway. They are asked to admit this node if they answer as strangers.
+    const absent = this.#state === 'minority' ? this.#roster.absent : [];
+    const lost = absent.filter(({ address }) => this.#sightings.isAt(address));
+    const former = [...this.remembered, ...this.#cutOff, ...lost].slice(0, MAX_FORMER);
+    const addresses = [...former, ...this.#recentlyLeft].map(({ address }) => address);
+    return distinctHostPorts([
+      ...seeds,
+      ...addresses.filter((address) => !seeds.some((seed) => seedIsAt(seed, address))),
+    ]);
+  }
+
+  /** Why this node can't tell yet where it belongs, and what to do about it. */
+  get doubt(): string | undefined {
+    const verdict = this.#isStarting ? this.#judgeStart() : undefined;
+    return verdict?.kind === 'wait' ? verdict.reason : undefined;
+  }
+
+  get alone(): AloneReport | undefined {
+    const { self, members } = this.#peers;
+    return whyAlone({ self, members, seeds: this.#seeds, book: this.book, attachment: this.attachment() });
+  }
+
+  /** Resolves when the data directory is up to date. */
+  get saved(): Promise<void> {
+    return this.#memory.saved;
+  }
+
+  get otherClusters(): readonly Sighting[] {
+    return this.#sightings.recent;
+  }
+
+  /** Whether writes, quorum reads and children still wait. */
+  get isHolding(): boolean {
+    return this.#isHolding;
+  }
+
+  /** Whether this node's own copy may count as a quorum. */
+  get mayBeAlone(): boolean {
+    return !this.#mayLackOthers && !this.book.isTurnedAway;
+  }
+
+  /**
+   * What a write or a quorum read has to wait for, so that its quorum includes the nodes that are there.
+   *
+   * @param patienceMs how long to wait for the first member of the enclave, if this node has heard of any
+   */
+  arrival(patienceMs: number): Promise<unknown> | undefined {
+    if (!this.#isHolding && !this.#isMeeting) return undefined;
+    const met = (): Promise<void> => Promise.race([this.#metEnclave, this.settled]);
+    return this.#released.then(() => (this.#isMeeting ? within(this.#ports.clock, met(), patienceMs) : undefined));
+  }
+
+  /** Judges the evidence. Called after each round of requests to the seeds. */
+  look(): void {
+    if (this.#isStarting) this.#reviewStart();
+    this.#reviewMembers();
+    if (this.#state === 'member' || this.#state === 'minority') this.#roster.prune();
+    const { tombstones } = this.#peers.members;
+    const mayRun = ({ address }: RosterEntry): boolean => this.book.stateOf(address) !== 'vacant';
+    this.#cutOff = this.#cutOff.filter((entry) => tombstones.get(entry.id) !== undefined && mayRun(entry));
+    this.#save();
+  }
+
+  /** An operator says that there is no cluster or enclave to find. Returns false if this node has settled already. */
+  begin(): boolean {
+    if (!this.#isStarting) return false;
+    const isInCluster = this.#peers.members.live().some((member) => member.verified && !member.extension?.seeking);
+    this.#startOwn(isInCluster ? 'an enclave' : 'a cluster');
+    return true;
+  }
+
+  undialable(): void {
+    this.#handle('undialable');
+  }
+
+  /** A transient has a parent. It takes whichever identity that parent has, and remembers the members that it named. */
+  attached(identity: ClusterIdentity | undefined, members: () => readonly RosterEntry[]): void {
+    if (identity !== undefined && identity.id !== '') this.#peers.self.identity = identity;
+    this.#handle('attached');
+    this.#memory.save(members);
+  }
+
+  linksTo(seed: Seed): JoinerLinks {
+    return linksTo(this.#mergeFacts, seed);
+  }
+
+  describeTo(joiner: NodeInfo, links: JoinerLinks): OtherCluster {
+    return describeCluster(this.#mergeFacts, joiner, links);
+  }
+
+  isSeed(seed: Seed): boolean {
+    return isConfigured(this.#mergeFacts, seed);
+  }
+
+  joinsCluster(seed: Seed, other: OtherCluster, members: readonly NodeInfo[]): boolean {
+    return joinsCluster(this.#mergeFacts, seed, other, members);
+  }
+
+  /**
+   * A node with another identity has called.
+   *
+   * @returns a function to call once the caller is admitted; `undefined` if this node doesn't join its cluster
+   */
+  called(caller: NodeInfo, links: JoinerLinks): (() => void) | undefined {
+    const theirs = caller.extension?.identity;
+    if (theirs === undefined || theirs.id === '') return undefined;
+    const answer = joinsCaller(this.#mergeFacts, links);
+    if (answer === 'yes') return this.#peers.identity.open(theirs);
+    if (answer === 'later') this.#calledMs = this.#ports.clock.monotonicMs();
+    this.sawOther(theirs, addressOf(caller));
+    return undefined;
+  }
+
+  /** This node has met a node with another identity and stayed separate. */
+  sawOther({ id }: ClusterIdentity, address: HostPort): void {
+    const ours = this.#peers.identity.id;
+    if (id !== '' && ours !== '' && id !== ours) this.#sightings.saw(id, address, ours, this.#state === 'member');
+  }
+
+  #handle(event: BelongingEvent): void {
+    const { to, action } = belongingTransition(this.#state, event);
+    if (to !== this.#state) this.#ports.log.debug(`belonging: ${to}`, { event });
+    this.#state = to;
+    if (action === 'settle') this.#settle();
+    else if (action !== undefined) this.actions.add(action);
+  }
+
+  /** Takes the identity in the data directory, and starts to look for the members that it names. */
+  #recall(): void {
+    const { former } = this.#memory;
+    if (former === undefined) return;
+    const { self, identity } = this.#peers;
+    identity.take(former.identity);
+    if (former.members.length > 0) self.returning = true;
+    this.#handle('recalled');
+  }
+
+  /** The record in the data directory, if this node is in the cluster that it describes. */
+  get #record(): ClusterRecord | undefined {
+    const { former } = this.#memory;
+    return former?.identity.id === this.#peers.identity.id ? former : undefined;
+  }
+
+  get #seedsLeadNowhere(): boolean {
+    const states = this.#seeds.current().map((seed) => this.book.stateOf(seed));
+    return (
+      !states.includes('other') &&
+      (this.#ageMs >= LISTEN_MS || (this.#seeds.areComplete && !states.includes(undefined)))
+    );
+  }
+
+  /** Only after a round, so that every seed has had the chance to object. */
+  #reviewStart(): void {
+    if (this.#peers.identity.id === '' && this.#seedsLeadNowhere) this.#recall();
+    const live = this.#peers.members.live();
+    this.#cameFirst ||= live.length > 0 && live.every(({ verified, extension }) => verified && extension?.seeking);
+    const verdict = this.#judgeStart();
+    if (verdict.kind === 'arrived') this.#handle('arrived');
+    if (verdict.kind === 'start') this.#startOwn(verdict.what);
+  }
+
+  #reviewMembers(): void {
+    if (this.#state === 'provisional' && this.#isConfirmed) this.#handle('confirmed');
+    this.#handle(this.#roster.hasMajority ? 'majority-regained' : 'majority-lost');
+  }
+
+  #judgeStart(): StartVerdict {
+    const { self, members } = this.#peers;
+    return judgeStart({
+      ...{ self, members, seeds: this.#seeds, book: this.book, remembered: this.#record, quorum: this.#quorum },
+      hasListened: this.#ageMs >= LISTEN_MS,
+      isCalled: this.#ports.clock.monotonicMs() - this.#calledMs < LISTEN_MS,
+      cameFirst: this.#cameFirst,
+    });
+  }
+
+  #startOwn(what: string): void {
+    this.#handle('started');
+    const { identity, members } = this.#peers;
+    this.#ports.log.info(`this node begins ${what}`, { peers: members.live().length, clusterId: identity.id });
+  }
+
+  #settle(): void {
+    const { self, identity } = this.#peers;
+    self.seeking = undefined;
+    self.returning = undefined;
+    this.#onSettled();
+    if (this.#state === 'transient') return;
+    if (identity.id === '') identity.take({ id: this.#oldestInstance, epoch: 0 });
+    this.actions.add('announce');
+    this.#save();
+  }
+
+  /** Instances are random. Nodes that create the identity at the same time mostly pick the same one this way. */
+  get #oldestInstance(): string {
+    const { self, members } = this.#peers;
+    let oldest: Pick<NodeExtension, 'incarnation' | 'instance'> = self;
+    for (const { extension } of members.live())
+      if (extension && extension.incarnation < oldest.incarnation) oldest = extension;
+    return oldest.instance;
+  }
+
+  /** A cluster that was resumed from the data directory needs no seed to confirm it. */
+  get #isConfirmed(): boolean {
+    const seeds = this.book.onePerMachine(this.#seeds.current());
+    const here = seeds.filter((seed) => this.book.stateOf(seed) === 'met' || this.book.stateOf(seed) === 'itself');
+    const hasSeeds = !this.#seeds.areConfigured || this.#record !== undefined || 2 * here.length > seeds.length;
+    return hasSeeds && this.#peers.members.live().some(({ verified }) => verified);
+  }
+
+  #memberChanged({ kind, member }: MemberEvent): void {
+    if (kind === 'removed' && this.#state === 'minority') this.#cutOff = [member, ...this.#cutOff].slice(0, MAX_FORMER);
+    this.#roster.update(member.id);
+    if (kind === 'evicted' || isGone(member)) this.book.memberGone(member.address);
+    if (member.enclave === this.#peers.self.enclave) this.#metInEnclave(member);
+    if (isQuiet(kind) && kind !== 'verified') return;
+    this.#reviewMembers();
+    this.#save();
+  }
+
+  #metInEnclave(member: Member): void {
+    if (member.verified) this.#onMetEnclave();
+    const isSeeking = member.extension?.seeking === true;
+    if (this.#hasMetEnclave || !(isSeeking || isCapable(member))) return;
+    this.#hasMetEnclave = true;
+    if (!isSeeking) this.#handle('found-enclave');
+  }
+
+  #identityChanged({ id: previous, epoch: previousEpoch }: ClusterIdentity): void {
+    const { id, epoch } = this.#peers.self.identity;
+    this.#sightings.forget(id);
+    if (previous === '') return;
+    if (epoch > previousEpoch) this.actions.add('compare');
+    this.#save();
+    if (previous === id) return;
+    this.#ports.log.info('joined another cluster', { clusterId: id, previous });
+    this.#merges.inc();
+    this.#roster.dropAbsent();
+    this.#handle('switched');
+    if (this.isSettled) this.actions.add('announce');
+  }
+
+  /** The record isn't touched during shutdown, when a whole cluster may be saying goodbye at once. */
+  #save(): void {
+    if (!this.isSettled || this.#state === 'transient' || this.#peers.serving.isDraining) return;
+    this.#memory.save(() => this.#roster.entries);
+  }
+
+  #checkAlone(): void {
+    const report = this.alone;
+    if (report?.cause !== this.#aloneCause.cause) this.#aloneCause = { cause: report?.cause, checks: 0 };
+    if (++this.#aloneCause.checks !== 2 || report === undefined || !LOGGED_CAUSES.has(report.cause)) return;
+    this.#ports.log.warn(`this node is alone: ${report.detail}`, { cause: report.cause });
+  }
+
+  async #hold(): Promise<void> {
+    if (!this.#hadSeeds) return;
+    await within(this.#ports.clock, this.settled, MAX_HOLD_MS);
+    await this.reachability.settled();
+    this.#isHolding = false;
+  }
+
+  get #mergeFacts(): MergeFacts {
+    const { self, members } = this.#peers;
+    return {
+      ...{ state: this.#state, self, members, seeds: this.#seeds, book: this.book },
+      remembered: this.#record?.members,
+      hasAsked: this.#ageMs >= ASK_MS,
+      hasListened: this.#ageMs >= LISTEN_MS,
+      hasChosenId: this.#hasChosenId,
+      isSeparate: (id) => this.#sightings.isSeparate(id),
+      holdsValues: () => this.#ports.store.inventory.root().some((byte) => byte !== 0),
+    };
+  }
+
+  /** A member that comes back may have wrong seeds, or none. */
+  get #recentlyLeft(): readonly Member[] {
+    const sinceMs = this.#ports.clock.monotonicMs() - RETURN_MS;
+    return [...this.#peers.members.all()].filter((member) => member.state === 'left' && member.sinceMs > sinceMs);
+  }
+
+  get #isStarting(): boolean {
+    return this.#state === 'seeking' || this.#state === 'returning';
+  }
+
+  get #mayLackOthers(): boolean {
+    return this.#hadSeeds && !this.isSettled;
+  }
+
+  /** Whether this node has heard of others in its enclave, and none of them has answered yet. */
+  get #isMeeting(): boolean {
+    const { members } = this.#peers;
+    return this.#mayLackOthers && members.replicaCount() === 1 && members.enclavePeers().length > 0;
+  }
+
+  get #ageMs(): number {
+    return this.#ports.clock.monotonicMs() - this.#startedMs;
+  }
+}

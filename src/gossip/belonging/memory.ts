@@ -1,0 +1,81 @@
+import type { Log } from '../ports/ports.js';
+import type { Self } from '../self.js';
+import type { ClusterIdentity } from '../wire/message.js';
+import type { RosterEntry } from './roster.js';
+
+/** What a node remembers about its cluster over a restart. */
+export interface ClusterRecord {
+  readonly identity: ClusterIdentity;
+  /** The `--cluster` name at that time. */
+  readonly name?: string | undefined;
+  /** The `--network` at that time. */
+  readonly network: string;
+  /** The seed options at that time: see `ConfiguredSeeds`. */
+  readonly seeds: string;
+  /** This node's own enclave at that time. */
+  readonly enclave: string;
+  /** Without this node. */
+  readonly members: readonly RosterEntry[];
+}
+
+export interface ClusterFile {
+  /** What the previous process wrote. */
+  readonly former: ClusterRecord | undefined;
+  /** Resolves with the reason if the write failed. Never rejects. */
+  write(record: ClusterRecord): Promise<string | undefined>;
+}
+
+type Settings = Pick<ClusterRecord, 'network' | 'seeds'>;
+
+/** Keeps the cluster record in the data directory up to date, one write at a time. */
+export class ClusterMemory {
+  /** `undefined` after a first start, without a data directory, and if the cluster's name or the network has changed. */
+  readonly former: ClusterRecord | undefined;
+  readonly #log: Log;
+  readonly #self: Self;
+  readonly #settings: Settings;
+  readonly #file: ClusterFile | undefined;
+  #written: string | undefined;
+  #next: ClusterRecord | undefined;
+  #isWriting = false;
+  #saved: Promise<void> = Promise.resolve();
+  #fault: string | undefined;
+
+  constructor(log: Log, self: Self, file: ClusterFile | undefined, settings: Settings) {
+    this.#settings = settings;
+    this.#log = log;
+    this.#self = self;
+    this.#file = file;
+    const name = file?.former?.name;
+    const isRenamed = name !== undefined && self.cluster !== undefined && name !== self.cluster;
+    this.former = isRenamed || file?.former?.network !== settings.network ? undefined : file?.former;
+  }
+
+  get saved(): Promise<void> {
+    return this.#saved;
+  }
+
+  /** Writes the record if it has changed, or if the last write failed. */
+  save(members: () => readonly RosterEntry[]): void {
+    const { identity, cluster: name, enclave } = this.#self;
+    if (this.#file === undefined || identity.id === '') return;
+    this.#next = { identity, name, ...this.#settings, enclave, members: members() };
+    if (!this.#isWriting) this.#saved = this.#write(this.#file);
+  }
+
+  async #write(file: ClusterFile): Promise<void> {
+    this.#isWriting = true;
+    for (let record = this.#next; record !== undefined; record = this.#next) {
+      this.#next = undefined;
+      const text = JSON.stringify(record);
+      if (text === this.#written) continue;
+      const reason = await file.write(record);
+      this.#written = reason === undefined ? text : undefined;
+      if (reason !== undefined && reason !== this.#fault) {
+        this.#log.warn('cannot save the cluster members: after a restart, this node may not find them', { reason });
+      }
+      this.#fault = reason;
+    }
+    this.#isWriting = false;
+  }
+}

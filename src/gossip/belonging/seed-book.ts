@@ -1,0 +1,170 @@
+import { formatHostPort, formatSeed, type Seed, seedIsAt } from '../address.js';
+import type { MemberTable } from '../membership/member-table.js';
+import type { Clock } from '../ports/ports.js';
+import type { Self } from '../self.js';
+import type { Refusal } from '../topology/refusals.js';
+import type { NodeInfo, OtherCluster } from '../wire/message.js';
+
+/** The seeds from `--peers`, from a join token, or from the source that `label` describes. */
+export interface SeedGroup {
+  readonly label?: string | undefined;
+  readonly seeds: readonly Seed[];
+  /** A signed list with an expiry names current nodes, unlike an address in a configuration file. */
+  readonly isSigned?: boolean | undefined;
+}
+
+/** The seeds in this node's configuration, with every name expanded to its addresses. */
+export interface ConfiguredSeeds {
+  current(): readonly Seed[];
+  bySource(): readonly SeedGroup[];
+  /** A text that changes only if the operator changes the seed options. */
+  readonly options: string;
+  readonly areConfigured: boolean;
+  /** Whether every source and name has been looked up once. */
+  readonly areComplete: boolean;
+  /** Describes a source that has named no seeds, although there may be some. */
+  readonly unnamed: string | undefined;
+}
+
+/**
+ * The result of the last request to a seed.
+ *
+ * - `itself`: the seed is this node.
+ * - `vacant`: its machine refused the connection, so no process holds data there.
+ * - `silent`: there was no usable answer.
+ * - `met`: it admitted this node.
+ * - `closed`: it rejected this node.
+ * - `other`: it belongs to a cluster with another identity. `members` is a sample of that cluster.
+ */
+export type Finding =
+  | { readonly state: 'itself' | 'vacant' | 'silent' | 'met' }
+  | { readonly state: 'closed'; readonly refusal: Refusal }
+  | { readonly state: 'other'; readonly cluster: OtherCluster; readonly members: readonly NodeInfo[] };
+
+export type SeedState = Finding['state'];
+
+/** How much a state says about the machine. */
+const CERTAINTY: Readonly<Record<SeedState, number>> = { silent: 0, vacant: 1, itself: 2, met: 2, closed: 2, other: 2 };
+
+/** How often a name's addresses are asked in the IP family that doesn't count: see `onePerMachine`. */
+const OTHER_FAMILY_MS = 10_000;
+
+interface Page {
+  readonly seed: Seed;
+  readonly finding: Finding;
+  readonly notedMs: number;
+  /** Monotonic time before which the seed isn't asked again. */
+  restsUntilMs: number;
+}
+
+/**
+ * What this node knows about its seeds. Each seed has one finding, and the next request replaces it, so a refusal can't
+ * outlive the node that sent it.
+ */
+export class SeedBook {
+  readonly #clock: Clock;
+  readonly #self: Self;
+  readonly #members: MemberTable;
+  readonly #isCutOff: (id: string) => boolean;
+  /** By `formatSeed`. Bounded by `keepOnly`. */
+  readonly #pages = new Map<string, Page>();
+
+  /** @param isCutOff whether a removed member may still be running in a cluster of its own */
+  constructor(clock: Clock, self: Self, members: MemberTable, isCutOff: (id: string) => boolean = () => false) {
+    this.#isCutOff = isCutOff;
+    this.#clock = clock;
+    this.#self = self;
+    this.#members = members;
+  }
+
+  note(seed: Seed, finding: Finding, restMs = 0): void {
+    const notedMs = this.#clock.monotonicMs();
+    this.#pages.set(formatSeed(seed), { seed, finding, notedMs, restsUntilMs: notedMs + restMs });
+  }
+
+  /** `undefined` until the first request has ended. */
+  findingOf(seed: Seed): Finding | undefined {
+    if (seedIsAt(seed, this.#self.address)) return { state: 'itself' };
+    const isMember = this.#members.live().some(({ verified, address }) => verified && seedIsAt(seed, address));
+    return isMember ? { state: 'met' } : this.#pages.get(formatSeed(seed))?.finding;
+  }
+
+  stateOf(seed: Seed): SeedState | undefined {
+    return this.findingOf(seed)?.state;
+  }
+
+  refusalOf(seed: Seed): Refusal | undefined {
+    const finding = this.findingOf(seed);
+    return finding?.state === 'closed' ? finding.refusal : undefined;
+  }
+
+  /** Whether this node has no members, and a running seed rejects it. */
+  get isTurnedAway(): boolean {
+    if (this.#members.live().length > 0) return false;
+    for (const { finding } of this.#pages.values()) if (finding.state === 'closed') return true;
+    return false;
+  }
+
+  /**
+   * The seeds to ask: a node that starts at one of them without knowing this node would start a cluster of its own.
+   * A removed node that needs a join token has to ask by itself.
+   */
+  unmet(seeds: readonly Seed[]): readonly Seed[] {
+    const nowMs = this.#clock.monotonicMs();
+    const members = this.#members;
+    const shutOut =
+      members.gate === undefined
+        ? []
+        : [...members.all()].filter(({ id }) => members.isShutOut(id) && !this.#isCutOff(id));
+    const known = [this.#self, ...members.live(), ...shutOut];
+    const counted = new Set(this.onePerMachine(seeds));
+    return seeds.filter((seed) => {
+      const page = this.#pages.get(formatSeed(seed));
+      const isResting =
+        page !== undefined &&
+        (nowMs < page.restsUntilMs || (!counted.has(seed) && nowMs < page.notedMs + OTHER_FAMILY_MS));
+      return !isResting && !known.some(({ address }) => seedIsAt(seed, address));
+    });
+  }
+
+  /**
+   * The seeds that count when this node asks whether most of them are present. A name with IPv4 and IPv6 addresses lists
+   * each machine twice, and nodes often listen on one family only. So only the family with the better answers counts.
+   */
+  onePerMachine(seeds: readonly Seed[]): readonly Seed[] {
+    const leads = new Map<string, { v4: number; v6: number }>();
+    for (const seed of seeds) {
+      if (seed.ip === undefined) continue;
+      const lead = leads.get(formatHostPort(seed)) ?? { v4: -1, v6: -1 };
+      const family = familyOf(seed.ip);
+      lead[family] = Math.max(lead[family], CERTAINTY[this.stateOf(seed) ?? 'silent']);
+      leads.set(formatHostPort(seed), lead);
+    }
+    return seeds.filter((seed) => {
+      const lead = leads.get(formatHostPort(seed));
+      return seed.ip === undefined || lead === undefined || familyOf(seed.ip) === (lead.v6 > lead.v4 ? 'v6' : 'v4');
+    });
+  }
+
+  /** A member is gone. It may have been any seed that admitted this node, under another name. */
+  memberGone(address: Seed): void {
+    for (const [name, page] of this.#pages) {
+      page.restsUntilMs = 0;
+      if (page.finding.state === 'met' || seedIsAt(page.seed, address)) this.#pages.delete(name);
+    }
+  }
+
+  /** The seeds have changed, so a name may lead somewhere else now. */
+  endRests(): void {
+    for (const page of this.#pages.values()) page.restsUntilMs = 0;
+  }
+
+  keepOnly(seeds: readonly Seed[]): void {
+    const names = new Set(seeds.map(formatSeed));
+    for (const name of this.#pages.keys()) if (!names.has(name)) this.#pages.delete(name);
+  }
+}
+
+function familyOf(ip: string): 'v4' | 'v6' {
+  return ip.includes(':') ? 'v6' : 'v4';
+}

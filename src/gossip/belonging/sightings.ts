@@ -1,0 +1,86 @@
+import { formatHostPort, type HostPort, sameHostPort } from '../address.js';
+import type { Clock, Log, Ports } from '../ports/ports.js';
+import type { Roster } from './roster.js';
+
+/** Clusters meet for a moment during every merge and first start. Only a longer encounter is reported. */
+const LASTING_MS = 2000;
+/** Longer than the pause between two probes of a dead member. */
+const RECENT_MS = 30_000;
+const MAX_CLUSTERS = 16;
+
+/** Another cluster that this node keeps meeting. */
+export interface Sighting {
+  readonly id: string;
+  readonly address: HostPort;
+}
+
+interface Encounter {
+  address: HostPort;
+  firstMs: number;
+  lastMs: number;
+  isReported: boolean;
+  isSeparate: boolean;
+}
+
+/** Remembers and reports the clusters with another identity that this node has met. */
+export class Sightings {
+  readonly #clock: Clock;
+  readonly #log: Log;
+  readonly #roster: Pick<Roster, 'hasMajoritySince'>;
+  /** By cluster id, the least recently seen first. Bounded by `MAX_CLUSTERS`. */
+  readonly #encounters = new Map<string, Encounter>();
+
+  constructor({ clock, log, metrics }: Ports, roster: Pick<Roster, 'hasMajoritySince'>) {
+    this.#clock = clock;
+    this.#log = log;
+    this.#roster = roster;
+    const help = 'Clusters with another identity that this node has met in the last 30 s.';
+    metrics.gauge('repram_other_clusters', help, () => this.recent.length);
+  }
+
+  get recent(): readonly Sighting[] {
+    const sinceMs = this.#clock.monotonicMs() - RECENT_MS;
+    const recent = [...this.#encounters].filter(([, { isReported, lastMs }]) => isReported && lastMs > sinceMs);
+    return recent.map(([id, { address }]) => ({ id, address }));
+  }
+
+  /** Whether another cluster was last seen at this address, even if only briefly. */
+  isAt(address: HostPort): boolean {
+    const sinceMs = this.#clock.monotonicMs() - RECENT_MS;
+    return [...this.#encounters.values()].some((seen) => seen.lastMs > sinceMs && sameHostPort(seen.address, address));
+  }
+
+  /** A cluster that existed next to this node's working cluster can't be its successor. */
+  isSeparate(id: string): boolean {
+    return this.#encounters.get(id)?.isSeparate === true;
+  }
+
+  /** @param isWorking whether this node believes that its cluster has a majority */
+  saw(id: string, address: HostPort, ours: string, isWorking: boolean): void {
+    const nowMs = this.#clock.monotonicMs();
+    const first = { address, firstMs: nowMs, lastMs: nowMs, isReported: false, isSeparate: false };
+    const encounter = this.#encounters.get(id) ?? first;
+    if (nowMs - encounter.lastMs > RECENT_MS) Object.assign(encounter, first, { isSeparate: encounter.isSeparate });
+    Object.assign(encounter, { address, lastMs: nowMs });
+    this.#encounters.delete(id);
+    this.#encounters.set(id, encounter);
+    const [oldest = id] = this.#encounters.keys();
+    if (this.#encounters.size > MAX_CLUSTERS) this.#encounters.delete(oldest);
+    if (nowMs - encounter.firstMs < LASTING_MS) return;
+    // After a pause of this process its members only seem alive, so they must have answered since.
+    encounter.isSeparate ||= isWorking && this.#roster.hasMajoritySince(encounter.firstMs);
+    if (encounter.isReported) return;
+    encounter.isReported = true;
+    const fields = { address: formatHostPort(address), theirs: id, ours };
+    this.#log.warn('met another cluster and stayed separate; to make them one, run "repram-node merge"', fields);
+  }
+
+  /** This node has joined that cluster. */
+  forget(id: string): void {
+    this.#encounters.delete(id);
+  }
+}
+
+export function sightingText({ id, address }: Sighting): string {
+  return `${formatHostPort(address)} belongs to another cluster, ${id}`;
+}

@@ -1,0 +1,162 @@
+import { formatHostPort, formatSeed, type Seed, sameHostPort } from '../address.js';
+import type { Member } from '../membership/member.js';
+import type { MemberTable } from '../membership/member-table.js';
+import type { Self } from '../self.js';
+import type { Refusal } from '../topology/refusals.js';
+import type { ClusterRecord } from './memory.js';
+import type { ConfiguredSeeds, SeedBook } from './seed-book.js';
+
+/** What a node knows while it looks for its cluster. */
+export interface StartFacts {
+  readonly self: Self;
+  readonly members: Pick<MemberTable, 'live'>;
+  readonly seeds: ConfiguredSeeds;
+  readonly book: Pick<SeedBook, 'findingOf' | 'stateOf' | 'refusalOf' | 'onePerMachine'>;
+  readonly remembered: ClusterRecord | undefined;
+  /** The number of copies that make a quorum in a full enclave. */
+  readonly quorum: number;
+  /** Whether a running cluster has had the time to call this node. */
+  readonly hasListened: boolean;
+  /** Whether a cluster that this node may join has just called it. */
+  readonly isCalled: boolean;
+  /** Whether this node has had peers that were all looking for a cluster, too. */
+  readonly cameFirst: boolean;
+}
+
+type Started = 'a cluster' | 'an enclave';
+
+/** `wait` has no reason if the answer is only a moment away. */
+export type StartVerdict =
+  | { readonly kind: 'arrived' }
+  | { readonly kind: 'start'; readonly what: Started }
+  | { readonly kind: 'wait'; readonly reason?: string };
+
+const WAIT: StartVerdict = { kind: 'wait' };
+const START_CLUSTER: StartVerdict = { kind: 'start', what: 'a cluster' };
+const MAX_NAMED = 3;
+
+/**
+ * Decides whether a node has arrived in its cluster, may start one, or has to wait. It never guesses: a rollout stops the
+ * next node as soon as this one is ready, so a cluster that is started by mistake loses the data.
+ */
+export function judgeStart(facts: StartFacts): StartVerdict {
+  const { self, members, seeds, book } = facts;
+  const idHolder = seeds.current().find((seed) => book.refusalOf(seed)?.cause === 'id-taken');
+  if (idHolder !== undefined) return refused(facts, idHolder);
+  const live = members.live();
+  const settled = live.filter(({ verified, extension }) => verified && extension?.seeking !== true);
+  if (settled.some(({ enclave }) => enclave === self.enclave)) {
+    // Earlier releases don't pass identities on. One of the members that haven't answered yet may know it.
+    const isOpen =
+      self.identity.id === '' && live.some(({ reachable, failedProbes }) => !reachable && failedProbes === 0);
+    return isOpen ? WAIT : { kind: 'arrived' };
+  }
+  const verdict = settled.length > 0 ? judgeEnclave(facts, settled) : judgeCluster(facts);
+  return verdict.kind === 'start' && live.some(({ verified }) => !verified) ? WAIT : verdict;
+}
+
+/** In a rollout only one node at a time has a misspelt enclave, so a quorum of them means a new enclave. */
+function judgeEnclave(facts: StartFacts, settled: readonly Member[]): StartVerdict {
+  const { self, members, remembered, quorum, hasListened, cameFirst } = facts;
+  if (remembered?.enclave === self.enclave) return judgeReturn(facts, remembered, 'an enclave');
+  const seekers = members.live().filter(({ enclave }) => enclave === self.enclave).length + 1;
+  const mayStart = cameFirst || (hasListened && seekers >= Math.max(2, quorum));
+  return mayStart ? { kind: 'start', what: 'an enclave' } : orBegin('an enclave', strangersText(self.enclave, settled));
+}
+
+function judgeCluster(facts: StartFacts): StartVerdict {
+  const { members, seeds, book, remembered } = facts;
+  const closed = seeds.current().find((seed) => book.stateOf(seed) === 'closed');
+  if (closed !== undefined) return refused(facts, closed);
+  if (remembered !== undefined && remembered.members.length > 0) return judgeReturn(facts, remembered, 'a cluster');
+  const returning = members.live().find(({ extension }) => extension?.returning);
+  if (returning !== undefined && !areMostSeedsNew(facts))
+    return orBegin('a cluster', `${returning.id} is waiting for its former members`);
+  return judgeSeeds(facts);
+}
+
+/** If most seeds remember nothing, they would have started a cluster without the returning node, too. */
+function areMostSeedsNew({ members, seeds, book }: StartFacts): boolean {
+  const returning = members.live().filter(({ extension }) => extension?.returning);
+  const all = book.onePerMachine(seeds.current());
+  const here = all.filter((seed) => book.stateOf(seed) === 'met' || book.stateOf(seed) === 'itself');
+  return 2 * (here.length - returning.length) > all.length;
+}
+
+/**
+ * If a majority of the enclave's former members is starting here, the enclave can't be running anywhere else. A node that
+ * has met nobody always waits.
+ */
+function judgeReturn(
+  { self, members, book, hasListened }: StartFacts,
+  remembered: ClusterRecord,
+  what: Started,
+): StartVerdict {
+  const met = members.live().filter(({ verified }) => verified);
+  // A member that now has another --cluster name has left for good.
+  const former = remembered.members.filter(({ address }) => book.refusalOf(address)?.cause !== 'cluster');
+  const counted = met.length === 0 ? former : former.filter(({ enclave }) => enclave === self.enclave);
+  const missing = counted.filter(
+    ({ id, address }) => !met.some((member) => member.id === id || sameHostPort(member.address, address)),
+  );
+  if (missing.length === 0) return { kind: 'start', what };
+  if (2 * missing.length <= counted.length) return hasListened ? { kind: 'start', what } : WAIT;
+  const named = missing.slice(0, MAX_NAMED).map(({ id, address }) => `${id} at ${formatHostPort(address)}`);
+  const more = missing.length > MAX_NAMED ? ` and ${missing.length - MAX_NAMED} more` : '';
+  const reason =
+    `waiting for the members of cluster ${remembered.identity.id} that --data-dir remembers: ${named.join(', ')}${more}. ` +
+    'If they are gone for good, run "repram-node begin" on this node';
+  return { kind: 'wait', reason };
+}
+
+/** There is no cluster if every seed is vacant or still looking, or if most seeds are present and still looking. */
+function judgeSeeds({ members, seeds, book, remembered, hasListened, isCalled }: StartFacts): StartVerdict {
+  const others = book.onePerMachine(seeds.current()).filter((seed) => book.stateOf(seed) !== 'itself');
+  const unmet = others.filter((seed) => book.stateOf(seed) !== 'met');
+  const rivals = remembered === undefined ? rivalsText(book, unmet) : undefined;
+  if (rivals !== undefined) return { kind: 'wait', reason: rivals };
+  // Two seeds may be names of one machine.
+  const here = Math.min(others.length - unmet.length, members.live().length);
+  const states = unmet.map((seed) => book.stateOf(seed));
+  const isAnswered = seeds.areComplete && !states.includes(undefined);
+  const isMost = here > 0 && here + 1 > unmet.length;
+  const isEmpty = seeds.unnamed === undefined && !states.includes('silent');
+  if (isAnswered && here > 0 && unmet.length === 0) return START_CLUSTER;
+  // A node that remembers no cluster is about to join the one that it has found.
+  const isJoining = isCalled || (remembered === undefined && states.includes('other'));
+  if (isAnswered && hasListened && !isJoining && (isMost || isEmpty)) return START_CLUSTER;
+  const silent = unmet.find((seed) => book.stateOf(seed) === 'silent');
+  if (silent !== undefined) {
+    return orBegin('a cluster', `there may be a cluster at ${formatSeed(silent)}, which does not answer`);
+  }
+  return seeds.unnamed === undefined ? WAIT : orBegin('a cluster', `${seeds.unnamed} names no other node`);
+}
+
+function rivalsText(book: StartFacts['book'], seeds: readonly Seed[]): string | undefined {
+  const clusters = new Map<string, string>();
+  for (const seed of seeds) {
+    const finding = book.findingOf(seed);
+    if (finding?.state === 'other') clusters.set(finding.cluster.identity.id, formatSeed(seed));
+  }
+  if (clusters.size < 2) return undefined;
+  const named = [...clusters].slice(0, MAX_NAMED).map(([id, seed]) => `${id} at ${seed}`);
+  return `its seeds belong to different clusters: ${named.join(', ')}. Correct the seeds, or pick one with "repram-node merge"`;
+}
+
+function refused({ book }: StartFacts, seed: Seed): StartVerdict {
+  const refusal = book.refusalOf(seed);
+  return refusal === undefined ? WAIT : { kind: 'wait', reason: refusalText(seed, refusal) };
+}
+
+function orBegin(what: string, reason: string): StartVerdict {
+  return { kind: 'wait', reason: `${reason}. To start ${what} here, run "repram-node begin" on this node` };
+}
+
+export function refusalText(seed: Seed, { detail }: Refusal): string {
+  return `${formatSeed(seed)} turns it away: ${detail}`;
+}
+
+export function strangersText(own: string, others: readonly Pick<Member, 'enclave'>[]): string {
+  const enclaves = [...new Set(others.map(({ enclave }) => enclave))].slice(0, MAX_NAMED).join(', ');
+  return `no other node is in its enclave, ${own}; the nodes it knows are in ${enclaves}`;
+}

@@ -1,0 +1,77 @@
+import { type HostPort, isIp, type Seed } from '../gossip/address.js';
+import type { Clock } from '../gossip/ports/ports.js';
+
+/** Returns all addresses of a name: none if it doesn't exist, `undefined` if the resolver failed. Never rejects. */
+export type ResolveName = (name: string) => Promise<readonly string[] | undefined>;
+
+/** The age at which a name is looked up again. */
+export const NAME_FRESH_MS = 10_000;
+export const MAX_ADDRESSES_OF_A_NAME = 256;
+
+interface Name {
+  /** Sorted. */
+  addresses: readonly string[];
+  /** Monotonic time of the last answer or failure. */
+  resolvedMs: number | undefined;
+  isResolving: boolean;
+}
+
+/**
+ * Expands a seed whose name has several addresses into one seed per address. A connection to the name would always go to
+ * the first address, and resolvers put a machine's own address first.
+ */
+export class SeedNames {
+  readonly #clock: Clock;
+  readonly #resolve: ResolveName;
+  readonly #onChange: () => void;
+  /** Bounded by the seeds: `keepOnly` drops the rest. */
+  readonly #names = new Map<string, Name>();
+
+  constructor(clock: Clock, resolve: ResolveName, onChange: () => void) {
+    this.#clock = clock;
+    this.#resolve = resolve;
+    this.#onChange = onChange;
+  }
+
+  /** Uses the last answers, and starts new lookups for those that are old. */
+  expand(seeds: readonly HostPort[]): readonly Seed[] {
+    return seeds.flatMap((seed): readonly Seed[] => {
+      const addresses = isIp(seed.host) ? [] : this.#nameOf(seed.host).addresses;
+      return addresses.length > 1 ? addresses.map((ip) => ({ ...seed, ip })) : [seed];
+    });
+  }
+
+  areResolved(seeds: readonly HostPort[]): boolean {
+    return seeds.every(({ host }) => isIp(host) || this.#nameOf(host).resolvedMs !== undefined);
+  }
+
+  /** Drops the names that are no longer seeds. */
+  keepOnly(seeds: readonly HostPort[]): void {
+    const hosts = new Set(seeds.map(({ host }) => host));
+    for (const host of this.#names.keys()) if (!hosts.has(host)) this.#names.delete(host);
+  }
+
+  refresh(): void {
+    for (const [host, name] of this.#names) void this.#lookUp(host, name);
+  }
+
+  #nameOf(host: string): Name {
+    const name = this.#names.get(host) ?? { addresses: [], resolvedMs: undefined, isResolving: false };
+    this.#names.set(host, name);
+    const isOld = name.resolvedMs === undefined || this.#clock.monotonicMs() - name.resolvedMs >= NAME_FRESH_MS;
+    if (isOld) void this.#lookUp(host, name);
+    return name;
+  }
+
+  async #lookUp(host: string, name: Name): Promise<void> {
+    if (name.isResolving) return;
+    name.isResolving = true;
+    const found = (await this.#resolve(host)) ?? name.addresses;
+    const addresses = [...new Set(found)].sort().slice(0, MAX_ADDRESSES_OF_A_NAME);
+    // The first answer for a name with one address changes no seed.
+    const isChanged =
+      addresses.join() !== name.addresses.join() && (addresses.length > 1 || name.resolvedMs !== undefined);
+    Object.assign(name, { addresses, resolvedMs: this.#clock.monotonicMs(), isResolving: false });
+    if (isChanged) this.#onChange();
+  }
+}

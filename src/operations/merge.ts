@@ -1,0 +1,51 @@
+import { formatHostPort, type HostPort } from '../gossip/address.js';
+import type { Gossip } from '../gossip/gossip.js';
+import type { Clock } from '../gossip/ports/ports.js';
+import type { Self } from '../gossip/self.js';
+import { within } from '../gossip/timers.js';
+
+const MERGE_TIMEOUT_MS = 8000;
+
+export type MergeAnswer =
+  | { readonly kind: 'merged' | 'same-cluster' }
+  | { readonly kind: 'cannot-merge' | 'refused' | 'no-answer'; readonly detail: string };
+
+interface MergeParts {
+  readonly clock: Clock;
+  readonly self: Self;
+  readonly gossip: Pick<Gossip, 'joiner' | 'belonging' | 'serving' | 'members'>;
+}
+
+/**
+ * Makes this node join the cluster of the node at `address`, whatever its identity. The members of this node follow it.
+ * Cluster names, secrets and join tokens still apply. Never rejects.
+ */
+export async function mergeWith({ clock, self, gossip }: MergeParts, address: HostPort): Promise<MergeAnswer> {
+  const { joiner, belonging, serving, members } = gossip;
+  if (serving.refusal !== undefined || belonging.attachment() !== undefined) {
+    return { kind: 'cannot-merge', detail: 'This node is not a member of its cluster: ask another node' };
+  }
+  const [identity, peers] = [self.identity.id, members.live().length];
+  const timeout = new AbortController();
+  const joining = joiner.join([address], { isOrdered: true, signal: timeout.signal });
+  const isJoined = await within(clock, joining, MERGE_TIMEOUT_MS);
+  timeout.abort();
+  // A cluster of earlier releases has no identity, so only its members show the merge.
+  if (isJoined)
+    return { kind: self.identity.id !== identity || members.live().length > peers ? 'merged' : 'same-cluster' };
+  const name = formatHostPort(address);
+  const finding = belonging.book.findingOf(address);
+  switch (finding?.state) {
+    case 'itself':
+      return { kind: 'cannot-merge', detail: `${name} is this node: name a node in the other cluster` };
+    case 'closed':
+      return { kind: 'refused', detail: `${name} rejects this node: ${finding.refusal.detail}` };
+    case 'met':
+      return {
+        kind: 'refused',
+        detail: `${name} and this node don't admit each other: check --address and --join-policy`,
+      };
+    default:
+      return { kind: 'no-answer', detail: `No node that is in a cluster answers at ${name}` };
+  }
+}

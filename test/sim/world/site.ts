@@ -1,0 +1,115 @@
+import type { HostPort } from '../../../src/gossip/address.js';
+import { readinessOf } from '../../../src/node/http/readiness.js';
+import { type NextAnswer, nextNode } from '../../../src/operations/rollout.js';
+import type { NodeOptions, SimNode } from './node.js';
+import { World } from './world.js';
+
+interface SiteOptions extends Omit<NodeOptions, 'id' | 'address' | 'seeds'> {
+  readonly port?: number;
+  /** Numbers stand for the addresses of machines. */
+  readonly seeds?: readonly (number | HostPort)[];
+}
+
+export function at(machine: number, port = 8080): HostPort {
+  return { host: `10.0.0.${machine}`, port };
+}
+
+export function isReady(node: SimNode): boolean {
+  return readinessOf(node.core).ready;
+}
+
+/** A world with numbered machines, for tests about which node belongs to which cluster. SIM_SEED picks another seed. */
+export class Site {
+  readonly world: World;
+
+  constructor(secret?: string) {
+    this.world = new World(Number(process.env['SIM_SEED'] ?? 1), secret === undefined ? {} : { secret });
+  }
+
+  start(id: string, machine: number, { port, seeds = [], ...options }: SiteOptions = {}): SimNode {
+    const address = at(machine, port);
+    this.world.network.machineAt(address).hasPower = true;
+    return this.world.startNode({
+      ...options,
+      id,
+      address,
+      seeds: seeds.map((seed) => (typeof seed === 'number' ? at(seed) : seed)),
+    });
+  }
+
+  /** Starts a node called `prefix` and its number on each machine, and lets them settle. */
+  async startAll(
+    prefix: string,
+    machines: readonly number[],
+    optionsOf: (machine: number) => SiteOptions,
+  ): Promise<SimNode[]> {
+    const nodes = machines.map((machine) => this.start(`${prefix}${machine}`, machine, optionsOf(machine)));
+    await this.run(6);
+    return nodes;
+  }
+
+  run(seconds: number): Promise<void> {
+    return this.world.run(seconds * 1000);
+  }
+
+  /** Lets time pass until the promise has resolved. */
+  async result<T>(promise: Promise<T>): Promise<T> {
+    let isDone = false;
+    void promise.finally(() => {
+      isDone = true;
+    });
+    if (!(await this.world.runUntil(() => isDone, 60_000))) throw new Error('no result within a minute');
+    return promise;
+  }
+
+  stop(node: SimNode): Promise<void> {
+    return this.result(this.world.leave(node));
+  }
+
+  /** Cuts these machines off from all others, also from those that aren't in use yet. */
+  cut(machines: readonly number[]): void {
+    const { network } = this.world;
+    const all = Array.from({ length: 30 }, (_, index) => index + 1);
+    const groups = [machines, all.filter((machine) => !machines.includes(machine))];
+    network.partition(groups.map((group) => group.map((machine) => network.machineAt(at(machine)))));
+  }
+
+  heal(): void {
+    this.world.network.heal();
+  }
+
+  /** Writes the key as its own value, and returns the status. */
+  put(node: SimNode, key: string): Promise<number> {
+    return this.result(node.put(key, Buffer.from(key), 3600));
+  }
+
+  async next(node: SimNode): Promise<NextAnswer> {
+    const { operations } = node.core;
+    return nextNode(await this.result(operations.nodes()), operations.tasks());
+  }
+
+  /** The running members, grouped by identity, as in `['a1 a2', 'b1']`. Throws unless the member lists agree with that. */
+  get clusters(): readonly string[] {
+    const groups = new Map<string, SimNode[]>();
+    for (const node of this.world.members) {
+      const key = node.self.identity.id || node.self.instance;
+      groups.set(key, [...(groups.get(key) ?? []), node]);
+    }
+    return [...groups.values()].map(idsOf).sort();
+  }
+
+  /** The ids of the running nodes that hold the key. */
+  holders(key: string): string {
+    const ids = this.world.nodes.filter((node) => node.get(key) !== undefined).map(({ id }) => id);
+    return ids.sort().join(' ');
+  }
+}
+
+function idsOf(group: readonly SimNode[]): string {
+  const ids = group.map(({ id }) => id).sort();
+  for (const node of group) {
+    const listed = [node.id, ...node.peers].sort();
+    if (listed.join() !== ids.join()) throw new Error(`${node.id} lists ${listed}, and has the identity of ${ids}`);
+  }
+  return ids.join(' ');
+}

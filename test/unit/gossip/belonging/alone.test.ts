@@ -1,0 +1,77 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { CHECK_MS } from '../../../../src/gossip/belonging/belonging.js';
+import type { Finding } from '../../../../src/gossip/belonging/seed-book.js';
+import { evict, FakeSeeds, foundClosed, foundOther, otherCluster, seedOf } from '../../../support/belonging.js';
+import { GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
+
+let bench: GossipBench;
+let seeds: FakeSeeds;
+
+beforeEach(() => {
+  seeds = new FakeSeeds();
+  bench = new GossipBench({ start: { seeds } });
+});
+
+afterEach(() => bench.gossip.stop());
+
+const report = () => bench.gossip.belonging.alone;
+const note = (id: string, finding: Finding): void => bench.gossip.belonging.book.note(seedOf(id), finding);
+
+describe('the report on why a node is alone', () => {
+  it('is absent if the node has no seeds, or knows a node of its enclave', async () => {
+    expect(report()).toBeUndefined();
+    seeds.list = [seedOf('a')];
+    await bench.verify(infoOf('b'), infoOf('far', { enclave: 'far' }));
+    expect(report()).toBeUndefined();
+  });
+
+  it('says that all other nodes are in other enclaves', async () => {
+    await bench.verify(infoOf('far', { enclave: 'far' }));
+    expect(report()).toMatchObject({ cause: 'enclave', detail: expect.stringContaining('default') });
+  });
+
+  it('says that the others have died, unless a seed rejects the node', async () => {
+    await bench.verify(infoOf('a'));
+    await evict(bench.gossip.members, 'a');
+    seeds.list = [seedOf('a')];
+    expect(report()).toMatchObject({ cause: 'lost' });
+    note('a', foundClosed('secret'));
+    expect(report()).toEqual({ cause: 'secret', detail: 'a.test:8080 turns it away: why' });
+  });
+
+  it('repeats what the seeds answered', () => {
+    seeds.list = [SELF.address, seedOf('a'), seedOf('b')];
+    expect(report()).toMatchObject({ cause: 'no-answer' });
+    note('b', foundClosed('cluster'));
+    expect(report()).toEqual({ cause: 'cluster', detail: 'b.test:8080 turns it away: why' });
+    note('a', { state: 'itself' });
+    expect(report()).toMatchObject({ cause: 'cluster' });
+    note('b', { state: 'itself' });
+    expect(report()).toEqual({ cause: 'itself', detail: expect.any(String) });
+  });
+
+  it('names the other cluster that a seed belongs to', () => {
+    seeds.list = [seedOf('a')];
+    note('a', foundOther(otherCluster('c2')));
+    expect(report()).toEqual({ cause: 'cluster', detail: 'a.test:8080 belongs to another cluster, c2' });
+  });
+
+  it('says that no parent has accepted a node that cannot be dialled', () => {
+    bench.gossip.belonging.attachment = () => ({ isAttached: false, objection: 'no room' });
+    expect(report()).toEqual({ cause: 'unattached', detail: 'no node has accepted it: no room' });
+    bench.gossip.belonging.attachment = () => ({ isAttached: true });
+    expect(report()).toBeUndefined();
+  });
+});
+
+it('a node warns once that it is alone, and only if that lasts and no other warning covers it', async () => {
+  bench.gossip.belonging.start();
+  seeds.list = [seedOf('a')];
+  await bench.clock.run(3 * CHECK_MS);
+  expect(bench.log.messages('warn')).toEqual([]);
+  await bench.verify(infoOf('far', { enclave: 'far' }));
+  await bench.clock.run(CHECK_MS);
+  expect(bench.log.messages('warn')).toEqual([]);
+  await bench.clock.run(5 * CHECK_MS);
+  expect(bench.log.messages('warn')).toEqual([expect.stringMatching(/^this node is alone: no other node is in its/)]);
+});

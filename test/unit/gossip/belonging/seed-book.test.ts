@@ -1,0 +1,131 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { Seed } from '../../../../src/gossip/address.js';
+import type { SeedBook } from '../../../../src/gossip/belonging/seed-book.js';
+import type { BootstrapOutcome } from '../../../../src/gossip/ports/transport.js';
+import { evict, foundClosed, meet, otherCluster, seedOf } from '../../../support/belonging.js';
+import { GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
+
+const [A, B] = [seedOf('a'), seedOf('b')];
+
+let bench: GossipBench;
+let book: SeedBook;
+
+beforeEach(() => {
+  bench = new GossipBench();
+  // An answer to a probe would bring an evicted member back.
+  bench.transport.onSend = () => new Promise(() => undefined);
+  book = bench.gossip.belonging.book;
+});
+
+afterEach(() => bench.gossip.stop());
+
+it('knows nothing about a seed before the first answer, unless the seed is this node', () => {
+  expect([A, SELF.address].map((seed) => book.stateOf(seed))).toEqual([undefined, 'itself']);
+});
+
+describe('a refusal', () => {
+  async function answers(outcome: BootstrapOutcome): Promise<void> {
+    bench.transport.onBootstrap = () => outcome;
+    await bench.gossip.joiner.join([A]);
+  }
+
+  it.each<[string, BootstrapOutcome]>([
+    ['vacant', { kind: 'vacant', reason: 'refused' }],
+    ['silent', { kind: 'failed', reason: 'timeout' }],
+    ['itself', { kind: 'self' }],
+    ['met', { kind: 'joined', answer: { peers: [] } }],
+    ['other', { kind: 'other-cluster', cluster: otherCluster('c2'), members: [] }],
+  ])('is replaced by the next outcome: %s', async (state, outcome) => {
+    await answers({ kind: 'id-taken' });
+    expect([book.refusalOf(A)?.cause, book.isTurnedAway]).toEqual(['id-taken', true]);
+    await answers(outcome);
+    expect([book.stateOf(A), book.refusalOf(A), book.isTurnedAway]).toEqual([state, undefined, false]);
+  });
+
+  it('ends when a member runs at that address, and does not come back when the member dies', async () => {
+    book.note(A, foundClosed('secret'));
+    await meet(bench.gossip.members, infoOf('a'));
+    expect([book.stateOf(A), book.isTurnedAway]).toEqual(['met', false]);
+    await evict(bench.gossip.members, 'a');
+    expect([book.stateOf(A), book.isTurnedAway]).toEqual([undefined, false]);
+  });
+
+  it('does not end if this node has only heard of a member at that address', () => {
+    book.note(A, foundClosed('secret'));
+    bench.gossip.members.learn(infoOf('a'), 'hearsay');
+    expect(book.stateOf(A)).toBe('closed');
+  });
+
+  it('is dropped when the address is no longer a seed', () => {
+    for (const seed of [A, B]) book.note(seed, foundClosed('secret'));
+    book.keepOnly([B]);
+    expect([book.stateOf(A), book.stateOf(B)]).toEqual([undefined, 'closed']);
+  });
+});
+
+describe('a resting seed', () => {
+  it('is not asked until its rest is over', () => {
+    book.note(A, { state: 'met' }, 1000);
+    bench.clock.advance(999);
+    expect(book.unmet([A, B])).toEqual([B]);
+    bench.clock.advance(1);
+    expect(book.unmet([A, B])).toEqual([A, B]);
+  });
+
+  it.each([
+    ['evicted', () => void evict(bench.gossip.members, 'b')],
+    ['said to have left', () => bench.gossip.members.leave('b')],
+    ['removed', () => bench.gossip.remove('b')],
+  ])('is asked again when a member is %s, because the seed may be another name for that member', async (_, lose) => {
+    const [alias, own] = [seedOf('alias'), seedOf('me')];
+    await meet(bench.gossip.members, infoOf('b'));
+    book.note(alias, { state: 'met' }, 1000);
+    book.note(own, { state: 'itself' }, 1000);
+    bench.gossip.members.probeFailed('b', false);
+    await bench.clock.run(0);
+    expect([bench.member('b').state, book.unmet([alias, own])]).toEqual(['suspect', []]);
+    lose();
+    await bench.clock.run(0);
+    expect(book.unmet([alias, own])).toEqual([alias, own]);
+    expect([book.stateOf(alias), book.stateOf(own)]).toEqual([undefined, 'itself']);
+  });
+});
+
+describe('a name with several addresses', () => {
+  const at = (ip: string): Seed => ({ host: 'nodes.test', port: 8080, ip });
+  const [ONE, TWO, ONE_V6, TWO_V6] = [at('10.0.0.1'), at('10.0.0.2'), at('fd00::1'), at('fd00::2')];
+  const DUAL_STACK = [ONE, TWO, ONE_V6, TWO_V6];
+
+  it('has one finding per address', () => {
+    book.note(ONE, { state: 'itself' }, 1000);
+    expect([book.stateOf(TWO), book.unmet([ONE, TWO])]).toEqual([undefined, [TWO]]);
+  });
+
+  it('is met at the address that a member announces', async () => {
+    await meet(bench.gossip.members, infoOf('a', { address: '10.0.0.2' }));
+    expect([book.stateOf(ONE), book.stateOf(TWO), book.unmet([ONE, TWO])]).toEqual([undefined, 'met', [ONE]]);
+  });
+
+  it.each([
+    ['silent', 'silent', [ONE, TWO]],
+    ['met', 'met', [ONE, TWO]],
+    ['met', 'vacant', [ONE, TWO]],
+    ['vacant', 'met', [ONE_V6, TWO_V6]],
+    ['vacant', 'itself', [ONE_V6, TWO_V6]],
+    ['silent', 'vacant', [ONE_V6, TWO_V6]],
+  ] as const)('counts only the family with the better answers: IPv4 is %s, IPv6 is %s', (v4, v6, counted) => {
+    book.note(ONE, { state: v4 });
+    book.note(ONE_V6, { state: v6 });
+    expect(book.onePerMachine([A, ...DUAL_STACK])).toEqual([A, ...counted]);
+  });
+
+  it('counts all addresses of a name that has only IPv6', () => {
+    expect(book.onePerMachine([ONE_V6, TWO_V6])).toEqual([ONE_V6, TWO_V6]);
+  });
+
+  it('is asked once at each address of the family that does not count', () => {
+    expect(book.unmet(DUAL_STACK)).toEqual(DUAL_STACK);
+    for (const seed of DUAL_STACK) book.note(seed, { state: 'vacant' });
+    expect(book.unmet(DUAL_STACK)).toEqual([ONE, TWO]);
+  });
+});

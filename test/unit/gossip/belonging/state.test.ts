@@ -1,0 +1,54 @@
+import { expect, test } from 'vitest';
+import {
+  BELONGING_EVENTS,
+  BELONGING_STATES,
+  type BelongingState,
+  belongingTransition,
+  isSettled,
+} from '../../../../src/gossip/belonging/state.js';
+
+const STARTING = { arrived: 'member, settle', started: 'provisional, settle', undialable: 'unattached, attach' };
+
+/** For each event that has an effect: the next state, and the action if there is one. */
+const EFFECTS: Readonly<Record<BelongingState, Readonly<Record<string, string>>>> = {
+  seeking: { ...STARTING, recalled: 'returning' },
+  returning: STARTING,
+  provisional: {
+    confirmed: 'member',
+    switched: 'member, catch-up',
+    'found-enclave': 'provisional, catch-up',
+    undialable: 'transient, attach',
+  },
+  member: { 'majority-lost': 'minority', 'found-enclave': 'member, catch-up', undialable: 'transient, attach' },
+  minority: {
+    'majority-regained': 'member',
+    switched: 'minority, catch-up',
+    'found-enclave': 'minority, catch-up',
+    undialable: 'transient, attach',
+  },
+  unattached: { attached: 'transient, settle' },
+  transient: {},
+};
+
+const TRANSITIONS = BELONGING_STATES.flatMap((from) =>
+  BELONGING_EVENTS.map((event) => ({ from, event, ...belongingTransition(from, event) })),
+);
+
+test.each(BELONGING_STATES)('%s reacts to the listed events and ignores the rest', (state) => {
+  const effects = TRANSITIONS.filter(({ from, to, action }) => from === state && (to !== from || action !== undefined));
+  const found = effects.map(({ event, to, action }) => [event, action === undefined ? to : `${to}, ${action}`]);
+  expect(Object.fromEntries(found)).toEqual(EFFECTS[state]);
+});
+
+test('a node is unsettled only while it looks for its cluster or its first parent', () => {
+  expect(BELONGING_STATES.filter((state) => !isSettled(state))).toEqual(['seeking', 'returning', 'unattached']);
+});
+
+test('a settled node never becomes unsettled', () => {
+  expect(TRANSITIONS.filter(({ from, to }) => isSettled(from) && !isSettled(to))).toEqual([]);
+});
+
+test('the settle action runs exactly when a node becomes settled', () => {
+  const settling = TRANSITIONS.filter(({ from, to }) => !isSettled(from) && isSettled(to));
+  expect(TRANSITIONS.filter(({ action }) => action === 'settle')).toEqual(settling);
+});

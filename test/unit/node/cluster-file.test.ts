@@ -1,0 +1,161 @@
+import { mkdir, mkdtemp, readdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { ClusterRecord } from '../../../src/gossip/belonging/memory.js';
+import { MAX_MEMBERS } from '../../../src/gossip/membership/member-table.js';
+import { MAX_ID_BYTES } from '../../../src/gossip/wire/limits.js';
+import { clusterFileText, MAX_CLUSTER_FILE_BYTES, readClusterFile } from '../../../src/node/cluster-file.js';
+import { checkDataDir, type DataDir, openDataDir } from '../../../src/node/data-dir.js';
+
+/** Files like this are on operators' disks. Never edit it: every future release must open it. */
+const FORMAT_1 = `{
+  "format": 1,
+  "cluster_id": "9f86d081884c7d65",
+  "epoch": 2,
+  "cluster": "blue",
+  "network": "private",
+  "seeds": "10.0.0.2:8080,n4.example:8080",
+  "enclave": "orders",
+  "members": [
+    {
+      "id": "n2",
+      "address": "10.0.0.2:8080",
+      "enclave": "orders"
+    },
+    {
+      "id": "n3",
+      "address": "[fd00::3]:8081",
+      "enclave": "default"
+    },
+    {
+      "id": "n4",
+      "address": "n4.example:8080",
+      "enclave": "orders"
+    }
+  ]
+}
+`;
+
+const RECORD: ClusterRecord = {
+  identity: { id: '9f86d081884c7d65', epoch: 2 },
+  name: 'blue',
+  network: 'private',
+  seeds: '10.0.0.2:8080,n4.example:8080',
+  enclave: 'orders',
+  members: [
+    { id: 'n2', address: { host: '10.0.0.2', port: 8080 }, enclave: 'orders' },
+    { id: 'n3', address: { host: 'fd00::3', port: 8081 }, enclave: 'default' },
+    { id: 'n4', address: { host: 'n4.example', port: 8080 }, enclave: 'orders' },
+  ],
+};
+
+const changed = (fields: object): string => JSON.stringify({ ...JSON.parse(FORMAT_1), ...fields });
+
+let directory: string;
+let path: string;
+let dataDir: DataDir | undefined;
+
+beforeEach(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'cluster-file-'));
+  path = join(directory, 'cluster.json');
+  dataDir = undefined;
+});
+
+afterEach(async () => {
+  await dataDir?.close();
+  await rm(directory, { recursive: true });
+});
+
+/** Opens the directory as a restarted node would. */
+async function open(): Promise<DataDir> {
+  await dataDir?.close();
+  dataDir = await openDataDir(directory, { given: 'n1', create: () => 'unused' });
+  return dataDir;
+}
+
+test('a file in format 1 opens', async () => {
+  await writeFile(path, FORMAT_1);
+  expect((await open()).cluster.former).toEqual(RECORD);
+});
+
+test('a record is written in format 1, and is there after a restart', async () => {
+  const { cluster } = await open();
+  expect(cluster.former).toBeUndefined();
+  // Closing the directory must wait for this write.
+  void cluster.write(RECORD);
+  expect((await open()).cluster.former).toEqual(RECORD);
+  expect(await readFile(path, 'utf8')).toBe(FORMAT_1);
+});
+
+test('a single node without a cluster name is read back', () => {
+  const record = { identity: { id: 'c1', epoch: 0 }, network: 'private', seeds: '', enclave: 'default', members: [] };
+  expect(readClusterFile(clusterFileText(record))).toEqual(record);
+});
+
+test('a full member table with the longest names is read back', () => {
+  const longest = (n: number): string => String(n).padStart(MAX_ID_BYTES, '"');
+  const host = Array.from({ length: 4 }, () => 'h'.repeat(62)).join('.');
+  const members = Array.from({ length: MAX_MEMBERS }, (_, n) => {
+    return { id: longest(n), address: { host, port: 65_535 }, enclave: longest(0) };
+  });
+  const text = clusterFileText({ ...RECORD, members });
+  expect(Buffer.byteLength(text)).toBeLessThanOrEqual(MAX_CLUSTER_FILE_BYTES);
+  expect(readClusterFile(text)).toHaveProperty('members.length', MAX_MEMBERS);
+});
+
+test('fields from a later release are ignored', () => {
+  expect(readClusterFile(changed({ later: true }))).toEqual(RECORD);
+});
+
+test.each([
+  ['is empty', '', 'it is not a JSON object'],
+  ['is cut short', FORMAT_1.slice(0, 100), 'it is not a JSON object'],
+  ['holds a list', '[]', 'it is not a JSON object'],
+  ['has another format', changed({ format: 2 }), 'its "format" is not 1'],
+  ['has no cluster id', changed({ cluster_id: undefined }), 'its "cluster_id" is not valid'],
+  ['has an empty cluster id', changed({ cluster_id: '' }), 'its "cluster_id" is not valid'],
+  ['has a negative epoch', changed({ epoch: -1 }), 'its "epoch" is not valid'],
+  ['has a number as its name', changed({ cluster: 7 }), 'its "cluster" is not valid'],
+  ['has no network', changed({ network: undefined }), 'its "network" is not valid'],
+  ['has a list as its seeds', changed({ seeds: [] }), 'its "seeds" is not valid'],
+  ['has no enclave', changed({ enclave: undefined }), 'its "enclave" is not valid'],
+  ['has no member list', changed({ members: undefined }), 'its "members" is not valid'],
+  ['has a member without an id', FORMAT_1.replace('"n3"', '""'), 'its "members" is not valid'],
+  ['has a member with a bad address', FORMAT_1.replace(':8081', ':port'), 'its "members" is not valid'],
+])('a file that %s stops the start with a clear error, and stays untouched', async (_, text, fault) => {
+  await writeFile(path, text);
+  const message = expect.stringContaining(`cluster.json" cannot be read: ${fault}. Restore the file, or delete it`);
+  await expect(checkDataDir(directory, 'n1')).rejects.toMatchObject({ code: 'BAD_CONFIG', message });
+  await expect(open()).rejects.toMatchObject({ code: 'BAD_CONFIG', message });
+  expect(await readFile(path, 'utf8')).toBe(text);
+  // The failed start must have released the lock.
+  await rm(path);
+  expect((await open()).cluster.former).toBeUndefined();
+});
+
+test('the leftover of an interrupted write is deleted, and the last complete file is used', async () => {
+  await writeFile(path, FORMAT_1);
+  await writeFile(`${path}.12345`, FORMAT_1.slice(0, 100));
+  expect((await open()).cluster.former).toEqual(RECORD);
+  expect(await readdir(directory)).not.toContain('cluster.json.12345');
+});
+
+test('a failed write returns the reason, and the next write can succeed', async () => {
+  const { cluster } = await open();
+  // Unlike file permissions, a directory in the way also stops root.
+  await mkdir(path);
+  const reason = await cluster.write(RECORD);
+  expect(reason).toContain('--data-dir');
+  // The node warns again whenever the reason changes.
+  expect(await cluster.write(RECORD)).toBe(reason);
+  await rmdir(path);
+  expect([await cluster.write(RECORD), await readFile(path, 'utf8')]).toEqual([undefined, FORMAT_1]);
+});
+
+test('nothing is written after the directory is closed, because another node may own it', async () => {
+  const { cluster, close } = await open();
+  await close();
+  await cluster.write(RECORD);
+  expect(await readdir(directory)).not.toContain('cluster.json');
+});
