@@ -14,14 +14,24 @@ const PORT = 8080;
  * dropped without a word, and never between a node and this process.
  */
 export class NamespaceNetwork {
-  readonly places: readonly Place[];
+  readonly #places: Place[] = [];
 
   /** Only inside namespaces of its own: nothing is taken down again. */
   constructor(count: number) {
     run(['ip', 'link', 'add', BRIDGE, 'type', 'bridge']);
     run(['ip', 'address', 'add', `${OWN}/24`, 'dev', BRIDGE]);
     run(['ip', 'link', 'set', BRIDGE, 'up']);
-    this.places = Array.from({ length: count }, (_, index) => addPlace(index + 1));
+    this.grow(count);
+  }
+
+  get places(): readonly Place[] {
+    return this.#places;
+  }
+
+  /** Returns the first `count` places, and adds any that are missing. */
+  grow(count: number): readonly Place[] {
+    while (this.#places.length < count) this.#places.push(addPlace(this.#places.length + 1));
+    return this.#places.slice(0, count);
   }
 
   /** From now on nothing gets from the ones to the others, or back. */

@@ -1,3 +1,4 @@
+import { resolve } from 'node:path';
 import { parseFlags, parseWhole, UsageError } from '../lib/usage.js';
 import { type Figure, REPORT_SCHEMA } from './figures.js';
 
@@ -48,6 +49,8 @@ export interface Options extends Settings {
   readonly environment: Readonly<Record<string, string>>;
   /** The one change that is made; left out, all. */
   readonly only?: string;
+  /** The absolute path of an earlier release's program, for the upgrade rows. */
+  readonly former?: string;
 }
 
 export interface CommandLine {
@@ -67,6 +70,7 @@ const FLAGS = {
   children: { type: 'string' },
   minutes: { type: 'string' },
   only: { type: 'string' },
+  former: { type: 'string' },
   env: { type: 'string', multiple: true },
   json: { type: 'string' },
   help: { type: 'boolean', short: 'h' },
@@ -120,15 +124,19 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   const [first] = args;
   const drill = first === undefined || first.startsWith('-') ? undefined : drillOf(first);
   const values = parseFlags(drill === undefined ? args : args.slice(1), FLAGS);
-  const { json, only } = values;
+  const { json, only, former } = values;
   if (json === '') throw new UsageError('--json must name a file');
-  if (only !== undefined && drill !== 'changes') throw new UsageError(`--only means nothing to ${drill ?? 'no drill'}`);
+  for (const flag of ['only', 'former'] as const) {
+    if (values[flag] !== undefined && drill !== 'changes')
+      throw new UsageError(`--${flag} means nothing to ${drill ?? 'no drill'}`);
+  }
   return {
     drill,
     options: {
       ...parseSettings(drill, values),
       environment: parseEnvironment(values.env ?? []),
       ...(only !== undefined && { only }),
+      ...(former !== undefined && { former: resolve(former) }),
     },
     ...(json !== undefined && { json }),
     help: values.help ?? false,
@@ -150,7 +158,8 @@ export function commandOf(drill: DrillName, options: Options): string {
   const defaults: Defaults = DEFAULTS[drill];
   const flags = SETTING_FLAGS.filter((flag) => defaults[flag] !== undefined);
   const only = options.only === undefined ? [] : [`--only ${options.only}`];
-  return [drill, ...only, ...flags.map((flag) => `--${flag} ${given[flag]}`)].join(' ');
+  const former = options.former === undefined ? [] : [`--former ${options.former}`];
+  return [drill, ...only, ...former, ...flags.map((flag) => `--${flag} ${given[flag]}`)].join(' ');
 }
 
 function drillOf(text: string): DrillName {
@@ -231,7 +240,9 @@ Drills
   changes   Each of a table of changes, right and wrong ones, goes from node to node of --nodes ${DEFAULTS.changes.nodes} that hold --keys ${DEFAULTS.changes.keys} and
             take --rate ${DEFAULTS.changes.rate} writes a second; --only NAME makes one of them. The next node is stopped once /readyz of the
             last one says 200. Targets: no value is lost, a right change reaches all nodes, a wrong one stops at the
-            first, which says why.
+            first, which says why. Further rows check that nodes stay in their own cluster, for example when an address
+            is reused or two halves remove each other. --former PATH adds an upgrade and a downgrade: PATH is
+            dist/node/cli/main.js of an earlier release.
   reattach-term, reattach-kill, reattach-silent, reattach-all
             A transient on one of three substrates, --rate ${DEFAULTS['reattach-kill'].rate} writes a second on it and as many on them, loses its parent:
             SIGTERM, SIGKILL (--runs ${DEFAULTS['reattach-kill'].runs}), every packet between the two dropped, all substrates killed (--runs ${DEFAULTS['reattach-all'].runs}).
@@ -279,10 +290,10 @@ Options
   --json FILE             Also write every sample as JSON (schema ${REPORT_SCHEMA}).
   -h, --help              This text.
 
-drop, halves, reattach-silent, omega-tick and omega-eviction give each node a network namespace, as does tasks where that
-is possible. They need Linux, unshare and nsenter (package util-linux), ip (iproute2) and nft (nftables), and to be root
-or allowed user namespaces. They run in namespaces of their own, which are gone with them however they end: nothing is
-left on the machine, and nothing of its network is touched.
+drop, halves, reattach-silent, omega-tick and omega-eviction give each node a network namespace, as do tasks and one
+row of changes if that is possible. They need Linux, unshare and nsenter (package util-linux), ip (iproute2) and nft
+(nftables), and to be root or allowed user namespaces. They run in namespaces of their own, which are gone with them
+however they end: nothing is left on the machine, and nothing of its network is touched.
 
 Examples
   npm run drill -- kill --nodes 10

@@ -1,5 +1,5 @@
 import { endpoints } from '../nodes.js';
-import type { Stage } from './rollout.js';
+import type { Stage } from './stage.js';
 
 export type Variables = Readonly<Record<string, string>>;
 
@@ -20,6 +20,10 @@ export interface Change {
   readonly asksNext?: true;
   /** An option that the change is about, and that the node may not have yet. */
   readonly option?: string;
+}
+
+export function withDataDir(stage: Stage, number: number): Variables {
+  return { REPRAM_DATA_DIR: stage.path('data', number) };
 }
 
 const [FORMER, NEXT] = ['the secret until now', 'the secret from now on'];
@@ -66,11 +70,7 @@ export const RIGHT_CHANGES: readonly Change[] = [
       REPRAM_TLS_MODE: mode,
     })),
   },
-  {
-    name: 'data-dir',
-    title: 'a --data-dir',
-    rounds: [(stage, number) => ({ REPRAM_DATA_DIR: stage.path('data', number) })],
-  },
+  { name: 'data-dir', title: 'a --data-dir', rounds: [withDataDir] },
   { name: 'replication', title: 'another --replication', rounds: [() => ({ REPRAM_REPLICATION: '5' })] },
   {
     name: 'peers-first',

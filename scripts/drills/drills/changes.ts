@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { statSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { lineOf } from '../../lib/figures.js';
 import { CLI } from '../../lib/node-process.js';
@@ -6,39 +7,41 @@ import { UsageError } from '../../lib/usage.js';
 import type { Change } from '../changes/changes.js';
 import { RIGHT_CHANGES, WRONG_CHANGES } from '../changes/changes.js';
 import { isAsItShouldBe, type Outcome, rollOut } from '../changes/rollout.js';
+import { playOut, type Scenario } from '../changes/scenario.js';
+import { scenarios } from '../changes/scenarios/all.js';
 import { figureOf, NONE } from '../figures.js';
-import type { Drill } from '../options.js';
+import type { Drill, Options } from '../options.js';
 
-const CHANGES: readonly Change[] = [...RIGHT_CHANGES, ...WRONG_CHANGES];
-const NAMES = CHANGES.map(({ name }) => name);
+type Row = Change | Scenario;
 
 /** How long an operator waits for a node. Longer than a node waits for members that are silent, which takes 30 s. */
 const PATIENCE_MS = 60_000;
 
 const HEAD = ['change', 'nodes', 'verdict', 'lost', 'failed', 's', 'stopped at', 'what the node said'];
-const WIDTHS = [Math.max(...NAMES.map(({ length }) => length)) + 2, 7, 10, 8, 8, 6, 12];
+const WIDTHS = [Math.max(...allRows().map(({ name }) => name.length)) + 2, 7, 10, 8, 8, 6, 12];
 
 export const changes: Drill = {
   name: 'changes',
   title: 'Changes that go from node to node',
-  isolated: false,
-  async run({ sizes, only, keys, rate, environment }, progress, print) {
-    if (only !== undefined && !NAMES.includes(only)) {
-      throw new UsageError(`--only ${JSON.stringify(only)}: allowed are ${NAMES.join(', ')}`);
-    }
+  isolated: 'where-possible',
+  async run(options, progress, print) {
+    const { sizes, keys, rate, environment } = options;
+    const rows = chosenRows(options);
     const known = await knownOptions();
     const outcomes: Outcome[] = [];
     print(lineOf(HEAD, WIDTHS));
-    for (const change of CHANGES.filter(({ name }) => only === undefined || name === only)) {
-      const { name, option, title } = change;
-      if (option !== undefined && !known.has(option)) {
-        print(lineOf([name, '', 'left out', '', '', '', '', `the node has no option ${option}`], WIDTHS));
+    for (const row of rows) {
+      const obstacle = await whyLeftOut(row, known);
+      if (obstacle !== undefined) {
+        print(lineOf([row.name, '', 'left out', '', '', '', '', obstacle], WIDTHS));
         continue;
       }
       for (const nodes of sizes) {
-        progress(`${name} on ${nodes} nodes: ${title}`);
-        const outcome = await rollOut(change, { nodes, keys, rate, patienceMs: PATIENCE_MS }, environment);
+        progress(`${row.name} on ${nodes} nodes: ${row.title}`);
+        const terms = { nodes, keys, rate, patienceMs: PATIENCE_MS };
+        const outcome = await ('play' in row ? playOut(row, terms, environment) : rollOut(row, terms, environment));
         outcomes.push(outcome);
+        if (outcome.fault !== undefined) progress(outcome.fault.logs);
         print(lineOf(cellsOf(outcome), WIDTHS));
       }
     }
@@ -60,6 +63,25 @@ export const changes: Drill = {
   },
 };
 
+function allRows(former?: string): readonly Row[] {
+  return [...RIGHT_CHANGES, ...WRONG_CHANGES, ...scenarios(former)];
+}
+
+function chosenRows({ only, former }: Options): readonly Row[] {
+  if (former !== undefined && statSync(former, { throwIfNoEntry: false })?.isFile() !== true) {
+    throw new UsageError(`--former ${JSON.stringify(former)}: not a file; name dist/node/cli/main.js of a release`);
+  }
+  const all = allRows(former);
+  const rows = all.filter(({ name }) => only === undefined || name === only);
+  if (rows.length > 0) return rows;
+  throw new UsageError(`--only ${JSON.stringify(only)}: allowed are ${all.map(({ name }) => name).join(', ')}`);
+}
+
+async function whyLeftOut(row: Row, known: ReadonlySet<string>): Promise<string | undefined> {
+  if ('play' in row) return row.whyLeftOut?.();
+  return row.option === undefined || known.has(row.option) ? undefined : `the node has no option ${row.option}`;
+}
+
 /** As keys of a configuration file. */
 async function knownOptions(): Promise<ReadonlySet<string>> {
   const { stdout } = await promisify(execFile)(process.execPath, [CLI, '--print-config', '--json'], { env: {} });
@@ -67,12 +89,12 @@ async function knownOptions(): Promise<ReadonlySet<string>> {
 }
 
 function cellsOf(outcome: Outcome): readonly string[] {
-  const { change, terms, lost, failed, seconds, stopped } = outcome;
+  const { change, terms, lost, failed, seconds, stopped, fault } = outcome;
   const isHarmless = change.says !== undefined && stopped === undefined;
   const verdict = isAsItShouldBe(outcome) ? (isHarmless ? 'harmless' : 'ok') : 'FAILED';
   const numbers = [terms.nodes, lost, failed, Math.round(seconds)].map(String);
   const [size = '', ...rest] = numbers;
   const { at = '', said = '', saidAgain } = stopped ?? {};
   const then = saidAgain === undefined ? '' : `; with its former options: ${saidAgain}`;
-  return [change.name, size, verdict, ...rest, at, said + then];
+  return [change.name, size, verdict, ...rest, at, fault?.text ?? said + then];
 }

@@ -1,0 +1,41 @@
+import { errorText } from '../../../src/gossip/error.js';
+import type { Place } from '../nodes.js';
+import type { Variables } from './changes.js';
+import { ADMIN } from './operator.js';
+import type { Outcome } from './rollout.js';
+import { type Terms, Trial } from './trial.js';
+
+/** A row that has its own steps and expectations. */
+export interface Scenario {
+  readonly name: string;
+  readonly title: string;
+  /** Why the row can't run here, if it can't. */
+  whyLeftOut?(): string | undefined | Promise<string | undefined>;
+  /** Where the nodes run. Default: free ports of 127.0.0.1. */
+  places?(nodes: number): readonly Place[] | Promise<readonly Place[]>;
+  /** Starts the nodes and the load, and throws at the first expectation that fails. */
+  play(trial: Trial): Promise<void>;
+}
+
+const LOG_LINES = 15;
+
+/** Plays a scenario, and then counts the lost values on the nodes that serve clients. */
+export async function playOut(scenario: Scenario, terms: Terms, common: Variables): Promise<Outcome> {
+  const trial = await Trial.open(terms, { ...common, ...ADMIN }, await scenario.places?.(terms.nodes));
+  try {
+    const fault = await faultOf(scenario, trial);
+    return { change: scenario, terms, ...(await trial.tally(trial.cluster.serving)), ...(fault && { fault }) };
+  } finally {
+    await trial.close();
+  }
+}
+
+async function faultOf(scenario: Scenario, trial: Trial): Promise<Outcome['fault']> {
+  try {
+    await scenario.play(trial);
+    return undefined;
+  } catch (error) {
+    const logs = trial.cluster.nodes.map((node) => `log of ${node.id}:\n${node.lastLines(LOG_LINES)}`);
+    return { text: errorText(error), logs: logs.join('\n') };
+  }
+}

@@ -1,0 +1,70 @@
+// One DNS name stands for all nodes, as with a headless Service.
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
+import { freePort } from '../../../lib/node-process.js';
+import type { Place } from '../../nodes.js';
+import type { Variables } from '../changes.js';
+import { expectOneCluster, sharedClusterId } from '../operator.js';
+import type { Scenario } from '../scenario.js';
+import type { Stage } from '../stage.js';
+
+/** Longer than the 10 s after which a node looks a name up again. */
+const LOAD_MS = 12_000;
+
+/** One port on 127.0.0.1, 127.0.0.2 and so on. */
+async function places(nodes: number): Promise<readonly Place[]> {
+  const port = await freePort();
+  return Array.from({ length: nodes }, (_, number) => ({ host: `127.0.0.${number + 1}`, port, enter: [] }));
+}
+
+/** macOS has only 127.0.0.1 by default. */
+async function whyLeftOut(): Promise<string | undefined> {
+  const server = createServer().listen(0, '127.0.0.2');
+  try {
+    await once(server, 'listening');
+    return undefined;
+  } catch {
+    return "this machine can't listen on 127.0.0.2";
+  } finally {
+    server.close();
+  }
+}
+
+function oneName(stage: Stage): Variables {
+  return {
+    REPRAM_PEERS: `nodes.drill.internal:${stage.places[0]?.port}`,
+    NODE_OPTIONS: `--import=${new URL('../one-name-dns.js', import.meta.url).href}`,
+    DRILL_ADDRESSES: stage.places.map(({ host }) => host).join(','),
+  };
+}
+
+export const oneNameStart: Scenario = {
+  name: 'one-name-start',
+  title: 'a first start with one DNS name for all nodes in --peers',
+  places,
+  whyLeftOut,
+  async play(trial) {
+    const { cluster } = trial;
+    await cluster.start(oneName);
+    await trial.load();
+    const id = await sharedClusterId(cluster.nodes);
+    await delay(LOAD_MS);
+    await expectOneCluster(cluster.nodes, id);
+  },
+};
+
+export const oneNameRollout: Scenario = {
+  name: 'one-name',
+  title: '--peers changes from addresses to one DNS name for all nodes',
+  places,
+  whyLeftOut,
+  async play(trial) {
+    const { cluster } = trial;
+    await cluster.start();
+    await trial.load();
+    const id = await sharedClusterId(cluster.nodes);
+    await cluster.roll(oneName);
+    await expectOneCluster(cluster.nodes, id);
+  },
+};

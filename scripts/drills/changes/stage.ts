@@ -1,0 +1,95 @@
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { createServer, type Server } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { CLI } from '../../lib/node-process.js';
+import { endpoints, loopbackPlaces, type Place } from '../nodes.js';
+import type { Variables } from './changes.js';
+
+const HOST = '127.0.0.1';
+
+/** What changes are made of: places for nodes, ports, certificates and a root list. All of it is gone after `close`. */
+export class Stage {
+  /** Those of the nodes. */
+  readonly places: readonly Place[];
+  /** As many on which nobody listens. */
+  readonly vacant: readonly Place[];
+  readonly #folder = mkdtempSync(join(tmpdir(), 'drill-changes-'));
+  /** Also where the drill is interrupted. */
+  readonly #clear = (): void => rmSync(this.#folder, { recursive: true, force: true });
+  readonly #mute: Server;
+  #rootList: Promise<readonly string[]> | undefined;
+
+  private constructor(places: readonly Place[], vacant: readonly Place[], mute: Server) {
+    process.on('exit', this.#clear);
+    this.places = places;
+    this.vacant = vacant;
+    this.#mute = mute;
+  }
+
+  /** @param places default: free ports of 127.0.0.1 */
+  static async open(nodes: number, places?: readonly Place[]): Promise<Stage> {
+    const mute = createServer(() => undefined).listen(0, HOST);
+    await once(mute, 'listening');
+    const free = await loopbackPlaces(2 * nodes);
+    return new Stage(places ?? free.slice(0, nodes), free.slice(nodes), mute);
+  }
+
+  /** Takes connections, and never answers. */
+  get silent(): string {
+    const address = this.#mute.address();
+    return `${HOST}:${typeof address === 'object' ? address?.port : ''}`;
+  }
+
+  /** A directory or file of this name, for one node. */
+  path(name: string, number: number): string {
+    return join(this.#folder, `${name}-${number}`);
+  }
+
+  /** Certificates of a CA of this name. */
+  async tls(ca: string): Promise<Variables> {
+    const folder = join(this.#folder, ca);
+    // It fails where they are there.
+    await run('tls', 'init', '--nodes', HOST, '--out', folder).catch(() => undefined);
+    return {
+      REPRAM_TLS_CERT_FILE: join(folder, `${HOST}.crt`),
+      REPRAM_TLS_KEY_FILE: join(folder, `${HOST}.key`),
+      REPRAM_TLS_CA_FILE: join(folder, 'ca.crt'),
+    };
+  }
+
+  /** A node that finds the others by a root list, which it believes where it has the key. */
+  async rootList(number: number, hasKey: boolean): Promise<Variables> {
+    this.#rootList ??= this.#sign();
+    const [file = '', key = '', otherKey = ''] = await this.#rootList;
+    return {
+      REPRAM_PEERS: '',
+      REPRAM_OMEGA_FILE: file,
+      REPRAM_OMEGA_PUBKEY: hasKey ? key : otherKey,
+      REPRAM_CACHE_DIR: this.path('cache', number),
+    };
+  }
+
+  close(): void {
+    this.#mute.close();
+    process.off('exit', this.#clear);
+    this.#clear();
+  }
+
+  async #sign(): Promise<readonly string[]> {
+    const [secret, list] = [join(this.#folder, 'omega.key'), join(this.#folder, 'list')];
+    const key = await run('omega', 'keygen', '--out', secret);
+    const otherKey = await run('omega', 'keygen', '--out', `${secret}.other`);
+    const nodes = endpoints(this.places);
+    await writeFile(list, await run('omega', 'sign', '--key-file', secret, '--nodes', nodes));
+    return [list, key.trim(), otherKey.trim()];
+  }
+}
+
+async function run(...args: readonly string[]): Promise<string> {
+  return (await promisify(execFile)(process.execPath, [CLI, ...args])).stdout;
+}

@@ -1,0 +1,101 @@
+import { behind, fill, Ledger } from '../load.js';
+import { type DrillNode, msUntil, type Place } from '../nodes.js';
+import type { Variables } from './changes.js';
+import { RolledCluster } from './rolled-cluster.js';
+import { Stage } from './stage.js';
+
+export interface Terms {
+  readonly nodes: number;
+  /** Values that the cluster holds. */
+  readonly keys: number;
+  /** Writes a second meanwhile. */
+  readonly rate: number;
+  /** How long a node may take to be ready. */
+  readonly patienceMs: number;
+  /** Whether a node that says what is wrong gets no more time than that takes. */
+  readonly isBrief?: boolean;
+}
+
+/** What clients saw during a trial. */
+export interface Tally {
+  /** Values that a client does not find on every node in the end. */
+  readonly lost: number;
+  /** Writes that were not answered 201. */
+  readonly failed: number;
+  readonly seconds: number;
+}
+
+/** The prefix of values that are written once and must never get lost. */
+export const KEPT = 'kept-';
+/** How long nodes have in the end to show the same. */
+const SETTLE_MS = 10_000;
+
+/** One row of the drill on one cluster: the nodes, their values and the write load. */
+export class Trial {
+  readonly terms: Terms;
+  readonly stage: Stage;
+  readonly cluster: RolledCluster;
+  #kept = 0;
+  #ledger: Ledger | undefined;
+  #startedMs = performance.now();
+
+  private constructor(terms: Terms, stage: Stage, common: Variables) {
+    this.terms = terms;
+    this.stage = stage;
+    this.cluster = new RolledCluster(stage, common);
+  }
+
+  /** Starts no node yet. @param common variables of every node */
+  static async open(terms: Terms, common: Variables, places?: readonly Place[]): Promise<Trial> {
+    return new Trial(terms, await Stage.open(terms.nodes, places), common);
+  }
+
+  /** Fills the serving nodes, and starts the write load and the clock. */
+  async load(): Promise<void> {
+    await this.keep(this.cluster.serving, this.terms.keys);
+    this.#ledger = new Ledger('written', this.terms.rate, () => this.cluster.serving);
+    this.#startedMs = performance.now();
+  }
+
+  /** Writes new values that every node must hold in the end. @throws if a write isn't answered 201 */
+  async keep(through: readonly DrillNode[], count: number, label = ''): Promise<void> {
+    await fill(through, count, KEPT + label);
+    this.#kept += count;
+  }
+
+  /** Stops the load, and counts what these nodes have lost. */
+  async tally(nodes: readonly DrillNode[]): Promise<Tally> {
+    const seconds = (performance.now() - this.#startedMs) / 1000;
+    await this.#ledger?.end();
+    const lost = await countLost(nodes, this.#kept, this.#ledger?.snapshot() ?? new Map());
+    const answers = Object.entries(this.#ledger?.answers ?? {});
+    const failed = answers.reduce((sum, [status, count]) => sum + (status === '201' ? 0 : count), 0);
+    return { lost, failed, seconds };
+  }
+
+  async close(): Promise<void> {
+    await this.#ledger?.end();
+    await this.cluster.end();
+    this.stage.close();
+  }
+}
+
+/** Of the node that lacks most. */
+async function countLost(
+  nodes: readonly DrillNode[],
+  keys: number,
+  written: ReadonlyMap<string, number>,
+): Promise<number> {
+  let lost = Number.POSITIVE_INFINITY;
+  await msUntil({ timeoutMs: SETTLE_MS, everyMs: 500 }, async () => {
+    const missing = await Promise.all(
+      nodes.map(async (node) => {
+        const [held, late] = await Promise.all([node.countKeys(KEPT), behind(node, written)]);
+        return keys - held + late.size;
+      }),
+    );
+    lost = Math.max(0, ...missing);
+    return lost === 0;
+  });
+  return lost;
+}
