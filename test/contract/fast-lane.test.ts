@@ -36,8 +36,11 @@ async function converse(port: number, pieces: readonly string[]): Promise<string
   return Buffer.concat(answers)
     .toString('latin1')
     .replace(/^(Date|X-Created-At|X-Fencing-Number|X-Remaining-TTL|ETag): .*$/gm, '$1')
-    .replace(/(the value that is there is) "[^"]+"/g, '$1');
+    .replace(WITH_TAG, (_, length, rest, tag) => `Content-Length: ${length - tag.length}${rest}`);
 }
+
+/** An answer whose body names an entity tag. Tags differ in length, so `Content-Length` is compared without the tag. */
+const WITH_TAG = /Content-Length: (\d+)(\r\n(?:.+\r\n)*\r\n.*?the value that is there is) ("[^"]+")/g;
 
 describe('a node answers as it does without the lane', () => {
   let nodes: readonly RunningNode[];
