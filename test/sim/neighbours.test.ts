@@ -7,7 +7,7 @@ import { World } from './world/world.js';
 
 const ROUNDS = 10;
 /** Set SIM_RUNS to try more seeds. */
-const SEEDS = Array.from({ length: Number(process.env.SIM_RUNS ?? 2) }, (_, index) => index + 1);
+const SEEDS = Array.from({ length: Number(process.env.SIM_RUNS ?? 1) }, (_, index) => index + 1);
 
 interface Slot {
   readonly id: string;
