@@ -146,7 +146,7 @@ async function untilReady(
   return said;
 }
 
-/** What keeps a node from being ready, in its own words; `undefined` where it is. */
+/** The node's own reason for not being ready, or `undefined` if it is ready. */
 async function objectionOf(node: DrillNode, asksNext: boolean): Promise<string | undefined> {
   if (node.hasExited) return `ends with ${await node.exited()}: ${node.lastLines(1)}`;
   const { status, text } = await node.request('/readyz?verbose');

@@ -53,7 +53,7 @@ export class Stage {
   /** Certificates of a CA of this name. */
   async tls(ca: string): Promise<Variables> {
     const folder = join(this.#folder, ca);
-    // It fails where they are there.
+    // The command fails if the certificates already exist.
     await run('tls', 'init', '--nodes', HOST, '--out', folder).catch(() => undefined);
     return {
       REPRAM_TLS_CERT_FILE: join(folder, `${HOST}.crt`),
@@ -62,7 +62,7 @@ export class Stage {
     };
   }
 
-  /** A node that finds the others by a root list, which it believes where it has the key. */
+  /** Variables for a node that finds the others through a root list. It trusts the list only if it has the key. */
   async rootList(number: number, hasKey: boolean): Promise<Variables> {
     this.#rootList ??= this.#sign();
     const [file = '', key = '', otherKey = ''] = await this.#rootList;

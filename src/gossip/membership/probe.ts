@@ -281,7 +281,7 @@ export class PresenceCheck {
   }
 
   /**
-   * The same as `find`, but where nobody can tell it asks again, until the failure detector has had the time to judge.
+   * Like `find`, but if the answer is unclear it asks again, until the failure detector has had time to decide.
    *
    * @param onWait is told what is known meanwhile
    */
