@@ -14,6 +14,7 @@ function read(found: string | undefined, [invokedMs, completedMs]: Span): Regist
   return { kind: 'read', key: 'k', node: 'a', invokedMs, completedMs, found };
 }
 
+const plain = { needs: 'whatever', isPlain: true } as const;
 const lost = { outcome: 'unknown', completedMs: undefined } as const;
 const first = write('a', [0, 10]);
 const second = write('b', [20, 30], { needs: { value: 'a' } });
@@ -40,6 +41,21 @@ test.each<[string, readonly RegisterOperation[], readonly RegisterOperation[]]>(
     'a fence that does not rise',
     [write('a', [0, 10], { fence: 7 }), { ...second, fence: 7 }],
     [write('a', [0, 10], { fence: 7 }), { ...second, fence: 8 }],
+  ],
+  [
+    'a plain write that is lost to an overlapping condition',
+    [first, second, write('p', [20, 30], plain), read('b', [40, 41])],
+    [first, second, write('p', [20, 30], plain), read('p', [40, 41])],
+  ],
+  [
+    'a read that goes back after a plain write was acknowledged',
+    [first, write('p', [20, 30], plain), read('p', [40, 41]), read('a', [42, 43])],
+    [first, write('p', [20, 50], plain), read('p', [40, 41]), read('a', [42, 43])],
+  ],
+  [
+    'a value that returns after a shorter one has expired',
+    [first, write('p', [20, 30], { ...plain, lifetimeMs: 100 }), read('a', [5000, 5001])],
+    [first, write('p', [20, 30], { ...plain, lifetimeMs: 100 }), read(undefined, [5000, 5001])],
   ],
 ])('%s is found, and what may be is not', (_, broken, legal) => {
   expect(checkRegisters(broken, { lateMs: 100 })).toHaveLength(1);

@@ -8,6 +8,7 @@ import {
   SOME_VALUE,
   valueText,
 } from './operation.js';
+import { withPlainRules } from './plain-writes.js';
 import { ANY_VALUE, EMPTY, findOrder, type State, type Step, UNHEARD_OF } from './search.js';
 
 export interface RegisterOptions {
@@ -34,7 +35,7 @@ export interface RegisterFault {
 /**
  * Whether each key is a linearizable register: whether its operations can have happened one after the other, each at a moment between
  * its call and its answer, and found what the one before had left. A value may be gone when its lifetime, counted from the call, is over,
- * and never returns.
+ * and never returns. Plain writes promise a little less: see `withPlainRules`.
  *
  * Throws a `RangeError` where two changes of a key carry the same value.
  */
@@ -42,7 +43,8 @@ export function checkRegisters(
   operations: readonly RegisterOperation[],
   options: RegisterOptions = {},
 ): readonly RegisterFault[] {
-  return [...byKey(operations)].flatMap(([key, ofKey]) => {
+  return [...byKey(operations)].flatMap(([key, all]) => {
+    const ofKey = withPlainRules(all);
     const fault = wrongAnswer(ofKey) ?? fallingFence(ofKey) ?? disorder(ofKey, options);
     return fault === undefined ? [] : [{ key, ...fault }];
   });

@@ -21,7 +21,7 @@ export interface RegisterRead extends Call {
 }
 
 /**
- * A conditional write, or a deletion.
+ * A conditional write, a deletion or a plain write.
  *
  * - `done`: it happened.
  * - `unmet`: its condition did not hold, and `found` was there; `SOME_VALUE`: whichever value.
@@ -40,6 +40,8 @@ export interface RegisterChange extends Call {
   readonly found?: string | undefined;
   /** The fencing number that it was answered with. */
   readonly fence?: number | undefined;
+  /** A PUT without a condition. It needs `whatever`; 201 is `done` and 202 is `unknown`. */
+  readonly isPlain?: true;
 }
 
 export type RegisterOperation = RegisterRead | RegisterChange;
@@ -56,6 +58,7 @@ export function describeRegisterOperation(operation: RegisterOperation): string 
   const during = `at ${node}, ${invokedMs.toFixed(0)} to ${completedMs?.toFixed(0) ?? '?'} ms`;
   if (operation.kind === 'read') return `read of ${valueText(operation.found)} ${during}`;
   const { value, needs, outcome, found, fence } = operation;
+  if (operation.isPlain) return `plain write of ${valueText(value)} ${during}, ${outcome}`;
   const what = value === undefined ? 'deletion' : `write of ${valueText(value)}`;
   const condition = typeof needs === 'string' ? needs : valueText(needs.value);
   const seen = outcome === 'unmet' ? `: ${valueText(found)} was there` : '';

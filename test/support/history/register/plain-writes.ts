@@ -1,0 +1,40 @@
+import { isMet, type RegisterChange, type RegisterOperation, SOME_VALUE } from './operation.js';
+
+/** Plain writes are ordered by clocks that agree to about a millisecond, so a write may win for this long after its answer. */
+const CLOCKS_APART_MS = 3;
+
+/**
+ * Prepares the history of one key for the search. A plain write takes its place in the order of all changes, but it is
+ * visible on some replicas before it is acknowledged. So reads and failed conditions that may have seen an
+ * unacknowledged plain write prove nothing about the order, and are left out.
+ */
+export function withPlainRules(operations: readonly RegisterOperation[]): readonly RegisterOperation[] {
+  const relaxed = operations.map((each) => (isPlain(each) ? answeredLater(each) : each));
+  const writes = relaxed.filter(isPlain);
+  return relaxed.filter(
+    (each) => !writes.some((write) => mayHaveSeenEarly(each, write) || namesFormerTag(each, write)),
+  );
+}
+
+function isPlain(operation: RegisterOperation): operation is RegisterChange {
+  return operation.kind === 'change' && operation.isPlain === true && operation.outcome !== 'undone';
+}
+
+function answeredLater(write: RegisterChange): RegisterChange {
+  return write.completedMs === undefined ? write : { ...write, completedMs: write.completedMs + CLOCKS_APART_MS };
+}
+
+function mayHaveSeenEarly(look: RegisterOperation, write: RegisterChange): boolean {
+  if (look.kind === 'change' && look.outcome !== 'unmet') return false;
+  const { invokedMs, completedMs = Infinity, found } = look;
+  const acknowledgedMs = write.outcome === 'done' ? (write.completedMs ?? Infinity) : Infinity;
+  if (completedMs < write.invokedMs || invokedMs > acknowledgedMs) return false;
+  if (found === undefined) return completedMs >= write.invokedMs + write.lifetimeMs;
+  return found === write.value || found === SOME_VALUE;
+}
+
+/** A plain write that had to be repeated has a new entity tag, so a condition may fail although it names that value. */
+function namesFormerTag(change: RegisterOperation, write: RegisterChange): boolean {
+  const hasFailed = change.kind === 'change' && change.outcome === 'unmet';
+  return hasFailed && change.found === write.value && isMet(change.needs, change.found) && change.needs !== 'anything';
+}
