@@ -47,6 +47,7 @@ export class ClusterClock implements Clock {
    * as a day later.
    */
   readonly #originMs: number;
+  readonly #startedMs: number;
   /** How far the time of the cluster is ahead of this node's own. */
   #leadMs = 0;
   #last: Reading = { ms: 0, logical: 0 };
@@ -56,6 +57,12 @@ export class ClusterClock implements Clock {
   constructor(clock: Clock) {
     this.#clock = clock;
     this.#originMs = Math.max(EARLIEST_MS, Math.floor(clock.nowMs())) - Math.floor(clock.monotonicMs());
+    this.#startedMs = this.nowMs();
+  }
+
+  /** When this process started, by the time of the cluster. */
+  get startMs(): number {
+    return this.#startedMs + this.#leadMs;
   }
 
   /** In whole milliseconds. */

@@ -3,6 +3,7 @@ import { type Self, selfInfo } from './self.js';
 import { formatMessageId, type Version } from './version.js';
 import type {
   AckMessage,
+  AckNotes,
   ConsentMessage,
   LeaveMessage,
   MembershipUpdate,
@@ -61,9 +62,8 @@ export class Composer {
   }
 
   /** Answers several writes under the id of their message. */
-  ackAll({ from: to, messageId }: PutsMessage, lacking: readonly number[]): AckMessage {
-    const ack = { type: 'ACK', from: this.#self.id, timestampS: this.#nowS(), messageId, to, key: '' } as const;
-    return lacking.length === 0 ? ack : { ...ack, lacking };
+  ackAll({ from: to, messageId }: PutsMessage, notes: AckNotes): AckMessage {
+    return { type: 'ACK', from: this.#self.id, timestampS: this.#nowS(), messageId, to, key: '', ...notes };
   }
 
   /** Answers a write under the write's own id. */

@@ -81,6 +81,8 @@ export class Gossip {
   readonly reader: QuorumReader;
   /** Sends on the writes of nodes that are attached to this one. */
   readonly proxyWriter: ProxyWriter;
+  /** Applies the writes of other nodes. */
+  readonly receiver: Receiver;
   /** Answers what other replicas ask. */
   readonly replica: ReplicaHandler;
   /** Makes replicas equal. */
@@ -113,7 +115,6 @@ export class Gossip {
   readonly #membership: Membership;
   readonly #sync: TopologySync;
   readonly #applier: Applier;
-  readonly #receiver: Receiver;
   readonly #spreader: Spreader;
   readonly #received: MessageCounters;
 
@@ -146,23 +147,24 @@ export class Gossip {
     this.applier = applier;
     const local = new LocalReplica(ports, (entry) => applier.merge(entry), options);
     const client = new ReplicaClient(ports, peers, applier, options.timing);
+    this.repair = new Repair(ports, peers, local, client, options.replication, belonging);
     const voting = new Voting(
       ports,
       peers,
       client,
       belonging,
+      this.repair,
       { timeoutMs, maxSeconds: options.ttl.maxSeconds, tagOf: options.tagOf, claimsFile: options.claimsFile },
       (entry) => this.writer.spread(entry),
     );
     this.conditional = voting.writer;
     this.voters = voting.keeper;
-    this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters);
+    this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.repair);
     const quorum = { replication: options.replication, timeoutMs };
-    this.reader = new QuorumReader(ports, quorum, members, client, applier, this.conditional, belonging);
-    this.repair = new Repair(ports, peers, local, client, options.replication, belonging);
-    this.#receiver = new Receiver(ports, peers, applier);
+    this.reader = new QuorumReader(ports, quorum, members, client, applier, this.conditional, belonging, this.repair);
+    this.receiver = new Receiver(ports, peers, applier, voting.registers);
     this.#spreader = new Spreader(ports, peers, this.repair, quorum);
-    this.writer = new Writer(ports, options, peers, applier, this.repair, this.#spreader, belonging);
+    this.writer = new Writer(ports, options, peers, applier, this.repair, this.#spreader, belonging, this.conditional);
     this.proxyWriter = new ProxyWriter(ports, peers, applier, this.#spreader, quorum);
 
     const help = 'Gossip messages taken in, by type.';
@@ -337,14 +339,14 @@ export class Gossip {
    * lost.
    */
   #receivePut(message: PutMessage): Receipt {
-    const outcome = this.#receiver.receive(message);
+    const outcome = this.receiver.receive(message);
     if (outcome === 'full') return { kind: 'full' };
     if (outcome === 'ignored' || (outcome === 'repeated' && !message.wantsReply)) return OK;
     const origin = this.members.get(message.from);
     if (origin === undefined || isGone(origin)) return OK;
     const ack = this.#peers.composer.ack(message);
     if (message.wantsReply) return { kind: 'ok', reply: ack };
-    if (this.#receiver.isSpread(message)) return OK;
+    if (this.receiver.isSpread(message)) return OK;
     void this.#peers.sender.send(origin, ack);
     return OK;
   }
@@ -353,14 +355,14 @@ export class Gossip {
   #receivePuts(message: PutsMessage): Receipt {
     const { from, messageId, part } = message;
     this.members.heard(from);
-    const lacking = this.#receiver.receiveAll(message);
-    if (lacking === undefined) return OK;
+    const notes = this.receiver.receiveAll(message);
+    if (notes === undefined) return OK;
     if (part !== undefined) {
       const sender = this.members.get(from);
       if (sender === undefined || isGone(sender)) return OK;
       if (this.#applier.dedup.add(messageId)) this.#spreader.passOn(message, part);
     }
-    return { kind: 'ok', reply: this.#peers.composer.ackAll(message, lacking) };
+    return { kind: 'ok', reply: this.#peers.composer.ackAll(message, notes) };
   }
 
   /** It may be of a write of this node's own, or of one that it proxies. */

@@ -130,6 +130,7 @@ function selfExtension(self: Self): NodeExtension {
     ...(cluster !== undefined && { cluster }),
     identity,
     spreads: true,
+    remarks: true,
     ...(seat && { seat }),
     ...(learner && { learner }),
     ...(moves && { moves }),

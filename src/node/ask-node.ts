@@ -38,6 +38,7 @@ export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: 
         ...(typeof version === 'string' && { version }),
         ...(data.storage && { storage: storageOf(data.storage) }),
         ...(data.waiting !== undefined && { waiting: data.waiting }),
+        ...(data.voters && { voters: { ...data.voters, canVote: data.voters.can_vote } }),
       };
     } catch {
       return undefined;

@@ -92,7 +92,7 @@ export function createCore(
   const clock = new ClusterClock(platform.clock);
   const ports = { ...platform, clock };
   const seeds = new Seeds(config.peers, sources, platform.resolveName && { clock, resolve: platform.resolveName });
-  const store = new MemoryStore(ports, { maxBytes: config.maxStorageBytes });
+  const store = new MemoryStore(ports, { maxBytes: config.maxStorageBytes }, config.maxTtlSeconds);
   const keys = new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned);
   const tokens = new JoinTokens(ports, self, keys);
   // After a restart of the whole cluster, nobody is a known member yet.
@@ -148,6 +148,7 @@ export function createCore(
     version: VERSION,
     storage: { ...store.held, maxBytes: store.maxBytes },
     ...waitingOf(core),
+    voters: gossip.voters.report,
   });
   const operations = new ClusterOperations({
     runner,

@@ -14,6 +14,7 @@ import type { Finding } from '../gossip/membership/probe.js';
 import { newMember } from '../gossip/membership/transitions.js';
 import type { Log } from '../gossip/ports/ports.js';
 import type { Self } from '../gossip/self.js';
+import type { VotersReport } from '../gossip/voting/voter-keeper.js';
 import { majorityOf } from '../gossip/voting/voter-list.js';
 import type { NodeInfo, Task, TaskStep } from '../gossip/wire/message.js';
 import { PAUSE } from './healing/cluster-groups.js';
@@ -36,6 +37,8 @@ export interface NodeAnswer {
   readonly storage?: Storage;
   /** Why it is not ready yet, for people. */
   readonly waiting?: string;
+  /** Absent for earlier releases. */
+  readonly voters?: VotersReport;
 }
 
 /** What a node holds, and the most that it may hold in bytes: infinite where there is no limit. */

@@ -1,5 +1,6 @@
 import { formatHostPort, sameHostPort } from '../gossip/address.js';
 import { RETURN_MS } from '../gossip/belonging/belonging.js';
+import { votersFor } from '../gossip/voting/voter-list.js';
 import type { Task } from '../gossip/wire/message.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { sizeText } from './migration/progress.js';
@@ -13,7 +14,7 @@ export interface NextAnswer {
 
 /**
  * Whoever changes a cluster node by node may stop the next one where everybody that counts is there, knows all the
- * others, holds its data, and nothing is under way.
+ * others, holds its data, every voter can vote, and nothing is under way.
  *
  * @param nodes all nodes that one of them knows, itself included
  */
@@ -23,7 +24,10 @@ export function nextNode(nodes: readonly NodeReport[], tasks: readonly Task[]): 
   if (attached !== undefined) {
     return { ok: false, detail: `${attached.id} cannot be dialled, and knows only itself: ask the other nodes` };
   }
-  const objection = firstOf(nodes, (node) => absence(node, nodes) ?? fault(node, here)) ?? taskObjection(tasks);
+  const objection =
+    firstOf(nodes, (node) => absence(node, nodes) ?? fault(node, here)) ??
+    taskObjection(tasks) ??
+    firstOf(here, (node) => votersObjection(node, here));
   if (objection !== undefined) return { ok: false, detail: objection };
   const [only] = here;
   if (here.length === 1 && only !== undefined) {
@@ -70,6 +74,22 @@ function shortage({ id, enclave, answer }: NodeReport, here: readonly NodeReport
   const fuller = here.find((other) => other.enclave === enclave && (other.answer?.storage?.bytes ?? 0) > most);
   const held = fuller?.answer?.storage?.bytes ?? 0;
   return fuller && `${id} may hold ${sizeText(most)}, and ${fuller.id} holds ${sizeText(held)}: see --max-storage-mb`;
+}
+
+/**
+ * A voter is a process, so a restarted node has to take a seat again and learn what was decided. If another voter is
+ * lost before that, no majority is left. Only a voter's view counts: other nodes may have an old list.
+ */
+function votersObjection({ id, enclave, answer }: NodeReport, here: readonly NodeReport[]): string | undefined {
+  if (!answer?.voters?.running.includes(id)) return undefined;
+  const { list, seats, running } = answer.voters;
+  const able = here.filter((node) => node.enclave === enclave && node.answer?.voters !== undefined);
+  const votes = ({ answer: other }: NodeReport): boolean => other?.voters?.list === list && other.voters.canVote;
+  const learning = able.find((node) => running.includes(node.id) && !votes(node));
+  const spares = able.filter((node) => !running.includes(node.id));
+  const hasFreeSeat = running.length < Math.max(seats, votersFor(running.length + spares.length));
+  const awaited = learning ?? (hasFreeSeat ? spares[0] : undefined);
+  return awaited && `${awaited.id} does not vote on conditional writes yet`;
 }
 
 function taskObjection(tasks: readonly Task[]): string | undefined {

@@ -150,8 +150,14 @@ describe('about the node', () => {
 
   test('topology lists who has joined', async () => {
     const storage = { keys: expect.any(Number), bytes: expect.any(Number), max_bytes: expect.any(Number) };
+    const voters = {
+      list: expect.any(String),
+      seats: expect.any(Number),
+      running: expect.any(Array),
+      can_vote: expect.any(Boolean),
+    };
     const alone = { node_id: 'api', enclave: 'lab', peers: [], dead: [], role: 'substrate', children: [], storage };
-    expect(json(await ask(node.port, 'GET', '/v1/topology'))).toEqual(alone);
+    expect(json(await ask(node.port, 'GET', '/v1/topology'))).toEqual({ ...alone, voters });
     const joiner = { node_id: 'b', address: '127.0.0.1', gossip_port: 1, http_port: 1, enclave: 'other' };
     expect(await ask(node.port, 'POST', '/v1/bootstrap', { body: JSON.stringify(joiner) })).toMatchObject({
       status: 200,

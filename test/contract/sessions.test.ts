@@ -5,7 +5,7 @@ import { QuorumReader } from '../../src/gossip/replication/quorum-reader.js';
 import { Writer } from '../../src/gossip/replication/writer.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { MAX_CALLS } from '../../src/node/session/session-server.js';
-import { metric } from './support/ask.js';
+import { ask, metric } from './support/ask.js';
 import { waitUntil } from './support/mux-world.js';
 import { callsBySession, encodeCalls, openSession } from './support/session-calls.js';
 import { startTestNode } from './support/test-node.js';
@@ -163,6 +163,7 @@ describe('a session', () => {
 
 test('sessions whose answers from a quorum are not read leave memory to others', async () => {
   const node = await startTestNode();
+  await expect.poll(async () => (await ask(node.port, 'GET', '/readyz')).status).toBe(200);
   const sessions = [await openSession(node.port), await openSession(node.port)];
   const [first] = sessions;
   first?.ws.send(encodeCalls([[0, { operation: PUT, key: 'long', body: 'x'.repeat(MAX_BODY_BYTES) }]]));

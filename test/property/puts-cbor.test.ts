@@ -100,6 +100,12 @@ describe('their acknowledgement', () => {
     expect(ack.lacking ?? []).toEqual(lacking);
   });
 
+  it.prop([sets, fc.nat()])('carries remarks', (overtaken, clusterMs) => {
+    const message = { puts: Array.from({ length: 31 }) };
+    const ack = decodeAckCbor(encodeAckCbor({ from: 'a', overtaken, clusterMs }, 31), message);
+    expect([ack.overtaken ?? [], ack.clusterMs ?? 0]).toEqual([overtaken, clusterMs]);
+  });
+
   it('says nothing of writes that it does not name', () => {
     const bytes = encodeAckCbor({ from: 'a' }, 2);
     expect(decodeAckCbor(bytes, { puts: [1, 2, 3, 4] }).lacking).toEqual([2, 3]);

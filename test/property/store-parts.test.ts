@@ -56,7 +56,7 @@ describe('the digests that are kept', () => {
     clock.advance(999 - (clock.nowMs() % 1000));
     const expected = new Uint32Array(2 * BRANCHES * LEAVES_PER_BRANCH);
     const hash = new EntryHash();
-    const held = [...keys].flatMap((key) => store.get(key) ?? []);
+    const held = [...keys].flatMap((key) => store.record(key) ?? []);
     clock.advance(1);
     for (const { key, version } of held) {
       const { leaf, high, low } = hash.take(key).mix(version.ms, version.logical, version.origin);

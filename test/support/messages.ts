@@ -64,7 +64,7 @@ const ownExtensions: fc.Arbitrary<NodeExtension> = fc
   .tuple(extensions, fc.boolean(), fc.boolean(), fc.option(seats, { nil: undefined }))
   .map(([extension, spreads, returning, seat]) => ({
     ...extension,
-    ...(spreads && { spreads }),
+    ...(spreads && { spreads, remarks: spreads }),
     ...(returning && { returning }),
     ...(seat && { seat }),
   }));
@@ -152,6 +152,8 @@ export const messages: fc.Arbitrary<Message> = fc.oneof(
       to: optionalName,
       key: fc.oneof(fc.constant(''), keys),
       lacking: fc.array(fc.nat(100), { maxLength: 5 }),
+      overtaken: fc.array(fc.nat(100), { maxLength: 5 }),
+      clusterMs: fc.nat(),
     },
     { requiredKeys: ['type', 'from', 'timestampS', 'messageId', 'to', 'key'] },
   ),

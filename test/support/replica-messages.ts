@@ -34,8 +34,12 @@ const entries: fc.Arbitrary<Entry> = fc
     createdMs: fc.integer({ min: 0, max: 2_000_000_000_000 }),
     ttlSeconds: fc.integer({ min: 1, max: 2_147_483_647 }),
     version: versions,
+    keptMs: fc.option(fc.nat()),
   })
-  .map((parts) => ({ ...parts, expiresAtMs: parts.createdMs + parts.ttlSeconds * 1000 }));
+  .map(({ keptMs, ...parts }) => {
+    const expiresAtMs = parts.createdMs + parts.ttlSeconds * 1000;
+    return { ...parts, expiresAtMs, ...(keptMs !== null && { keptUntilMs: expiresAtMs + keptMs }) };
+  });
 
 const optionalVersions = fc.option(versions, { nil: undefined });
 const heldKeys: fc.Arbitrary<HeldKey> = fc.record({ key: keys, version: versions, bytes: fc.nat(10 * 1024 * 1024) });
@@ -59,6 +63,8 @@ const ofVoters = voteMessages({ keys, names, versions, entries });
 const questions: fc.Arbitrary<ReplicaQuestion> = fc.oneof(
   ofVoters.questions,
   fc.tuple(keys, optionalVersions).map(([key, held]) => ({ op: 'read', key, ...(held && { held }) }) as const),
+  keys.map((key) => ({ op: 'read', key, lineage: true }) as const),
+  leaves.map((asked) => ({ op: 'list', leaves: asked, markers: true }) as const),
   lists.map((given) => ({ op: 'give', entries: given }) as const),
   expiredLists.map((expired) => ({ op: 'give', entries: [], expired }) as const),
   digests(1).map((root) => ({ op: 'digest', root }) as const),
@@ -74,6 +80,9 @@ const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
   ofVoters.replies,
   fc.option(entries, { nil: undefined }).map((entry) => ({ op: 'read', ...(entry && { entry }) }) as const),
   optionalVersions.map((version) => ({ op: 'read', ...(version && { version }) }) as const),
+  fc.nat().map((replicas) => ({ op: 'read', replicas, isCatchingUp: true }) as const),
+  fc.array(versions, { maxLength: 9 }).map((lineage) => ({ op: 'read', lineage }) as const),
+  heldKeys.map((item) => ({ op: 'list', items: [{ ...item, isMarker: true }] }) as const),
   fc.nat(16_384).map((taken) => ({ op: 'give', taken }) as const),
   expiredLists.map((expired) => ({ op: 'give', taken: 1, expired }) as const),
   fc

@@ -4,6 +4,7 @@ import type { Member } from '../../src/gossip/membership/member.js';
 import type { OnAck } from '../../src/gossip/ports/ports.js';
 import type { ProxyOutcome } from '../../src/gossip/replication/proxy-writer.js';
 import type { ReadOutcome } from '../../src/gossip/replication/quorum-reader.js';
+import type { Remark } from '../../src/gossip/replication/remarks.js';
 import type { ReplicaAnswer, ReplicaRequest } from '../../src/gossip/replication/requests.js';
 import type { NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
 import type { HelloFrame } from '../../src/tree/frame.js';
@@ -32,6 +33,7 @@ export class FakeCluster {
   /** How many more children each member has said that it accepts. */
   readonly capacities = new Map<string, number>();
   readonly proxied: Proxied[] = [];
+  remark: Remark = { isOvertaken: false, clusterMs: 0 };
   proxyOutcome: ProxyOutcome = 'held';
   answerOf: (request: ReplicaRequest) => ReplicaAnswer | undefined = () => undefined;
   readOf: (key: string) => Promise<ReadOutcome> = () => Promise.resolve({ kind: 'absent' });
@@ -54,6 +56,7 @@ export class FakeCluster {
         return this.proxyOutcome;
       },
     } satisfies Calls<'proxyWriter', 'write'>,
+    receiver: { remarkOn: () => this.remark } satisfies Calls<'receiver', 'remarkOn'>,
     replica: {
       receiveOfAttached: (request) => {
         const answer = this.answerOf(request);

@@ -1,3 +1,4 @@
+import type { Lineage, Remark } from '../replication/remarks.js';
 import type { Version } from '../version.js';
 import type { Change, ChangeOutcome } from '../voting/outcomes.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';
@@ -131,7 +132,9 @@ export interface Uplink {
   /** Whether another write can be taken. If not, nothing is stored. */
   readonly hasCapacity: boolean;
   /** Carries a write that is stored here already into the mesh, and waits for the quorum. Never rejects. */
-  write(message: PutMessage, entry: Entry): Promise<UplinkWrite>;
+  write(message: PutMessage, entry: Entry, onRemark: (remark: Remark) => void): Promise<UplinkWrite>;
+  /** Asks the mesh what the voters have decided for a key. Never rejects. */
+  lineage: Lineage;
   /** Reads the newest version that a quorum of the mesh knows of. Never rejects. */
   read(key: string): Promise<UplinkRead>;
   /** Has the mesh decide a conditional write. Never rejects. */

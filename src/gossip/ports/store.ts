@@ -4,6 +4,9 @@ import type { Version } from '../version.js';
  * A value and everything known about it. Nobody writes over `bytes`.
  *
  * One whose version `isDeletion` has no value: it hides what older writes have left, for as long as that would have lived.
+ *
+ * An entry may replace a value that would have lived longer, and an absent replica may still hold that value. So when
+ * such an entry expires, it stays as a **marker**: key and version without bytes. Only repair sees markers.
  */
 export interface Entry {
   readonly key: string;
@@ -14,6 +17,13 @@ export interface Entry {
   /** By this node's own time, from when on the value is gone: see `ClusterClock.nowMs`. */
   readonly expiresAtMs: number;
   readonly version: Version;
+  /** When its marker ends, by this node's own time. Absent if no older version is known to outlive the entry. */
+  readonly keptUntilMs?: number | undefined;
+}
+
+/** When nothing is left of an entry, not even a marker. */
+export function endOf({ expiresAtMs, keptUntilMs = 0 }: Entry): number {
+  return Math.max(expiresAtMs, keptUntilMs);
 }
 
 /**
@@ -32,6 +42,13 @@ export interface ExpiredVersion {
   readonly expiresAtMs: number;
 }
 
+const EMPTY = new Uint8Array(0);
+
+/** An entry without bytes for a version that has expired. */
+export function expiredEntry(key: string, { version, expiresAtMs }: ExpiredVersion, ttlSeconds = 1): Entry {
+  return { key, bytes: EMPTY, createdMs: expiresAtMs - ttlSeconds * 1000, ttlSeconds, expiresAtMs, version };
+}
+
 /** Which keys are asked for: see `Store.keys`. */
 export interface KeyQuery {
   readonly prefix?: string;
@@ -47,7 +64,7 @@ export interface KeyPage {
 }
 
 /**
- * Where entries live. Expired is gone: no method returns an entry at or past its expiry, swept or not. A deletion is an entry to
+ * Where entries live. Expired is gone: no method returns a value at or past its expiry, swept or not. A deletion is an entry to
  * replicas, and nothing to readers.
  */
 export interface Store {
@@ -62,6 +79,10 @@ export interface Store {
   get(key: string): Entry | undefined;
   /** What replicas move: the value, or its deletion. */
   entry(key: string): Entry | undefined;
+  /** What repair moves: the entry, or its marker. */
+  record(key: string): Entry | undefined;
+  /** An older version of the key may live until `untilMs` on another replica, so `lastVersion` must last that long. */
+  keepVersion(key: string, untilMs: number): void;
   /** The version of the key that has expired here, for as long as it is remembered, where nothing newer is held. */
   expired(key: string): ExpiredVersion | undefined;
   /** The version that is held, or remembered after its expiry. Older versions of the key do not count. */
@@ -81,7 +102,7 @@ export interface Store {
 }
 
 /**
- * What a store holds, deletions included, by the ranges of `replication/key-space.ts`, in a form that two nodes can compare. The digest of a
+ * What a store holds, deletions and markers included, by the ranges of `replication/key-space.ts`, in a form that two nodes can compare. The digest of a
  * range is the XOR of the hashes of its entries, eight bytes; of a range without entries it is zero.
  *
  * What expired before the running second is in no digest, unless so much expired at once that freeing it takes longer.
@@ -93,7 +114,7 @@ export interface Inventory {
   branches(): Uint8Array;
   /** The digests of the leaves of some branches, in their order, joined. */
   leaves(branches: readonly number[]): Uint8Array;
-  /** The live entries of one leaf, in no order. */
+  /** The live entries and the markers of one leaf, in no order. */
   entries(leaf: number): readonly Entry[];
   /**
    * Those whose keys come after `key`, ascending by UTF-16 code unit; no key is empty, so that `''` gives all. Costs

@@ -195,8 +195,8 @@ export class AntiEntropySession {
     let cursor: string | undefined;
     do {
       const from = cursor === undefined ? {} : { cursor };
-      const { maxTtl, capacity = MAX_PULLED_BYTES } = this.#local.terms;
-      const terms = { maxTtl, capacity: Math.min(capacity, MAX_PULLED_BYTES) };
+      const { capacity = MAX_PULLED_BYTES, ...others } = this.#local.terms;
+      const terms = { ...others, capacity: Math.min(capacity, MAX_PULLED_BYTES) };
       const answer = await this.#ask({ op: 'pull', leaves, ...from, ...terms }, MAX_PULLED_BYTES);
       if (answer === undefined) return false;
       const { entries } = answer;
@@ -213,11 +213,11 @@ export class AntiEntropySession {
 
   /** Compares leaves in which both hold something, key by key, and moves what is newer on either side. */
   async #exchange(leaves: readonly number[]): Promise<boolean> {
-    const { maxTtl } = this.#local.terms;
+    const { capacity: _, ...terms } = this.#local.terms;
     let diff: KeyDiff = { wanted: [], given: [], expired: [] };
     let from: string | undefined;
     do {
-      const answer = await this.#ask({ op: 'list', leaves, maxTtl, ...(from !== undefined && { cursor: from }) });
+      const answer = await this.#ask({ op: 'list', leaves, ...terms, ...(from !== undefined && { cursor: from }) });
       if (answer === undefined) return false;
       const { items, cursor } = answer;
       if (cursor !== undefined && !leadsOn(leaves, cursor, from)) return false;
@@ -273,7 +273,7 @@ export class AntiEntropySession {
   }
 
   async #give(keys: readonly string[]): Promise<boolean> {
-    const held = (key: string): readonly Entry[] => [this.#store.entry(key) ?? []].flat();
+    const held = (key: string): readonly Entry[] => [this.#store.record(key) ?? []].flat();
     let left = keys.length;
     for (const batch of batches(keys, (key) => costOf(held(key)))) {
       const entries = batch.flatMap(held);
@@ -345,13 +345,15 @@ class Selection {
   }
 
   /** Whether this node lacks what the other holds. */
-  wants({ key, version, bytes, gone }: HeldKey): boolean {
+  wants({ key, version, bytes, gone, isMarker }: HeldKey): boolean {
     if (this.#only === 'give') return false;
-    const held = this.#store.entry(key);
+    const held = this.#store.record(key);
     if (gone && held === undefined) return false;
     const known = this.#store.lastVersion(key);
-    const isNewer = known === undefined || compareVersions(version, known) > 0;
-    if (!isNewer || !this.isSettled(version)) return false;
+    const order = known === undefined ? 1 : compareVersions(version, known);
+    // This node may have let the same version expire without knowing that it needs a marker.
+    const lacks = order > 0 || (order === 0 && isMarker && held === undefined);
+    if (!lacks || !this.isSettled(version)) return false;
     const fits = this.#fits(bytes, this.#store.capacity + (held?.bytes.byteLength ?? 0));
     if (!fits) this.unheld++;
     return fits;

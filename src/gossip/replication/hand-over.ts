@@ -4,7 +4,7 @@ import { type Peers, SEND_TIMEOUT_MS } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Ports } from '../ports/ports.js';
 import type { Entry } from '../ports/store.js';
-import { isDeletion } from '../version.js';
+import { isLive } from '../voting/register.js';
 import { AntiEntropySession, SETTLING_MS } from './anti-entropy-session.js';
 import type { HintedHandoff } from './hinted-handoff.js';
 import { LEAVES } from './key-space.js';
@@ -77,7 +77,7 @@ export class HandOver {
   #isSettled = false;
   /** Whether dead members have been asked, too: they may be back. */
   #hasAskedDead = false;
-  /** Entries, deletions included: those are given as well. */
+  /** Entries, deletions and markers included: those are given as well. */
   #held: number;
   #values: number;
   /** What the most complete of the older nodes lacks. */
@@ -99,13 +99,13 @@ export class HandOver {
     this.#client = client;
     this.#hints = hints;
     this.#replication = replication;
-    this.#held = this.#countHeld();
-    this.#values = this.#countHeld(isValue);
+    this.#held = this.#countHeld(() => true);
+    this.#values = this.#countValues();
   }
 
   /** How many values no other node that stays is known to hold. */
   get unshared(): number {
-    if (!this.#isSettled) return this.#countHeld(isValue);
+    if (!this.#isSettled) return this.#countValues();
     const underWay = [...this.#takers.values()].map(({ session }) => session?.unshared ?? this.#held);
     return Math.min(this.#values, this.#leastLacked(), ...underWay);
   }
@@ -138,8 +138,8 @@ export class HandOver {
     for (const taker of this.#takers.values()) {
       Object.assign(taker, { isFull: false, lacked: Number.POSITIVE_INFINITY, session: undefined });
     }
-    this.#held = this.#countHeld();
-    this.#values = this.#countHeld(isValue);
+    this.#held = this.#countHeld(() => true);
+    this.#values = this.#countValues();
     const flushed = this.#hints.flush().then((missed) => {
       this.#missed = missed;
     });
@@ -229,7 +229,8 @@ export class HandOver {
     const { clock } = this.#ports;
     const { composer, sender } = this.#peers;
     for (const batch of batches(this.#entries(), (entry) => costOf([entry]), WRITTEN_BYTES)) {
-      const writes = batch.map(({ key, bytes, ttlSeconds, version, createdMs }) => {
+      const unexpired = batch.filter(({ expiresAtMs }) => expiresAtMs > clock.nowMs());
+      const writes = unexpired.map(({ key, bytes, ttlSeconds, version, createdMs }) => {
         const ageMs = Math.max(0, Math.round(clock.nowMs() - createdMs));
         const put = { ...composer.put(key, bytes, ttlSeconds, version), ageMs, wantsReply: true } as const;
         return sender.once(member, put, SEND_TIMEOUT_MS);
@@ -276,7 +277,12 @@ export class HandOver {
     return Math.min(this.#held, this.#missed, ...this.#staying().map((member) => this.#lackedBy(member)));
   }
 
-  #countHeld(isCounted: (entry: Entry) => boolean = () => true): number {
+  #countValues(): number {
+    const nowMs = this.#ports.clock.nowMs();
+    return this.#countHeld((entry) => isLive(entry, nowMs));
+  }
+
+  #countHeld(isCounted: (entry: Entry) => boolean): number {
     let held = 0;
     for (const entry of this.#entries()) if (isCounted(entry)) held++;
     return held;
@@ -286,10 +292,6 @@ export class HandOver {
     const { inventory } = this.#local.store;
     for (let leaf = 0; leaf < LEAVES; leaf++) yield* inventory.entries(leaf);
   }
-}
-
-function isValue({ version }: Entry): boolean {
-  return !isDeletion(version);
 }
 
 /**

@@ -1,6 +1,6 @@
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Counter, Metrics } from '../ports/ports.js';
-import type { Entry, PutOutcome, Store } from '../ports/store.js';
+import { type Entry, endOf, type PutOutcome, type Store } from '../ports/store.js';
 import { compareVersions } from '../version.js';
 import { MAX_VALUE_BYTES } from '../wire/limits.js';
 import { Bandwidth } from './bandwidth.js';
@@ -57,9 +57,9 @@ export class LocalReplica {
   }
 
   /** What this node takes now. */
-  get terms(): Terms & { readonly maxTtl: number } {
+  get terms(): Terms {
     const { capacity } = this.store;
-    return { ...(capacity < MAX_VALUE_BYTES && { capacity }), maxTtl: this.#ttl.maxSeconds };
+    return { ...(capacity < MAX_VALUE_BYTES && { capacity }), maxTtl: this.#ttl.maxSeconds, markers: true };
   }
 
   /** Whether the bandwidth allows another answer with entries. */
@@ -132,10 +132,13 @@ export function* batches<T>(
   if (batch.length > 0) yield batch;
 }
 
-/** Whether the entry would be alive at a replica with these terms. */
-export function livesUnder({ maxTtl = Number.POSITIVE_INFINITY }: Terms, entry: Entry, nowMs: number): boolean {
-  const { createdMs, ttlSeconds, expiresAtMs } = entry;
-  return (ttlSeconds <= maxTtl ? expiresAtMs : createdMs + maxTtl * 1000) > nowMs;
+/** Whether a replica with these terms would keep the entry, or its marker. */
+export function livesUnder(
+  { maxTtl = Number.POSITIVE_INFINITY, markers }: Terms,
+  entry: Entry,
+  nowMs: number,
+): boolean {
+  return Math.min(markers ? endOf(entry) : entry.expiresAtMs, entry.createdMs + maxTtl * 1000) > nowMs;
 }
 
 interface Flow {

@@ -5,6 +5,7 @@ import type { Counter, OnAck, Timer } from '../ports/ports.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';
 import { type QuorumOptions, quorumSize, writeTargets } from './quorum.js';
 import type { Applier } from './receiver.js';
+import { withRemark } from './remarks.js';
 import type { Spreader } from './spreader.js';
 import type { Waiter } from './write-batcher.js';
 
@@ -92,8 +93,9 @@ export class ProxyWriter {
       get isWaiting() {
         return proxied !== undefined && proxied.acked.size < acks;
       },
-      settled: ({ id: from }, isTaken) => {
-        if (isTaken) this.receiveAck({ type: 'ACK', from, timestampS, messageId, to: self.id, key });
+      settled: ({ id: from }, isTaken, remark) => {
+        if (isTaken)
+          this.receiveAck(withRemark({ type: 'ACK', from, timestampS, messageId, to: self.id, key }, remark));
       },
     };
     this.#spreader.begin({ message, waiter }, acks);

@@ -4,43 +4,53 @@ import type { MemberTable } from '../membership/member-table.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { type Counter, shuffled, type Uplink } from '../ports/ports.js';
 import type { Entry } from '../ports/store.js';
+import { within } from '../timers.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
 import type { ConditionalWriter } from '../voting/conditional-writer.js';
 import { forwards, type QuorumOptions, readQuorumSize } from './quorum.js';
 import type { Applier } from './receiver.js';
+import type { Repair } from './repair.js';
 import type { ReplicaClient } from './replica-client.js';
 import type { ReplicaReply } from './requests.js';
 
 /** Most reads that ask other replicas at a time. */
 export const MAX_PENDING_READS = 1000;
 
+const NO_VOTERS = "no majority of the voters answers, or this node doesn't know them yet";
+const CATCHING_UP = 'a replica is still catching up, and another does not answer';
+
 /**
  * - `found`: the newest version that the quorum knows.
  * - `absent`: the quorum knows none, or the newest, `version`, has expired or was deleted.
- * - `unreached`: too few replicas answered in time, or there are too few.
+ * - `unreached`: too few replicas answered in time, or there are too few. `why` is set if the numbers don't explain it.
  * - `overloaded`: too many reads are waiting.
  */
 export type ReadOutcome =
   | { readonly kind: 'found'; readonly entry: Entry }
   | { readonly kind: 'absent'; readonly version?: Version | undefined }
   | { readonly kind: 'overloaded' }
-  | { readonly kind: 'unreached'; readonly answered: number; readonly needed: number };
+  | { readonly kind: 'unreached'; readonly answered: number; readonly needed: number; readonly why?: string };
 
 type Known = Extract<ReadOutcome, { readonly kind: 'found' | 'absent' }>;
 
 /** Knows what voters have decided. */
 export type Decisions = Pick<ConditionalWriter, 'recall'>;
 
+type Settling = Pick<Belonging, 'arrival' | 'mayBeAlone' | 'isSettled' | 'settled'>;
+
 /** A read under way. */
 interface Round {
   readonly key: string;
   readonly reading: Reading;
-  readonly needed: number;
+  /** Rises if a member counts more replicas than this node does. */
+  needed: number;
+  /** Whether a live member can't be asked, or hasn't answered. */
+  hasGaps: boolean;
   /** Members that may still be asked, taken from the end. */
   readonly waiting: Member[];
   readonly deadlineMs: number;
   readonly askTimeoutMs: number;
-  readonly settle: (reached: boolean) => void;
+  readonly settle: (failure: ReadOutcome | undefined) => void;
   /** Questions under way. */
   open: number;
 }
@@ -49,6 +59,9 @@ interface Round {
  * Reads the newest version of a key that a quorum of replicas knows, so that it sees every write that was answered
  * with 201. Replicas that turn out to be behind are brought up to date: this node at once, the others after the
  * answer.
+ *
+ * A replica that is still catching up may have lost a write in its restart. Its answer counts only if every live member
+ * has answered: for this key, that is as good as having caught up.
  */
 export class QuorumReader {
   readonly #ports: GossipPorts;
@@ -57,7 +70,8 @@ export class QuorumReader {
   readonly #client: ReplicaClient;
   readonly #applier: Applier;
   readonly #decisions: Decisions;
-  readonly #belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>;
+  readonly #belonging: Settling;
+  readonly #progress: Pick<Repair, 'hasCaughtUp'>;
   readonly #outcomes: Readonly<Record<ReadOutcome['kind'], Counter>>;
   readonly #repaired: Counter;
   #uplink: Uplink | undefined;
@@ -73,8 +87,10 @@ export class QuorumReader {
     client: ReplicaClient,
     applier: Applier,
     decisions: Decisions,
-    belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>,
+    belonging: Settling,
+    progress: Pick<Repair, 'hasCaughtUp'>,
   ) {
+    this.#progress = progress;
     this.#ports = ports;
     this.#options = options;
     this.#members = members;
@@ -122,9 +138,13 @@ export class QuorumReader {
 
   /** What voters have decided may not have come to the replicas yet. */
   async #askAll(key: string): Promise<ReadOutcome> {
+    const { isSettled, mayBeAlone, settled } = this.#belonging;
+    // A node without seeds listens for a moment, because it may be a restarted member of a cluster.
+    if (!isSettled && mayBeAlone) await within(this.#ports.clock, settled, this.#options.timeoutMs);
     const [outcome, recalled] = await Promise.all([this.#ask(key), this.#decisions.recall(key)]);
-    if (recalled === 'undecided') return { kind: 'unreached', answered: 0, needed: 1 };
-    if (recalled?.version === undefined || (outcome.kind !== 'found' && outcome.kind !== 'absent')) return outcome;
+    if (outcome.kind !== 'found' && outcome.kind !== 'absent') return outcome;
+    if (recalled === 'undecided') return { kind: 'unreached', answered: 0, needed: 1, why: NO_VOTERS };
+    if (recalled?.version === undefined) return outcome;
     const version = versionIn(outcome);
     const order = version === undefined ? -1 : compareVersions(version, recalled.version);
     // A replica may find that the value has expired before the voters do, who are right.
@@ -144,15 +164,16 @@ export class QuorumReader {
     const others = readQuorumSize(members.replicaCount(), replication) - members.ownCopies;
     const needed = members.ownCopies + (this.#belonging.mayBeAlone ? others : Math.max(1, others));
     const askable = peers.filter((member) => countsForQuorum(member) && speaksExtension(member));
-    const reading = new Reading(this.#ports.store.lastVersion(key), members.ownCopies);
+    const reading = new Reading(this.#ports.store.lastVersion(key), members.ownCopies, this.#progress.hasCaughtUp);
     if (needed === members.ownCopies) return this.#conclude(key, reading);
     if (askable.length + members.ownCopies < needed) return { kind: 'unreached', answered: reading.answered, needed };
     const asksSome = forwards(peers.length);
-    const reached = await new Promise<boolean>((settle) => {
+    const failure = await new Promise<ReadOutcome | undefined>((settle) => {
       void this.#poll(asksSome ? needed : askable.length, {
         key,
         reading,
         needed,
+        hasGaps: peers.some((member) => !member.verified && speaksExtension(member)),
         settle,
         waiting: asksSome ? shuffled(this.#ports.rng, askable) : [...askable],
         deadlineMs: this.#ports.clock.monotonicMs() + timeoutMs,
@@ -161,7 +182,7 @@ export class QuorumReader {
         open: 0,
       });
     });
-    return reached ? this.#conclude(key, reading) : { kind: 'unreached', answered: reading.answered, needed };
+    return failure ?? this.#conclude(key, reading);
   }
 
   /** What a quorum of the mesh knows, or this node's own copy where that is newer: it may be on its way there. */
@@ -183,25 +204,35 @@ export class QuorumReader {
     this.#repair(round);
   }
 
-  /**
-   * Asks one member after the other until one answers. The read ends once the members still asked cannot make the
-   * quorum.
-   */
+  /** Asks one member after the other, until the answers and the other open questions can make the quorum. */
   async #askOne(round: Round): Promise<void> {
-    const { key, reading, needed } = round;
-    for (let member = round.waiting.pop(); member !== undefined; member = round.waiting.pop()) {
-      const remainingMs = round.deadlineMs - this.#ports.clock.monotonicMs();
-      if (remainingMs <= 0) break;
-      const held = reading.known;
-      const question = { op: 'read', key, ...(held && { held }) } as const;
-      const outcome = await this.#client.ask(member, question, Math.min(remainingMs, round.askTimeoutMs));
-      if (outcome.kind !== 'ok') continue;
-      reading.add(member, outcome.answer);
-      break;
+    const { reading, waiting } = round;
+    for (let member = waiting.pop(); member !== undefined; member = waiting.pop()) {
+      const hasAnswered = await this.#askMember(round, member);
+      round.hasGaps ||= !hasAnswered;
+      if (hasAnswered && reading.complete + round.open > round.needed) break;
     }
     round.open--;
-    if (reading.answered >= needed) round.settle(true);
-    else if (reading.answered + round.open < needed) round.settle(false);
+    const { needed, open, hasGaps } = round;
+    const { complete, answered } = reading;
+    const haveAllAnswered = open === 0 && waiting.length === 0 && !hasGaps;
+    if (complete >= needed || (haveAllAnswered && answered >= needed)) round.settle(undefined);
+    else if (answered + open + waiting.length < needed) round.settle({ kind: 'unreached', answered, needed });
+    else if (open === 0) round.settle({ kind: 'unreached', answered, needed, why: CATCHING_UP });
+  }
+
+  /** Returns whether the member has answered in time. */
+  async #askMember(round: Round, member: Member): Promise<boolean> {
+    const { key, reading } = round;
+    const remainingMs = round.deadlineMs - this.#ports.clock.monotonicMs();
+    if (remainingMs <= 0) return false;
+    const held = reading.known;
+    const question = { op: 'read', key, ...(held && { held }) } as const;
+    const outcome = await this.#client.ask(member, question, Math.min(remainingMs, round.askTimeoutMs));
+    if (outcome.kind !== 'ok') return false;
+    reading.add(member, outcome.answer);
+    round.needed = Math.max(round.needed, readQuorumSize(outcome.answer.replicas ?? 0, this.#options.replication));
+    return true;
   }
 
   /** Merges a newer version first. Where this node has no capacity for it, the client gets it as it came. */
@@ -249,6 +280,7 @@ function stillAlive(entry: Entry | undefined, nowMs: number): Entry | undefined 
 class Reading {
   readonly #own: Version | undefined;
   readonly #ownCopies: 0 | 1;
+  #complete: number;
   /** The newest version that any replica knows so far, and its entry if another replica gave it. */
   #newest: Version | undefined;
   #entry: Entry | undefined;
@@ -260,7 +292,8 @@ class Reading {
    * @param own the version this node knows of
    * @param ownCopies whether this node itself counts
    */
-  constructor(own: Version | undefined, ownCopies: 0 | 1) {
+  constructor(own: Version | undefined, ownCopies: 0 | 1, hasCaughtUp: boolean) {
+    this.#complete = hasCaughtUp ? ownCopies : 0;
     this.#own = own;
     this.#ownCopies = ownCopies;
     this.#newest = own;
@@ -269,6 +302,11 @@ class Reading {
   /** Replicas that have answered, this node included where it counts. */
   get answered(): number {
     return this.#copies.length + this.#ownCopies;
+  }
+
+  /** How many of them have caught up since their start. */
+  get complete(): number {
+    return this.#complete;
   }
 
   get newest(): Version | undefined {
@@ -296,7 +334,8 @@ class Reading {
     return this.#expiredMs;
   }
 
-  add(member: Member, { entry, version: known, expiredMs }: ReplicaReply<'read'>): void {
+  add(member: Member, { entry, version: known, expiredMs, isCatchingUp }: ReplicaReply<'read'>): void {
+    if (!isCatchingUp) this.#complete++;
     const version = entry?.version ?? known;
     this.#copies.push({ member, version });
     if (version === undefined) return;

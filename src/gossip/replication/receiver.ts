@@ -3,19 +3,19 @@ import { EventQueue } from '../event-queue.js';
 import { type Member, speaksExtension } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Counter, Ports } from '../ports/ports.js';
-import type { Entry, PutOutcome, Store } from '../ports/store.js';
+import type { Counter } from '../ports/ports.js';
+import { type Entry, endOf, expiredEntry, type PutOutcome, type Store } from '../ports/store.js';
 import { isForeign } from '../self.js';
 import { compareVersions, RAISED, readingAfter, type Version, versionOf, writeIdOf } from '../version.js';
-import type { PutMessage, PutsMessage } from '../wire/message.js';
+import type { Registers } from '../voting/registers.js';
+import type { AckNotes, PutMessage, PutsMessage } from '../wire/message.js';
 import { Dedup } from './dedup.js';
 import { forwards, writeTargets } from './quorum.js';
+import type { Remark } from './remarks.js';
 import type { ExpiredKey } from './requests.js';
 
 /** How long a write of an older node may be on its way, in milliseconds: older nodes give a request so long. */
 const ON_ITS_WAY_MS = 5000;
-
-const EMPTY = new Uint8Array(0);
 
 /** The TTLs a node keeps values for, in seconds. */
 export interface TtlRange {
@@ -86,25 +86,35 @@ export class Applier {
   }
 
   /**
-   * Merges an entry of another replica. Nothing changes where this node knows the same version or a later one,
-   * expired ones included.
+   * Merges an entry or a marker of another replica. If this node knows the same version or a later one, expired ones
+   * included, it only learns how long to keep that version. A new marker counts as `stored`.
    */
   merge(entry: Entry): PutOutcome {
     const known = this.#store.lastVersion(entry.key);
-    if (known !== undefined && compareVersions(known, entry.version) >= 0) return 'stale';
-    const outcome = this.apply(entry);
+    const order = known === undefined ? 1 : compareVersions(entry.version, known);
+    if (order <= 0) return this.#keepVersion(this.#bounded(entry), order < 0);
+    const applied = this.apply(entry);
+    const outcome = applied === 'expired' && this.#store.record(entry.key) !== undefined ? 'stored' : applied;
     if (outcome === 'stored') this.#merged.inc();
     return outcome;
+  }
+
+  #keepVersion(entry: Entry, isOlder: boolean): PutOutcome {
+    const untilMs = isOlder ? endOf(entry) : entry.keptUntilMs;
+    if (untilMs === undefined) return 'stale';
+    const wasKept = this.#store.record(entry.key) !== undefined;
+    this.#store.keepVersion(entry.key, untilMs);
+    return isOlder || wasKept || this.#store.record(entry.key) === undefined ? 'stale' : 'stored';
   }
 
   /**
    * Merges a version that has expired on another replica. An older value that is held here goes: every node that got
    * the newer version in time has replaced it.
    */
-  mergeExpired({ key, version, expiresAtMs }: ExpiredKey): void {
-    const known = this.#store.lastVersion(key);
-    if (known !== undefined && compareVersions(known, version) >= 0) return;
-    this.apply({ key, bytes: EMPTY, createdMs: expiresAtMs - 1000, ttlSeconds: 1, expiresAtMs, version });
+  mergeExpired(expired: ExpiredKey): void {
+    const known = this.#store.lastVersion(expired.key);
+    if (known !== undefined && compareVersions(known, expired.version) >= 0) return;
+    this.apply(expiredEntry(expired.key, expired));
   }
 
   /**
@@ -158,9 +168,11 @@ export class Applier {
 
   #bounded(entry: Entry): Entry {
     const { maxSeconds } = this.#ttl;
-    if (entry.ttlSeconds <= maxSeconds) return entry;
-    const { key, bytes, createdMs, version } = entry;
-    return { key, bytes, createdMs, ttlSeconds: maxSeconds, expiresAtMs: createdMs + maxSeconds * 1000, version };
+    const lastMs = entry.createdMs + maxSeconds * 1000;
+    if (endOf(entry) <= lastMs) return entry;
+    const { key, bytes, createdMs, ttlSeconds, expiresAtMs, version } = entry;
+    if (ttlSeconds > maxSeconds) return { key, bytes, createdMs, ttlSeconds: maxSeconds, expiresAtMs: lastMs, version };
+    return { key, bytes, createdMs, ttlSeconds, expiresAtMs, version, keptUntilMs: lastMs };
   }
 }
 
@@ -174,23 +186,31 @@ function raisedAbove({ ms, logical }: Version, { origin }: Version): Version {
 }
 
 /**
- * - `applied`: this node holds the write, or a newer one of the same key; its origin should know.
+ * - `applied`: this node holds the write; its origin should know.
+ * - `outdated`: the same, but this node holds a newer version of the key.
  * - `repeated`: it was applied when it came before.
  * - `ignored`: the node's own, expired, meant for another enclave or cluster.
  * - `full`: the store has no capacity for it. The write may come again.
  */
-export type ReceiveOutcome = 'applied' | 'repeated' | 'ignored' | 'full';
+export type ReceiveOutcome = 'applied' | 'outdated' | 'repeated' | 'ignored' | 'full';
 
 /** Takes in writes of other nodes: applies each once, and forwards those that their origin does not send to all. */
 export class Receiver {
-  readonly #ports: Pick<Ports, 'rng' | 'metrics'>;
+  readonly #ports: Pick<GossipPorts, 'clock' | 'rng' | 'metrics'>;
   readonly #peers: Peers;
   readonly #applier: Applier;
+  readonly #registers: Pick<Registers, 'mayOvertake'>;
   readonly #applied: Counter;
   readonly #repeated: Counter;
   readonly #foreign: Counter;
 
-  constructor(ports: Pick<Ports, 'rng' | 'metrics'>, peers: Peers, applier: Applier) {
+  constructor(
+    ports: Pick<GossipPorts, 'clock' | 'rng' | 'metrics'>,
+    peers: Peers,
+    applier: Applier,
+    registers: Pick<Registers, 'mayOvertake'>,
+  ) {
+    this.#registers = registers;
     this.#ports = ports;
     this.#peers = peers;
     this.#applier = applier;
@@ -203,13 +223,12 @@ export class Receiver {
     );
   }
 
-  /**
-   * Takes in several writes. Returns the positions of those that this node does not hold. `undefined`: they are of
-   * another enclave or cluster.
-   */
-  receiveAll({ puts }: PutsMessage): readonly number[] | undefined {
+  /** Applies several writes, and returns what their ACK has to say. `undefined`: they are of another enclave or cluster. */
+  receiveAll({ from, puts }: PutsMessage): AckNotes | undefined {
     const { self, members } = this.#peers;
     const lacking: number[] = [];
+    const overtaken: number[] = [];
+    let isOutdated = false;
     for (const [at, put] of puts.entries()) {
       const origin = members.get(put.from);
       if (this.#isForeign(put, origin)) {
@@ -218,8 +237,26 @@ export class Receiver {
       }
       const outcome = put.from === self.id ? 'repeated' : this.#take(put, origin);
       if (outcome === 'full' || outcome === 'ignored') lacking.push(at);
+      else if (this.#mayBeOvertaken(put)) overtaken.push(at);
+      isOutdated ||= outcome === 'outdated';
     }
-    return lacking;
+    const readsRemarks = members.get(from)?.extension?.remarks;
+    return {
+      ...(lacking.length > 0 && { lacking }),
+      ...(readsRemarks && overtaken.length > 0 && { overtaken }),
+      ...(readsRemarks && isOutdated && { clusterMs: this.#ports.clock.clusterMs() }),
+    };
+  }
+
+  /** What this node has to remark on a write that it has applied for an attached node. */
+  remarkOn(put: PutMessage): Remark {
+    const isOutdated = writeIdOf(put) !== undefined && !this.#applier.holds(put);
+    return { isOvertaken: this.#mayBeOvertaken(put), clusterMs: isOutdated ? this.#ports.clock.clusterMs() : 0 };
+  }
+
+  #mayBeOvertaken(put: PutMessage): boolean {
+    const id = writeIdOf(put);
+    return id !== undefined && this.#registers.mayOvertake(put.key, id.version);
   }
 
   /** Takes in a write, and passes it on where its origin relies on that. */
@@ -235,7 +272,7 @@ export class Receiver {
     // write is none.
     if (message.wantsReply) members.heard(message.from);
     const outcome = this.#take(message, origin);
-    if (outcome === 'applied' && !this.isSpread(message)) this.#forward(message);
+    if ((outcome === 'applied' || outcome === 'outdated') && !this.isSpread(message)) this.#forward(message);
     return outcome;
   }
 
@@ -261,7 +298,8 @@ export class Receiver {
       return outcome === 'full' ? 'full' : 'ignored';
     }
     this.#applied.inc();
-    if (outcome === 'stored') writes.add(message);
+    if (outcome === 'stale') return 'outdated';
+    writes.add(message);
     return 'applied';
   }
 

@@ -98,6 +98,11 @@ export class Repair {
     return this.#antiEntropy.catchUp;
   }
 
+  /** Until then, this node may lack writes that its previous process acknowledged. */
+  get hasCaughtUp(): boolean {
+    return this.catchUp.kind === 'over';
+  }
+
   /** How many values of its enclave this node has had no room for since its start. 0 for good once it has held all. */
   get unheld(): number {
     return this.#partners.unheld;

@@ -10,7 +10,8 @@ import { MAX_VALUE_BYTES } from '../wire/limits.js';
 import { sameDigest, walkLeaves } from './key-space.js';
 import { entryCost, type LocalReplica, livesUnder, MAX_BATCH_BYTES } from './local-replica.js';
 import type { Applier } from './receiver.js';
-import type { QuestionOf, ReplicaAnswer, ReplicaOp, ReplicaReply, ReplicaRequest } from './requests.js';
+import type { Repair } from './repair.js';
+import type { HeldKey, QuestionOf, ReplicaAnswer, ReplicaOp, ReplicaReply, ReplicaRequest } from './requests.js';
 
 /** Most entries in one answer, and most that are looked at for it. */
 const MAX_ENTRIES = 4096;
@@ -51,10 +52,19 @@ export class ReplicaHandler {
   readonly #local: LocalReplica;
   readonly #voters: VoteAnswers;
   readonly #repair: RepairAnswers;
+  readonly #progress: Pick<Repair, 'hasCaughtUp'>;
   readonly #asked: Readonly<Record<ReplicaOp, Counter>>;
   readonly #refused: Counter;
 
-  constructor(ports: GossipPorts, peers: Peers, applier: Applier, local: LocalReplica, voters: VoteAnswers) {
+  constructor(
+    ports: GossipPorts,
+    peers: Peers,
+    applier: Applier,
+    local: LocalReplica,
+    voters: VoteAnswers,
+    progress: Pick<Repair, 'hasCaughtUp'>,
+  ) {
+    this.#progress = progress;
     this.#clock = ports.clock;
     this.#store = ports.store;
     this.#peers = peers;
@@ -124,7 +134,12 @@ export class ReplicaHandler {
     return { ...this.#replyTo(request), from: id, instance, ...this.#clock.sent() };
   }
 
-  #read({ key, held }: QuestionOf<'read'>): ReplicaReply<'read'> {
+  #read(question: QuestionOf<'read'>): ReplicaReply<'read'> {
+    const replicas = this.#peers.members.replicaCount();
+    return { ...this.#copyOf(question), replicas, ...(!this.#progress.hasCaughtUp && { isCatchingUp: true }) };
+  }
+
+  #copyOf({ key, held }: QuestionOf<'read'>): ReplicaReply<'read'> {
     const entry = this.#store.entry(key);
     if (entry !== undefined && (held === undefined || compareVersions(entry.version, held) > 0)) {
       return { op: 'read', entry };
@@ -205,10 +220,12 @@ export class RepairAnswers {
 
   #list(question: QuestionOf<'list'>): ReplicaReply<'list'> {
     const { entries, next } = this.#page(question, ({ key }) => LISTED_COST + key.length);
-    const items = entries.map((entry) => {
-      const { key, version, bytes } = entry;
-      const isGone = !livesUnder(question, entry, this.#clock.nowMs());
-      return { key, version, bytes: bytes.byteLength, ...(isGone && ({ gone: true } as const)) };
+    const nowMs = this.#clock.nowMs();
+    const items = entries.map((entry): HeldKey => {
+      const { key, version, bytes, expiresAtMs } = entry;
+      const held = { key, version, bytes: bytes.byteLength };
+      if (!livesUnder(question, entry, nowMs)) return { ...held, gone: true };
+      return nowMs < expiresAtMs ? held : { ...held, isMarker: true };
     });
     return { op: 'list', items, ...next };
   }
@@ -218,7 +235,7 @@ export class RepairAnswers {
     const entries: Entry[] = [];
     let bytes = 0;
     for (const key of keys) {
-      const entry = this.#store.entry(key);
+      const entry = this.#store.record(key);
       if (entry === undefined) continue;
       bytes += wireCost(entry);
       if (entries.length > 0 && bytes > MAX_BATCH_BYTES) break;

@@ -21,6 +21,8 @@ export interface Terms {
   readonly capacity?: number;
   /** The longest TTL that it lets values live, in seconds; any, where this is not said. */
   readonly maxTtl?: number;
+  /** It keeps markers. Earlier releases don't, and get one only to replace an older value. */
+  readonly markers?: true;
 }
 
 /** A key, the version of its value that has expired, and when it did. */
@@ -40,12 +42,14 @@ export interface HeldKey extends KeyVersion {
   readonly bytes: number;
   /** It would be gone at the asker: there it counts only in the place of something older. */
   readonly gone?: true;
+  readonly isMarker?: true;
 }
 
 /**
  * What a member may ask.
  *
- * - `read`: what do you hold of this key? `held` is the version the asker knows of.
+ * - `read`: what do you hold of this key? `held` is the version the asker knows of. An attached node may ask for the
+ *   `lineage` instead: see `Lineage`.
  * - `give`: take these; and of what you hold, newer versions have `expired` here lately.
  * - `digest`: do we hold the same? `root` is the digest of all that the asker holds.
  * - `leaves`: the digests of the leaves of these branches.
@@ -61,11 +65,11 @@ export interface HeldKey extends KeyVersion {
  * `cursor` is what the last answer gave, where it said that more follows.
  */
 export type ReplicaQuestion =
-  | { readonly op: 'read'; readonly key: string; readonly held?: Version }
+  | { readonly op: 'read'; readonly key: string; readonly held?: Version; readonly lineage?: true }
   | { readonly op: 'give'; readonly entries: readonly Entry[]; readonly expired?: readonly ExpiredKey[] }
   | { readonly op: 'digest'; readonly root: Uint8Array }
   | { readonly op: 'leaves'; readonly branches: readonly number[] }
-  | ({ readonly op: 'list'; readonly leaves: readonly number[]; readonly cursor?: string } & Pick<Terms, 'maxTtl'>)
+  | ({ readonly op: 'list'; readonly leaves: readonly number[]; readonly cursor?: string } & Omit<Terms, 'capacity'>)
   | ({ readonly op: 'pull'; readonly leaves: readonly number[]; readonly cursor?: string } & Terms)
   | { readonly op: 'fetch'; readonly keys: readonly string[] }
   | ({ readonly op: 'vote'; readonly steps: readonly Step[] } & ListName)
@@ -107,7 +111,16 @@ interface Replies {
    * `entry` is there where it is newer than what the asker knows of. Otherwise `version` says what is held here, or has
    * expired here lately: one that is newer than the asker's and comes without its entry has expired, at `expiredMs`.
    */
-  readonly read: { readonly entry?: Entry; readonly version?: Version; readonly expiredMs?: number };
+  readonly read: {
+    readonly entry?: Entry;
+    readonly version?: Version;
+    readonly expiredMs?: number;
+    /** How many replicas the answerer counts. It may know dead ones that the asker has never met. */
+    readonly replicas?: number;
+    /** The answerer has just started, and may lack what its previous process acknowledged. */
+    readonly isCatchingUp?: true;
+    readonly lineage?: readonly Version[];
+  };
   readonly give: {
     /** How many of the entries given need not be given again: all but those that did not fit. */
     readonly taken: number;

@@ -3,6 +3,7 @@ import type { Peers } from '../peers.js';
 import type { Ports, Timer } from '../ports/ports.js';
 import type { SendOutcome } from '../ports/transport.js';
 import type { AckMessage, Part, PutMessage, PutsMessage } from '../wire/message.js';
+import { type Remark, remarkIn } from './remarks.js';
 import { askTimeoutMs } from './replica-client.js';
 
 /**
@@ -31,7 +32,7 @@ export interface Waiter {
   /** Whether more acknowledgements are wanted. */
   readonly isWaiting: boolean;
   /** The member has taken the write from this node, or has not. */
-  settled(member: Member, isTaken: boolean): void;
+  settled(member: Member, isTaken: boolean, remark?: Remark): void;
 }
 
 /** A write on its way to others. */
@@ -209,7 +210,8 @@ export class WriteBatcher {
     const ack = ackOf(member, outcome);
     const lacking = new Set(ack === undefined ? writes.keys() : ack.lacking);
     if (outcome.kind === 'ok' && lacking.size > 0) onLate();
-    for (const [at, { waiter }] of writes.entries()) waiter?.settled(member, !lacking.has(at));
+    for (const [at, { waiter }] of writes.entries())
+      waiter?.settled(member, !lacking.has(at), ack && remarkIn(ack, at));
     if (lacking.size === 0) return;
     const missed = writes.filter((_, at) => lacking.has(at));
     this.#listener.missed({ member, part: ack === undefined ? part : undefined, writes: missed });

@@ -1,4 +1,5 @@
 import type { Belonging } from '../belonging/belonging.js';
+import type { ClusterClock } from '../cluster-clock.js';
 import { faultOf } from '../error.js';
 import {
   countsForQuorum,
@@ -9,12 +10,15 @@ import {
   spreads,
 } from '../membership/member.js';
 import type { Peers } from '../peers.js';
-import type { Clock, Counter, Log, Ports, Uplink } from '../ports/ports.js';
+import type { GossipPorts } from '../ports/gossip-ports.js';
+import type { Counter, Log, Uplink } from '../ports/ports.js';
 import type { Entry } from '../ports/store.js';
-import { Deadlines } from '../timers.js';
+import { Deadlines, within } from '../timers.js';
+import type { ConditionalWriter } from '../voting/conditional-writer.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';
 import { forwards, quorumSize } from './quorum.js';
 import type { Applier } from './receiver.js';
+import { bothRemarks, fateOf, type Remark } from './remarks.js';
 import type { Repair } from './repair.js';
 import type { Spreader } from './spreader.js';
 import type { Waiter } from './write-batcher.js';
@@ -24,6 +28,8 @@ import type { Waiter } from './write-batcher.js';
  * than all else here: a write is acknowledged by a few members.
  */
 export class PendingWrite implements Waiter {
+  /** What the members have remarked so far. */
+  remark: Remark | undefined;
   /** ACKs wanted besides the writer's own copy. */
   #needed: number;
   #onSettled: ((reached: boolean) => void) | undefined;
@@ -46,7 +52,8 @@ export class PendingWrite implements Waiter {
   }
 
   /** Only the copies of verified members count, and not those of learners. */
-  settled(member: Member, isTaken: boolean): void {
+  settled(member: Member, isTaken: boolean, remark?: Remark): void {
+    this.remark = bothRemarks(this.remark, remark);
     if (!isTaken) this.lose(member.id);
     else if (countsForQuorum(member)) this.ack(member.id);
   }
@@ -115,9 +122,22 @@ export type WriteOutcome = 'quorum' | 'pending' | 'full' | 'overloaded';
 /** @param entry what was written; `undefined` where nothing was */
 export type OnWritten = (outcome: WriteOutcome, entry: Entry | undefined) => void;
 
-/** Writes in this node's own name: stores, sends to the enclave, and counts the ACKs of distinct members. */
+/** How one attempt to write ended. */
+type OnAttempt = (outcome: WriteOutcome, entry: Entry | undefined, remark?: Remark) => void;
+
+/** A client's write. */
+interface Value {
+  readonly key: string;
+  readonly bytes: Uint8Array;
+  readonly ttlSeconds: number;
+}
+
+/**
+ * Writes in this node's own name: stores, sends to the enclave, and counts the ACKs of distinct members. If an ACK has a
+ * `Remark`, the write is confirmed before the client is answered.
+ */
 export class Writer {
-  readonly #clock: Clock;
+  readonly #clock: ClusterClock;
   readonly #log: Log;
   readonly #options: WriterOptions;
   readonly #peers: Peers;
@@ -125,27 +145,31 @@ export class Writer {
   readonly #repair: Repair;
   readonly #spreader: Spreader;
   readonly #belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>;
+  readonly #decisions: Pick<ConditionalWriter, 'lineage'>;
   /** Bounded by `MAX_PENDING_WRITES`. */
   readonly #pending: Deadlines<PendingWrite>;
   /** Those of them that older members are sent too, who acknowledge by the id of the write. */
   readonly #byId = new Map<string, PendingWrite>();
   #known: Known | undefined;
-  /** Writes that wait until this node has met others. Bounded by `MAX_PENDING_WRITES`. */
+  /** Writes that wait until this node has met others, or for their confirmation. Bounded by `MAX_PENDING_WRITES`. */
   #held = 0;
   #verdict: Verdict | undefined;
   #uplink: Uplink | undefined;
   readonly #outcomes: Readonly<Record<WriteOutcome, Counter>>;
+  readonly #repeated: Counter;
 
   /** @param belonging knows whether others are there: without them this node's own copy is no quorum */
   constructor(
-    ports: Ports,
+    ports: Pick<GossipPorts, 'clock' | 'log' | 'metrics'>,
     options: WriterOptions,
     peers: Peers,
     applier: Applier,
     repair: Repair,
     spreader: Spreader,
     belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>,
+    decisions: Pick<ConditionalWriter, 'lineage'>,
   ) {
+    this.#decisions = decisions;
     this.#clock = ports.clock;
     this.#log = ports.log;
     this.#options = options;
@@ -163,6 +187,10 @@ export class Writer {
       full: outcome('full'),
       overloaded: outcome('overloaded'),
     };
+    this.#repeated = ports.metrics.counter(
+      'repram_writes_rewritten_total',
+      'Writes repeated under a new version, because a conditional write or a clock that was behind would have lost them.',
+    );
     ports.metrics.gauge('repram_writes_pending', 'Writes waiting for their quorum.', () => this.#pending.size);
     peers.members.subscribe((event) => this.#memberChanged(event));
   }
@@ -209,12 +237,18 @@ export class Writer {
     };
     if (this.#pending.size + this.#held >= MAX_PENDING_WRITES) return done('overloaded', undefined);
     if (this.#uplink?.hasCapacity === false) return done('overloaded', undefined);
+    const value = { key, bytes, ttlSeconds };
+    const onAttempt: OnAttempt = (outcome, entry, remark) => {
+      if (outcome === 'quorum' && entry !== undefined && remark !== undefined)
+        void this.#confirm(value, entry, remark, done);
+      else done(outcome, entry);
+    };
     const arrival = this.#belonging.arrival(this.#options.writeTimeoutMs);
-    if (arrival === undefined) return this.#write(key, bytes, ttlSeconds, done);
+    if (arrival === undefined) return this.#write(value, onAttempt);
     this.#held++;
     void arrival.then(() => {
       this.#held--;
-      this.#write(key, bytes, ttlSeconds, done);
+      this.#write(value, onAttempt);
     });
   }
 
@@ -252,7 +286,32 @@ export class Writer {
     if (kind === 'removed') this.#verdict = { memberId: member.id, waited, answered: waited - this.#pending.size };
   }
 
-  #write(key: string, bytes: Uint8Array, ttlSeconds: number, done: OnWritten): void {
+  /** The client gets `pending` if the write isn't confirmed within the write timeout. */
+  async #confirm(value: Value, entry: Entry, remark: Remark, done: OnWritten): Promise<void> {
+    const deadlineMs = entry.createdMs + this.#options.writeTimeoutMs;
+    const standing = this.#repeatIfLost(value, entry, remark, deadlineMs);
+    this.#held++;
+    const confirmed = await within(this.#clock, standing, deadlineMs - this.#clock.nowMs());
+    this.#held--;
+    done(confirmed === undefined ? 'pending' : 'quorum', confirmed ?? entry);
+  }
+
+  /** Returns the entry of the attempt that stands, or `undefined` if none is known to. */
+  async #repeatIfLost(value: Value, entry: Entry, remark: Remark, deadlineMs: number): Promise<Entry | undefined> {
+    const fate = await fateOf(this.#clock, entry, remark, (key) => this.#decisions.lineage(key));
+    if (fate === 'stands') return entry;
+    if (fate === 'unknown' || this.#clock.nowMs() >= deadlineMs || this.#uplink?.hasCapacity === false)
+      return undefined;
+    this.#repeated.inc();
+    return new Promise((resolve) => {
+      this.#write(value, (outcome, next, nextRemark) => {
+        if (outcome !== 'quorum' || next === undefined) resolve(undefined);
+        else resolve(nextRemark === undefined ? next : this.#repeatIfLost(value, next, nextRemark, deadlineMs));
+      });
+    });
+  }
+
+  #write({ key, bytes, ttlSeconds }: Value, done: OnAttempt): void {
     const { self, composer } = this.#peers;
     const entry = this.#applier.create(self.id, key, bytes, ttlSeconds);
     if (entry === undefined) return done('full', undefined);
@@ -261,12 +320,16 @@ export class Writer {
     const message = composer.put(key, data, entry.ttlSeconds, entry.version);
     this.#applier.writes.add(message);
     if (this.#uplink === undefined)
-      return this.#replicate(message, (reached) => done(reached ? 'quorum' : 'pending', entry));
-    void this.#uplink.write(message, entry).then((outcome) => done(outcome, entry));
+      return this.#replicate(message, (reached, remark) => done(reached ? 'quorum' : 'pending', entry, remark));
+    let remarks: Remark | undefined;
+    const onRemark = (remark: Remark): void => {
+      remarks = bothRemarks(remarks, remark);
+    };
+    void this.#uplink.write(message, entry, onRemark).then((outcome) => done(outcome, entry, remarks));
   }
 
   /** Sends the write to the enclave and waits for the quorum. Unverified members are neither counted nor waited for. */
-  #replicate(message: PutMessage, onSettled: (reached: boolean) => void): void {
+  #replicate(message: PutMessage, onSettled: (reached: boolean, remark?: Remark) => void): void {
     const { members } = this.#peers;
     const { voters, newcomers, hasOlder } = this.#enclave;
     const needed = quorumSize(members.replicaCount(), this.#options.replication) - members.ownCopies;
@@ -275,10 +338,10 @@ export class Writer {
       this.#spreader.begin({ message }, needed);
       return onSettled(needed === 0 && this.#belonging.mayBeAlone);
     }
-    const write = new PendingWrite(needed, forwards(voters.length) ? undefined : voters, (reached) => {
+    const write: PendingWrite = new PendingWrite(needed, forwards(voters.length) ? undefined : voters, (reached) => {
       this.#pending.delete(deadline);
       if (hasOlder) this.#byId.delete(message.messageId);
-      onSettled(reached);
+      onSettled(reached, write.remark);
     });
     const deadline = this.#pending.add(write);
     if (hasOlder) this.#byId.set(message.messageId, write);

@@ -2,7 +2,7 @@ import type { ClusterClock } from '../cluster-clock.js';
 import type { Counter, Metrics, Uplink } from '../ports/ports.js';
 import type { Entry, Store } from '../ports/store.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
-import { type Decider, type Plan, type Present, type Proposal, RECALL, type Verdict } from './decider.js';
+import { type Decider, type Plan, type Present, type Proposal, RECALL, SETTLE, type Verdict } from './decider.js';
 import type { Change, ChangeOutcome, Condition, PresentValue } from './outcomes.js';
 import { entryOf, isLive } from './register.js';
 import type { VoterKeeper } from './voter-keeper.js';
@@ -29,7 +29,7 @@ export class ConditionalWriter {
   readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
   readonly #options: ConditionalOptions;
   readonly #voters: Pick<Voters, 'list' | 'isLost' | 'waitsMs'>;
-  readonly #keeper: Pick<VoterKeeper, 'allow'>;
+  readonly #keeper: Pick<VoterKeeper, 'allow' | 'search'>;
   readonly #decider: Decider;
   readonly #outcomes: Readonly<Record<ChangeOutcome['kind'], Counter>>;
   /** Ends when the last proposal of this node for the key does, by key. Bounded by `MAX_PENDING_CHANGES`. */
@@ -41,7 +41,7 @@ export class ConditionalWriter {
     ports: { readonly clock: ClusterClock; readonly store: Store; readonly metrics: Metrics },
     options: ConditionalOptions,
     voters: Pick<Voters, 'list' | 'isLost' | 'waitsMs'>,
-    keeper: Pick<VoterKeeper, 'allow'>,
+    keeper: Pick<VoterKeeper, 'allow' | 'search'>,
     decider: Decider,
   ) {
     this.#ports = ports;
@@ -100,12 +100,12 @@ export class ConditionalWriter {
   }
 
   /**
-   * The newest that the voters know of a key, for a read on quorum. `undefined`: there are none, or most have gone; `undecided`: too few answer.
-   * Never rejects.
+   * The newest that the voters know of a key, for a read on quorum. `undefined`: there are no voters, or most have gone
+   * for good. `undecided`: too few answer, or this node doesn't know them yet. Never rejects.
    */
   async recall(key: string): Promise<Recalled | 'undecided' | undefined> {
-    const { list, isLost } = this.#voters;
-    if (list === undefined || isLost) return undefined;
+    const voters = await this.#keeper.search();
+    if (voters !== 'found') return voters === 'none' ? undefined : 'undecided';
     const seen = await this.#decider.look(key);
     const isAbsent = seen && !(seen.newest && isLive(seen.newest, this.#ports.clock.nowMs()));
     if (isAbsent) return { version: seen.newest?.version };
@@ -114,6 +114,15 @@ export class ConditionalWriter {
       return { version: held.version, entry: held };
     const verdict = await this.#inTurn(key, RECALL);
     return verdict.kind === 'kept' ? { version: verdict.version, entry: verdict.present } : 'undecided';
+  }
+
+  /** See `Lineage`. Conditional writes that are under way are decided or void afterwards. Never rejects. */
+  async lineage(key: string): Promise<readonly Version[] | undefined> {
+    if (this.#uplink !== undefined) return this.#uplink.lineage(key);
+    const voters = await this.#keeper.search();
+    if (voters !== 'found') return voters === 'none' ? [] : undefined;
+    const verdict = await this.#inTurn(key, SETTLE);
+    return verdict.kind === 'kept' ? verdict.lineage : undefined;
   }
 
   #make(change: Change): Promise<ChangeOutcome> {

@@ -5,7 +5,7 @@ import type { Self } from '../self.js';
 import { backoffMs } from '../timers.js';
 import { compareVersions, DELETED, isDeletion, isShareable, type Reading, type Version } from '../version.js';
 import type { PollOutcome, Polls } from './polls.js';
-import { type Ballot, type Decided, entryOf, isLive, MAX_FORMER, type StepResult } from './register.js';
+import { type Ballot, type Decided, entryOf, isLive, MAX_FORMER, NO_CHANGE, type StepResult } from './register.js';
 
 /** Pause before a further attempt: others may want the same key. */
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
@@ -23,7 +23,12 @@ export interface Proposal {
   plan(present: Present): Plan;
   /** Whether all nodes are to be told what was decided, as whoever had it decided may be gone. */
   readonly isToBeTold?: true;
+  /** It only finishes or voids what others have started, and never makes a new version. */
+  readonly isSettling?: true;
 }
+
+/** Afterwards, no earlier proposal can be decided any more. */
+export const SETTLE: Proposal = { plan: () => 'keep', isSettling: true };
 
 /** Has everybody told what was decided. */
 export const RECALL: Proposal = { plan: () => 'keep', isToBeTold: true };
@@ -32,14 +37,19 @@ export type Plan = { readonly bytes: Uint8Array; readonly ttlSeconds: number } |
 
 /**
  * - `changed`: so it was decided; `entry` is the value, or the deletion.
- * - `kept`: nothing was to be changed. `version` is that of what is there, or of its end.
+ * - `kept`: nothing was to be changed. `version` is that of what is there, or of its end. `lineage`: the last decisions, newest first.
  * - `undecided`: no majority could be asked, and nothing has changed.
  * - `unknown`: voters were asked to accept it, and it is not known whether a majority has.
  * - `full`: voters have no capacity, and nothing has changed.
  */
 export type Verdict =
   | { readonly kind: 'changed'; readonly entry: Entry; readonly former: Present }
-  | { readonly kind: 'kept'; readonly present: Present; readonly version: Version | undefined }
+  | {
+      readonly kind: 'kept';
+      readonly present: Present;
+      readonly version: Version | undefined;
+      readonly lineage: readonly Version[];
+    }
   | { readonly kind: 'undecided' | 'unknown' | 'full' };
 
 type Told = Extract<StepResult, { readonly kind: 'told' }>;
@@ -153,11 +163,15 @@ class Attempt {
   }
 
   async run(): Promise<Verdict | Again> {
-    const ballot = this.#ports.clock.version(this.#self.instance, this.#above);
+    const origin = this.#self.instance + (this.#proposal.isSettling ? NO_CHANGE : '');
+    const ballot = this.#ports.clock.version(origin, this.#above);
+    const { list } = this.#polls;
     const withValue = this.#needsValue;
     const promises = this.#heard(await this.#polls.ask({ kind: 'prepare', key: this.#key, ballot, withValue }));
     if (promises.kind === 'full' && !this.isOpen) return { kind: 'full' };
     if (promises.kind !== 'majority') return promises.kind;
+    // New voters learn what was accepted, but not what was promised.
+    if (this.#polls.list !== list) return 'at-once';
     const knowledge = knowledgeOf(promises.told);
     const { decided, newest } = knowledge;
     const earlier = this.#fateOfEarlier(decided);
@@ -186,16 +200,19 @@ class Attempt {
 
   /** What is there has to be certain before anybody is told of it: a later question must not find something older. */
   async #keep(ballot: Ballot, { decided, isAgreed, newest }: Knowledge, present: Present): Promise<Verdict | Again> {
+    const { isToBeTold, isSettling } = this.#proposal;
     const isWhole = present === undefined || newest?.bytes !== undefined;
-    if (this.#proposal.isToBeTold && !isWhole) return this.#askForValue();
+    if (isToBeTold && !isWhole) return this.#askForValue();
     const nowMs = this.#ports.clock.nowMs();
     const hasEnded = decided !== undefined && !isDeletion(decided.version) && !isLive(decided, nowMs);
     const isOverwritten = newest !== decided;
     const isCertain = isOverwritten || (isAgreed && !hasEnded);
-    const gone = hasEnded && !isOverwritten ? this.#deletion(ballot, decided) : undefined;
+    const gone = hasEnded && !isOverwritten && !isSettling ? this.#deletion(ballot, decided) : undefined;
     const version = gone?.version ?? newest?.version;
-    const verdict: Verdict = this.#isFull ? { kind: 'full' } : { kind: 'kept', present, version };
-    if (isCertain && !this.isOpen && !this.#proposal.isToBeTold) return verdict;
+    const verdict: Verdict = this.#isFull
+      ? { kind: 'full' }
+      : { kind: 'kept', present, version, lineage: lineageOf(decided) };
+    if (isCertain && !this.isOpen && !isToBeTold && !isSettling) return verdict;
     if (gone === undefined) return (await this.#finish(ballot, decided)) ?? verdict;
     const votes = this.#heard(await this.#polls.ask({ kind: 'accept', key: this.#key, ballot, decided: gone }));
     return votes.kind === 'majority' ? verdict : votes.kind;
@@ -281,8 +298,12 @@ function changed(key: string, { decided, former }: Asked): Verdict {
   return { kind: 'changed', entry: entryOf(key, decided), former };
 }
 
+function lineageOf(decided: Decided | undefined): readonly Version[] {
+  return decided === undefined ? [] : [decided.version, ...decided.former];
+}
+
 function formerOf(newest: Decided | undefined): readonly Version[] {
-  return newest === undefined ? [] : [newest.version, ...newest.former].slice(0, MAX_FORMER);
+  return lineageOf(newest).slice(0, MAX_FORMER);
 }
 
 function isSame(a: Version, b: Version | undefined): boolean {

@@ -129,6 +129,10 @@ export class Polls {
     this.#late = new Deadlines(clock, LATE_MS, (poll) => poll.askAll());
   }
 
+  get list(): VoterList | undefined {
+    return this.#voters.list;
+  }
+
   /** Asks no more voters than a majority takes, unless one of them does not answer soon. Never rejects. */
   ask(step: Step): Promise<PollOutcome> {
     const { list } = this.#voters;

@@ -4,6 +4,9 @@ import { isDeletion, type Version } from '../version.js';
 /** The number of an attempt to decide: a reading of the cluster's time, and the instance that makes it. */
 export type Ballot = Version;
 
+/** Ends the origin of a ballot under which no new version will be proposed. */
+export const NO_CHANGE = '=';
+
 /** How many of the versions before are remembered. */
 export const MAX_FORMER = 8;
 

@@ -2,8 +2,8 @@ import { Node, Yallist } from 'yallist';
 import type { ClusterClock } from '../cluster-clock.js';
 import type { Metrics, Timer } from '../ports/ports.js';
 import type { Store } from '../ports/store.js';
-import { compareVersions, isShareable, type Version } from '../version.js';
-import type { Ballot, Decided, RegisterRecord, Step, StepResult } from './register.js';
+import { compareReadings, compareVersions, isShareable, type Version } from '../version.js';
+import { type Ballot, type Decided, NO_CHANGE, type RegisterRecord, type Step, type StepResult } from './register.js';
 
 /** Most keys that a voter remembers decisions of. A record takes some 500 bytes. */
 export const MAX_REGISTERS = 250_000;
@@ -37,6 +37,8 @@ interface Register {
   /** Rises with each change of any register. */
   serial: number;
   promised: Ballot;
+  /** The highest version that a proposer has given to the key, or may still give. */
+  highest: Version;
   accepted: Ballot | undefined;
   decided: Decided | undefined;
   /** Monotonic time of the last step. */
@@ -91,6 +93,18 @@ export class Registers {
   }
 
   /**
+   * Whether a conditional write may take a higher version than this plain write without having seen it. That needs a
+   * promise that was made before the write arrived, by this process or by the previous one.
+   */
+  mayOvertake(key: string, version: Version): boolean {
+    if (version.ms < this.#clock.startMs) return true;
+    const register = this.#registers.get(key)?.value;
+    if (register === undefined || compareReadings(register.highest, version) < 0) return false;
+    // Decisions spread as writes do.
+    return register.decided === undefined || compareVersions(register.decided.version, version) !== 0;
+  }
+
+  /**
    * Some of the records, for a voter that learns: those that were changed after `from`, the first of them first. `next` is where to go on, and
    * `isLast` says that no more follow for now.
    */
@@ -131,13 +145,20 @@ export class Registers {
     return isOpen && promised.origin !== origin && this.#clock.monotonicMs() - steppedMs < COURTESY_MS;
   }
 
-  #promise(step: Step, register: Register | undefined): StepResult {
-    if (register !== undefined) {
-      register.promised = step.ballot;
-      register.steppedMs = this.#clock.monotonicMs();
-    } else if (this.#registers.size >= MAX_REGISTERS) return { kind: 'full' };
-    else this.#add(step.key, step.ballot);
+  #promise(step: Step, known: Register | undefined): StepResult {
+    if (known === undefined && this.#registers.size >= MAX_REGISTERS) return { kind: 'full' };
+    const { key, ballot } = step;
+    const register = known ?? this.#add(key, ballot).value;
+    register.promised = ballot;
+    register.steppedMs = this.#clock.monotonicMs();
+    if (!ballot.origin.endsWith(NO_CHANGE)) this.#raise(register, ballot);
     return this.#tell(step, register);
+  }
+
+  /** This node's own plain writes get higher versions from now on, so they need no remark. */
+  #raise(register: Register, version: Version): void {
+    if (compareVersions(version, register.highest) > 0) register.highest = version;
+    this.#clock.follow(version);
   }
 
   #accept({ key, ballot, decided }: Step, known: Node<Register> | undefined): StepResult {
@@ -152,6 +173,7 @@ export class Registers {
       key,
       serial: this.#serials++,
       promised,
+      highest: LOWEST,
       accepted: undefined,
       decided: undefined,
       steppedMs: this.#clock.monotonicMs(),
@@ -169,6 +191,7 @@ export class Registers {
     if (compareVersions(ballot, register.promised) > 0) register.promised = ballot;
     register.accepted = ballot;
     register.decided = decided;
+    if (decided !== undefined) this.#raise(register, decided.version);
     register.serial = this.#serials++;
     this.#changes.pushNode(node);
     register.steppedMs = this.#clock.monotonicMs();

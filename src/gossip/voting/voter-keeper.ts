@@ -1,7 +1,9 @@
-import { isCapable, type MemberEvent } from '../membership/member.js';
+import { isCapable, type Member, type MemberEvent, speaksExtension } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { sample, type Timer } from '../ports/ports.js';
+import type { ReplicaOutcome } from '../ports/transport.js';
+import { FULL_FAN_OUT } from '../replication/quorum.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import { VOTE_TIMEOUT_MS } from './polls.js';
 import { VoterChoice } from './voter-choice.js';
@@ -49,6 +51,17 @@ const CHANGES: ReadonlySet<MemberEvent['kind']> = new Set([
   'left',
   'removed',
 ]);
+
+/** What one node knows of the voters of its enclave. */
+export interface VotersReport {
+  /** Tells one list from another. Empty if the node knows no voters that can decide. */
+  readonly list: string;
+  readonly seats: number;
+  /** The ids of the voters whose processes still run. */
+  readonly running: readonly string[];
+  /** Whether the node itself is a voter, and has learnt what it needs to vote. */
+  readonly canVote: boolean;
+}
 
 /** Sees to it that there are voters: finds their list, begins it where there is none, and has those replaced that are gone. */
 export class VoterKeeper {
@@ -107,9 +120,35 @@ export class VoterKeeper {
     this.#voters.stop();
   }
 
+  get list(): VoterList | undefined {
+    return this.#voters.list;
+  }
+
   /** Whether this node knows voters that can decide, as far as it knows. */
   get areThere(): boolean {
     return this.#voters.list !== undefined && !this.#voters.isLost;
+  }
+
+  get report(): VotersReport {
+    const { list, mayVote } = this.#voters;
+    if (list === undefined || !this.areThere) return { list: '', seats: 0, running: [], canVote: false };
+    const { era, number, voters } = list;
+    const running = voters.filter((voter) => this.#choice.isHere(voter)).map(({ id }) => id);
+    return { list: `${era.by}-${era.losses}-${number}`, seats: voters.length, running, canVote: mayVote };
+  }
+
+  /**
+   * Finds out whether the enclave has voters. If this node knows none, it asks the members: it may have just started,
+   * or its list may be an old one. Never rejects.
+   */
+  async search(): Promise<'found' | 'none' | 'unknown'> {
+    if (this.areThere) return 'found';
+    const askable = this.#peers.members.enclavePeers().filter((member) => member.verified && speaksExtension(member));
+    const outcomes = await this.#askForListAt(sample(this.#ports.rng, askable, FULL_FAN_OUT));
+    if (this.areThere) return 'found';
+    const { list, isSettled, hasFormerVoters } = this.#voters;
+    const mayBeElsewhere = !isSettled || (list === undefined && !hasFormerVoters);
+    return mayBeElsewhere || !outcomes.every(isAnswer) ? 'unknown' : 'none';
   }
 
   /** Has the list allow conditional writes of a longer lifetime. Resolves with whether it does. */
@@ -310,19 +349,28 @@ export class VoterKeeper {
   }
 
   async #askForList(): Promise<void> {
-    const list = this.#voters.list;
-    const capable = sample(this.#ports.rng, this.#peers.members.enclavePeers().filter(isCapable), ASKED);
-    const outcomes = await Promise.all(
-      capable.map(async (member) => {
-        const question = { op: 'voters', gone: this.#voters.gone, ...(list && { list }) } as const;
+    const capable = this.#peers.members.enclavePeers().filter(isCapable);
+    const outcomes = await this.#askForListAt(sample(this.#ports.rng, capable, ASKED));
+    this.#voters.hasAsked ||= outcomes.every(({ kind }) => kind === 'ok' || kind === 'rejected');
+  }
+
+  #askForListAt(members: readonly Member[]): Promise<readonly ReplicaOutcome<'voters'>[]> {
+    const { list, gone } = this.#voters;
+    const question = { op: 'voters', gone, ...(list && { list }) } as const;
+    return Promise.all(
+      members.map(async (member) => {
         const outcome = await this.#choice.ask(member, question, VOTE_TIMEOUT_MS);
         if (outcome.kind === 'ok') {
           if (outcome.answer.list) this.#voters.heard(outcome.answer.list);
           this.#voters.heardGone(outcome.answer.gone);
         }
-        return outcome.kind === 'ok' || outcome.kind === 'rejected';
+        return outcome;
       }),
     );
-    this.#voters.hasAsked ||= outcomes.every((hasAnswered) => hasAnswered);
   }
+}
+
+/** A release without voters rejects the question with 400. A 403 only says that the member doesn't know this process yet. */
+function isAnswer(outcome: ReplicaOutcome<'voters'>): boolean {
+  return outcome.kind === 'ok' || (outcome.kind === 'rejected' && outcome.status === 400);
 }

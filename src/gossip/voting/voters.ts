@@ -3,6 +3,7 @@ import type { Belonging } from '../belonging/belonging.js';
 import { isGone, isLive } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
+import type { Repair } from '../replication/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import type { QuestionOf, ReplicaAnswer, ReplicaReply, ReplicaRequest } from '../replication/requests.js';
 import type { ClaimsMemory, FormerVoter } from './claims-memory.js';
@@ -50,6 +51,7 @@ export class Voters implements VotersView, ElectorView {
   readonly #registers: Registers;
   readonly #memory: ClaimsMemory;
   readonly #belonging: Pick<Belonging, 'isSettled'>;
+  readonly #repair: Pick<Repair, 'hasCaughtUp'>;
   /** This node's own, as voters have it. */
   readonly #address: string;
   #list: VoterList | undefined;
@@ -74,7 +76,9 @@ export class Voters implements VotersView, ElectorView {
     registers: Registers,
     memory: ClaimsMemory,
     belonging: Pick<Belonging, 'isSettled'>,
+    repair: Pick<Repair, 'hasCaughtUp'>,
   ) {
+    this.#repair = repair;
     this.#belonging = belonging;
     this.#ports = ports;
     this.#peers = peers;
@@ -171,7 +175,7 @@ export class Voters implements VotersView, ElectorView {
   }
 
   vote(step: Step): StepResult | undefined {
-    return this.#mayVote && this.#isCovered([step]) ? this.#registers.take(step) : undefined;
+    return this.mayVote && this.#isCovered([step]) ? this.#registers.take(step) : undefined;
   }
 
   /** Takes a list over that counts, if it is later than the one known. */
@@ -218,7 +222,7 @@ export class Voters implements VotersView, ElectorView {
     const list = this.#list;
     if (clusterMs !== undefined && this.#ports.clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS) return { op: 'vote' };
     const isSame = list !== undefined && compareEras(list.era, era) === 0 && list.number === number;
-    if (isSame && this.#mayVote && this.#isCovered(steps))
+    if (isSame && this.mayVote && this.#isCovered(steps))
       return { op: 'vote', results: steps.map((step) => this.#registers.take(step)) };
     return { op: 'vote', ...(list && !isSame && { list }) };
   }
@@ -252,13 +256,14 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /**
-   * Whether this node could become a voter at once: it has learnt most of what was decided before. Where it has not, it begins to. Values themselves
-   * it may still lack: others have them.
+   * Whether this node could become a voter at once: it has learnt most of what was decided before. If it hasn't, it starts
+   * to. It must have caught up too, because a voter also reports the plain writes in its store.
    */
   isPrepared(): boolean {
     const list = this.#list;
     if (this.isLeaving || !this.isSettled || list === undefined || this.isLost) return false;
     if (isIn(list.voters, this.#peers.self)) return this.#knowsAll;
+    if (!this.#repair.hasCaughtUp) return false;
     const isRecent = this.#ports.clock.monotonicMs() - this.#preparedMs < PREPARED_MS;
     if (!isRecent && !this.#isPreparing) void this.#prepare(list);
     return isRecent;
@@ -291,7 +296,7 @@ export class Voters implements VotersView, ElectorView {
     return lastMs === 0 || this.#memory.covers(lastMs - this.#ports.clock.nowMs());
   }
 
-  get #mayVote(): boolean {
+  get mayVote(): boolean {
     return this.#knowsAll && !this.succession.isClosed;
   }
 

@@ -2,6 +2,7 @@ import type { Belonging } from '../belonging/belonging.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Entry } from '../ports/store.js';
+import type { Repair } from '../replication/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import { type ClaimsFile, ClaimsMemory } from './claims-memory.js';
 import { type ConditionalOptions, ConditionalWriter } from './conditional-writer.js';
@@ -18,6 +19,7 @@ export interface VotingOptions extends ConditionalOptions {
 
 /** The parts that decide conditional writes. */
 export class Voting {
+  readonly registers: Registers;
   readonly voters: Voters;
   readonly keeper: VoterKeeper;
   readonly writer: ConditionalWriter;
@@ -29,17 +31,19 @@ export class Voting {
     peers: Peers,
     client: ReplicaClient,
     belonging: Pick<Belonging, 'isSettled'>,
+    repair: Pick<Repair, 'hasCaughtUp'>,
     options: VotingOptions,
     spread: (entry: Entry) => void,
   ) {
-    const registers = new Registers(ports, (key) => void this.decider.decide(key, RECALL));
+    this.registers = new Registers(ports, (key) => void this.decider.decide(key, RECALL));
     this.voters = new Voters(
       ports,
       peers,
       client,
-      registers,
+      this.registers,
       new ClaimsMemory(ports.clock, options.claimsFile),
       belonging,
+      repair,
     );
     this.keeper = new VoterKeeper(ports, peers, client, this.voters);
     const polls = new Polls(ports.clock, peers, this.voters);

@@ -100,5 +100,5 @@ export const MAX_CURSOR_BYTES: number = 2 * MAX_KEY_BYTES;
 /** Most entries, keys or leaves in a question or answer of the replica channel. */
 export const MAX_REPLICA_ITEMS = 16_384;
 
-/** Most CBOR values in one: an entry takes fifteen. */
+/** Maximum number of CBOR values in one. An entry takes 15 to 17. */
 export const MAX_REPLICA_VALUES: number = 16 * MAX_REPLICA_ITEMS;

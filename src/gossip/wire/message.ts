@@ -31,6 +31,8 @@ export interface NodeExtension {
   readonly identity?: ClusterIdentity;
   /** It takes several writes in one message, and passes them on (`spreads`); absent for former versions. */
   readonly spreads?: true;
+  /** It reads remarks in an ACK (`remarks`). Earlier releases would reject such an ACK in CBOR. */
+  readonly remarks?: true;
   /** Its place in a group of managers, where it has taken one. */
   readonly seat?: Seat;
   /** It gets every write, and counts for no quorum: it is about to take the place of another node, or has lost its own. */
@@ -194,7 +196,14 @@ export interface AckMessage extends MessageBase {
   readonly key: string;
   /** The positions of writes that the sender does not hold (`x.lacking`). */
   readonly lacking?: readonly number[];
+  /** The positions of writes that a conditional write may have passed (`x.overtaken`): see `Remark`. */
+  readonly overtaken?: readonly number[];
+  /** The sender's cluster time, if it holds a higher version than one of the writes (`x.at`). */
+  readonly clusterMs?: number;
 }
+
+/** What an ACK says of single writes. */
+export type AckNotes = Pick<AckMessage, 'lacking' | 'overtaken' | 'clusterMs'>;
 
 /** "Are you there?" `nodeInfo`, which older nodes leave out, lets a stranger introduce itself by asking. */
 export interface PingMessage extends MessageBase {

@@ -75,6 +75,7 @@ export function readNodeExtension(fields: FieldReader): NodeExtension {
     ...readCluster(fields),
     ...readIdentity(fields),
     ...(fields.flag('spreads') && { spreads: true }),
+    ...(fields.flag('remarks') && { remarks: true }),
     ...readSeatOf(fields),
     ...(fields.flag('learner') && { learner: true }),
     ...(fields.flag('moves') && { moves: true }),
@@ -134,13 +135,15 @@ export function nodeInfoJson(info: NodeInfo): NodeInfoJson {
 
 export function nodeExtensionJson(extension: NodeExtension | undefined): JsonObject | undefined {
   if (extension === undefined) return undefined;
-  const { incarnation, instance, cluster, identity, spreads, seat, learner, moves, seeking, returning } = extension;
+  const { incarnation, instance, cluster, identity, spreads, remarks, seat, learner, moves, seeking, returning } =
+    extension;
   return {
     incarnation,
     instance,
     ...(cluster !== undefined && { cluster }),
     ...(identity && identityJson(identity)),
     ...(spreads && { spreads }),
+    ...(remarks && { remarks }),
     ...(seat && { seat }),
     ...(learner && { learner }),
     ...(moves && { moves }),

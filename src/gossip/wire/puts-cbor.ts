@@ -11,7 +11,7 @@ import {
   MAX_VALUE_BYTES,
   MAX_WIRE_TTL_S,
 } from './limits.js';
-import type { AckMessage, Part, PutMessage, PutsMessage } from './message.js';
+import type { AckMessage, AckNotes, Part, PutMessage, PutsMessage } from './message.js';
 
 /**
  * Writes and their acknowledgement as CBOR, between nodes that have told each other that they read it. Lists in place of
@@ -22,6 +22,7 @@ import type { AckMessage, Part, PutMessage, PutsMessage } from './message.js';
  *     author = [from, enclave, cluster, origin, instance]
  *     put = [author's position, ms, logical, at, age, ttl, key, value]
  *     ACK = [from, ranges], where each range is two positions: the first put that is held, and the first after it that is not
+ *     ACK with remarks = [from, ranges, overtaken positions, at or 0]
  *
  * A write is known by its author, `ms` and `logical`, which make its id; one that an older node made has an id of another
  * form, and goes as JSON.
@@ -40,7 +41,7 @@ interface Author {
 const MAX_PUT_HEADS = 8 * HEAD_BYTES;
 /** Most bytes of a text for each of its UTF-16 units. */
 const MAX_UNIT_BYTES = 3;
-const FIELDS = { message: 6, part: 2, author: 5, put: 8, ack: 2 } as const;
+const FIELDS = { message: 6, part: 2, author: 5, put: 8, ack: 2, remarkedAck: 4 } as const;
 
 /** `undefined` where one of the writes cannot be said in this form. */
 export function encodePutsCbor(message: PutsMessage): Uint8Array | undefined {
@@ -222,25 +223,33 @@ function readPut(input: CborInput, authors: readonly Author[]): PutMessage {
 }
 
 /** @param count how many writes the message had */
-export function encodeAckCbor({ from, lacking = [] }: AckMessage, count: number): Uint8Array {
+export function encodeAckCbor(ack: AckMessage, count: number): Uint8Array {
+  const { from, lacking = [], overtaken = [], clusterMs = 0 } = ack;
+  const hasRemarks = overtaken.length > 0 || clusterMs > 0;
   const ranges: number[] = [];
   let begin = 0;
   for (const at of [...lacking, count]) {
     if (at > begin) ranges.push(begin, at);
     begin = at + 1;
   }
-  const out = new CborOutput(textBytes(from) + (ranges.length + 2) * HEAD_BYTES);
-  out.list(FIELDS.ack);
+  const out = new CborOutput(textBytes(from) + (ranges.length + overtaken.length + 4) * HEAD_BYTES);
+  out.list(hasRemarks ? FIELDS.remarkedAck : FIELDS.ack);
   out.text(from);
   out.list(ranges.length);
   for (const at of ranges) out.count(at);
+  if (hasRemarks) {
+    out.list(overtaken.length);
+    for (const at of overtaken) out.count(at);
+    out.count(clusterMs);
+  }
   return out.take();
 }
 
 /** The acknowledgement of a message; `undefined` where the bytes are none. What it does not name is not held. Total. */
 export function decodeAckCbor(bytes: Uint8Array, { messageId, from: to, puts }: PutsMessage): AckMessage | undefined {
   const input = new CborInput(bytes);
-  expect(input, FIELDS.ack);
+  const fields = input.list(FIELDS.remarkedAck);
+  if (fields !== FIELDS.ack && fields !== FIELDS.remarkedAck) input.fault();
   const from = name(input, MAX_ID_BYTES);
   const lacking: number[] = [];
   let at = 0;
@@ -252,7 +261,16 @@ export function decodeAckCbor(bytes: Uint8Array, { messageId, from: to, puts }: 
     at = end;
   }
   while (at < puts.length) lacking.push(at++);
+  const remarks = fields === FIELDS.remarkedAck ? readRemarks(input, puts.length) : undefined;
   if (!input.isWhole) return undefined;
   const ack = { type: 'ACK', from, timestampS: 0, messageId, to, key: '' } as const;
-  return lacking.length === 0 ? ack : { ...ack, lacking };
+  return lacking.length === 0 && remarks === undefined
+    ? ack
+    : { ...ack, ...(lacking.length > 0 && { lacking }), ...remarks };
+}
+
+function readRemarks(input: CborInput, count: number): AckNotes {
+  const overtaken = readList(input, () => input.count(count));
+  const clusterMs = input.count(MAX_TIMESTAMP_MS);
+  return { ...(overtaken.length > 0 && { overtaken }), ...(clusterMs > 0 && { clusterMs }) };
 }

@@ -54,23 +54,31 @@ const BYTE_FIELDS: readonly string[] = ['data', 'root', 'branches', 'leaves'];
 const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
   ...VOTE_CODECS,
   read: {
-    question: ({ key, held }) => ({ key, held: versionFields(held) }),
+    question: ({ key, held, lineage }) => ({ key, held: versionFields(held), lineage }),
     readQuestion: (fields) => ({
       op: 'read',
       key: fields.key('key'),
       ...present({ held: fields.parsed('held', readVersion) }),
+      ...(fields.flag('lineage') && { lineage: true }),
     }),
-    reply: ({ entry, version, expiredMs }) => ({
+    reply: ({ entry, version, expiredMs, replicas, isCatchingUp, lineage }) => ({
       entries: entry === undefined ? [] : [entryFields(entry)],
       version: versionFields(version),
       expired: rounded(expiredMs),
+      replicas,
+      behind: isCatchingUp,
+      lineage: lineage?.map(versionFields),
     }),
     readReply: (fields) => {
       const [entry] = fields.certain('entries', listOf(1, readEntry)) ?? [];
       const version = fields.parsed('version', readVersion);
+      const expiredMs = fields.parsed('expired', upTo(MAX_TIMESTAMP_MS));
+      const replicas = fields.parsed('replicas', upTo(Number.MAX_SAFE_INTEGER));
+      const lineage = fields.parsed('lineage', listOf(MAX_REPLICA_ITEMS, readVersion));
       return {
         op: 'read',
-        ...present({ entry, version, expiredMs: fields.parsed('expired', upTo(MAX_TIMESTAMP_MS)) }),
+        ...present({ entry, version, expiredMs, replicas, lineage }),
+        ...(fields.flag('behind') && { isCatchingUp: true }),
       };
     },
   },
@@ -108,8 +116,8 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
     }),
   },
   list: {
-    question: ({ leaves, cursor, maxTtl }) => ({ leaves, cursor, ...termsFields({ maxTtl }) }),
-    readQuestion: (fields) => ({ op: 'list', ...readRange(fields), ...readMaxTtl(fields) }),
+    question: ({ leaves, cursor, ...terms }) => ({ leaves, cursor, ...termsFields(terms) }),
+    readQuestion: (fields) => ({ op: 'list', ...readRange(fields), ...readTerms(fields) }),
     reply: ({ items, cursor }) => ({ items: items.map(heldKeyFields), cursor }),
     readReply: (fields) => {
       const items = fields.certain('items', listOf(MAX_REPLICA_ITEMS, readHeldKey)) ?? [];
@@ -260,16 +268,14 @@ function readRange(fields: FieldReader): Omit<QuestionOf<'list'>, 'op'> {
   return { leaves: readIndices(fields, 'leaves', LEAVES), ...readCursor(fields) };
 }
 
-function termsFields({ capacity, maxTtl }: { readonly [Term in keyof Terms]: Terms[Term] | undefined }): Fields {
-  return { room: capacity, ttl: maxTtl };
+function termsFields({ capacity, maxTtl, markers }: Terms): Fields {
+  return { room: capacity, ttl: maxTtl, markers };
 }
 
 function readTerms(fields: FieldReader): Terms {
-  return { ...present({ capacity: fields.parsed('room', upTo(MAX_VALUE_BYTES)) }), ...readMaxTtl(fields) };
-}
-
-function readMaxTtl(fields: FieldReader): Pick<Terms, 'maxTtl'> {
-  return present({ maxTtl: fields.parsed('ttl', upTo(MAX_WIRE_TTL_S)) });
+  const capacity = fields.parsed('room', upTo(MAX_VALUE_BYTES));
+  const maxTtl = fields.parsed('ttl', upTo(MAX_WIRE_TTL_S));
+  return { ...present({ capacity, maxTtl }), ...(fields.flag('markers') && { markers: true }) };
 }
 
 function readCursor(fields: FieldReader): { readonly cursor?: string } {
@@ -288,8 +294,8 @@ function readExpired(fields: FieldReader): { readonly expired?: readonly Expired
   return present({ expired: fields.parsed('expired', listOf(MAX_REPLICA_ITEMS, readExpiredKey)) });
 }
 
-function heldKeyFields({ key, bytes, version, gone }: HeldKey): Fields {
-  return { key, bytes, version: versionFields(version), gone };
+function heldKeyFields({ key, bytes, version, gone, isMarker }: HeldKey): Fields {
+  return { key, bytes, version: versionFields(version), gone, marker: isMarker };
 }
 
 function readHeldKey(value: unknown): HeldKey | undefined {
@@ -298,6 +304,7 @@ function readHeldKey(value: unknown): HeldKey | undefined {
     version: certainVersion(fields),
     bytes: fields.count('bytes', MAX_VALUE_BYTES),
     ...(fields.has('gone') && ({ gone: true } as const)),
+    ...(fields.has('marker') && ({ isMarker: true } as const)),
   }));
 }
 

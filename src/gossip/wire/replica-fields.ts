@@ -64,8 +64,9 @@ export function readMap<T>(value: unknown, read: (fields: FieldReader) => T): T 
   return fields.wrongField === undefined ? result : undefined;
 }
 
-export function entryFields({ key, bytes, ttlSeconds, expiresAtMs, version }: Entry): Fields {
-  return { key, data: bytes, ttl: ttlSeconds, expires: expiresAtMs, version: versionFields(version) };
+export function entryFields({ key, bytes, ttlSeconds, expiresAtMs, version, keptUntilMs }: Entry): Fields {
+  const fields = { key, data: bytes, ttl: ttlSeconds, expires: expiresAtMs, version: versionFields(version) };
+  return keptUntilMs === undefined ? fields : { ...fields, until: keptUntilMs };
 }
 
 /** An entry says how long it was to live and when that ends; when it began follows. */
@@ -75,12 +76,15 @@ export function readEntry(value: unknown): Entry | undefined {
     const expiresAtMs = fields.count('expires', MAX_EXPIRY_MS);
     const createdMs = expiresAtMs - ttlSeconds * 1000;
     const version = certainVersion(fields);
-    return { key: fields.key('key'), bytes: fields.value('data'), createdMs, ttlSeconds, expiresAtMs, version };
+    const read = { key: fields.key('key'), bytes: fields.value('data'), createdMs, ttlSeconds, expiresAtMs, version };
+    return fields.has('until') ? { ...read, keptUntilMs: fields.count('until', MAX_EXPIRY_MS) } : read;
   });
   return entry && entry.ttlSeconds > 0 && isCount(entry.createdMs, MAX_TIMESTAMP_MS) ? entry : undefined;
 }
 
 /** The same entry with its moments later by so much. */
-export function movedEntry({ key, bytes, createdMs, ttlSeconds, expiresAtMs, version }: Entry, byMs: number): Entry {
-  return { key, bytes, createdMs: createdMs + byMs, ttlSeconds, expiresAtMs: expiresAtMs + byMs, version };
+export function movedEntry(entry: Entry, byMs: number): Entry {
+  const { key, bytes, createdMs, ttlSeconds, expiresAtMs, version, keptUntilMs } = entry;
+  const moved = { key, bytes, createdMs: createdMs + byMs, ttlSeconds, expiresAtMs: expiresAtMs + byMs, version };
+  return keptUntilMs === undefined ? moved : { ...moved, keptUntilMs: keptUntilMs + byMs };
 }

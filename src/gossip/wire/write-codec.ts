@@ -1,6 +1,6 @@
 import { encodeBase64, FieldReader, isCount, isJsonObject, isName } from './fields.js';
 import { MAX_PUTS_VALUES, MAX_TIMESTAMP_MS, MAX_TIMESTAMP_S, MAX_WIRE_TTL_S } from './limits.js';
-import type { AckMessage, Part, PutMessage, PutsMessage } from './message.js';
+import type { AckMessage, AckNotes, Part, PutMessage, PutsMessage } from './message.js';
 import { readCluster } from './node-info.js';
 
 export function putFields(message: PutMessage): Readonly<Record<string, unknown>> {
@@ -19,6 +19,7 @@ export function putFields(message: PutMessage): Readonly<Record<string, unknown>
 }
 
 export function ackFields(message: AckMessage): Readonly<Record<string, unknown>> {
+  const { lacking, overtaken, clusterMs: at } = message;
   return {
     type: message.type,
     from: message.from,
@@ -26,7 +27,7 @@ export function ackFields(message: AckMessage): Readonly<Record<string, unknown>
     message_id: message.messageId,
     to: message.to || undefined,
     key: message.key || undefined,
-    x: message.lacking && { lacking: message.lacking },
+    x: (lacking ?? overtaken ?? at) === undefined ? undefined : { lacking, overtaken, at },
   };
 }
 
@@ -87,11 +88,17 @@ function readPart(ids: unknown): Part | undefined {
   return isName(from) && isName(until) ? { from, until } : undefined;
 }
 
-export function readAckExtension(x: FieldReader): Pick<AckMessage, 'lacking'> {
-  const lacking = x.parsed('lacking', (positions) =>
-    Array.isArray(positions) && positions.every((at) => isCount(at, MAX_PUTS_VALUES)) ? positions : undefined,
-  );
-  return lacking ? { lacking } : {};
+export function readAckExtension(x: FieldReader): AckNotes {
+  const [lacking, overtaken] = [x.parsed('lacking', readPositions), x.parsed('overtaken', readPositions)];
+  return {
+    ...(lacking && { lacking }),
+    ...(overtaken && { overtaken }),
+    ...(x.has('at') && { clusterMs: x.count('at', MAX_TIMESTAMP_MS) }),
+  };
+}
+
+function readPositions(positions: unknown): readonly number[] | undefined {
+  return Array.isArray(positions) && positions.every((at) => isCount(at, MAX_PUTS_VALUES)) ? positions : undefined;
 }
 
 function readPutExtension(x: FieldReader): Pick<PutMessage, 'wantsReply' | 'enclave' | 'cluster' | 'sentMs' | 'ageMs'> {

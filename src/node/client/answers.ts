@@ -34,6 +34,10 @@ export interface Topology {
   readonly storage?: Storage | undefined;
   /** Why the node is not ready yet, for people. */
   readonly waiting?: string | undefined;
+  /** The voters of conditional writes, as this node knows them. Absent on attached and older nodes. */
+  readonly voters?:
+    | { readonly list: string; readonly seats: number; readonly running: readonly string[]; readonly can_vote: boolean }
+    | undefined;
   readonly [extra: string]: unknown;
 }
 
@@ -262,6 +266,10 @@ export const topology: z.ZodType<Topology> = z.looseObject({
   children: z.array(z.looseObject({ id: z.string(), enclave: z.string().optional() })).optional(),
   storage: storage.optional(),
   waiting: z.string().optional().describe('Why the node is not ready yet.'),
+  voters: z
+    .looseObject({ list: z.string(), seats: whole, running: z.array(z.string()), can_vote: z.boolean() })
+    .optional()
+    .describe('The voters of conditional writes, as this node knows them.'),
 });
 
 const rootListStatus: z.ZodType<RootListStatus> = z.looseObject({

@@ -72,7 +72,7 @@ export function controlRoutes(
   const topologyOf = ({ query }: Target): object => {
     const known =
       tree.role === 'substrate'
-        ? { peers: topology(gossip, isVerbose(query)), dead: deadOf(gossip) }
+        ? { peers: topology(gossip, isVerbose(query)), dead: deadOf(gossip), voters: votersOf(gossip) }
         : { peers: parentCandidates(tree) };
     const own = { storage: storageOf(core.store), ...waitingOf(core) };
     return { node_id: nodeId, enclave, ...known, ...treeTopology(tree), ...own };
@@ -204,4 +204,9 @@ function lastOf({ cause, durationMs, atMs }: NonNullable<ReattachmentStatus['las
 
 function parentJson(parent: TransientStatus['parent']): object | null {
   return parent === undefined ? null : { id: parent.id, address: parent.address, http_port: parent.httpPort };
+}
+
+function votersOf({ voters }: Core['gossip']): object {
+  const { list, seats, running, canVote } = voters.report;
+  return { list, seats, running, can_vote: canVote };
 }

@@ -262,7 +262,7 @@ function isNews(req: IncomingMessage, entry: Entry | undefined): entry is Entry 
 /** Why a quorum gave no answer. */
 export function unreadText(outcome: Exclude<ReadOutcome, { readonly kind: 'found' }>): string {
   if (outcome.kind !== 'unreached') return 'Too many reads are waiting for their quorum';
-  return `Quorum not reached: ${outcome.answered} of ${outcome.needed} replicas answered`;
+  return `Quorum not reached: ${outcome.why ?? `${outcome.answered} of ${outcome.needed} replicas answered`}`;
 }
 
 /** Answers a request whose body was refused. */

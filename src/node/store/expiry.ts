@@ -62,11 +62,11 @@ export class ExpiryIndex {
   }
 
   #secondOf(slot: number): number {
-    return Math.floor(this.#slots.expiresAtMs(slot) / 1000);
+    return Math.floor(this.#slots.dueMs(slot) / 1000);
   }
 }
 
-/** How long the version of an expired entry is remembered, in milliseconds: as long as a message may be in transit. */
+/** The version of an expired entry is remembered for at least this long: as long as a message may be in transit. */
 export const EXPIRED_MEMORY_MS = 60_000;
 
 /**
@@ -75,20 +75,23 @@ export const EXPIRED_MEMORY_MS = 60_000;
 export const MAX_EXPIRED_VERSIONS = 32_768;
 
 /**
- * Remembers the versions of recently expired entries. Without them, a write that was in transit for longer than a
- * newer one lived would bring the older value back.
+ * Remembers the versions of the entries that expired last without leaving a marker. An older write of the key may still
+ * arrive: it may be in transit, or wait on a node that is cut off. This is a local precaution and isn't replicated.
  */
 export class ExpiredVersions {
   readonly #clock: Clock;
+  readonly #memoryMs: number;
   readonly #forgotten: Counter;
   /** By key, in order of removal. Bounded by `MAX_EXPIRED_VERSIONS`: the oldest are forgotten first. */
   readonly #versions = new Map<string, ExpiredVersion>();
 
-  constructor(ports: Pick<Ports, 'clock' | 'metrics'>) {
+  /** @param maxTtlSeconds how long an older write can live at most */
+  constructor(ports: Pick<Ports, 'clock' | 'metrics'>, maxTtlSeconds: number) {
     this.#clock = ports.clock;
+    this.#memoryMs = Math.max(EXPIRED_MEMORY_MS, maxTtlSeconds * 1000);
     this.#forgotten = ports.metrics.counter(
       'repram_expired_versions_forgotten_total',
-      'Versions of expired entries forgotten before their time, because too many expired.',
+      'Versions of expired entries forgotten within a minute, because too many expired.',
     );
   }
 
@@ -107,14 +110,13 @@ export class ExpiredVersions {
 
   #forget(): void {
     for (const [key, expired] of this.#versions) {
-      const isOver = this.#isOver(expired);
-      if (!isOver && this.#versions.size <= MAX_EXPIRED_VERSIONS) return;
+      if (!this.#isOver(expired) && this.#versions.size <= MAX_EXPIRED_VERSIONS) return;
       this.#versions.delete(key);
-      if (!isOver) this.#forgotten.inc();
+      if (this.#clock.nowMs() < expired.expiresAtMs + EXPIRED_MEMORY_MS) this.#forgotten.inc();
     }
   }
 
   #isOver({ expiresAtMs }: ExpiredVersion): boolean {
-    return this.#clock.nowMs() >= expiresAtMs + EXPIRED_MEMORY_MS;
+    return this.#clock.nowMs() >= expiresAtMs + this.#memoryMs;
   }
 }

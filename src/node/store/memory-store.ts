@@ -1,12 +1,14 @@
 import type { Clock, Counter, Ports, Timer } from '../../gossip/ports/ports.js';
-import type {
-  Entry,
-  ExpiredVersion,
-  Inventory,
-  KeyPage,
-  KeyQuery,
-  PutOutcome,
-  Store,
+import {
+  type Entry,
+  type ExpiredVersion,
+  endOf,
+  expiredEntry,
+  type Inventory,
+  type KeyPage,
+  type KeyQuery,
+  type PutOutcome,
+  type Store,
 } from '../../gossip/ports/store.js';
 import { Ticker } from '../../gossip/timers.js';
 import { compareVersions, type Version } from '../../gossip/version.js';
@@ -92,17 +94,18 @@ export class MemoryStore implements Store {
   readonly #sweeper: Sweeper;
   readonly #expired: Counter;
   readonly #staleWrites: Counter;
-  /** How many of the entries are deletions. */
-  #deletions = 0;
+  /** How many of the entries are values, and not deletions or markers. */
+  #values = 0;
   #onRelease: ((entry: Entry) => void) | undefined;
   /** Bounded by the parts of a node that observe: one for those who wait for values, one for those who watch keys. */
   #observers: readonly StoreObserver[] = [];
 
-  constructor(ports: Pick<Ports, 'clock' | 'log' | 'metrics'>, caps: StorageCaps) {
+  /** @param maxTtlSeconds the longest TTL of this node: see `ExpiredVersions` */
+  constructor(ports: Pick<Ports, 'clock' | 'log' | 'metrics'>, caps: StorageCaps, maxTtlSeconds = 0) {
     const { clock, metrics } = ports;
     this.#clock = clock;
     this.#use = new StorageUse(ports, caps);
-    this.#expiredVersions = new ExpiredVersions(ports);
+    this.#expiredVersions = new ExpiredVersions(ports, maxTtlSeconds);
     this.#ranges = new RangeIndex(ports, this.#slots, () => this.#sweep(FREED_FOR_DIGESTS));
     this.#sweeper = new Sweeper({ clock }, (limit) => this.#sweep(limit));
     metrics.gauge(
@@ -144,29 +147,43 @@ export class MemoryStore implements Store {
    * one second the same version, and the order of arrival is then the best guess at the order of writing.
    *
    * A write that has expired still removes the older version that it supersedes. On replicas that it reached in time
-   * it did the same and has expired since, so the old value disappears from all of them. A late write does not bring
-   * back a value either if a newer version has expired within the last minute.
+   * it did the same and has expired since, so the old value disappears from all of them.
+   *
+   * Whichever of two versions arrives first, the newer one is kept until the older one would have ended.
    */
   put(entry: Entry, isNew = false): PutOutcome {
     const nowMs = this.#clock.nowMs();
-    const current = this.#live(entry.key, nowMs);
+    const current = this.#current(entry.key, nowMs);
     if (this.#isSuperseded(entry, current)) {
       this.#staleWrites.inc();
+      this.keepVersion(entry.key, endOf(entry));
       return 'stale';
     }
+    const formerEndMs = current === undefined ? 0 : this.#slots.endMs(current);
     if (nowMs >= entry.expiresAtMs) {
-      const key = current === undefined ? ownedText(entry.key) : this.#slots.keyOf(current);
       if (current !== undefined) this.#remove(current);
-      this.#expiredVersions.add(key, entry);
-      return 'expired';
+      const fits = this.#remember(ownedText(entry.key), entry, Math.max(formerEndMs, endOf(entry)));
+      return fits ? 'expired' : 'full';
     }
     if (!this.#makeRoom(entry, current, nowMs, isNew ? NEW_SHARE : 1)) {
       this.#use.refuse();
       return 'full';
     }
-    if (current === undefined) this.#add(entry);
-    else this.#replace(current, entry);
+    if (current === undefined) this.#tellStored(this.#add(entry, ownedText(entry.key)));
+    else this.#replace(current, entry, formerEndMs);
     return 'stored';
+  }
+
+  keepVersion(key: string, untilMs: number): void {
+    const slot = this.#entries.get(key);
+    if (slot === undefined) {
+      const expired = this.#expiredVersions.get(key);
+      if (expired !== undefined) this.#remember(ownedText(key), expiredEntry(key, expired), untilMs);
+    } else if (untilMs > this.#slots.endMs(slot)) {
+      this.#expiry.remove(slot);
+      this.#slots.extend(slot, untilMs);
+      this.#expiry.add(slot);
+    }
   }
 
   get(key: string): Entry | undefined {
@@ -177,6 +194,11 @@ export class MemoryStore implements Store {
   entry(key: string): Entry | undefined {
     const slot = this.#entries.get(key);
     return slot === undefined || this.#isExpired(slot, this.#clock.nowMs()) ? undefined : this.#slots.entryAt(slot);
+  }
+
+  record(key: string): Entry | undefined {
+    const [slot, nowMs] = [this.#entries.get(key), this.#clock.nowMs()];
+    return slot === undefined || nowMs >= this.#slots.endMs(slot) ? undefined : this.#slots.recordAt(slot, nowMs);
   }
 
   expired(key: string): ExpiredVersion | undefined {
@@ -208,9 +230,9 @@ export class MemoryStore implements Store {
     return { keys };
   }
 
-  /** How many values there are, expired ones not yet swept included, and the bytes that count towards the cap: deletions take some, too. */
+  /** How many values there are, expired ones not yet swept included, and the bytes that count towards the cap: deletions and markers take some, too. */
   get held(): { readonly values: number; readonly bytes: number } {
-    return { values: this.#entries.size - this.#deletions, bytes: this.#use.bytes };
+    return { values: this.#values, bytes: this.#use.bytes };
   }
 
   /** The cap in bytes; infinite without one. */
@@ -240,12 +262,12 @@ export class MemoryStore implements Store {
     return known !== undefined && compareVersions(entry.version, known) < 0;
   }
 
-  /** The slot of a key. An expired entry is removed. */
-  #live(key: string, nowMs: number): number | undefined {
+  /** The slot of a key, which holds a live entry or a marker. Anything else is freed first. */
+  #current(key: string, nowMs: number): number | undefined {
     const slot = this.#entries.get(key);
-    if (slot === undefined || !this.#isExpired(slot, nowMs)) return slot;
+    if (slot === undefined || nowMs < this.#slots.dueMs(slot)) return slot;
     this.#expire(slot);
-    return undefined;
+    return this.#entries.get(key);
   }
 
   /** Whether an entry has room, in place of the one in `current`. Frees as many expired entries as necessary. */
@@ -260,39 +282,51 @@ export class MemoryStore implements Store {
     return true;
   }
 
-  #add(entry: Entry): void {
-    const key = ownedText(entry.key);
-    const slot = this.#slots.add(entry, key);
+  #add(entry: Entry, key: string, isMarker = false): number {
+    const slot = this.#slots.add(entry, key, isMarker);
     this.#entries.set(key, slot);
     this.#keys.add(key, slot);
+    this.#link(slot);
+    return slot;
+  }
+
+  #replace(slot: number, entry: Entry, formerEndMs: number): void {
+    this.#onRelease?.(this.#slots.peekAt(slot));
+    this.#unlink(slot);
+    this.#slots.replace(slot, entry);
+    this.#slots.extend(slot, formerEndMs);
     this.#link(slot);
     this.#tellStored(slot);
   }
 
-  #replace(slot: number, entry: Entry): void {
-    this.#onRelease?.(this.#slots.peekAt(slot));
-    this.#unlink(slot);
-    this.#slots.replace(slot, entry);
-    this.#link(slot);
-    this.#tellStored(slot);
+  /**
+   * Remembers the version of an expired entry whose key has no slot: as a marker, if an older version may live until
+   * `keptUntilMs`. Returns false if there is no room for that marker.
+   */
+  #remember(key: string, { version, expiresAtMs, ttlSeconds }: Omit<Entry, 'bytes'>, keptUntilMs: number): boolean {
+    const needsMarker = keptUntilMs > this.#clock.nowMs();
+    const getsMarker = needsMarker && this.#use.hasRoomFor(Buffer.byteLength(key), 0, undefined, 1);
+    if (getsMarker) this.#add({ ...expiredEntry(key, { version, expiresAtMs }, ttlSeconds), keptUntilMs }, key, true);
+    else this.#expiredVersions.add(key, { version, expiresAtMs });
+    return getsMarker === needsMarker;
   }
 
   #remove(slot: number): void {
     const key = this.#slots.keyOf(slot);
-    const isDeletion = this.#slots.isDeletion(slot);
+    const isValue = this.#slots.isValue(slot);
     this.#onRelease?.(this.#slots.peekAt(slot));
     this.#entries.delete(key);
     this.#keys.delete(key);
     this.#unlink(slot);
     this.#slots.remove(slot);
-    if (!isDeletion) for (const observer of this.#observers) observer.removed(key, 'expired');
+    if (isValue) for (const observer of this.#observers) observer.removed(key, 'expired');
   }
 
   /** Adds an entry to the indexes that refer to it by slot. */
   #link(slot: number): void {
     this.#expiry.add(slot);
     this.#ranges.add(slot);
-    if (this.#slots.isDeletion(slot)) this.#deletions++;
+    if (this.#slots.isValue(slot)) this.#values++;
     this.#use.add(Buffer.byteLength(this.#slots.keyOf(slot)), this.#slots.lengthOf(slot));
   }
 
@@ -310,19 +344,15 @@ export class MemoryStore implements Store {
   #unlink(slot: number): void {
     this.#expiry.remove(slot);
     this.#ranges.remove(slot);
-    if (this.#slots.isDeletion(slot)) this.#deletions--;
+    if (this.#slots.isValue(slot)) this.#values--;
     this.#use.remove(Buffer.byteLength(this.#slots.keyOf(slot)), this.#slots.lengthOf(slot));
   }
 
   #expire(slot: number): void {
-    const [key, version, expiresAtMs] = [
-      this.#slots.keyOf(slot),
-      this.#slots.versionOf(slot),
-      this.#slots.expiresAtMs(slot),
-    ];
+    const entry = this.#slots.peekAt(slot);
+    if (!this.#slots.isMarker(slot)) this.#expired.inc();
     this.#remove(slot);
-    this.#expiredVersions.add(key, { version, expiresAtMs });
-    this.#expired.inc();
+    this.#remember(entry.key, entry, endOf(entry));
   }
 
   #sweep(limit: number): number {

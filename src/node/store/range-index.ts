@@ -153,7 +153,7 @@ export class RangeIndex implements Inventory {
     const nowMs = this.#clock.nowMs();
     const entries: Entry[] = [];
     for (const slot of this.#list(leaf))
-      if (this.#slots.expiresAtMs(slot) > nowMs) entries.push(this.#slots.entryAt(slot));
+      if (this.#slots.endMs(slot) > nowMs) entries.push(this.#slots.recordAt(slot, nowMs));
     return entries;
   }
 
@@ -162,7 +162,7 @@ export class RangeIndex implements Inventory {
     const slots = this.#slots;
     const byKey = (a: number, b: number): number => compareUnits(slots.keyOf(a), slots.keyOf(b));
     for (const slot of this.#order.from(leaf, key) ?? [...this.#list(leaf)].sort(byKey)) {
-      if (slots.keyOf(slot) > key && slots.expiresAtMs(slot) > nowMs) yield slots.entryAt(slot);
+      if (slots.keyOf(slot) > key && slots.endMs(slot) > nowMs) yield slots.recordAt(slot, nowMs);
     }
   }
 

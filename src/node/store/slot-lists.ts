@@ -44,7 +44,7 @@ export class SlotLists {
 }
 
 /** A copy that is twice as long, and has `least` elements at least. */
-export function grown<Numbers extends Int32Array<ArrayBuffer> | Float64Array<ArrayBuffer>>(
+export function grown<Numbers extends Uint8Array<ArrayBuffer> | Int32Array<ArrayBuffer> | Float64Array<ArrayBuffer>>(
   numbers: Numbers,
   least: number,
 ): Numbers {

@@ -1,4 +1,4 @@
-import type { Entry } from '../../gossip/ports/store.js';
+import { type Entry, endOf } from '../../gossip/ports/store.js';
 import type { EntryHash } from '../../gossip/replication/key-space.js';
 import { isDeletion, type Version } from '../../gossip/version.js';
 import { ownedText } from '../../gossip/wire/fields.js';
@@ -10,7 +10,10 @@ const EXPIRES_AT_MS = 0;
 const TTL_SECONDS = 1;
 const VERSION_MS = 2;
 const VERSION_LOGICAL = 3;
-const NUMBERS = 4;
+const END_MS = 4;
+const NUMBERS = 5;
+
+const NO_VALUE: ValuePlace = { buffer: new ArrayBuffer(0), offset: 0, length: 0 };
 
 /** Most names of writers that are shared between entries. A cluster has fewer, unless somebody makes them up. */
 const MAX_ORIGINS = 4096;
@@ -25,6 +28,8 @@ export class Slots {
   readonly #keys: string[] = [];
   readonly #origins: string[] = [];
   #numbers = new Float64Array(NUMBERS * 1024);
+  /** 1 for each slot that holds a marker: see `Entry`. */
+  #markers = new Uint8Array(1024);
   readonly #free: number[] = [];
   /** The names of writers: each message brings a copy of its own. Bounded by `MAX_ORIGINS`. */
   readonly #names = new Map<string, string>();
@@ -34,10 +39,11 @@ export class Slots {
    *
    * @param key `entry.key` in memory of its own: see `ownedText`
    */
-  add(entry: Entry, key: string): number {
+  add(entry: Entry, key: string, isMarker = false): number {
     const slot = this.#free.pop() ?? this.#keys.length;
     this.#keys[slot] = key;
     this.#set(slot, entry);
+    this.#markers[slot] = Number(isMarker);
     this.#values.set(slot, entry.bytes);
     return slot;
   }
@@ -45,6 +51,7 @@ export class Slots {
   /** Puts another entry of the same key into the slot. */
   replace(slot: number, entry: Entry): void {
     this.#set(slot, entry);
+    this.#markers[slot] = 0;
     this.#values.replace(slot, entry.bytes);
   }
 
@@ -69,6 +76,25 @@ export class Slots {
     return this.#number(slot, EXPIRES_AT_MS);
   }
 
+  /** As `endOf`. */
+  endMs(slot: number): number {
+    return this.#number(slot, END_MS);
+  }
+
+  /** Moves the end later. This changes `dueMs` of a marker. */
+  extend(slot: number, endMs: number): void {
+    this.#numbers[NUMBERS * slot + END_MS] = Math.max(endMs, this.endMs(slot));
+  }
+
+  /** When the store has to free the slot. */
+  dueMs(slot: number): number {
+    return this.isMarker(slot) ? this.endMs(slot) : this.expiresAtMs(slot);
+  }
+
+  isMarker(slot: number): boolean {
+    return this.#markers[slot] === 1;
+  }
+
   versionOf(slot: number): Version {
     return {
       ms: this.#number(slot, VERSION_MS),
@@ -82,6 +108,11 @@ export class Slots {
     return isDeletion({ origin: this.#origins[slot] as string });
   }
 
+  /** Whether it holds neither a deletion nor a marker. The value may have expired. */
+  isValue(slot: number): boolean {
+    return !this.isMarker(slot) && !this.isDeletion(slot);
+  }
+
   /** The hash of key and version. */
   hashInto(hash: EntryHash, slot: number): EntryHash {
     const origin = this.#origins[slot] as string;
@@ -93,20 +124,28 @@ export class Slots {
     return this.#entry(slot, this.#values.read(slot));
   }
 
+  /** The same, but an expired value is left out, whether it has been freed or not. */
+  recordAt(slot: number, nowMs: number): Entry {
+    return nowMs < this.expiresAtMs(slot) ? this.entryAt(slot) : this.#entry(slot, NO_VALUE);
+  }
+
   /** The same for a moment: its value may change with the next write. */
   peekAt(slot: number): Entry {
     return this.#entry(slot, this.#values.peek(slot));
   }
 
   #entry(slot: number, value: ValuePlace): Entry {
-    const key = this.keyOf(slot);
-    return new HeldEntry(key, this.#number(slot, TTL_SECONDS), this.expiresAtMs(slot), this.versionOf(slot), value);
+    const [key, ttlSeconds] = [this.keyOf(slot), this.#number(slot, TTL_SECONDS)];
+    return new HeldEntry(key, ttlSeconds, this.expiresAtMs(slot), this.endMs(slot), this.versionOf(slot), value);
   }
 
-  #set(slot: number, { ttlSeconds, expiresAtMs, version }: Entry): void {
+  #set(slot: number, entry: Entry): void {
+    const { ttlSeconds, expiresAtMs, version } = entry;
     const row = NUMBERS * slot;
     if (row >= this.#numbers.length) this.#numbers = grown(this.#numbers, row + NUMBERS);
+    if (slot >= this.#markers.length) this.#markers = grown(this.#markers, slot + 1);
     this.#numbers[row + EXPIRES_AT_MS] = expiresAtMs;
+    this.#numbers[row + END_MS] = endOf(entry);
     this.#numbers[row + TTL_SECONDS] = ttlSeconds;
     this.#numbers[row + VERSION_MS] = version.ms;
     this.#numbers[row + VERSION_LOGICAL] = version.logical;
@@ -133,18 +172,31 @@ class HeldEntry implements Entry {
   readonly ttlSeconds: number;
   readonly expiresAtMs: number;
   readonly version: Version;
+  readonly #endMs: number;
   readonly #value: ValuePlace;
 
-  constructor(key: string, ttlSeconds: number, expiresAtMs: number, version: Version, value: ValuePlace) {
+  constructor(
+    key: string,
+    ttlSeconds: number,
+    expiresAtMs: number,
+    endMs: number,
+    version: Version,
+    value: ValuePlace,
+  ) {
     this.key = key;
     this.ttlSeconds = ttlSeconds;
     this.expiresAtMs = expiresAtMs;
     this.version = version;
+    this.#endMs = endMs;
     this.#value = value;
   }
 
   get createdMs(): number {
     return this.expiresAtMs - this.ttlSeconds * 1000;
+  }
+
+  get keptUntilMs(): number | undefined {
+    return this.#endMs > this.expiresAtMs ? this.#endMs : undefined;
   }
 
   /** The value where the store has it. Nobody may write there. */

@@ -2,6 +2,7 @@ import type { Composer } from '../../gossip/composer.js';
 import type { Gossip } from '../../gossip/gossip.js';
 import type { Counter, Metrics } from '../../gossip/ports/ports.js';
 import { Dedup } from '../../gossip/replication/dedup.js';
+import { withRemark } from '../../gossip/replication/remarks.js';
 import type { Self } from '../../gossip/self.js';
 import { versionOf } from '../../gossip/version.js';
 import type { AckMessage, PutMessage } from '../../gossip/wire/message.js';
@@ -90,7 +91,7 @@ export class ChildWrites {
     if (outcome === 'dropped') return outcome;
     this.sendDown(proxied, id);
     if (outcome === 'passed') return outcome;
-    this.#acknowledge(id, this.#composer.ack(proxied));
+    this.#acknowledge(id, withRemark(this.#composer.ack(proxied), this.#gossip.receiver.remarkOn(proxied)));
     return 'held';
   }
 

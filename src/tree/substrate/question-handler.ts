@@ -61,6 +61,7 @@ export class QuestionHandler {
     const request = this.#requestIn(child, ask);
     if (request === undefined) return this.#reply(child, ask.id, REFUSED);
     if (ask.kind === 'replica') this.#answerInTurn(child, ask.id, request);
+    else if (request.op === 'read' && request.lineage) void this.#lineage(child, ask.id, request.key);
     else if (request.op === 'read') void this.#read(child, ask.id, request.key);
     else if (request.op === 'change') void this.#change(child, ask.id, request);
     else this.#reply(child, ask.id, REFUSED);
@@ -104,6 +105,13 @@ export class QuestionHandler {
         ? { op: 'read', entry: outcome.entry }
         : { op: 'read', ...(outcome.version && { version: outcome.version }) };
     this.#reply(child, id, { status: 'ok', body: this.#encoded<'read'>(reply) });
+  }
+
+  async #lineage(child: ChildSocket, id: number, key: string): Promise<void> {
+    child.questionsUnderWay++;
+    const lineage = await this.#gossip.conditional.lineage(key);
+    child.questionsUnderWay--;
+    this.#reply(child, id, { status: 'ok', body: this.#encoded<'read'>({ op: 'read', ...(lineage && { lineage }) }) });
   }
 
   async #change(child: ChildSocket, id: number, change: Change): Promise<void> {

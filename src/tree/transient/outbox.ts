@@ -2,6 +2,7 @@ import type { ClusterClock } from '../../gossip/cluster-clock.js';
 import type { Clock, Counter, Timer, UplinkWrite } from '../../gossip/ports/ports.js';
 import { Bandwidth } from '../../gossip/replication/bandwidth.js';
 import { quorumSize } from '../../gossip/replication/quorum.js';
+import type { Remark } from '../../gossip/replication/remarks.js';
 import type { Self } from '../../gossip/self.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
 import { costOf, MAX_QUEUED_UP_BYTES, MAX_WELCOME_MEMBERS, type ViewFrame, type WelcomeFrame } from '../frame.js';
@@ -82,6 +83,7 @@ interface Pending {
   /** Substrates that acknowledged it. Bounded by the largest quorum. */
   readonly acked: Set<string>;
   wasSent: boolean;
+  readonly onRemark: ((remark: Remark) => void) | undefined;
   /** Answers the client, if it still waits. */
   answer: ((outcome: UplinkWrite) => void) | undefined;
 }
@@ -155,7 +157,7 @@ export class Outbox {
   }
 
   /** Adds a write. Resolves when the client is to be answered, and never rejects. */
-  add(message: PutMessage, expiresAtMs: number): Promise<UplinkWrite> {
+  add(message: PutMessage, expiresAtMs: number, onRemark?: Pending['onRemark']): Promise<UplinkWrite> {
     if (this.#isOver) return Promise.resolve('pending');
     if (!this.hasCapacity) return Promise.resolve('overloaded');
     while (this.#isFull) this.#evict();
@@ -169,7 +171,7 @@ export class Outbox {
         resolve(outcome);
       };
       const addedMs = this.#clock.monotonicMs();
-      const write: Pending = { message, expiresAtMs, addedMs, acked: new Set(), wasSent: false, answer };
+      const write: Pending = { message, expiresAtMs, addedMs, acked: new Set(), wasSent: false, onRemark, answer };
       this.#writes.set(message.messageId, write);
       this.#queue.push(message.messageId);
       this.#bytes += costOf(message);
@@ -178,9 +180,10 @@ export class Outbox {
   }
 
   /** A substrate has acknowledged a write. Returns whether the write was still pending. */
-  acked(messageId: string, by: string): boolean {
+  acked(messageId: string, by: string, remark?: Remark): boolean {
     const write = this.#writes.get(messageId);
     if (write === undefined) return false;
+    if (remark !== undefined) write.onRemark?.(remark);
     if (write.acked.size <= this.#largestQuorum) write.acked.add(by);
     this.#held.add(messageId);
     this.#settleIfReached(messageId, write);

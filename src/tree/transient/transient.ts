@@ -3,8 +3,11 @@ import { SEND_TIMEOUT_MS } from '../../gossip/peers.js';
 import type { Clock, Counter, Histogram, Ports, Uplink, UplinkRead, UplinkWrite } from '../../gossip/ports/ports.js';
 import type { Entry } from '../../gossip/ports/store.js';
 import type { RepairStatus } from '../../gossip/replication/anti-entropy.js';
+import { type Remark, remarkIn } from '../../gossip/replication/remarks.js';
+import type { QuestionOf } from '../../gossip/replication/requests.js';
 import type { Self } from '../../gossip/self.js';
 import { Ticker } from '../../gossip/timers.js';
+import type { Version } from '../../gossip/version.js';
 import type { Change, ChangeOutcome } from '../../gossip/voting/outcomes.js';
 import type { AckMessage, ClusterIdentity, PutMessage } from '../../gossip/wire/message.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
@@ -173,19 +176,29 @@ export class Transient implements Uplink, AttachmentListener {
     await this.#repair.stop();
   }
 
-  write(message: PutMessage, entry: Entry): Promise<UplinkWrite> {
-    const written = this.#outbox.add(message, entry.expiresAtMs);
+  write(message: PutMessage, entry: Entry, onRemark?: (remark: Remark) => void): Promise<UplinkWrite> {
+    const written = this.#outbox.add(message, entry.expiresAtMs, onRemark);
     this.#sender.send();
     return written;
   }
 
-  /** Reads through the parent, if that can be asked. */
   async read(key: string): Promise<UplinkRead> {
+    const answer = await this.#askToRead({ op: 'read', key });
+    return answer === undefined ? UNREACHED : this.#readResult(key, answer);
+  }
+
+  async lineage(key: string): Promise<readonly Version[] | undefined> {
+    const answer = await this.#askToRead({ op: 'read', key, lineage: true });
+    return answer?.status === 'ok' ? decodeReplicaAnswer(answer.body, 'read', this.#ports.clock)?.lineage : undefined;
+  }
+
+  /** `undefined` if there is no parent that can be asked. */
+  #askToRead(question: QuestionOf<'read'>): Promise<ParentAnswer> | undefined {
     const parent = this.#attachment.parent;
-    if (parent === undefined || !this.#isAskable(parent.info)) return UNREACHED;
+    if (parent === undefined || !this.#isAskable(parent.info)) return undefined;
     const { id: from, enclave } = this.#self;
-    const body = encodeReplicaRequest({ op: 'read', key, from, enclave, ...this.#ports.clock.sent() });
-    return this.#readResult(key, await parent.ask('read', body, this.#options.writeTimeoutMs || SEND_TIMEOUT_MS));
+    const body = encodeReplicaRequest({ ...question, from, enclave, ...this.#ports.clock.sent() });
+    return parent.ask('read', body, this.#options.writeTimeoutMs || SEND_TIMEOUT_MS);
   }
 
   /** A parent that is lost meanwhile may have had the change made. */
@@ -276,11 +289,12 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   /** A former parent may still forward ACKs. If it runs this implementation, those of other nodes count. */
-  #acked(parent: Parent, { from, messageId }: AckMessage): void {
+  #acked(parent: Parent, ack: AckMessage): void {
+    const { from, messageId } = ack;
     const { info } = parent;
     const isTrusted = parent === this.#attachment.parent || (info.isOurs && from !== info.id);
     if (!isTrusted || !this.#quorum.counts(from)) this.#ignoredAcks.inc();
-    else this.#outbox.acked(messageId, from);
+    else this.#outbox.acked(messageId, from, remarkIn(ack));
   }
 
   /** Only a parent that runs this implementation and is of the own enclave answers questions. */

@@ -121,7 +121,7 @@ const WRITES: readonly Mutation[] = [
     name: 'a-write-without-room-is-acknowledged',
     caughtBy: INVARIANTS.quorum,
     scenario: 'full-peer',
-    plant: method(Receiver, 'receiveAll', (_, receiveAll, message) => receiveAll(message) && []),
+    plant: method(Receiver, 'receiveAll', (_, receiveAll, message) => receiveAll(message) && {}),
   },
   {
     name: 'rumoured-nodes-acknowledge',

@@ -18,7 +18,7 @@ const OUTCOMES: Readonly<Record<PutStatus, WriteOutcome>> = {
 
 /**
  * What clients saw fits one order of versions: see `checkHistory`. Judged at rest. Nothing is claimed of keys that were
- * written through a node of the old protocol, whose writes have no version.
+ * written through a node of the old protocol, whose writes have no version, or of keys with a write that has several.
  */
 export class ClientsSeeOneOrder implements Invariant {
   readonly #world: World;
@@ -47,6 +47,7 @@ export class ClientsSeeOneOrder implements Invariant {
   judge(isComplete: boolean): void {
     const sinceMs = this.#world.trueMs;
     if (isComplete) this.#readAll();
+    for (const write of this.#writes) if (write.formerVersions.length > 0) this.#unclaimed.add(nameOf(write));
     const writes: readonly Operation[] = this.#claimed(this.#writes).map((write) => this.#writeOf(write));
     const operations = writes.concat(this.#claimed(this.#reads).map((read) => this.#readOf(read)));
     const isReadBy = new Set(

@@ -242,19 +242,7 @@ function instead(node: SimNode, copy: Copy): string {
 interface Difference {
   readonly invariant: InvariantName;
   readonly detail: string;
-  /**
-   * Where there are transients: somebody lacks what a newer write had replaced, and that one has expired lately. Who knows of
-   * it refuses the older value for a while. A write that came no further than an outbox nobody else knows of; and what has been
-   * removed, a transient may bring back that compares later than the newer version is told of.
-   */
-  readonly isOutlived: boolean;
 }
-
-/**
- * How long what has expired may keep away what is older, in milliseconds: it is remembered for a minute, where it was heard of
- * late for 20 s from then, and afterwards some rounds of repair have to pass.
- */
-export const OUTLIVED_MS: number = 60_000 + 20_000 + 45_000;
 
 /** At rest: every node of ours in an enclave holds the same version, in the same bytes, of every key that lives. */
 export function checkReplicas(world: World, ledger: Ledger): void {
@@ -264,15 +252,11 @@ export function checkReplicas(world: World, ledger: Ledger): void {
 
 /**
  * Where replicas differ; `undefined` where they do not. Members are compared first, and what transients hold counts as
- * held by their enclave: who lost everything is given it by them. What is outlived comes last. Nothing is claimed of nodes whose room is limited, nor of keys that were written through a node of the old protocol, whose writes carry no version.
+ * held by their enclave: who lost everything is given it by them. Nothing is claimed of nodes whose room is limited, nor of keys that were written through a node of the old protocol, whose writes carry no version.
  */
 export function firstDifference(world: World, ledger: Ledger): Difference | undefined {
-  let excused: Difference | undefined;
-  for (const difference of differences(world, ledger)) {
-    if (!difference.isOutlived) return difference;
-    excused ??= difference;
-  }
-  return excused;
+  const [first] = differences(world, ledger);
+  return first;
 }
 
 function* differences(world: World, ledger: Ledger): Generator<Difference, void, undefined> {
@@ -282,7 +266,7 @@ function* differences(world: World, ledger: Ledger): Generator<Difference, void,
     const keys = new Set<string>();
     for (const node of nodes) for (const { key, write } of ledger.copies(node)) if (isVersioned(write)) keys.add(key);
     for (const key of keys) {
-      yield* differencesOf(world, ledger, nodes, key);
+      yield* differencesOf(ledger, nodes, key);
     }
   }
 }
@@ -293,7 +277,6 @@ function isVersioned(write: WriteOperation | undefined): boolean {
 
 /** Compares all with the first that holds anything. One that holds nothing is excused where that may have expired. */
 function* differencesOf(
-  world: World,
   ledger: Ledger,
   nodes: readonly SimNode[],
   key: string,
@@ -306,18 +289,8 @@ function* differencesOf(
     const held = node.core.store.get(key);
     if (isSame(held, expected) || (held === undefined && !ledger.isOwed(node, copy))) continue;
     const detail = `${node.id} holds ${textOfEntry(held)} of ${key}, and ${reference.id} ${textOfEntry(expected)}`;
-    const isOutlived = held === undefined && world.transients.length > 0 && isReplaced(world, expected, node);
-    yield { invariant: node.isTransient ? INVARIANTS.carried : INVARIANTS.replicas, detail, isOutlived };
+    yield { invariant: node.isTransient ? INVARIANTS.carried : INVARIANTS.replicas, detail };
   }
-}
-
-function isReplaced({ clients, trueMs }: World, { key, version }: Entry, { enclave }: SimNode): boolean {
-  return [...clients.writes.values()].some((write) => {
-    if (write.key !== key || write.host.enclave !== enclave) return false;
-    if (write.version === undefined || write.expiresAtMs === undefined) return false;
-    const isRecent = trueMs >= write.expiresAtMs && trueMs - write.expiresAtMs < OUTLIVED_MS;
-    return isRecent && compareVersions(write.version, version) > 0;
-  });
 }
 
 function isSame(held: Entry | undefined, expected: Entry): boolean {

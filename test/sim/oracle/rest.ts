@@ -7,7 +7,7 @@ import type { World } from '../world/world.js';
 import type { ClientsSeeOneOrder } from './history.js';
 import { INVARIANTS, type Invariant } from './invariant.js';
 import type { Cast, Ledger } from './ledger.js';
-import { checkReplicas, firstDifference, OUTLIVED_MS } from './replicas.js';
+import { checkReplicas, firstDifference } from './replicas.js';
 import type { Reattachment } from './tree.js';
 
 /** What the time that member tables take to converge depends on, in milliseconds. */
@@ -350,9 +350,8 @@ async function equalise(world: World, ledger: Ledger, withinMs: number): Promise
   const beganMs = world.elapsedMs;
   let difference = firstDifference(world, ledger);
   while (difference !== undefined) {
-    const limitMs = withinMs + (difference.isOutlived ? OUTLIVED_MS : 0);
-    if (world.elapsedMs - beganMs >= limitMs) {
-      world.violated(difference.invariant, `not within ${limitMs} ms: ${difference.detail}`);
+    if (world.elapsedMs - beganMs >= withinMs) {
+      world.violated(difference.invariant, `not within ${withinMs} ms: ${difference.detail}`);
     }
     await world.run(LOOK_MS);
     difference = firstDifference(world, ledger);

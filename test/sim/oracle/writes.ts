@@ -53,7 +53,8 @@ export class VersionsAreNames implements Invariant {
       this.#violated(`${writeText(write)} was older than what its origin held: ${held}`);
     }
     if (compareVersions(version, write.version) === 0) this.#claim(write);
-    else this.#violated(`${node.id} gives version ${versionText(version)} to ${writeText(write)}`);
+    else if (!write.formerVersions.some((former) => compareVersions(version, former) === 0))
+      this.#violated(`${node.id} gives version ${versionText(version)} to ${writeText(write)}`);
   }
 
   #claim(write: WriteOperation): void {
@@ -138,7 +139,7 @@ export class OnceIsEnough implements Invariant {
   /** What was offered since the last message was taken, by key. */
   readonly #offered = new Map<
     string,
-    { readonly node: SimNode; readonly write: WriteOperation; readonly atMs: number }
+    { readonly node: SimNode; readonly write: WriteOperation; readonly idStart: string; readonly atMs: number }
   >();
 
   constructor(world: World, cast: Cast) {
@@ -149,7 +150,8 @@ export class OnceIsEnough implements Invariant {
   offered({ node, entry, outcome, write }: Sighting): void {
     // What a client writes here comes by no message. One that finds a later version changes nothing, however often it comes.
     if (write === undefined || write.isConditional || write.host === node || outcome !== 'stored') return;
-    this.#offered.set(entry.key, { node, write, atMs: this.#world.elapsedMs });
+    const idStart = `hlc.${entry.version.ms}.${entry.version.logical}.`;
+    this.#offered.set(entry.key, { node, write, idStart, atMs: this.#world.elapsedMs });
   }
 
   /** What was stored while the message was answered, the message brought. Repair may bring it, too, and besides. */
@@ -168,6 +170,8 @@ export class OnceIsEnough implements Invariant {
     const offered = this.#offered.get(key);
     const nowMs = this.#world.elapsedMs;
     if (offered?.node !== node || offered.atMs !== nowMs) return;
+    // A child's write of the same key may have arrived in the same millisecond.
+    if (isOurs(offered.write.host) && !messageId.startsWith(offered.idStart)) return;
     const applied = this.#applied.of(node);
     const atMs = applied.get(messageId);
     applied.delete(messageId);

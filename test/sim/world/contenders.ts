@@ -1,5 +1,6 @@
 import type { Entry } from '../../../src/gossip/ports/store.js';
 import type { ChangeOutcome, Condition } from '../../../src/gossip/voting/outcomes.js';
+import { compareLists, isIn, majorityOf } from '../../../src/gossip/voting/voter-list.js';
 import { entityTag } from '../../../src/node/store/entry-facts.js';
 import {
   type Needs,
@@ -8,7 +9,7 @@ import {
   type RegisterRead,
   SOME_VALUE,
 } from '../../support/history/register/operation.js';
-import { textOf } from './host.js';
+import { type PutStatus, textOf, type WriteOperation } from './host.js';
 import type { SimNode } from './node.js';
 import type { World } from './world.js';
 
@@ -30,7 +31,7 @@ export type OnAnswer = (answer: Answer) => void;
 
 type Open<Operation> = { -readonly [Field in keyof Operation]: Operation[Field] };
 
-/** Clients that write under conditions, and read on quorum. Everything they do is taken down, for `checkRegisters`. */
+/** Clients that write with and without conditions, and read on quorum. Everything they do is recorded for `checkRegisters`. */
 export class Contenders {
   readonly #world: World;
   /** Bounded by the run. */
@@ -39,6 +40,8 @@ export class Contenders {
   readonly #values = new Map<string, string>();
   /** Tags that were answered, by what they were answered to. Bounded by the run. */
   readonly #foundTags = new Map<RegisterOperation, string>();
+  /** Plain writes that have no answer yet. */
+  readonly #puts = new Map<WriteOperation, (status: PutStatus) => void>();
 
   constructor(world: World) {
     this.#world = world;
@@ -54,6 +57,22 @@ export class Contenders {
 
   stored(_: unknown, entry: Entry): void {
     if (entry.bytes.byteLength > 0) this.#values.set(entityTag(entry), textOf(entry.bytes));
+  }
+
+  wrote(write: WriteOperation): void {
+    if (write.status !== undefined) this.#puts.get(write)?.(write.status);
+    this.#puts.delete(write);
+  }
+
+  put(node: SimNode, key: string, ttlSeconds: number, onAnswer?: OnAnswer): void {
+    const write = this.#world.clients.put(node, key, ttlSeconds);
+    const operation = this.#begin({ node, key, needs: 'whatever' }, write);
+    operation.isPlain = true;
+    this.#puts.set(write, (status) => {
+      operation.completedMs = this.#world.elapsedMs;
+      operation.outcome = PLAIN_OUTCOMES[status];
+      onAnswer?.({ outcome: operation.outcome });
+    });
   }
 
   create(node: SimNode, key: string, ttlSeconds: number, onAnswer?: OnAnswer): void {
@@ -73,11 +92,10 @@ export class Contenders {
   readOnQuorum(node: SimNode, key: string, onAnswer?: OnAnswer): void {
     const invokedMs = this.#world.elapsedMs;
     node.process.input(async () => {
-      const { voters } = node.core.gossip;
-      const areKnown = voters.areThere;
+      const hadVoters = hasVoters(this.#world);
       const outcome = await node.readOnQuorum(key);
-      // Where there are no voters, only plain writes can be found.
-      if (!areKnown || !voters.areThere) return onAnswer?.({ outcome: 'undone' });
+      // Decisions may end together with a majority of the voters.
+      if (!hadVoters || !hasVoters(this.#world)) return onAnswer?.({ outcome: 'undone' });
       if (outcome.kind !== 'found' && outcome.kind !== 'absent') return onAnswer?.({ outcome: 'undone' });
       const entry = outcome.kind === 'found' ? outcome.entry : undefined;
       const found = entry && textOf(entry.bytes);
@@ -94,12 +112,17 @@ export class Contenders {
     this.#change(call, { value, ttlSeconds });
   }
 
-  #change({ node, key, needs, condition, onAnswer }: Call, write?: Written): void {
+  #begin({ node, key, needs }: Pick<Call, 'node' | 'key' | 'needs'>, write?: Written): Open<RegisterChange> {
     const operation: Open<RegisterChange> = {
       ...{ kind: 'change', key, node: node.id, invokedMs: this.#world.elapsedMs, completedMs: undefined },
       ...{ value: write?.value, lifetimeMs: (write?.ttlSeconds ?? 0) * 1000, needs, outcome: 'unknown' },
     };
     this.#operations.push(operation);
+    return operation;
+  }
+
+  #change({ node, key, needs, condition, onAnswer }: Call, write?: Written): void {
+    const operation = this.#begin({ node, key, needs }, write);
     const what = write === undefined ? 'deletion' : `write of ${write.value} for ${write.ttlSeconds} s`;
     this.#world.note('put', `${key} ${what} over ${typeof needs === 'string' ? needs : needs.value}`, node.id);
     const value = write && { bytes: Buffer.from(write.value), ttlSeconds: write.ttlSeconds };
@@ -151,6 +174,20 @@ const OUTCOMES: Readonly<Record<ChangeOutcome['kind'], RegisterChange['outcome']
   overloaded: 'undone',
   unknown: 'unknown',
 };
+
+const PLAIN_OUTCOMES: Readonly<Record<PutStatus, RegisterChange['outcome']>> = {
+  201: 'done',
+  202: 'unknown',
+  503: 'undone',
+  507: 'undone',
+};
+
+/** Whether a majority of the latest list of voters is running. The node that a client asks may not know that. */
+function hasVoters({ members }: World): boolean {
+  const lists = members.flatMap(({ core }) => core.gossip.voters.list ?? []);
+  const voters = lists.sort(compareLists).at(-1)?.voters ?? [];
+  return members.filter(({ self }) => isIn(voters, self)).length >= majorityOf(voters.length);
+}
 
 function presentOf(outcome: ChangeOutcome | undefined, write: Written | undefined): Answer['present'] {
   if (outcome?.kind === 'written') return { tag: entityTag(outcome.entry), value: write?.value };

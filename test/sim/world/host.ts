@@ -1,6 +1,7 @@
 import type { HostPort } from '../../../src/gossip/address.js';
 import type { Entry } from '../../../src/gossip/ports/store.js';
 import type { Version } from '../../../src/gossip/version.js';
+import { compareVersions } from '../../support/history/version-order.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
 import type { SimConnections } from './connections.js';
 import type { Listener, Machine } from './links.js';
@@ -52,6 +53,8 @@ export interface WriteOperation {
   status: PutStatus | undefined;
   /** What its origin stored; undefined for nodes of the old protocol, and before it was stored. */
   version: Version | undefined;
+  /** The versions of earlier attempts. The origin repeats a write that would be lost, but only while the client waits. */
+  readonly formerVersions: Version[];
   /** When the copy of its origin expires. */
   expiresAtMs: number | undefined;
 }
@@ -105,6 +108,7 @@ export class Clients {
       completedMs: undefined,
       status: undefined,
       version: undefined,
+      formerVersions: [],
       expiresAtMs: undefined,
     };
     this.writes.set(operation.value, operation);
@@ -128,7 +132,12 @@ export class Clients {
   /** A node stored an entry: of its own write this tells the version. */
   stored(host: SimHost, entry: Entry): void {
     const operation = this.writeOf(entry);
-    if (operation?.host !== host || operation.version !== undefined) return;
+    if (operation?.host !== host) return;
+    const { version, status, isConditional } = operation;
+    if (version !== undefined) {
+      if (isConditional || status !== undefined || compareVersions(entry.version, version) <= 0) return;
+      operation.formerVersions.push(version);
+    }
     operation.version = entry.version;
     operation.expiresAtMs = this.#clock.nowMs() + entry.ttlSeconds * 1000;
   }

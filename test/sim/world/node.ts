@@ -370,7 +370,7 @@ async function askMachine({ network, machine }: NodeParts, address: HostPort): P
   const storage = store && { storage: { ...store.held, maxBytes: store.maxBytes } };
   const lost = host instanceof SimNode ? host.core.gossip.members.dead().filter(({ verified }) => verified) : [];
   const known = { children, peers: host.peers, dead: lost.map(memberInfo) };
-  const waiting = host instanceof SimNode ? waitingOf(host.core) : {};
+  const waiting = host instanceof SimNode ? { ...waitingOf(host.core), voters: host.core.gossip.voters.report } : {};
   return { role: isTransient(host) ? 'transient' : 'substrate', ...known, ...storage, ...waiting };
 }
 

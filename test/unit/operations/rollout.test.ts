@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { RETURN_MS } from '../../../src/gossip/belonging/belonging.js';
 import { nextNode } from '../../../src/operations/rollout.js';
 
@@ -89,4 +89,37 @@ test('no at a removed node, which says what is to be done', () => {
 test('names who is the only one of its enclave', () => {
   const { ok, detail } = nextNode(three({ enclave: 'lab' }), []);
   expect([ok, detail]).toEqual([true, 'all 3 nodes are ready, but not c: it is the only one of enclave lab']);
+});
+
+describe('voters', () => {
+  const view = (running, parts = {}) => ({ list: 'x-0-4', seats: 3, running, canVote: true, ...parts });
+  const none = view([], { list: '', seats: 0, canVote: false });
+  const nextWith = (...views) =>
+    nextNode(
+      three().map((each, at) => ({ ...each, answer: { ...each.answer, ...(views[at] && { voters: views[at] }) } })),
+      [],
+    );
+  const [all, two, one] = [view(IDS), view(['a', 'b']), view(['a'], { seats: 1 })];
+
+  test.each([
+    ['the list names the process before its restart', [two, two, { ...two, canVote: false }]],
+    ['it has not heard of the list that names it', [all, all, none]],
+    ['it is still learning', [all, all, { ...all, canVote: false }]],
+  ])('no while a restarted node cannot vote, because %s', (_, views) => {
+    expect(nextWith(...views)).toEqual({ ok: false, detail: 'c does not vote on conditional writes yet' });
+  });
+
+  test('no while the list has yet to grow', () => {
+    expect(nextWith(one, none, none).ok).toBe(false);
+  });
+
+  test.each([
+    ['all can vote', [all, all, all]],
+    ['there are no voters to lose', [none, none, none]],
+    ['a voter runs an earlier release', [all, all, undefined]],
+    ['no node could take the free seat', [two, two, undefined]],
+    ['two nodes have one voter', [one, none, undefined]],
+  ])('yes if %s', (_, views) => {
+    expect(nextWith(...views).ok).toBe(true);
+  });
 });

@@ -28,11 +28,13 @@ afterEach(() => bench.gossip.stop());
 
 function open(options: ConstructorParameters<typeof GossipBench>[0] = {}): void {
   bench = new GossipBench(options);
+  vi.spyOn(bench.gossip.repair, 'hasCaughtUp', 'get').mockReturnValue(true);
   bench.transport.onAsk = (to, request) => outcomeOf(to.host.replace('.test', ''), request);
 }
 
 async function outcomeOf(from: string, request: ReplicaRequest): Promise<ReplicaOutcome> {
   const envelope = { from, instance: `${from}1`, sentMs: bench.clock.nowMs(), clusterMs: bench.clock.nowMs() };
+  if (request.op === 'voters') return { kind: 'ok', answer: { op: 'voters', isReady: false, gone: [], ...envelope } };
   if (request.op === 'give') {
     for (const each of request.entries) given.push([from, each]);
     return { kind: 'ok', answer: { op: 'give', taken: request.entries.length, ...envelope } };
@@ -359,5 +361,22 @@ describe('readQuorumSize', () => {
     [100, 100, 51],
   ])('of %i nodes with replication %i is %i', (replicas, replication, copies) => {
     expect(readQuorumSize(replicas, replication)).toBe(copies);
+  });
+});
+
+describe('a replica that is catching up', () => {
+  beforeEach(async () => {
+    await joined('a', 'b');
+    answers.set('a', { isCatchingUp: true });
+  });
+
+  it('counts once every live member has answered', async () => {
+    answers.set('b', { isCatchingUp: true });
+    expect(await read()).toEqual({ kind: 'absent' });
+  });
+
+  it('does not count while another member fails to answer', async () => {
+    answers.set('b', 'refused');
+    expect(await read()).toMatchObject({ kind: 'unreached', why: expect.stringContaining('catching up') });
   });
 });

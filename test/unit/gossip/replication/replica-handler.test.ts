@@ -32,7 +32,15 @@ describe('ReplicaHandler', () => {
   it('answer says which process of which node gave it', () => {
     expect(ask({ op: 'read', key: 'k' })).toEqual({
       kind: 'ok',
-      answer: { op: 'read', from: SELF.id, instance: SELF.instance, sentMs: nowMs(), clusterMs: nowMs() },
+      answer: {
+        op: 'read',
+        from: SELF.id,
+        instance: SELF.instance,
+        sentMs: nowMs(),
+        clusterMs: nowMs(),
+        replicas: 2,
+        isCatchingUp: true,
+      },
     });
   });
 

@@ -28,3 +28,19 @@ test('where voters remember as many keys as they can, further ones are refused a
   expect(await create('7')).toMatchObject({ kind: 'changed' });
   registers.stop();
 });
+
+test('a proposer asks for new promises if the list of voters changes before it asks them to accept', async () => {
+  const steps = [];
+  const polls = {
+    list: { number: 1 },
+    async ask({ kind }) {
+      steps.push(`${kind} under ${this.list.number}`);
+      if (steps.length === 1) this.list = { number: 2 };
+      return { kind: 'majority', told: [] };
+    },
+  };
+  const ports = { clock: new ClusterClock(new VirtualClock()), rng: new SeededRng(1) };
+  const decider = new Decider(ports, { id: 'a', instance: 'a' }, polls, 5000, () => undefined);
+  await decider.decide('k', { plan: () => ({ bytes: new Uint8Array(1), ttlSeconds: 1 }) });
+  expect(steps).toEqual(['prepare under 1', 'prepare under 2', 'accept under 2']);
+});

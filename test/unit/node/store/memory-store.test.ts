@@ -197,3 +197,71 @@ describe('sweeping', () => {
     expect(held()[0]).toBe(0);
   });
 });
+
+describe('a marker', () => {
+  const DAY_MS = 86_400_000;
+  let old: Entry;
+  let short: Entry;
+
+  beforeEach(() => {
+    old = make({ text: 'old', ttlSeconds: 86_400, version: at(1) });
+    short = make({ text: 'short', ttlSeconds: 5, version: at(2) });
+    store.start();
+  });
+
+  it.each([
+    ['first', () => [old, short]],
+    ['last', () => [short, old]],
+  ])('keeps out an older value that arrived %s, however many other keys expire', (_, order) => {
+    for (const each of order()) store.put(each);
+    clock.advance(10_000);
+    for (let i = 0; i <= MAX_EXPIRED_VERSIONS; i++) put({ key: `other${i}`, expiresAtMs: 1 });
+    clock.advance(DAY_MS - 11_000);
+    expect([store.put(old), read()]).toEqual(['stale', undefined]);
+  });
+
+  it('holds no bytes, is hidden from readers, and counts towards the cap until the older value would have expired', () => {
+    const removed: string[] = [];
+    store.observe({ stored: () => undefined, removed: (_, why) => removed.push(why) });
+    store.put(old);
+    store.put(short);
+    clock.advance(7000);
+    expect(store.record('k')).toMatchObject({ bytes: new Uint8Array(0), version: at(2), keptUntilMs: old.expiresAtMs });
+    expect([store.entry('k'), store.keys({}).keys]).toEqual([undefined, []]);
+    expect(store.held).toEqual({ values: 0, bytes: footprint(1, 0) });
+    clock.advance(DAY_MS);
+    expect([store.record('k'), held(), removed]).toEqual([undefined, [0, 0], ['expired']]);
+    expect(metrics.value('repram_store_expired_total')).toBe(1);
+  });
+
+  it('is passed on to the next value of its key', () => {
+    store.put(old);
+    store.put(short);
+    clock.advance(7000);
+    put({ text: 'next', ttlSeconds: 5, version: at(3) });
+    expect([read(), store.held.values]).toEqual(['next', 1]);
+    clock.advance(3_600_000);
+    expect(store.record('k')?.version).toEqual(at(3));
+  });
+
+  it('is not needed if each value outlives the one before', () => {
+    store.put(short);
+    clock.advance(1000);
+    put({ ttlSeconds: 5, version: at(3) });
+    clock.advance(7000);
+    expect(held()).toEqual([0, 0]);
+  });
+
+  it('of another replica is refused by a full store', () => {
+    open(1);
+    expect(store.put({ ...make({ text: '', expiresAtMs: 1 }), keptUntilMs: clock.nowMs() + DAY_MS })).toBe('full');
+  });
+
+  it('is made when an unknown older value shows up within the longest TTL', () => {
+    store = new MemoryStore({ clock, metrics: new ReadableMetrics(), log }, { maxBytes: 0 }, 86_400);
+    store.start();
+    store.put(short);
+    clock.advance(3_600_000);
+    expect([store.record('k'), store.put(old), store.record('k')?.version]).toEqual([undefined, 'stale', at(2)]);
+  });
+});

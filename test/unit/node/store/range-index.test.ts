@@ -100,10 +100,13 @@ describe('the entries of a leaf', () => {
     put(third, { ttlSeconds: 5 });
     expect(keysIn(leaf).sort()).toEqual([...keys].sort());
     clock.advance(5000);
-    expect(keysIn(leaf).sort()).toEqual([first, second, fourth].sort());
+    // The third has expired, and stays as a marker for as long as its first value would have lived.
+    expect(store.inventory.entries(leaf).find(({ key }) => key === third)?.bytes).toHaveLength(0);
     clock.advance(5000);
     store.inventory.root();
-    expect(keysIn(leaf).sort()).toEqual([second, fourth].sort());
+    expect(keysIn(leaf).sort()).toEqual([second, third, fourth].sort());
+    clock.advance(2000);
+    expect(keysIn(leaf)).toEqual([fourth]);
     clock.advance(60_000);
     store.inventory.root();
     expect(keysIn(leaf)).toEqual([]);

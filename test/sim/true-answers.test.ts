@@ -1,0 +1,192 @@
+import { beforeEach, describe, expect, test } from 'vitest';
+import { entityTag } from '../../src/node/store/entry-facts.js';
+import { textOf } from './world/host.js';
+import type { SimNode } from './world/node.js';
+import { at, Site } from './world/site.js';
+
+const DAY_S = 86_400;
+
+let site: Site;
+let nodes: SimNode[];
+
+beforeEach(() => {
+  site = new Site();
+});
+
+const optionsFor = (size: number, config = {}) => ({
+  seeds: Array.from({ length: size }, (_, index) => index + 1),
+  config: { minTtlSeconds: 1, ...config },
+});
+
+async function startCluster(size: number): Promise<void> {
+  nodes = await site.startAll('n', optionsFor(size).seeds, () => optionsFor(size));
+}
+
+async function startLaptop(): Promise<SimNode> {
+  const laptop = site.start('laptop', 9, optionsFor(3, { inbound: 'false' }));
+  await site.run(2);
+  return laptop;
+}
+
+const node = (number: number) => nodes[number - 1] as SimNode;
+
+function crash(number: number): void {
+  site.world.kill(node(number));
+  nodes[number - 1] = site.start(`n${number}`, number, optionsFor(nodes.length));
+}
+
+const put = (through: SimNode, key: string, text: string, ttlSeconds = 600) =>
+  through.put(key, Buffer.from(text), ttlSeconds);
+
+const write = (through: SimNode, key: string, text: string, condition = { ifNoneMatch: '*' }) =>
+  through.core.gossip.conditional.write(key, Buffer.from(text), 50, condition);
+
+/** The value, or `absent` for a 404 and `unreached` for a 503. */
+async function read(through: SimNode, key: string): Promise<string> {
+  const outcome = await site.result(through.readOnQuorum(key));
+  return outcome.kind === 'found' ? textOf(outcome.entry.bytes) : outcome.kind;
+}
+
+async function readsFor(ms: number, through: SimNode, key: string): Promise<string[]> {
+  const answers = new Set<string>();
+  for (const endMs = site.world.elapsedMs + ms; site.world.elapsedMs < endMs; await site.world.run(5)) {
+    answers.add(await read(through, key));
+  }
+  return [...answers];
+}
+
+describe('a quorum read at a node that has just restarted', () => {
+  test('finds a value that was decided and never spread', async () => {
+    await startCluster(3);
+    expect((await site.result(write(node(1), 'k', 'decided'))).kind).toBe('written');
+    crash(1);
+    expect((await readsFor(1500, node(1), 'k')).filter((answer) => answer !== 'unreached')).toEqual(['decided']);
+  });
+
+  test('is refused while the only other holder of a plain write is paused', async () => {
+    await startCluster(5);
+    site.cut([1, 2]);
+    expect(await site.result(put(node(1), 'k', 'plain'))).toBe(201);
+    site.world.stall(node(2), 3000);
+    crash(1);
+    site.heal();
+    expect((await readsFor(4000, node(1), 'k')).filter((answer) => answer !== 'unreached')).toEqual(['plain']);
+  });
+
+  test('counts the replicas that died before its start', async () => {
+    await startCluster(5);
+    await site.result(put(node(1), 'k', 'previous'));
+    site.cut([2, 5]);
+    await site.run(20);
+    crash(1);
+    await site.run(5);
+    expect(node(1).core.gossip.members.replicaCount()).toBe(3);
+    expect(await site.result(put(node(5), 'k', 'new'))).toBe(201);
+    // Whatever the voters say, the replicas that this node knows aren't enough.
+    node(1).core.gossip.conditional.recall = () => Promise.resolve(undefined);
+    expect(await read(node(1), 'k')).toBe('unreached');
+  });
+});
+
+/** The second one is refused as stale. */
+test.each([
+  [3000, 201, 'new'],
+  [3_600_000, 202, 'previous'],
+])(
+  'a write through a returning node whose clock is %i ms behind gets %i, and reads find %s',
+  async (ms, expected, value) => {
+    await startCluster(5);
+    site.cut([5]);
+    site.world.jumpClock(node(1), ms);
+    crash(1);
+    await site.run(1);
+    expect(await site.result(put(node(2), 'k', 'previous'))).toBe(201);
+    await site.run(0.5);
+    const status = put(node(5), 'k', 'new');
+    site.heal();
+    expect([await site.result(status), await read(node(3), 'k')]).toEqual([expected, value]);
+  },
+);
+
+describe('a plain write that overlaps a conditional one', () => {
+  test.each(['member', 'laptop'])('through a %s is never lost', async (kind) => {
+    await startCluster(3);
+    const writer = kind === 'laptop' ? await startLaptop() : node(2);
+    site.world.network.setBase({ delay: { kind: 'uniform', minMs: 0.5, maxMs: 5 } });
+    const outcomes = new Set<string>();
+    for (let round = 0; round < 60; round++) {
+      const key = `k${round}`;
+      const first = await site.result(write(node(1), key, 'first'));
+      const plain = put(writer, key, 'plain');
+      await site.world.run(round % 4);
+      const replaced = write(node(3), key, 'conditional', { ifMatch: entityTag(first.entry) });
+      const [status, { kind: outcome }] = await site.result(Promise.all([plain, replaced]));
+      outcomes.add(`${status} ${outcome} ${await read(node(1), key)}`);
+    }
+    expect([...outcomes].sort()).toEqual(['201 unmet plain', '201 written plain']);
+    expect(writer.metrics.value('repram_writes_rewritten_total')).toBeGreaterThan(0);
+  });
+
+  test('does not keep the voters busy with the plain writes after it', async () => {
+    await startCluster(3);
+    site.world.network.setBase({ delay: { kind: 'uniform', minMs: 0.5, maxMs: 5 } });
+    const votes = () => nodes.map(({ metrics }) => metrics.value('repram_replica_questions_total', { op: 'vote' }));
+    const writeOften = async (through: SimNode) => {
+      for (let count = 0; count < 30; count++) expect(await put(through, 'hot', 'plain')).toBe(201);
+    };
+    const burst = () => Promise.all([...nodes, ...nodes, ...nodes].map(writeOften));
+    await site.result(Promise.all([burst(), write(node(1), 'hot', 'conditional')]));
+    const before = votes();
+    await site.result(burst());
+    expect(votes()).toEqual(before);
+  });
+});
+
+describe('a value that was replaced while a laptop held it offline', () => {
+  async function stopAndStart(number: number): Promise<void> {
+    await site.stop(node(number));
+    nodes[number - 1] = site.start(`n${number}`, number, optionsFor(3));
+  }
+
+  test.each([
+    ['crashed before the new value expired', crash, 100],
+    ['crashed after that', crash, 1],
+    ['been restarted in order', stopAndStart, 1],
+  ])('stays away after every member has %s', async (_, restart, ttlSeconds) => {
+    await startCluster(3);
+    const laptop = await startLaptop();
+    for (const key of ['overwritten', 'deleted']) await site.result(put(node(1), key, 'old', DAY_S));
+    await site.run(1);
+    expect(site.holders('deleted')).toBe('laptop n1 n2 n3');
+    site.cut([9]);
+    for (const key of ['overwritten', 'deleted']) await site.result(put(node(1), key, 'new', ttlSeconds));
+    await site.result(node(2).core.gossip.conditional.delete('deleted'));
+    for (const number of [1, 2, 3]) {
+      await site.run(5);
+      await restart(number);
+    }
+    await site.run(200);
+    site.heal();
+    await site.run(30);
+    expect([site.holders('overwritten'), site.holders('deleted')]).toEqual(['', '']);
+    expect(await read(laptop, 'overwritten')).toBe('absent');
+  });
+
+  test('stays away after the only member has handed over to a new one', async () => {
+    const only = site.start('n1', 1, { config: { minTtlSeconds: 1 } });
+    await site.run(3);
+    await startLaptop();
+    await site.result(put(only, 'k', 'old', DAY_S));
+    await site.run(1);
+    site.cut([9]);
+    await site.result(put(only, 'k', 'new', 1));
+    await site.run(100);
+    const successor = site.start('n2', 2, { seeds: [at(1)] });
+    await site.run(1);
+    await site.stop(only);
+    expect([only.leftBehind, successor.core.store.held.values]).toEqual([0, 0]);
+    site.heal();
+    await site.run(30);
+    expect(site.holders('k')).toBe('');
+  });
+});
