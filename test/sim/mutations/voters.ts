@@ -4,9 +4,13 @@ import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer
 import { Polls } from '../../../src/gossip/voting/polls.js';
 import { Registers } from '../../../src/gossip/voting/registers.js';
 import { Succession } from '../../../src/gossip/voting/succession.js';
+import { VoterKeeper } from '../../../src/gossip/voting/voter-keeper.js';
+import { ExpiredVersions } from '../../../src/node/store/expiry.js';
+import { Slots } from '../../../src/node/store/slots.js';
 import { INVARIANTS } from '../oracle/invariant.js';
+import { NEXT_IS_SAFE } from '../scenarios/histories.js';
 import type { Mutation } from './mutations.js';
-import { getter, method } from './patch.js';
+import { both, getter, method } from './patch.js';
 
 const caughtBy = INVARIANTS.registers;
 
@@ -66,5 +70,32 @@ export const VOTERS: readonly Mutation[] = [
     caughtBy,
     scenario: 'claims',
     plant: getter(ClaimsMemory, 'leftMs', () => 0),
+  },
+  {
+    name: 'unknown-voters-are-taken-for-none',
+    caughtBy,
+    scenario: 'histories',
+    plant: method(VoterKeeper, 'search', ({ areThere }) => Promise.resolve(areThere ? 'found' : 'none')),
+  },
+  {
+    name: 'voters-let-conditions-overtake-plain-writes',
+    caughtBy,
+    scenario: 'histories',
+    plant: method(Registers, 'mayOvertake', () => false),
+  },
+  {
+    name: 'expired-versions-are-forgotten',
+    caughtBy,
+    scenario: 'histories',
+    plant: both(
+      method(Slots, 'extend', () => undefined),
+      method(ExpiredVersions, 'add', () => undefined),
+    ),
+  },
+  {
+    name: 'next-ignores-the-voters',
+    caughtBy: NEXT_IS_SAFE,
+    scenario: 'histories',
+    plant: getter(VoterKeeper, 'report', () => ({ list: '', seats: 0, running: [], canVote: false })),
   },
 ];

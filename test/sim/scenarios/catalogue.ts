@@ -4,6 +4,7 @@ import { crashOfEach, majorityCrash, restartStorm, returnBehind, returnCollides,
 import { mixed, rough } from './drawn.js';
 import { cleanStart, enclaves, fullStorage, joinStorm } from './gatherings.js';
 import { healing } from './healing.js';
+import { histories } from './histories.js';
 import { lossyWrites } from './lossy-writes.js';
 import { moves } from './moves.js';
 import { oldAndNew, oldStorm } from './old-nodes.js';
@@ -83,7 +84,7 @@ const SCRIPTED: readonly Scenario[] = [
 const TREE: readonly Scenario[] = [treeLosses, treeCrowd, treeFaults, treeRough, treeAbroad];
 
 /** Those that are another one with each seed. */
-export const DRAWN: readonly Scenario[] = [mixed, rough, rootLists, healing, moves, ...CLAIMS];
+export const DRAWN: readonly Scenario[] = [mixed, rough, rootLists, healing, moves, ...CLAIMS, histories];
 
 /** Those that take half a minute: they are left to the soak, and to whoever changes what they are about. */
 const SLOW: readonly Scenario[] = [

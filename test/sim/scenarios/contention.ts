@@ -2,17 +2,24 @@ import { type Rng, randomInt } from '../../../src/gossip/ports/ports.js';
 import type { Answer, Named } from '../world/contenders.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
-import { arrivalMs, chance, pick, wholeBetween } from './drawn.js';
+import { arrivalMs, between, chance, pick, wholeBetween } from './drawn.js';
 
 interface ContentionOptions {
   /** Whom clients talk to, asked for each request. */
   readonly nodes: () => readonly SimNode[];
   readonly clients: number;
   readonly keys: number;
+  /** Clients move on to fresh keys this often, which keeps each history short. Default: never. */
+  readonly freshKeysMs?: number;
+  /** Share of the requests that a plain write of the same key overlaps. Only keys with an odd number get any. */
+  readonly plainShare?: number;
 }
 
 /** Requests of one client, on average. */
 const PER_SECOND = 2;
+
+/** Overlapping requests start within this time of each other. */
+const OVERLAP_MS = 3;
 
 /** What a client knows of a key. */
 interface Known {
@@ -57,7 +64,16 @@ export class Contention {
   }
 
   #request(rng: Rng, known: Map<string, Known>): void {
-    const key = `default/claim${randomInt(rng, this.#options.keys)}`;
+    const { keys, freshKeysMs = Infinity, plainShare } = this.#options;
+    const number = randomInt(rng, keys) + keys * Math.floor(this.#world.elapsedMs / freshKeysMs);
+    const isMixed = plainShare !== undefined && number % 2 === 1;
+    const key = `default/${isMixed ? 'mixed' : 'claim'}${number}`;
+    if (!isMixed || !chance(rng, plainShare)) return this.#ask(rng, key, known);
+    this.#world.after(between(rng, 0, OVERLAP_MS), () => this.#put(rng, key));
+    this.#world.after(between(rng, 0, OVERLAP_MS), () => this.#ask(rng, key, known));
+  }
+
+  #ask(rng: Rng, key: string, known: Map<string, Known>): void {
     const state = known.get(key) ?? {};
     known.set(key, state);
     const times = chance(rng, 0.15) ? 2 : 1;
@@ -66,6 +82,12 @@ export class Contention {
       const node = pick(rng, this.#options.nodes());
       if (node !== undefined) act(node);
     }
+  }
+
+  #put(rng: Rng, key: string): void {
+    const ttlSeconds = chance(rng, 0.5) ? 600 : wholeBetween(rng, 1, 10);
+    const node = pick(rng, this.#options.nodes());
+    if (node !== undefined) this.#world.contenders.put(node, key, ttlSeconds);
   }
 
   #draw(rng: Rng, key: string, state: Known): (node: SimNode) => void {
