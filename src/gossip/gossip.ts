@@ -155,7 +155,7 @@ export class Gossip {
       belonging,
       this.repair,
       { timeoutMs, maxSeconds: options.ttl.maxSeconds, tagOf: options.tagOf, claimsFile: options.claimsFile },
-      (entry) => this.writer.spread(entry),
+      (entry, isOnlyCopy) => this.writer.spread(entry, isOnlyCopy),
     );
     this.conditional = voting.writer;
     this.voters = voting.keeper;
@@ -163,7 +163,7 @@ export class Gossip {
     const quorum = { replication: options.replication, timeoutMs };
     this.reader = new QuorumReader(ports, quorum, members, client, applier, this.conditional, belonging, this.repair);
     this.receiver = new Receiver(ports, peers, applier, voting.registers);
-    this.#spreader = new Spreader(ports, peers, this.repair, quorum);
+    this.#spreader = new Spreader(ports, peers, this.repair, this.voters, quorum);
     this.writer = new Writer(ports, options, peers, applier, this.repair, this.#spreader, belonging, this.conditional);
     this.proxyWriter = new ProxyWriter(ports, peers, applier, this.#spreader, quorum);
 

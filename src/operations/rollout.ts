@@ -83,10 +83,11 @@ function shortage({ id, enclave, answer }: NodeReport, here: readonly NodeReport
 function votersObjection({ id, enclave, answer }: NodeReport, here: readonly NodeReport[]): string | undefined {
   if (!answer?.voters?.running.includes(id)) return undefined;
   const { list, seats, running } = answer.voters;
-  const able = here.filter((node) => node.enclave === enclave && node.answer?.voters !== undefined);
+  const reporting = here.filter((node) => node.enclave === enclave && node.answer?.voters !== undefined);
   const votes = ({ answer: other }: NodeReport): boolean => other?.voters?.list === list && other.voters.canVote;
-  const learning = able.find((node) => running.includes(node.id) && !votes(node));
-  const spares = able.filter((node) => !running.includes(node.id));
+  const learning = reporting.find((node) => running.includes(node.id) && !votes(node));
+  const spares = reporting.filter((node) => !running.includes(node.id));
+  // A seat is free if its process has ended, or if the list has yet to grow.
   const hasFreeSeat = running.length < Math.max(seats, votersFor(running.length + spares.length));
   const awaited = learning ?? (hasFreeSeat ? spares[0] : undefined);
   return awaited && `${awaited.id} does not vote on conditional writes yet`;

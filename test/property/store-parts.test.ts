@@ -40,6 +40,9 @@ const writes = fc.array(
   { maxLength: 60 },
 );
 
+const hashedOrigin = ({ version, expiresAtMs, keptUntilMs = 0 }) =>
+  version.origin + (keptUntilMs - expiresAtMs >= 1000 ? '+' : '');
+
 describe('the digests that are kept', () => {
   test.prop([writes])('are those of what is held, whatever was written, overwritten and expired', (steps) => {
     const clock = new VirtualClock();
@@ -56,10 +59,11 @@ describe('the digests that are kept', () => {
     clock.advance(999 - (clock.nowMs() % 1000));
     const expected = new Uint32Array(2 * BRANCHES * LEAVES_PER_BRANCH);
     const hash = new EntryHash();
-    const held = [...keys].flatMap((key) => store.record(key) ?? []);
+    const held = [...keys].flatMap((key) => store.entryOrMarker(key) ?? []);
     clock.advance(1);
-    for (const { key, version } of held) {
-      const { leaf, high, low } = hash.take(key).mix(version.ms, version.logical, version.origin);
+    for (const each of held) {
+      const { key, version } = each;
+      const { leaf, high, low } = hash.take(key).mix(version.ms, version.logical, hashedOrigin(each));
       expected[2 * leaf] = (expected[2 * leaf] ?? 0) ^ high;
       expected[2 * leaf + 1] = (expected[2 * leaf + 1] ?? 0) ^ low;
     }

@@ -5,6 +5,7 @@ import type { SimNode } from './world/node.js';
 import { at, Site } from './world/site.js';
 
 const DAY_S = 86_400;
+const SLOW_REPAIR = { repairBandwidth: 50_000 };
 
 let site: Site;
 let nodes: SimNode[];
@@ -26,6 +27,11 @@ async function startLaptop(): Promise<SimNode> {
   const laptop = site.start('laptop', 9, optionsFor(3, { inbound: 'false' }));
   await site.run(2);
   return laptop;
+}
+
+/** Enough for a node with `SLOW_REPAIR` to catch up for about 10 s. */
+async function fill(through: SimNode): Promise<void> {
+  for (let count = 0; count < 50; count++) await site.result(through.put(`big${count}`, Buffer.alloc(10_000), 3600));
 }
 
 const node = (number: number) => nodes[number - 1] as SimNode;
@@ -62,6 +68,16 @@ describe('a quorum read at a node that has just restarted', () => {
     crash(1);
     expect((await readsFor(1500, node(1), 'k')).filter((answer) => answer !== 'unreached')).toEqual(['decided']);
   });
+
+  test.each([1, 2])(
+    'finds a decided value in an enclave of two, whether node %i was its voter or not',
+    async (number) => {
+      await startCluster(2);
+      expect((await site.result(write(node(number), 'k', 'decided'))).kind).toBe('written');
+      crash(number);
+      expect((await readsFor(1500, node(number), 'k')).filter((answer) => answer !== 'unreached')).toEqual(['decided']);
+    },
+  );
 
   test('is refused while the only other holder of a plain write is paused', async () => {
     await startCluster(5);
@@ -109,22 +125,50 @@ test.each([
 );
 
 describe('a plain write that overlaps a conditional one', () => {
+  /** The outcomes of all rounds in which the condition didn't simply fail. */
+  async function race(plainly: SimNode, conditionally: SimNode): Promise<string[]> {
+    site.world.network.setBase({ delay: { kind: 'uniform', minMs: 0.5, maxMs: 5 } });
+    const outcomes = new Set<string>();
+    for (let round = 0; round < 40; round++) {
+      const key = `${plainly.id}-${round}`;
+      const first = await site.result(write(conditionally, key, 'first'));
+      await site.world.run(10 * (round % 2));
+      const plain = put(plainly, key, 'plain');
+      await site.world.run(round % 3);
+      const replaced = write(conditionally, key, 'conditional', { ifMatch: entityTag(first.entry) });
+      const [status, { kind }] = await site.result(Promise.all([plain, replaced]));
+      outcomes.add(`${status} ${kind} ${await read(node(1), key)}`);
+    }
+    outcomes.delete('201 unmet plain');
+    return [...outcomes];
+  }
+
   test.each(['member', 'laptop'])('through a %s is never lost', async (kind) => {
     await startCluster(3);
     const writer = kind === 'laptop' ? await startLaptop() : node(2);
-    site.world.network.setBase({ delay: { kind: 'uniform', minMs: 0.5, maxMs: 5 } });
-    const outcomes = new Set<string>();
-    for (let round = 0; round < 60; round++) {
-      const key = `k${round}`;
-      const first = await site.result(write(node(1), key, 'first'));
-      const plain = put(writer, key, 'plain');
-      await site.world.run(round % 4);
-      const replaced = write(node(3), key, 'conditional', { ifMatch: entityTag(first.entry) });
-      const [status, { kind: outcome }] = await site.result(Promise.all([plain, replaced]));
-      outcomes.add(`${status} ${outcome} ${await read(node(1), key)}`);
-    }
-    expect([...outcomes].sort()).toEqual(['201 unmet plain', '201 written plain']);
+    expect(await race(writer, node(3))).toEqual(['201 written plain']);
     expect(writer.metrics.value('repram_writes_rewritten_total')).toBeGreaterThan(0);
+  });
+
+  test('is never lost while a restarted node catches up, and only one node votes', async () => {
+    await startCluster(3);
+    await fill(node(1));
+    await site.stop(node(3));
+    nodes[2] = site.start('n3', 3, optionsFor(3, SLOW_REPAIR));
+    await site.run(2);
+    const outcomes = [...(await race(node(1), node(2))), ...(await race(node(2), node(1)))];
+    expect(new Set(outcomes)).toEqual(new Set(['201 written plain']));
+    expect(node(1).metrics.value('repram_voters')).toBe(1);
+  });
+
+  test('shares its check with the other plain writes of the key', async () => {
+    await startCluster(3);
+    site.world.network.setBase({ delay: { kind: 'uniform', minMs: 8, maxMs: 12 } });
+    void write(node(1), 'hot', 'conditional');
+    const startMs = site.world.elapsedMs;
+    const statuses = await site.result(Promise.all(Array.from({ length: 60 }, () => put(node(2), 'hot', 'plain'))));
+    expect(site.world.elapsedMs - startMs).toBeLessThan(500);
+    expect(new Set(statuses)).toEqual(new Set([201]));
   });
 
   test('does not keep the voters busy with the plain writes after it', async () => {
@@ -140,6 +184,16 @@ describe('a plain write that overlaps a conditional one', () => {
     await site.result(burst());
     expect(votes()).toEqual(before);
   });
+});
+
+test('the only voter hands its seat to a node that is still catching up', async () => {
+  const only = site.start('n1', 1);
+  await site.run(5);
+  await fill(only);
+  const successor = site.start('n2', 2, { seeds: [1], config: { repairBandwidth: 100_000 } });
+  await site.run(1);
+  await site.stop(only);
+  expect((await site.result(write(successor, 'k', 'decided'))).kind).toBe('written');
 });
 
 describe('a value that was replaced while a laptop held it offline', () => {
@@ -170,6 +224,30 @@ describe('a value that was replaced while a laptop held it offline', () => {
     await site.run(30);
     expect([site.holders('overwritten'), site.holders('deleted')]).toEqual(['', '']);
     expect(await read(laptop, 'overwritten')).toBe('absent');
+  });
+
+  test('stays away although restarted members get its key by writes, and never by repair', async () => {
+    await startCluster(3);
+    await startLaptop();
+    await site.result(put(node(1), 'k', 'old', DAY_S));
+    await site.run(1);
+    site.cut([9]);
+    for (const number of [1, 2, 3]) {
+      await site.result(put(node(number), 'k', 'new', 30));
+      crash(number);
+      for (let count = 0; count < 100; count++) {
+        void put(node((number % 3) + 1), 'k', 'new', 30);
+        await site.world.run(20);
+      }
+    }
+    await site.run(40);
+    for (const number of [1, 2, 3]) {
+      crash(number);
+      await site.run(3);
+    }
+    site.heal();
+    await site.run(30);
+    expect(site.holders('k')).toBe('');
   });
 
   test('stays away after the only member has handed over to a new one', async () => {

@@ -82,7 +82,7 @@ const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
   optionalVersions.map((version) => ({ op: 'read', ...(version && { version }) }) as const),
   fc.nat().map((replicas) => ({ op: 'read', replicas, isCatchingUp: true }) as const),
   fc.array(versions, { maxLength: 9 }).map((lineage) => ({ op: 'read', lineage }) as const),
-  heldKeys.map((item) => ({ op: 'list', items: [{ ...item, isMarker: true }] }) as const),
+  heldKeys.map((item) => ({ op: 'list', items: [{ ...item, keptMs: 5000 }] }) as const),
   fc.nat(16_384).map((taken) => ({ op: 'give', taken }) as const),
   expiredLists.map((expired) => ({ op: 'give', taken: 1, expired }) as const),
   fc

@@ -80,7 +80,7 @@ export interface Store {
   /** What replicas move: the value, or its deletion. */
   entry(key: string): Entry | undefined;
   /** What repair moves: the entry, or its marker. */
-  record(key: string): Entry | undefined;
+  entryOrMarker(key: string): Entry | undefined;
   /** An older version of the key may live until `untilMs` on another replica, so `lastVersion` must last that long. */
   keepVersion(key: string, untilMs: number): void;
   /** The version of the key that has expired here, for as long as it is remembered, where nothing newer is held. */

@@ -221,6 +221,7 @@ export class AntiEntropySession {
       if (answer === undefined) return false;
       const { items, cursor } = answer;
       if (cursor !== undefined && !leadsOn(leaves, cursor, from)) return false;
+      this.#local.keepVersions(items);
       this.#addPage(diff, items, this.#heldUpTo(cursor, leaves, from));
       from = cursor;
       const { wanted, given, expired } = diff;
@@ -273,7 +274,7 @@ export class AntiEntropySession {
   }
 
   async #give(keys: readonly string[]): Promise<boolean> {
-    const held = (key: string): readonly Entry[] => [this.#store.record(key) ?? []].flat();
+    const held = (key: string): readonly Entry[] => [this.#store.entryOrMarker(key) ?? []].flat();
     let left = keys.length;
     for (const batch of batches(keys, (key) => costOf(held(key)))) {
       const entries = batch.flatMap(held);
@@ -345,15 +346,13 @@ class Selection {
   }
 
   /** Whether this node lacks what the other holds. */
-  wants({ key, version, bytes, gone, isMarker }: HeldKey): boolean {
+  wants({ key, version, bytes, gone }: HeldKey): boolean {
     if (this.#only === 'give') return false;
-    const held = this.#store.record(key);
+    const held = this.#store.entryOrMarker(key);
     if (gone && held === undefined) return false;
     const known = this.#store.lastVersion(key);
-    const order = known === undefined ? 1 : compareVersions(version, known);
-    // This node may have let the same version expire without knowing that it needs a marker.
-    const lacks = order > 0 || (order === 0 && isMarker && held === undefined);
-    if (!lacks || !this.isSettled(version)) return false;
+    const isNewer = known === undefined || compareVersions(version, known) > 0;
+    if (!isNewer || !this.isSettled(version)) return false;
     const fits = this.#fits(bytes, this.#store.capacity + (held?.bytes.byteLength ?? 0));
     if (!fits) this.unheld++;
     return fits;

@@ -1,11 +1,11 @@
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Counter, Metrics } from '../ports/ports.js';
+import type { Clock, Counter, Metrics } from '../ports/ports.js';
 import { type Entry, endOf, type PutOutcome, type Store } from '../ports/store.js';
 import { compareVersions } from '../version.js';
 import { MAX_VALUE_BYTES } from '../wire/limits.js';
 import { Bandwidth } from './bandwidth.js';
 import type { TtlRange } from './receiver.js';
-import type { ExpiredKey, KeyVersion, Terms } from './requests.js';
+import type { ExpiredKey, HeldKey, KeyVersion, Terms } from './requests.js';
 
 /**
  * Most bytes that repair puts into one request or answer, by `entryCost`; a single larger entry travels alone.
@@ -35,6 +35,7 @@ export interface LocalReplicaOptions {
 /** What this node holds, as repair sees it: what it takes from others, and how fast entries come and go. */
 export class LocalReplica {
   readonly store: Store;
+  readonly #clock: Clock;
   readonly #merge: MergeEntry;
   readonly #ttl: TtlRange;
   readonly #inbound: Bandwidth;
@@ -48,6 +49,7 @@ export class LocalReplica {
     { ttl, repairBandwidth }: LocalReplicaOptions,
   ) {
     this.store = ports.store;
+    this.#clock = ports.clock;
     this.#merge = merge;
     this.#ttl = ttl;
     this.#inbound = new Bandwidth(ports.clock, repairBandwidth, WARM_UP_MS);
@@ -88,6 +90,14 @@ export class LocalReplica {
   async gave(entries: readonly Entry[], stored: number, signal: AbortSignal): Promise<void> {
     count(this.#given, entries, stored);
     await this.#outbound.take(costOf(entries), signal);
+  }
+
+  /** Learns which keys need a marker. Writes don't say so, and this node may never have held the older value. */
+  keepVersions(held: readonly HeldKey[]): void {
+    for (const { key, keptMs } of held) {
+      if (keptMs !== undefined)
+        this.store.keepVersion(key, this.#clock.nowMs() + Math.min(keptMs, this.#ttl.maxSeconds * 1000));
+    }
   }
 
   /** Newer versions that have expired here, of what another replica holds. It has to be told of them. */

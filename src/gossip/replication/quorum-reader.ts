@@ -36,7 +36,7 @@ type Known = Extract<ReadOutcome, { readonly kind: 'found' | 'absent' }>;
 /** Knows what voters have decided. */
 export type Decisions = Pick<ConditionalWriter, 'recall'>;
 
-type Settling = Pick<Belonging, 'arrival' | 'mayBeAlone' | 'isSettled' | 'settled'>;
+type Arrival = Pick<Belonging, 'arrival' | 'mayBeAlone' | 'isSettled' | 'settled'>;
 
 /** A read under way. */
 interface Round {
@@ -70,7 +70,7 @@ export class QuorumReader {
   readonly #client: ReplicaClient;
   readonly #applier: Applier;
   readonly #decisions: Decisions;
-  readonly #belonging: Settling;
+  readonly #belonging: Arrival;
   readonly #progress: Pick<Repair, 'hasCaughtUp'>;
   readonly #outcomes: Readonly<Record<ReadOutcome['kind'], Counter>>;
   readonly #repaired: Counter;
@@ -87,7 +87,7 @@ export class QuorumReader {
     client: ReplicaClient,
     applier: Applier,
     decisions: Decisions,
-    belonging: Settling,
+    belonging: Arrival,
     progress: Pick<Repair, 'hasCaughtUp'>,
   ) {
     this.#progress = progress;
@@ -210,13 +210,14 @@ export class QuorumReader {
     for (let member = waiting.pop(); member !== undefined; member = waiting.pop()) {
       const hasAnswered = await this.#askMember(round, member);
       round.hasGaps ||= !hasAnswered;
-      if (hasAnswered && reading.complete + round.open > round.needed) break;
+      const otherQuestions = round.open - 1;
+      if (hasAnswered && reading.caughtUp + otherQuestions >= round.needed) break;
     }
     round.open--;
     const { needed, open, hasGaps } = round;
-    const { complete, answered } = reading;
+    const { caughtUp, answered } = reading;
     const haveAllAnswered = open === 0 && waiting.length === 0 && !hasGaps;
-    if (complete >= needed || (haveAllAnswered && answered >= needed)) round.settle(undefined);
+    if (caughtUp >= needed || (haveAllAnswered && answered >= needed)) round.settle(undefined);
     else if (answered + open + waiting.length < needed) round.settle({ kind: 'unreached', answered, needed });
     else if (open === 0) round.settle({ kind: 'unreached', answered, needed, why: CATCHING_UP });
   }
@@ -280,7 +281,7 @@ function stillAlive(entry: Entry | undefined, nowMs: number): Entry | undefined 
 class Reading {
   readonly #own: Version | undefined;
   readonly #ownCopies: 0 | 1;
-  #complete: number;
+  #caughtUp: number;
   /** The newest version that any replica knows so far, and its entry if another replica gave it. */
   #newest: Version | undefined;
   #entry: Entry | undefined;
@@ -293,7 +294,7 @@ class Reading {
    * @param ownCopies whether this node itself counts
    */
   constructor(own: Version | undefined, ownCopies: 0 | 1, hasCaughtUp: boolean) {
-    this.#complete = hasCaughtUp ? ownCopies : 0;
+    this.#caughtUp = hasCaughtUp ? ownCopies : 0;
     this.#own = own;
     this.#ownCopies = ownCopies;
     this.#newest = own;
@@ -305,8 +306,8 @@ class Reading {
   }
 
   /** How many of them have caught up since their start. */
-  get complete(): number {
-    return this.#complete;
+  get caughtUp(): number {
+    return this.#caughtUp;
   }
 
   get newest(): Version | undefined {
@@ -335,7 +336,7 @@ class Reading {
   }
 
   add(member: Member, { entry, version: known, expiredMs, isCatchingUp }: ReplicaReply<'read'>): void {
-    if (!isCatchingUp) this.#complete++;
+    if (!isCatchingUp) this.#caughtUp++;
     const version = entry?.version ?? known;
     this.#copies.push({ member, version });
     if (version === undefined) return;

@@ -92,19 +92,15 @@ export class Applier {
   merge(entry: Entry): PutOutcome {
     const known = this.#store.lastVersion(entry.key);
     const order = known === undefined ? 1 : compareVersions(entry.version, known);
-    if (order <= 0) return this.#keepVersion(this.#bounded(entry), order < 0);
+    if (order <= 0) {
+      const bounded = this.#bounded(entry);
+      this.#store.keepVersion(entry.key, order < 0 ? endOf(bounded) : (bounded.keptUntilMs ?? 0));
+      return 'stale';
+    }
     const applied = this.apply(entry);
-    const outcome = applied === 'expired' && this.#store.record(entry.key) !== undefined ? 'stored' : applied;
+    const outcome = applied === 'expired' && this.#store.entryOrMarker(entry.key) !== undefined ? 'stored' : applied;
     if (outcome === 'stored') this.#merged.inc();
     return outcome;
-  }
-
-  #keepVersion(entry: Entry, isOlder: boolean): PutOutcome {
-    const untilMs = isOlder ? endOf(entry) : entry.keptUntilMs;
-    if (untilMs === undefined) return 'stale';
-    const wasKept = this.#store.record(entry.key) !== undefined;
-    this.#store.keepVersion(entry.key, untilMs);
-    return isOlder || wasKept || this.#store.record(entry.key) === undefined ? 'stale' : 'stored';
   }
 
   /**

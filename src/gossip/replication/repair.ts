@@ -98,7 +98,7 @@ export class Repair {
     return this.#antiEntropy.catchUp;
   }
 
-  /** Until then, this node may lack writes that its previous process acknowledged. */
+  /** False while this node may still lack writes that its previous process acknowledged. */
   get hasCaughtUp(): boolean {
     return this.catchUp.kind === 'over';
   }

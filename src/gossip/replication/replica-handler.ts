@@ -222,10 +222,10 @@ export class RepairAnswers {
     const { entries, next } = this.#page(question, ({ key }) => LISTED_COST + key.length);
     const nowMs = this.#clock.nowMs();
     const items = entries.map((entry): HeldKey => {
-      const { key, version, bytes, expiresAtMs } = entry;
+      const { key, version, bytes, keptUntilMs } = entry;
       const held = { key, version, bytes: bytes.byteLength };
       if (!livesUnder(question, entry, nowMs)) return { ...held, gone: true };
-      return nowMs < expiresAtMs ? held : { ...held, isMarker: true };
+      return keptUntilMs === undefined ? held : { ...held, keptMs: keptUntilMs - nowMs };
     });
     return { op: 'list', items, ...next };
   }
@@ -235,7 +235,7 @@ export class RepairAnswers {
     const entries: Entry[] = [];
     let bytes = 0;
     for (const key of keys) {
-      const entry = this.#store.record(key);
+      const entry = this.#store.entryOrMarker(key);
       if (entry === undefined) continue;
       bytes += wireCost(entry);
       if (entries.length > 0 && bytes > MAX_BATCH_BYTES) break;

@@ -42,7 +42,8 @@ export interface HeldKey extends KeyVersion {
   readonly bytes: number;
   /** It would be gone at the asker: there it counts only in the place of something older. */
   readonly gone?: true;
-  readonly isMarker?: true;
+  /** For how long from now its version is kept, if it has a `keptUntilMs`. */
+  readonly keptMs?: number;
 }
 
 /**
@@ -58,7 +59,7 @@ export interface HeldKey extends KeyVersion {
  * - `pull`: the entries in these leaves that would live here, and fit.
  * - `vote`: take these steps towards conditional writes, as a voter of this list.
  * - `change`: make this conditional write for me; of attached nodes only, which cannot ask the voters.
- * - `voters`: this list of voters is the latest that the asker knows.
+ * - `voters`: this list of voters is the latest that the asker knows. `isLeaving`: the asker looks for a successor.
  * - `succeed`: agree to `next` as the list after that one; without `next`, promise to agree to nothing below the ballot.
  * - `learn`: what was decided, for a new voter of `list`.
  *
@@ -74,7 +75,7 @@ export type ReplicaQuestion =
   | { readonly op: 'fetch'; readonly keys: readonly string[] }
   | ({ readonly op: 'vote'; readonly steps: readonly Step[] } & ListName)
   | ({ readonly op: 'change' } & Change)
-  | { readonly op: 'voters'; readonly list?: VoterList; readonly gone: readonly string[] }
+  | { readonly op: 'voters'; readonly list?: VoterList; readonly gone: readonly string[]; readonly isLeaving?: true }
   | { readonly op: 'succeed'; readonly after: ListName; readonly ballot: Ballot; readonly next?: VoterList }
   | { readonly op: 'learn'; readonly list: VoterList; readonly position?: number };
 

@@ -3,8 +3,10 @@ import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Timer } from '../ports/ports.js';
 import { Ticker } from '../timers.js';
+import type { VoterKeeper } from '../voting/voter-keeper.js';
 import type { Part, PutMessage, PutsMessage } from '../wire/message.js';
 import { FULL_FAN_OUT, fanOut, type QuorumOptions } from './quorum.js';
+import { afterAll } from './remarks.js';
 import type { Repair } from './repair.js';
 import { type Batch, type BatchListener, type Pace, type Write, WriteBatcher } from './write-batcher.js';
 
@@ -25,6 +27,7 @@ export class Spreader implements BatchListener {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #repair: Repair;
+  readonly #voters: Pick<VoterKeeper, 'areTooFew'>;
   readonly #options: QuorumOptions;
   readonly #everybody: Part;
   readonly #batcher: WriteBatcher;
@@ -36,7 +39,14 @@ export class Spreader implements BatchListener {
   readonly #passedOver = new Map<string, number>();
   #known: { readonly enclave: readonly Member[]; readonly place: Place } | undefined;
 
-  constructor(ports: GossipPorts, peers: Peers, repair: Repair, options: QuorumOptions) {
+  constructor(
+    ports: GossipPorts,
+    peers: Peers,
+    repair: Repair,
+    voters: Pick<VoterKeeper, 'areTooFew'>,
+    options: QuorumOptions,
+  ) {
+    this.#voters = voters;
     this.#ports = ports;
     this.#peers = peers;
     this.#repair = repair;
@@ -63,9 +73,15 @@ export class Spreader implements BatchListener {
   /**
    * Sends a write of this node to the enclave: at once to as many members as have to acknowledge it. The message asks for
    * no reply of its own.
+   *
+   * While a node that has just joined isn't a voter yet, a quorum need not include a voter. So all members are asked.
    */
   begin(write: Write, acks: number): void {
-    this.#start([write], acks);
+    const { message, waiter } = write;
+    if (waiter === undefined || !this.#voters.areTooFew) return this.#start([write], acks);
+    const { members } = this.#place;
+    const awaited = members.filter(isCapable);
+    this.#start([{ message, waiter: afterAll(this.#ports.clock, awaited, waiter) }], members.length);
   }
 
   /** Sends the enclave what voters have decided. Whoever asked for it is answered first, and can go on meanwhile. */

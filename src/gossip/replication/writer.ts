@@ -18,7 +18,7 @@ import type { ConditionalWriter } from '../voting/conditional-writer.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';
 import { forwards, quorumSize } from './quorum.js';
 import type { Applier } from './receiver.js';
-import { bothRemarks, fateOf, type Remark } from './remarks.js';
+import { bothRemarks, fateOf, PATIENCE_MS, type Remark } from './remarks.js';
 import type { Repair } from './repair.js';
 import type { Spreader } from './spreader.js';
 import type { Waiter } from './write-batcher.js';
@@ -205,13 +205,21 @@ export class Writer {
     this.#uplink = uplink;
   }
 
-  /** Brings what voters have decided to all replicas. */
-  spread(entry: Entry): void {
+  /**
+   * Sends what voters have decided to all replicas.
+   *
+   * @param isOnlyCopy the decision would end with the only voter. The promise then resolves once a quorum holds it, or doesn't answer
+   */
+  spread(entry: Entry, isOnlyCopy: boolean): Promise<unknown> | undefined {
     const { key, bytes, ttlSeconds, version } = entry;
     const put = this.#peers.composer.put(key, bytes, ttlSeconds, version);
     const message = { ...put, ageMs: Math.max(0, this.#clock.nowMs() - entry.createdMs) };
     if (this.#applier.apply(entry) === 'stored') this.#applier.writes.add(message);
+    if (isOnlyCopy && this.#enclave.voters.length > 0) {
+      return within(this.#clock, new Promise((resolve) => this.#replicate(message, resolve)), PATIENCE_MS);
+    }
     this.#spreader.announce(message);
+    return undefined;
   }
 
   /** As `begin`, for those who write now and then. Never rejects. */
@@ -292,8 +300,9 @@ export class Writer {
     const standing = this.#repeatIfLost(value, entry, remark, deadlineMs);
     this.#held++;
     const confirmed = await within(this.#clock, standing, deadlineMs - this.#clock.nowMs());
-    this.#held--;
     done(confirmed === undefined ? 'pending' : 'quorum', confirmed ?? entry);
+    await standing;
+    this.#held--;
   }
 
   /** Returns the entry of the attempt that stands, or `undefined` if none is known to. */

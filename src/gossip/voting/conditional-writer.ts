@@ -2,7 +2,7 @@ import type { ClusterClock } from '../cluster-clock.js';
 import type { Counter, Metrics, Uplink } from '../ports/ports.js';
 import type { Entry, Store } from '../ports/store.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
-import { type Decider, type Plan, type Present, type Proposal, RECALL, SETTLE, type Verdict } from './decider.js';
+import { CONCLUDE, type Decider, type Plan, type Present, type Proposal, RECALL, type Verdict } from './decider.js';
 import type { Change, ChangeOutcome, Condition, PresentValue } from './outcomes.js';
 import { entryOf, isLive } from './register.js';
 import type { VoterKeeper } from './voter-keeper.js';
@@ -34,6 +34,8 @@ export class ConditionalWriter {
   readonly #outcomes: Readonly<Record<ChangeOutcome['kind'], Counter>>;
   /** Ends when the last proposal of this node for the key does, by key. Bounded by `MAX_PENDING_CHANGES`. */
   readonly #turns = new Map<string, Promise<unknown>>();
+  /** The `CONCLUDE` that waits for its turn, by key. Bounded by `MAX_PENDING_WRITES`. */
+  readonly #conclusions = new Map<string, Promise<Verdict>>();
   #pending = 0;
   #uplink: Uplink | undefined;
 
@@ -121,8 +123,18 @@ export class ConditionalWriter {
     if (this.#uplink !== undefined) return this.#uplink.lineage(key);
     const voters = await this.#keeper.search();
     if (voters !== 'found') return voters === 'none' ? [] : undefined;
-    const verdict = await this.#inTurn(key, SETTLE);
+    const verdict = await (this.#conclusions.get(key) ?? this.#conclude(key));
     return verdict.kind === 'kept' ? verdict.lineage : undefined;
+  }
+
+  /** One proposal serves all writes that have asked before it starts. */
+  #conclude(key: string): Promise<Verdict> {
+    const concluded = (this.#turns.get(key) ?? Promise.resolve()).then(() => {
+      this.#conclusions.delete(key);
+      return this.#inTurn(key, CONCLUDE);
+    });
+    this.#conclusions.set(key, concluded);
+    return concluded;
   }
 
   #make(change: Change): Promise<ChangeOutcome> {

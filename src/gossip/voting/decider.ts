@@ -5,7 +5,15 @@ import type { Self } from '../self.js';
 import { backoffMs } from '../timers.js';
 import { compareVersions, DELETED, isDeletion, isShareable, type Reading, type Version } from '../version.js';
 import type { PollOutcome, Polls } from './polls.js';
-import { type Ballot, type Decided, entryOf, isLive, MAX_FORMER, NO_CHANGE, type StepResult } from './register.js';
+import {
+  type Ballot,
+  type Decided,
+  entryOf,
+  isLive,
+  MAX_FORMER,
+  NO_CHANGE_SUFFIX,
+  type StepResult,
+} from './register.js';
 
 /** Pause before a further attempt: others may want the same key. */
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
@@ -24,11 +32,11 @@ export interface Proposal {
   /** Whether all nodes are to be told what was decided, as whoever had it decided may be gone. */
   readonly isToBeTold?: true;
   /** It only finishes or voids what others have started, and never makes a new version. */
-  readonly isSettling?: true;
+  readonly isConcluding?: true;
 }
 
 /** Afterwards, no earlier proposal can be decided any more. */
-export const SETTLE: Proposal = { plan: () => 'keep', isSettling: true };
+export const CONCLUDE: Proposal = { plan: () => 'keep', isConcluding: true };
 
 /** Has everybody told what was decided. */
 export const RECALL: Proposal = { plan: () => 'keep', isToBeTold: true };
@@ -64,6 +72,9 @@ interface Knowledge {
   readonly newest: Decided | undefined;
 }
 
+/** Spreads a value or a deletion that was decided. If it returns a promise, the verdict waits for that. */
+type OnDecided = (entry: Entry) => Promise<unknown> | undefined;
+
 interface DeciderPorts extends Pick<Ports, 'rng'> {
   readonly clock: ClusterClock;
   readonly store: Store;
@@ -78,10 +89,9 @@ export class Decider {
   readonly #self: Self;
   readonly #polls: Polls;
   readonly #timeoutMs: number;
-  readonly #onDecided: (entry: Entry) => void;
+  readonly #onDecided: OnDecided;
 
-  /** @param onDecided is given each value that was decided, and each deletion, to make it known */
-  constructor(ports: DeciderPorts, self: Self, polls: Polls, timeoutMs: number, onDecided: (entry: Entry) => void) {
+  constructor(ports: DeciderPorts, self: Self, polls: Polls, timeoutMs: number, onDecided: OnDecided) {
     this.#ports = ports;
     this.#self = self;
     this.#polls = polls;
@@ -103,10 +113,10 @@ export class Decider {
     }
   }
 
-  #told({ finished }: Attempt, verdict: Verdict): Verdict {
-    if (finished !== undefined) this.#onDecided(finished);
-    if (verdict.kind === 'changed') this.#onDecided(verdict.entry);
-    return verdict;
+  #told({ finished }: Attempt, verdict: Verdict): Verdict | Promise<Verdict> {
+    if (finished !== undefined) void this.#onDecided(finished);
+    const spreading = verdict.kind === 'changed' ? this.#onDecided(verdict.entry) : undefined;
+    return spreading?.then(() => verdict) ?? verdict;
   }
 
   /**
@@ -163,7 +173,7 @@ class Attempt {
   }
 
   async run(): Promise<Verdict | Again> {
-    const origin = this.#self.instance + (this.#proposal.isSettling ? NO_CHANGE : '');
+    const origin = this.#self.instance + (this.#proposal.isConcluding ? NO_CHANGE_SUFFIX : '');
     const ballot = this.#ports.clock.version(origin, this.#above);
     const { list } = this.#polls;
     const withValue = this.#needsValue;
@@ -200,19 +210,19 @@ class Attempt {
 
   /** What is there has to be certain before anybody is told of it: a later question must not find something older. */
   async #keep(ballot: Ballot, { decided, isAgreed, newest }: Knowledge, present: Present): Promise<Verdict | Again> {
-    const { isToBeTold, isSettling } = this.#proposal;
+    const { isToBeTold, isConcluding } = this.#proposal;
     const isWhole = present === undefined || newest?.bytes !== undefined;
     if (isToBeTold && !isWhole) return this.#askForValue();
     const nowMs = this.#ports.clock.nowMs();
     const hasEnded = decided !== undefined && !isDeletion(decided.version) && !isLive(decided, nowMs);
     const isOverwritten = newest !== decided;
     const isCertain = isOverwritten || (isAgreed && !hasEnded);
-    const gone = hasEnded && !isOverwritten && !isSettling ? this.#deletion(ballot, decided) : undefined;
+    const gone = hasEnded && !isOverwritten && !isConcluding ? this.#deletion(ballot, decided) : undefined;
     const version = gone?.version ?? newest?.version;
     const verdict: Verdict = this.#isFull
       ? { kind: 'full' }
       : { kind: 'kept', present, version, lineage: lineageOf(decided) };
-    if (isCertain && !this.isOpen && !isToBeTold && !isSettling) return verdict;
+    if (isCertain && !this.isOpen && !isToBeTold && !isConcluding) return verdict;
     if (gone === undefined) return (await this.#finish(ballot, decided)) ?? verdict;
     const votes = this.#heard(await this.#polls.ask({ kind: 'accept', key: this.#key, ballot, decided: gone }));
     return votes.kind === 'majority' ? verdict : votes.kind;

@@ -4,8 +4,8 @@ import { isDeletion, type Version } from '../version.js';
 /** The number of an attempt to decide: a reading of the cluster's time, and the instance that makes it. */
 export type Ballot = Version;
 
-/** Ends the origin of a ballot under which no new version will be proposed. */
-export const NO_CHANGE = '=';
+/** Suffix of a ballot's origin: its proposer won't make a new version. Earlier releases would reject a new field in a step. */
+export const NO_CHANGE_SUFFIX = '=';
 
 /** How many of the versions before are remembered. */
 export const MAX_FORMER = 8;

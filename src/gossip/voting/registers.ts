@@ -3,7 +3,14 @@ import type { ClusterClock } from '../cluster-clock.js';
 import type { Metrics, Timer } from '../ports/ports.js';
 import type { Store } from '../ports/store.js';
 import { compareReadings, compareVersions, isShareable, type Version } from '../version.js';
-import { type Ballot, type Decided, NO_CHANGE, type RegisterRecord, type Step, type StepResult } from './register.js';
+import {
+  type Ballot,
+  type Decided,
+  NO_CHANGE_SUFFIX,
+  type RegisterRecord,
+  type Step,
+  type StepResult,
+} from './register.js';
 
 /** Most keys that a voter remembers decisions of. A record takes some 500 bytes. */
 export const MAX_REGISTERS = 250_000;
@@ -100,7 +107,7 @@ export class Registers {
     if (version.ms < this.#clock.startMs) return true;
     const register = this.#registers.get(key)?.value;
     if (register === undefined || compareReadings(register.highest, version) < 0) return false;
-    // Decisions spread as writes do.
+    // The decision itself arrives as a write too, and needs no remark.
     return register.decided === undefined || compareVersions(register.decided.version, version) !== 0;
   }
 
@@ -151,13 +158,13 @@ export class Registers {
     const register = known ?? this.#add(key, ballot).value;
     register.promised = ballot;
     register.steppedMs = this.#clock.monotonicMs();
-    if (!ballot.origin.endsWith(NO_CHANGE)) this.#raise(register, ballot);
+    if (!ballot.origin.endsWith(NO_CHANGE_SUFFIX)) this.#raise(register, ballot);
     return this.#tell(step, register);
   }
 
-  /** This node's own plain writes get higher versions from now on, so they need no remark. */
   #raise(register: Register, version: Version): void {
     if (compareVersions(version, register.highest) > 0) register.highest = version;
+    // This node's own plain writes get higher versions from now on, so they need no remark.
     this.#clock.follow(version);
   }
 

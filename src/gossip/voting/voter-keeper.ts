@@ -12,10 +12,12 @@ import {
   FIRST_LONGEST_S,
   isIn,
   longestFor,
+  MAX_SEATS,
   majorityOf,
   type Voter,
   type VoterList,
   voterOf,
+  votersFor,
 } from './voter-list.js';
 import type { Voters } from './voters.js';
 
@@ -127,6 +129,15 @@ export class VoterKeeper {
   /** Whether this node knows voters that can decide, as far as it knows. */
   get areThere(): boolean {
     return this.#voters.list !== undefined && !this.#voters.isLost;
+  }
+
+  /** Whether a small enclave has fewer voters than it should, or this node hasn't asked yet. Never with earlier releases. */
+  get areTooFew(): boolean {
+    const { members } = this.#peers;
+    const { list, hasAsked } = this.#voters;
+    const replicas = members.replicaCount();
+    const isShort = list === undefined ? !hasAsked : list.voters.length < votersFor(replicas);
+    return isShort && replicas <= MAX_SEATS && members.enclavePeers().every(({ extension }) => extension?.remarks);
   }
 
   get report(): VotersReport {

@@ -90,9 +90,11 @@ export function keepsMemory(before: VoterList, next: VoterList, voter: Pick<Vote
   );
 }
 
+export const MAX_SEATS = 5;
+
 /** How many voters an enclave of so many replicas has: enough to lose one, or two, and few enough to be asked at once. */
 export function votersFor(replicas: number): number {
-  if (replicas >= 5) return 5;
+  if (replicas >= MAX_SEATS) return MAX_SEATS;
   return replicas >= 3 ? 3 : 1;
 }
 

@@ -228,13 +228,13 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /** Another node tells the list that it knows, or asks for it. */
-  receiveList({ list, gone }: QuestionOf<'voters'>): ReplicaReply<'voters'> {
+  receiveList({ list, gone, isLeaving }: QuestionOf<'voters'>): ReplicaReply<'voters'> {
     if (list !== undefined) this.heard(list);
     this.heardGone(gone);
     const known = this.#list;
     return {
       op: 'voters',
-      isReady: this.isPrepared(),
+      isReady: this.isPrepared(isLeaving),
       gone: this.gone,
       ...(known && known !== list && { list: known }),
     };
@@ -258,12 +258,14 @@ export class Voters implements VotersView, ElectorView {
   /**
    * Whether this node could become a voter at once: it has learnt most of what was decided before. If it hasn't, it starts
    * to. It must have caught up too, because a voter also reports the plain writes in its store.
+   *
+   * @param isUrgent a voter is about to stop, and can't wait for this node to catch up
    */
-  isPrepared(): boolean {
+  isPrepared(isUrgent = false): boolean {
     const list = this.#list;
     if (this.isLeaving || !this.isSettled || list === undefined || this.isLost) return false;
     if (isIn(list.voters, this.#peers.self)) return this.#knowsAll;
-    if (!this.#repair.hasCaughtUp) return false;
+    if (!this.#repair.hasCaughtUp && !isUrgent) return false;
     const isRecent = this.#ports.clock.monotonicMs() - this.#preparedMs < PREPARED_MS;
     if (!isRecent && !this.#isPreparing) void this.#prepare(list);
     return isRecent;

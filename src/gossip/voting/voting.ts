@@ -25,7 +25,7 @@ export class Voting {
   readonly writer: ConditionalWriter;
   readonly decider: Decider;
 
-  /** @param spread brings what was decided to all replicas */
+  /** @param spread sends a decision to all replicas. If only one voter has it, the client waits for the promise */
   constructor(
     ports: GossipPorts,
     peers: Peers,
@@ -33,7 +33,7 @@ export class Voting {
     belonging: Pick<Belonging, 'isSettled'>,
     repair: Pick<Repair, 'hasCaughtUp'>,
     options: VotingOptions,
-    spread: (entry: Entry) => void,
+    spread: (entry: Entry, isOnlyCopy: boolean) => Promise<unknown> | undefined,
   ) {
     this.registers = new Registers(ports, (key) => void this.decider.decide(key, RECALL));
     this.voters = new Voters(
@@ -47,7 +47,9 @@ export class Voting {
     );
     this.keeper = new VoterKeeper(ports, peers, client, this.voters);
     const polls = new Polls(ports.clock, peers, this.voters);
-    this.decider = new Decider(ports, peers.self, polls, options.timeoutMs, spread);
+    this.decider = new Decider(ports, peers.self, polls, options.timeoutMs, (entry) =>
+      spread(entry, this.voters.list?.voters.length === 1),
+    );
     this.writer = new ConditionalWriter(ports, options, this.voters, this.keeper, this.decider);
   }
 }

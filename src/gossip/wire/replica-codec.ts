@@ -16,6 +16,7 @@ import { cborFields, decodeCbor, encodeCbor, type Fields, textFields } from './c
 import { FieldReader, fitsUtf8, isJsonObject, isKey } from './fields.js';
 import {
   MAX_CURSOR_BYTES,
+  MAX_EXPIRY_MS,
   MAX_INSTANCE_BYTES,
   MAX_REPLICA_BYTES,
   MAX_REPLICA_ITEMS,
@@ -294,8 +295,8 @@ function readExpired(fields: FieldReader): { readonly expired?: readonly Expired
   return present({ expired: fields.parsed('expired', listOf(MAX_REPLICA_ITEMS, readExpiredKey)) });
 }
 
-function heldKeyFields({ key, bytes, version, gone, isMarker }: HeldKey): Fields {
-  return { key, bytes, version: versionFields(version), gone, marker: isMarker };
+function heldKeyFields({ key, bytes, version, gone, keptMs }: HeldKey): Fields {
+  return { key, bytes, version: versionFields(version), gone, kept: keptMs };
 }
 
 function readHeldKey(value: unknown): HeldKey | undefined {
@@ -304,7 +305,7 @@ function readHeldKey(value: unknown): HeldKey | undefined {
     version: certainVersion(fields),
     bytes: fields.count('bytes', MAX_VALUE_BYTES),
     ...(fields.has('gone') && ({ gone: true } as const)),
-    ...(fields.has('marker') && ({ isMarker: true } as const)),
+    ...present({ keptMs: fields.parsed('kept', upTo(MAX_EXPIRY_MS)) }),
   }));
 }
 

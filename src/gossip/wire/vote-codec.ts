@@ -71,10 +71,15 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     }),
   },
   voters: {
-    question: ({ list, gone }) => ({ list: list && voterListFields(list), gone: gone.length > 0 ? gone : undefined }),
+    question: ({ list, gone, isLeaving }) => ({
+      list: list && voterListFields(list),
+      gone: gone.length > 0 ? gone : undefined,
+      leaving: isLeaving,
+    }),
     readQuestion: (fields) => ({
       op: 'voters',
       gone: readGone(fields),
+      ...(fields.flag('leaving') && { isLeaving: true }),
       ...present({ list: fields.parsed('list', readVoterList) }),
     }),
     reply: ({ isReady, list, gone }) => ({

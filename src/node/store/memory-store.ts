@@ -110,7 +110,7 @@ export class MemoryStore implements Store {
     this.#sweeper = new Sweeper({ clock }, (limit) => this.#sweep(limit));
     metrics.gauge(
       'repram_store_entries',
-      'Entries held, expired ones not yet swept included.',
+      'Entries held, including deletions, markers and expired ones not yet swept.',
       () => this.#entries.size,
     );
     this.#expired = metrics.counter('repram_store_expired_total', 'Entries removed because their time was over.');
@@ -162,8 +162,7 @@ export class MemoryStore implements Store {
     const formerEndMs = current === undefined ? 0 : this.#slots.endMs(current);
     if (nowMs >= entry.expiresAtMs) {
       if (current !== undefined) this.#remove(current);
-      const fits = this.#remember(ownedText(entry.key), entry, Math.max(formerEndMs, endOf(entry)));
-      return fits ? 'expired' : 'full';
+      return this.#remember(ownedText(entry.key), entry, Math.max(formerEndMs, endOf(entry)));
     }
     if (!this.#makeRoom(entry, current, nowMs, isNew ? NEW_SHARE : 1)) {
       this.#use.refuse();
@@ -180,9 +179,9 @@ export class MemoryStore implements Store {
       const expired = this.#expiredVersions.get(key);
       if (expired !== undefined) this.#remember(ownedText(key), expiredEntry(key, expired), untilMs);
     } else if (untilMs > this.#slots.endMs(slot)) {
-      this.#expiry.remove(slot);
+      this.#unlink(slot);
       this.#slots.extend(slot, untilMs);
-      this.#expiry.add(slot);
+      this.#link(slot);
     }
   }
 
@@ -196,7 +195,7 @@ export class MemoryStore implements Store {
     return slot === undefined || this.#isExpired(slot, this.#clock.nowMs()) ? undefined : this.#slots.entryAt(slot);
   }
 
-  record(key: string): Entry | undefined {
+  entryOrMarker(key: string): Entry | undefined {
     const [slot, nowMs] = [this.#entries.get(key), this.#clock.nowMs()];
     return slot === undefined || nowMs >= this.#slots.endMs(slot) ? undefined : this.#slots.recordAt(slot, nowMs);
   }
@@ -301,14 +300,18 @@ export class MemoryStore implements Store {
 
   /**
    * Remembers the version of an expired entry whose key has no slot: as a marker, if an older version may live until
-   * `keptUntilMs`. Returns false if there is no room for that marker.
+   * `keptUntilMs`. `full`: there is no room for that marker.
    */
-  #remember(key: string, { version, expiresAtMs, ttlSeconds }: Omit<Entry, 'bytes'>, keptUntilMs: number): boolean {
+  #remember(
+    key: string,
+    { version, expiresAtMs, ttlSeconds }: Omit<Entry, 'bytes'>,
+    keptUntilMs: number,
+  ): 'expired' | 'full' {
     const needsMarker = keptUntilMs > this.#clock.nowMs();
     const getsMarker = needsMarker && this.#use.hasRoomFor(Buffer.byteLength(key), 0, undefined, 1);
     if (getsMarker) this.#add({ ...expiredEntry(key, { version, expiresAtMs }, ttlSeconds), keptUntilMs }, key, true);
     else this.#expiredVersions.add(key, { version, expiresAtMs });
-    return getsMarker === needsMarker;
+    return needsMarker && !getsMarker ? 'full' : 'expired';
   }
 
   #remove(slot: number): void {

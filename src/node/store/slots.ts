@@ -13,6 +13,9 @@ const VERSION_LOGICAL = 3;
 const END_MS = 4;
 const NUMBERS = 5;
 
+/** Replicas differ by milliseconds on when an entry ends, so shorter markers don't show in its hash. */
+const KEPT_IN_DIGEST_MS = 1000;
+
 const NO_VALUE: ValuePlace = { buffer: new ArrayBuffer(0), offset: 0, length: 0 };
 
 /** Most names of writers that are shared between entries. A cluster has fewer, unless somebody makes them up. */
@@ -81,7 +84,7 @@ export class Slots {
     return this.#number(slot, END_MS);
   }
 
-  /** Moves the end later. This changes `dueMs` of a marker. */
+  /** Moves the end later. The slot must be in no index. */
   extend(slot: number, endMs: number): void {
     this.#numbers[NUMBERS * slot + END_MS] = Math.max(endMs, this.endMs(slot));
   }
@@ -113,9 +116,10 @@ export class Slots {
     return !this.isMarker(slot) && !this.isDeletion(slot);
   }
 
-  /** The hash of key and version. */
+  /** The hash of key and version. It also shows if the entry needs a marker, because a replica may not know that. */
   hashInto(hash: EntryHash, slot: number): EntryHash {
-    const origin = this.#origins[slot] as string;
+    const needsMarker = this.endMs(slot) - this.expiresAtMs(slot) >= KEPT_IN_DIGEST_MS;
+    const origin = needsMarker ? `${this.#origins[slot]}+` : (this.#origins[slot] as string);
     return hash.take(this.keyOf(slot)).mix(this.#number(slot, VERSION_MS), this.#number(slot, VERSION_LOGICAL), origin);
   }
 

@@ -226,11 +226,15 @@ describe('a marker', () => {
     store.put(old);
     store.put(short);
     clock.advance(7000);
-    expect(store.record('k')).toMatchObject({ bytes: new Uint8Array(0), version: at(2), keptUntilMs: old.expiresAtMs });
+    expect(store.entryOrMarker('k')).toMatchObject({
+      bytes: new Uint8Array(0),
+      version: at(2),
+      keptUntilMs: old.expiresAtMs,
+    });
     expect([store.entry('k'), store.keys({}).keys]).toEqual([undefined, []]);
     expect(store.held).toEqual({ values: 0, bytes: footprint(1, 0) });
     clock.advance(DAY_MS);
-    expect([store.record('k'), held(), removed]).toEqual([undefined, [0, 0], ['expired']]);
+    expect([store.entryOrMarker('k'), held(), removed]).toEqual([undefined, [0, 0], ['expired']]);
     expect(metrics.value('repram_store_expired_total')).toBe(1);
   });
 
@@ -241,7 +245,7 @@ describe('a marker', () => {
     put({ text: 'next', ttlSeconds: 5, version: at(3) });
     expect([read(), store.held.values]).toEqual(['next', 1]);
     clock.advance(3_600_000);
-    expect(store.record('k')?.version).toEqual(at(3));
+    expect(store.entryOrMarker('k')?.version).toEqual(at(3));
   });
 
   it('is not needed if each value outlives the one before', () => {
@@ -262,6 +266,10 @@ describe('a marker', () => {
     store.start();
     store.put(short);
     clock.advance(3_600_000);
-    expect([store.record('k'), store.put(old), store.record('k')?.version]).toEqual([undefined, 'stale', at(2)]);
+    expect([store.entryOrMarker('k'), store.put(old), store.entryOrMarker('k')?.version]).toEqual([
+      undefined,
+      'stale',
+      at(2),
+    ]);
   });
 });
