@@ -6,6 +6,7 @@ import { claims } from './drills/claims.js';
 import { crowd } from './drills/crowd.js';
 import { halves } from './drills/halves.js';
 import { heal, healDisturbed } from './drills/heal.js';
+import { history } from './drills/history.js';
 import { join } from './drills/join.js';
 import { moveCrashes, moveLoad } from './drills/moves.js';
 import { OMEGA_ISOLATION_DRILLS } from './drills/omega-isolation.js';
@@ -41,6 +42,7 @@ const ALL: readonly Drill[] = [
   soak,
   tasks,
   claims,
+  history,
 ];
 
 const DRILLS: ReadonlyMap<DrillName, Drill> = new Map(ALL.map((drill) => [drill.name, drill]));

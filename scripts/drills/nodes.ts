@@ -162,6 +162,14 @@ export async function untilComplete(nodes: readonly DrillNode[], timeoutMs: numb
   throw new Error(`not complete within ${timeoutMs} ms: ${late.map(({ id }) => id).join(', ')}`);
 }
 
+const MOST_VOTERS = 5;
+
+/** Whether the list of voters is complete. The first voter is alone at first, and killing it then blocks conditional writes. */
+export async function haveVoters(nodes: readonly DrillNode[]): Promise<boolean> {
+  const known = await Promise.all(nodes.map((node) => node.metric('repram_voters')));
+  return known.every((voters) => voters >= (nodes.length < MOST_VOTERS ? 3 : MOST_VOTERS));
+}
+
 const COMPLETE_TIMEOUT_MS = 60_000;
 
 /** Nodes with the defaults of the product, each with all the others as seeds. */

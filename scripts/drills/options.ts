@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto';
 import { resolve } from 'node:path';
 import { parseFlags, parseWhole, UsageError } from '../lib/usage.js';
 import { type Figure, REPORT_SCHEMA } from './figures.js';
@@ -42,6 +43,8 @@ interface Settings {
   readonly rate: number;
   readonly children: number;
   readonly minutes: number;
+  readonly seconds: number;
+  readonly seed: number;
 }
 
 export interface Options extends Settings {
@@ -69,6 +72,8 @@ const FLAGS = {
   rate: { type: 'string' },
   children: { type: 'string' },
   minutes: { type: 'string' },
+  seconds: { type: 'string' },
+  seed: { type: 'string' },
   only: { type: 'string' },
   former: { type: 'string' },
   env: { type: 'string', multiple: true },
@@ -76,7 +81,18 @@ const FLAGS = {
   help: { type: 'boolean', short: 'h' },
 } as const;
 
-const SETTING_FLAGS = ['nodes', 'runs', 'cut', 'loss', 'keys', 'rate', 'children', 'minutes'] as const;
+const SETTING_FLAGS = [
+  'nodes',
+  'runs',
+  'cut',
+  'loss',
+  'keys',
+  'rate',
+  'children',
+  'minutes',
+  'seconds',
+  'seed',
+] as const;
 type SettingFlag = (typeof SETTING_FLAGS)[number];
 type Defaults = Readonly<Partial<Record<SettingFlag, string>>>;
 
@@ -107,6 +123,7 @@ const DEFAULTS = {
   soak: { minutes: '20' },
   tasks: { nodes: '5', keys: '10000' },
   claims: { nodes: '3', runs: '20' },
+  history: { nodes: '3', seconds: '60', seed: 'random' },
 } as const satisfies Readonly<Record<string, Defaults>>;
 export type DrillName = keyof typeof DEFAULTS;
 
@@ -116,6 +133,8 @@ const MAX_KEYS = 10_000_000;
 const MAX_RATE = 10_000;
 const MAX_CHILDREN = 500;
 const MAX_MINUTES = 24 * 60;
+const MAX_SECONDS = 3600;
+const MAX_SEED = 2 ** 32 - 1;
 const MAX_LOSS = 90;
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000 };
 
@@ -154,6 +173,8 @@ export function commandOf(drill: DrillName, options: Options): string {
     rate: String(options.rate),
     children: String(options.children),
     minutes: String(options.minutes),
+    seconds: String(options.seconds),
+    seed: String(options.seed),
   };
   const defaults: Defaults = DEFAULTS[drill];
   const flags = SETTING_FLAGS.filter((flag) => defaults[flag] !== undefined);
@@ -176,12 +197,9 @@ function parseSettings(drill: DrillName | undefined, values: Readonly<Partial<Re
   }
   const whole = (flag: SettingFlag, range: { readonly min?: number; readonly max: number }): number =>
     parseWhole(flag, values[flag] ?? defaults[flag] ?? String(range.min ?? 1), range);
-  const sizes = (values.nodes ?? defaults.nodes ?? '3')
-    .split(',')
-    .map((text) => parseWhole('nodes', text, { min: 3, max: MAX_NODES }));
+  const sizes = parseSizes(drill, values.nodes ?? defaults.nodes ?? '3');
   const [nodes = 0] = sizes;
-  if (sizes.length > 1 && drill !== 'changes') throw new UsageError('--nodes: one number');
-  if (drill === 'halves' && nodes % 2 !== 0) throw new UsageError('--nodes: halves needs an even number');
+  const isSeedRandom = (values.seed ?? defaults.seed) === 'random';
   return {
     nodes,
     sizes,
@@ -192,7 +210,18 @@ function parseSettings(drill: DrillName | undefined, values: Readonly<Partial<Re
     rate: whole('rate', { max: MAX_RATE }),
     children: whole('children', { max: MAX_CHILDREN }),
     minutes: whole('minutes', { max: MAX_MINUTES }),
+    seconds: whole('seconds', { max: MAX_SECONDS }),
+    seed: isSeedRandom ? randomInt(MAX_SEED) : whole('seed', { min: 0, max: MAX_SEED }),
   };
+}
+
+function parseSizes(drill: DrillName | undefined, list: string): readonly number[] {
+  const sizes = list.split(',').map((text) => parseWhole('nodes', text, { min: 3, max: MAX_NODES }));
+  const [nodes = 0] = sizes;
+  if (sizes.length > 1 && drill !== 'changes') throw new UsageError('--nodes: one number');
+  if (drill === 'halves' && nodes % 2 !== 0) throw new UsageError('--nodes: halves needs an even number');
+  if (drill === 'history' && nodes !== 3 && nodes !== 5) throw new UsageError('--nodes: history needs 3 or 5');
+  return sizes;
 }
 
 function parseDuration(flag: string, text: string): number {
@@ -283,6 +312,11 @@ Drills
             workers are killed. Targets: no task is done twice, none is left, and none has two holders.
   claims    A claim is released, and the next holder is killed, --runs ${DEFAULTS.claims.runs} times, with --nodes ${DEFAULTS.claims.nodes}. Targets: whoever waits
             has it 20 ms after a release at p50, and 1 s after the lifetime of what a dead holder left.
+  history   Clients send conditional writes, plain writes and quorum reads to --nodes ${DEFAULTS.history.nodes} (or 5) for --seconds ${DEFAULTS.history.seconds}. One
+            node at a time is killed, restarted, paused or cut off. From --seconds 180 on, the run starts with one node
+            away for 105 s. --seed N repeats the faults and the clients' choices, but not their timing; the default is
+            random. Targets: the history checker finds no wrong answer, and once /v1/cluster/next says yes,
+            conditional writes survive the loss of another node.
 
 Options
   --env REPRAM_X=value    A variable for every node; may be repeated. Without: the defaults of the product, but for
@@ -290,15 +324,16 @@ Options
   --json FILE             Also write every sample as JSON (schema ${REPORT_SCHEMA}).
   -h, --help              This text.
 
-drop, halves, reattach-silent, omega-tick and omega-eviction give each node a network namespace, as do tasks and one
-row of changes if that is possible. They need Linux, unshare and nsenter (package util-linux), ip (iproute2) and nft
-(nftables), and to be root or allowed user namespaces. They run in namespaces of their own, which are gone with them
-however they end: nothing is left on the machine, and nothing of its network is touched.
+drop, halves, reattach-silent, omega-tick and omega-eviction give each node a network namespace, as do tasks, history
+and one row of changes if that is possible. They need Linux, unshare and nsenter (package util-linux), ip (iproute2)
+and nft (nftables), and to be root or allowed user namespaces. They run in namespaces of their own, which are gone with
+them however they end: nothing is left on the machine, and nothing of its network is touched.
 
 Examples
   npm run drill -- kill --nodes 10
   npm run drill -- drop --runs 3 --loss 30
   npm run drill -- halves --cut 30s --json halves.json
+  npm run drill -- history --seed 7 --seconds 300
 
 Exit code: 0 every target met · 1 one missed, or the drill could not be held · 2 usage.
 `;

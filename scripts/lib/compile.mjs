@@ -7,7 +7,7 @@ const WAIT_MS = 50;
 
 /** What tsconfig.<name>.json compiles into build/<name>, and from where. */
 const PROJECTS = {
-  tools: ['src', 'scripts', 'bench', 'test/support/history'],
+  tools: ['src', 'scripts', 'bench', 'test/support/history', 'test/support/ports.ts'],
   sim: ['src', 'test/sim', 'test/support', 'scripts/lib'],
 };
 

@@ -3,7 +3,15 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { concurrently } from '../../lib/concurrently.js';
 import { type Figure, figureOf, NONE } from '../figures.js';
 import { isInside, NamespaceNetwork } from '../network.js';
-import { type Cluster, type DrillNode, loopbackPlaces, msUntil, untilComplete, withCluster } from '../nodes.js';
+import {
+  type Cluster,
+  type DrillNode,
+  haveVoters,
+  loopbackPlaces,
+  msUntil,
+  untilComplete,
+  withCluster,
+} from '../nodes.js';
 import type { Drill, Progress } from '../options.js';
 import { Beliefs, markOf, Worker } from '../workers.js';
 
@@ -23,7 +31,6 @@ const WORKER_KILLED_EVERY = 5;
 /** After so many disturbances without a task that is done, the workers give up. */
 const MOST_IN_VAIN = 20;
 const COMPLETE_MS = 60_000;
-const MOST_VOTERS = 5;
 const READERS = 16;
 const NAMED_FAULTS = 10;
 
@@ -49,12 +56,6 @@ export const tasks: Drill = {
     });
   },
 };
-
-/** The first voter is alone for a moment, and conditional writes stand still for long where it is killed then. */
-async function haveVoters(nodes: readonly DrillNode[]): Promise<boolean> {
-  const known = await Promise.all(nodes.map((node) => node.metric('repram_voters')));
-  return known.every((voters) => voters >= (nodes.length < MOST_VOTERS ? 3 : MOST_VOTERS));
-}
 
 /** Resolves with the milliseconds until no worker finds a task that is left; `undefined` where they do not get on. */
 async function work(

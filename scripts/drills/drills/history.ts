@@ -1,0 +1,45 @@
+import { randomUUID } from 'node:crypto';
+import { eventually } from '../../lib/node-process.js';
+import { Choices } from '../history/choices.js';
+import { Clients } from '../history/clients.js';
+import { Recorder } from '../history/recorder.js';
+import { Schedule } from '../history/schedule.js';
+import { judge } from '../history/verdict.js';
+import { isInside, NamespaceNetwork } from '../network.js';
+import { haveVoters, loopbackPlaces, withCluster } from '../nodes.js';
+import type { Drill } from '../options.js';
+
+const VOTERS_TIMEOUT_MS = 60_000;
+
+export const history: Drill = {
+  name: 'history',
+  title: 'Clients compete for keys while nodes fail, and the history checker judges every answer',
+  isolated: 'where-possible',
+  async run({ nodes, seconds, seed, environment }, progress, print) {
+    progress(`seed ${seed}`);
+    const network = isInside() ? new NamespaceNetwork(nodes) : undefined;
+    const places = network?.places ?? (await loopbackPlaces(nodes));
+    // Nodes in network namespaces aren't reached over loopback, so `next` needs a token.
+    const adminToken = randomUUID();
+    const variables = {
+      REPRAM_MIN_TTL: '1',
+      // Plain and conditional writes only have one order if every node counts as a replica.
+      REPRAM_REPLICATION: String(nodes),
+      ...environment,
+      REPRAM_ADMIN_TOKEN: adminToken,
+    };
+    return withCluster(places, variables, async (cluster) => {
+      await eventually(() => haveVoters(cluster.nodes), 'all voters to be chosen', VOTERS_TIMEOUT_MS);
+      const choices = new Choices(seed);
+      const recorder = new Recorder();
+      const durationMs = seconds * 1000;
+      const schedule = new Schedule({ cluster, network, recorder, adminToken, durationMs, progress, print });
+      const stop = new AbortController();
+      await Promise.all([
+        new Clients(cluster, recorder).run(choices.fork(), stop.signal),
+        schedule.run(choices.fork()).finally(() => stop.abort()),
+      ]);
+      return [...schedule.figures, ...judge(recorder.operations, recorder.nowMs / 1000, print)];
+    });
+  },
+};

@@ -1,0 +1,30 @@
+import { randomInt, shuffled } from '../../../src/gossip/ports/ports.js';
+import { SeededRng } from '../../../test/support/ports.js';
+
+/** Random choices that follow from a seed. */
+export class Choices {
+  readonly #rng: SeededRng;
+
+  constructor(seed: number) {
+    this.#rng = new SeededRng(seed);
+  }
+
+  /** An independent sequence. Each concurrent task needs its own, or timing would decide who draws which number. */
+  fork(): Choices {
+    return new Choices(randomInt(this.#rng, 2 ** 32));
+  }
+
+  /** A whole number from `min` to `max`, both included. */
+  between(min: number, max: number): number {
+    return min + randomInt(this.#rng, max - min + 1);
+  }
+
+  /** @param items must not be empty */
+  oneOf<T>(items: readonly T[]): T {
+    return items[randomInt(this.#rng, items.length)] as T;
+  }
+
+  shuffled<T>(items: readonly T[]): readonly T[] {
+    return shuffled(this.#rng, items);
+  }
+}

@@ -1,0 +1,127 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Cluster, DrillNode } from '../nodes.js';
+import type { Choices } from './choices.js';
+import type { Recorder } from './recorder.js';
+
+const CLIENTS = 4;
+/** A client starts a step every 35 ms on average, without waiting for the previous step. */
+const MAX_PAUSE_MS = 70;
+/** Limits the requests that pile up at a paused node: each write without an answer widens the checker's search. */
+const MAX_STEPS_PER_NODE = 4;
+/** Clients move on to fresh keys this often, to keep the checker's search small. */
+const ROTATE_MS = 3000;
+const KEYS_PER_FAMILY = 2;
+/** How many rotations a `reread` may look back. It shows whether a value has survived the last fault. */
+const MAX_LOOK_BACK = 4;
+const TTL_SECONDS = 60;
+/** One conditional write in ten expires while its key is still in use. */
+const CONDITIONAL_TTLS: readonly number[] = [1, ...Array<number>(9).fill(TTL_SECONDS)];
+const MAX_RACE_OFFSET_MS = 3;
+
+type Action = 'read' | 'reread' | 'create' | 'replace' | 'delete' | 'delete any' | 'put' | 'race';
+
+const CONDITIONAL: readonly Action[] = [
+  ...(['read', 'read', 'read', 'reread'] as const),
+  ...(['create', 'create', 'replace', 'replace', 'replace', 'delete', 'delete any'] as const),
+];
+
+/** The actions for each family of keys. A repeated action is more likely. */
+const ACTIONS = {
+  conditional: CONDITIONAL,
+  mixed: [...CONDITIONAL, 'put', 'put', 'race', 'race', 'race'],
+} as const satisfies Readonly<Record<string, readonly Action[]>>;
+
+/** Everything is drawn before the step starts, so answers and timing don't affect later choices. */
+interface Step {
+  readonly action: Action;
+  readonly key: string;
+  readonly node: DrillNode;
+  readonly ttlSeconds: number;
+  /** The node that gets the plain write of a race. */
+  readonly rival: DrillNode;
+  /** How much later the plain write of a race starts than the conditional write. May be negative. */
+  readonly offsetMs: number;
+}
+
+/** Concurrent clients that compete for a few keys through all nodes. */
+export class Clients {
+  readonly #cluster: Cluster;
+  readonly #recorder: Recorder;
+  /** Bounded by `MAX_STEPS_PER_NODE`. */
+  readonly #running = new Map<Step, Promise<unknown>>();
+
+  constructor(cluster: Cluster, recorder: Recorder) {
+    this.#cluster = cluster;
+    this.#recorder = recorder;
+  }
+
+  /** Resolves when `stop` has aborted and every request has ended. */
+  async run(choices: Choices, stop: AbortSignal): Promise<void> {
+    await Promise.all(Array.from({ length: CLIENTS }, () => this.#runClient(choices.fork(), stop)));
+    await Promise.all(this.#running.values());
+  }
+
+  async #runClient(choices: Choices, stop: AbortSignal): Promise<void> {
+    while (!stop.aborted) {
+      const step = this.#draw(choices);
+      if (!this.#isBusy(step.node) && !(step.action === 'race' && this.#isBusy(step.rival))) {
+        const ended = this.#perform(step).finally(() => this.#running.delete(step));
+        this.#running.set(step, ended);
+      }
+      await delay(choices.between(0, MAX_PAUSE_MS));
+    }
+  }
+
+  #isBusy(node: DrillNode): boolean {
+    return [...this.#running.keys()].filter((step) => step.node === node).length >= MAX_STEPS_PER_NODE;
+  }
+
+  #draw(choices: Choices): Step {
+    const family = choices.oneOf(['conditional', 'mixed'] as const);
+    const action = choices.oneOf<Action>(ACTIONS[family]);
+    const lookBack = action === 'reread' ? choices.between(1, MAX_LOOK_BACK) : 0;
+    const rotation = Math.max(0, Math.floor(this.#recorder.nowMs / ROTATE_MS) - lookBack);
+    const node = choices.oneOf(this.#cluster.nodes);
+    return {
+      action,
+      key: `${family}/${rotation}-${choices.between(1, KEYS_PER_FAMILY)}`,
+      node,
+      ttlSeconds: choices.oneOf(CONDITIONAL_TTLS),
+      rival: choices.oneOf(this.#cluster.without(node)),
+      offsetMs: choices.between(-MAX_RACE_OFFSET_MS, MAX_RACE_OFFSET_MS),
+    };
+  }
+
+  #perform(step: Step): Promise<unknown> {
+    const { action, key, node, ttlSeconds } = step;
+    const recorder = this.#recorder;
+    switch (action) {
+      case 'read':
+      case 'reread':
+        return recorder.read(node, key);
+      case 'create':
+        return recorder.create(node, key, ttlSeconds);
+      case 'replace':
+        return recorder.replace(node, key, ttlSeconds, recorder.lastSeen(key));
+      case 'delete':
+        return recorder.delete(node, key, recorder.lastSeen(key));
+      case 'delete any':
+        return recorder.delete(node, key);
+      case 'put':
+        return recorder.put(node, key, TTL_SECONDS);
+      case 'race':
+        return this.#race(step);
+    }
+  }
+
+  /** Sends a conditional write and a plain write through two nodes at once, then reads which of them won. */
+  async #race({ key, node, rival, offsetMs }: Step): Promise<void> {
+    const recorder = this.#recorder;
+    const former = recorder.lastSeen(key);
+    await Promise.all([
+      delay(Math.max(0, -offsetMs)).then(() => recorder.replace(node, key, TTL_SECONDS, former)),
+      delay(Math.max(0, offsetMs)).then(() => recorder.put(rival, key, TTL_SECONDS)),
+    ]);
+    await recorder.read(node, key);
+  }
+}

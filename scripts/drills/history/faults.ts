@@ -1,0 +1,154 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { NamespaceNetwork } from '../network.js';
+import { type Cluster, type DrillNode, msUntil } from '../nodes.js';
+import type { Choices } from './choices.js';
+import type { Recorder } from './recorder.js';
+
+/** What a fault works with. */
+export interface Scene {
+  readonly cluster: Cluster;
+  readonly network: NamespaceNetwork | undefined;
+  readonly recorder: Recorder;
+  readonly choices: Choices;
+  readonly victim: DrillNode;
+  /** Counts the faults of a run, so that each has its own keys. */
+  readonly number: number;
+  /** Waits until `next` says yes on all nodes. Returns false if that times out. */
+  untilNext(): Promise<boolean>;
+  /** Reports that conditional writes failed although `next` had said yes. */
+  onBlocked(stopped: DrillNode): void;
+}
+
+export interface Fault {
+  readonly name: string;
+  /** Resolves when all nodes run and can reach each other again. */
+  apply(scene: Scene): Promise<void>;
+}
+
+const TTL_SECONDS = 60;
+/** Some outages end before the other nodes notice them, and some after the node was marked dead. */
+const OUTAGES_MS: readonly number[] = [300, 1000, 2000, 4000, 9000];
+const EARLY_READ_EVERY_MS = 5;
+/** How long the early reads continue after the restarted node is up. */
+const EARLY_READS_MS = 300;
+/** Generous, because a busy machine must not look like a blocked cluster. A real block lasts a minute or more. */
+export const BLOCKED_MS = 10_000;
+
+const ABSENCE_MS = 105_000;
+const ABSENCE_KEYS = 12;
+/** Spreads the overwrites, so that some happen before the absent node is marked dead and some after. */
+const OVERWRITE_EVERY_MS = 1000;
+const LONG_TTL_SECONDS = 3600;
+const SHORT_TTL_SECONDS = 3;
+const SPREAD_TIMEOUT_MS = 10_000;
+const READ_ROUNDS = 10;
+const READ_ROUND_EVERY_MS = 1000;
+
+async function crash({ victim }: Scene): Promise<void> {
+  await victim.kill();
+  await victim.start();
+}
+
+async function restart({ victim }: Scene): Promise<void> {
+  await victim.stop();
+  await victim.start();
+}
+
+/** Kills a node as soon as it has acknowledged a write, and reads the key there from the moment it listens again. */
+async function crashAfterWrite({ recorder, victim, number }: Scene): Promise<void> {
+  const key = `crash/${number}`;
+  await recorder.create(victim, key, TTL_SECONDS);
+  await victim.kill();
+  // The reads overlap: a starting node answers slowly, and one read at a time would miss most of its start.
+  const reads: Promise<void>[] = [];
+  const timer = setInterval(() => reads.push(recorder.read(victim, key)), EARLY_READ_EVERY_MS);
+  try {
+    await victim.start();
+    await delay(EARLY_READS_MS);
+  } finally {
+    clearInterval(timer);
+    await Promise.all(reads);
+  }
+}
+
+/** Takes `next` at its word: kills a second node as soon as `next` says yes after a crash. */
+async function crashAfterNext(scene: Scene): Promise<void> {
+  const { cluster, choices, victim } = scene;
+  const second = choices.oneOf(cluster.without(victim));
+  await victim.kill();
+  await victim.spawn();
+  if (!(await scene.untilNext())) return;
+  await second.kill();
+  if (!(await canDecide(scene, cluster.without(second)))) scene.onBlocked(second);
+  await second.start();
+}
+
+/** Whether one of the nodes accepts a conditional write in time. Each attempt has its own key. */
+async function canDecide({ recorder, number }: Scene, nodes: readonly DrillNode[]): Promise<boolean> {
+  let attempt = 0;
+  const tookMs = await msUntil({ timeoutMs: BLOCKED_MS, everyMs: 100 }, async () => {
+    const node = nodes[++attempt % nodes.length] as DrillNode;
+    return (await recorder.create(node, `next/${number}-${attempt}`, TTL_SECONDS)) === 'done';
+  });
+  return tookMs !== undefined;
+}
+
+/** Makes the victim unreachable while `meanwhile` runs. */
+type Outage = (scene: Scene, meanwhile: () => Promise<unknown>) => Promise<void>;
+
+const paused: Outage = async ({ victim }, meanwhile) => {
+  victim.signal('SIGSTOP');
+  await meanwhile();
+  victim.signal('SIGCONT');
+};
+
+const cutOff: Outage = async ({ cluster, network, victim }, meanwhile) => {
+  const others = cluster.without(victim).map(({ place }) => place);
+  network?.cut([victim.place], others);
+  await meanwhile();
+  network?.heal();
+};
+
+function briefly(outage: Outage): Fault['apply'] {
+  return (scene) => outage(scene, () => delay(scene.choices.oneOf(OUTAGES_MS)));
+}
+
+/** The victim returns with long-lived values that were overwritten, and whose successors expired long ago. */
+async function longAbsence(scene: Scene): Promise<void> {
+  const { cluster, network, recorder, choices, victim, number } = scene;
+  const keys = Array.from({ length: ABSENCE_KEYS }, (_, index) => `absence/${number}-${index}`);
+  for (const key of keys) await recorder.put(victim, key, LONG_TTL_SECONDS);
+  await msUntil({ timeoutMs: SPREAD_TIMEOUT_MS }, () => allHold(cluster.nodes, keys));
+  const outage = choices.oneOf(network === undefined ? [paused] : [paused, cutOff]);
+  await outage(scene, () => Promise.all([overwrite(scene, keys), delay(ABSENCE_MS)]));
+  for (let round = 0; round < READ_ROUNDS; round += 1) {
+    await delay(READ_ROUND_EVERY_MS);
+    await Promise.all(cluster.nodes.flatMap((node) => keys.map((key) => recorder.read(node, key))));
+  }
+}
+
+async function allHold(nodes: readonly DrillNode[], keys: readonly string[]): Promise<boolean> {
+  const values = await Promise.all(nodes.flatMap((node) => keys.map((key) => node.get(key))));
+  return !values.includes(undefined);
+}
+
+/** Gives each key a short-lived value, in turn by a plain write, a plain write and a deletion, or a conditional write. */
+async function overwrite({ cluster, recorder, choices, victim }: Scene, keys: readonly string[]): Promise<void> {
+  for (const [index, key] of keys.entries()) {
+    const node = choices.oneOf(cluster.without(victim));
+    if (index % 3 === 2) await recorder.replace(node, key, SHORT_TTL_SECONDS);
+    else await recorder.put(node, key, SHORT_TTL_SECONDS);
+    if (index % 3 === 1) await recorder.delete(node, key);
+    await delay(OVERWRITE_EVERY_MS);
+  }
+}
+
+export const PROCESS_FAULTS: readonly Fault[] = [
+  { name: 'crash', apply: crash },
+  { name: 'crash after a write', apply: crashAfterWrite },
+  { name: 'second crash after next', apply: crashAfterNext },
+  { name: 'orderly restart', apply: restart },
+  { name: 'pause', apply: briefly(paused) },
+];
+export const PARTITION: Fault = { name: 'partition', apply: briefly(cutOff) };
+export const LONG_ABSENCE: Fault = { name: 'long absence', apply: longAbsence };

@@ -1,0 +1,139 @@
+import {
+  type RegisterChange,
+  type RegisterOperation,
+  SOME_VALUE,
+} from '../../../test/support/history/register/operation.js';
+import type { Answer } from '../../lib/node-process.js';
+import type { DrillNode } from '../nodes.js';
+
+/** A value and the entity tag that names it in `If-Match`. */
+export interface Tagged {
+  readonly value: string;
+  readonly tag: string;
+}
+
+type Outcome = RegisterChange['outcome'];
+
+/** `refused`: the connection was refused, so no node saw the request. `lost`: a timeout or a broken connection. */
+type Reply = Answer | 'refused' | 'lost';
+
+type Change = Pick<RegisterChange, 'needs' | 'isPlain'> & {
+  readonly headers?: Readonly<Record<string, string>>;
+  /** Left out for a deletion. */
+  readonly ttlSeconds?: number;
+};
+
+const TIMEOUT_MS = 5000;
+
+/** Statuses that promise that nothing has changed. */
+const REJECTIONS: readonly number[] = [429, 503, 507];
+
+/** Sends each request exactly once, and records it for `checkRegisters`. All collections are bounded by the run. */
+export class Recorder {
+  readonly #startedMs = performance.now();
+  readonly #operations: RegisterOperation[] = [];
+  readonly #valuesByTag = new Map<string, string>();
+  readonly #lastSeen = new Map<string, Tagged>();
+  /** A 412 gives only a tag. Its value is looked up at the end, because a later answer may reveal it. */
+  readonly #foundTags = new Map<RegisterOperation, string>();
+  #valuesWritten = 0;
+
+  /** The clock of the history. */
+  get nowMs(): number {
+    return performance.now() - this.#startedMs;
+  }
+
+  /** In the order in which they were sent. */
+  get operations(): readonly RegisterOperation[] {
+    const resolved = this.#operations.map((operation) => {
+      const tag = this.#foundTags.get(operation);
+      return tag === undefined ? operation : { ...operation, found: this.#valuesByTag.get(tag) ?? SOME_VALUE };
+    });
+    return resolved.sort((a, b) => a.invokedMs - b.invokedMs);
+  }
+
+  /** The last value that was read or written under this key. It may be out of date. */
+  lastSeen(key: string): Tagged | undefined {
+    return this.#lastSeen.get(key);
+  }
+
+  /** A quorum read. Only 200 and 404 say something about the key, so other answers aren't recorded. */
+  async read(node: DrillNode, key: string): Promise<void> {
+    const invokedMs = this.nowMs;
+    const reply = await send(node, `/v1/data/${key}?consistency=quorum`, {});
+    if (typeof reply === 'string' || (reply.status !== 200 && reply.status !== 404)) return;
+    const found = reply.status === 200 ? reply.text : undefined;
+    this.#operations.push({ kind: 'read', key, node: node.id, invokedMs, completedMs: this.nowMs, found });
+    if (found !== undefined) this.#rememberTag(key, found, reply);
+  }
+
+  put(node: DrillNode, key: string, ttlSeconds: number): Promise<Outcome> {
+    return this.#change(node, key, { needs: 'whatever', isPlain: true, ttlSeconds });
+  }
+
+  create(node: DrillNode, key: string, ttlSeconds: number): Promise<Outcome> {
+    return this.#change(node, key, { needs: 'nothing', headers: { 'If-None-Match': '*' }, ttlSeconds });
+  }
+
+  /** @param former left out: replaces any value */
+  replace(node: DrillNode, key: string, ttlSeconds: number, former?: Tagged): Promise<Outcome> {
+    return this.#change(node, key, { ...ifMatch(former), ttlSeconds });
+  }
+
+  /** @param former left out: deletes any value */
+  delete(node: DrillNode, key: string, former?: Tagged): Promise<Outcome> {
+    return this.#change(node, key, former === undefined ? { needs: 'anything' } : ifMatch(former));
+  }
+
+  async #change(node: DrillNode, key: string, { headers = {}, ttlSeconds, ...rules }: Change): Promise<Outcome> {
+    const value = ttlSeconds === undefined ? undefined : `v${++this.#valuesWritten}`;
+    const call = { key, node: node.id, invokedMs: this.nowMs, value, lifetimeMs: (ttlSeconds ?? 0) * 1000, ...rules };
+    const reply = await (value === undefined
+      ? send(node, `/v1/data/${key}`, { method: 'DELETE', headers })
+      : send(node, `/v1/data/${key}?ttl=${ttlSeconds}`, { method: 'PUT', headers, body: value }));
+    if (reply === 'refused') return 'undone';
+    if (reply === 'lost') {
+      this.#operations.push({ kind: 'change', ...call, completedMs: undefined, outcome: 'unknown' });
+      return 'unknown';
+    }
+    const outcome = outcomeOf(reply.status);
+    const fence = rules.isPlain ? undefined : fenceOf(reply);
+    const operation: RegisterChange = { kind: 'change', ...call, completedMs: this.nowMs, outcome, fence };
+    this.#operations.push(operation);
+    const tag = reply.headers.get('ETag');
+    if (outcome === 'unmet' && tag !== null) this.#foundTags.set(operation, tag);
+    if (outcome === 'done' && value !== undefined) this.#rememberTag(key, value, reply);
+    return outcome;
+  }
+
+  #rememberTag(key: string, value: string, { headers }: Answer): void {
+    const tag = headers.get('ETag');
+    if (tag === null) return;
+    this.#valuesByTag.set(tag, value);
+    this.#lastSeen.set(key, { value, tag });
+  }
+}
+
+function ifMatch(former: Tagged | undefined): Change {
+  return { needs: former ? { value: former.value } : 'anything', headers: { 'If-Match': former?.tag ?? '*' } };
+}
+
+function outcomeOf(status: number): Outcome {
+  if (status === 200 || status === 201) return 'done';
+  // 404: there was nothing to delete.
+  if (status === 412 || status === 404) return 'unmet';
+  return REJECTIONS.includes(status) ? 'undone' : 'unknown';
+}
+
+function fenceOf({ headers }: Answer): number | undefined {
+  const fence = headers.get('X-Fencing-Number');
+  return fence === null ? undefined : Number(fence);
+}
+
+async function send(node: DrillNode, path: string, init: RequestInit): Promise<Reply> {
+  try {
+    return await node.request(path, { ...init, signal: AbortSignal.timeout(TIMEOUT_MS) });
+  } catch (error) {
+    return (error as { cause?: { code?: unknown } }).cause?.code === 'ECONNREFUSED' ? 'refused' : 'lost';
+  }
+}

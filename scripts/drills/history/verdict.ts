@@ -1,0 +1,46 @@
+import { checkRegisters, type RegisterFault } from '../../../test/support/history/register/checker.js';
+import type { RegisterOperation } from '../../../test/support/history/register/operation.js';
+import { type Figure, figureOf, NONE } from '../figures.js';
+import type { Progress } from '../options.js';
+
+/** A value may expire this much early, because a restarted node's clock differs slightly from the cluster's. */
+const EARLY_MS = 100;
+const MAX_GIVEN_UP_SHARE = 0.1;
+/** Applies to reads and to successful conditional writes. A healthy run has over ten times as many of each. */
+const MIN_JUDGED_PER_SECOND = 1;
+const SHOWN_PER_FAMILY = 2;
+
+/** Runs the checker, prints the first wrong answers, and returns the figures. */
+export function judge(operations: readonly RegisterOperation[], seconds: number, print: Progress): readonly Figure[] {
+  const faults = checkRegisters(operations, { earlyMs: EARLY_MS });
+  const wrong = faults.filter(({ kind }) => kind !== 'given up');
+  const givenUp = new Set(faults.filter(({ kind }) => kind === 'given up').map(({ key }) => key));
+  const judged = operations.filter(
+    (each) => !givenUp.has(each.key) && (each.kind === 'read' || each.outcome !== 'undone'),
+  );
+  const keys = new Set(judged.map(({ key }) => key)).size;
+  const reads = judged.filter(({ kind }) => kind === 'read').length;
+  const decided = judged.filter((each) => each.kind === 'change' && !each.isPlain && each.outcome === 'done').length;
+  const isTooLittle = Math.min(reads, decided) < seconds * MIN_JUDGED_PER_SECOND;
+  const maxGivenUp = Math.ceil((keys + givenUp.size) * MAX_GIVEN_UP_SHARE);
+  printFirst(wrong, print);
+  return [
+    figureOf('operations judged', '', [judged.length]),
+    figureOf('quorum reads judged', '', [reads]),
+    figureOf('successful conditional writes judged', '', [decided]),
+    figureOf('too little was judged (1 = yes)', '', [Number(isTooLittle)], NONE),
+    figureOf('keys judged', '', [keys]),
+    figureOf('keys the checker gave up on', '', [givenUp.size], { of: 'max', most: maxGivenUp }),
+    figureOf('wrong answers (at most one per key)', '', [wrong.length], NONE),
+  ];
+}
+
+/** Prints a few faults from each family of keys, so that a frequent bug doesn't hide a rare one. */
+function printFirst(wrong: readonly RegisterFault[], print: Progress): void {
+  const familyOf = ({ key }: RegisterFault): string => key.slice(0, key.indexOf('/'));
+  for (const family of new Set(wrong.map(familyOf))) {
+    const faults = wrong.filter((fault) => familyOf(fault) === family);
+    print(`Wrong answers under ${family}/: ${faults.length}`);
+    for (const { key, message } of faults.slice(0, SHOWN_PER_FAMILY)) print(`${key}: ${message}`);
+  }
+}
