@@ -59,7 +59,9 @@ class Disturber {
     const staying = this.#members.filter((seat) => seat !== away);
     for (const seat of staying.length > 2 && chance(this.#rng, 0.7) ? staying : []) {
       await this.#restart([seat]);
-      await this.#world.run(10 * SECOND_MS);
+      // `next` says no while a member is away, so this operator goes by readiness and waits a little longer.
+      await reached(this.#world, 'a restarted node is ready', () => nodeOf(seat).isReady, 60 * SECOND_MS);
+      await this.#world.run(5 * SECOND_MS);
     }
     await this.#world.run(between(this.#rng, 100, 130) * SECOND_MS);
     this.#world.network.heal();
