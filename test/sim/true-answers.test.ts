@@ -161,6 +161,24 @@ describe('a plain write that overlaps a conditional one', () => {
     expect(node(1).metrics.value('repram_voters')).toBe(1);
   });
 
+  test('does not wait for the only voter once that has left', async () => {
+    await startCluster(3);
+    await site.stop(node(3));
+    nodes[2] = site.start('n3', 3, optionsFor(3));
+    await site.world.runUntil(
+      () => [1, 2].every((number) => node(number).core.gossip.members.replicaCount() === 3),
+      1000,
+    );
+    const [voter, other] = node(1).core.gossip.voters.report.canVote ? [node(1), node(2)] : [node(2), node(1)];
+    void site.world.leave(voter);
+    let leftMs = 0;
+    other.core.gossip.members.subscribe(({ kind }) => {
+      if (kind === 'left') leftMs = site.world.elapsedMs;
+    });
+    expect(await site.result(put(other, 'k', 'plain'))).toBe(201);
+    expect(site.world.elapsedMs - leftMs).toBeLessThan(100);
+  });
+
   test('shares its check with the other plain writes of the key', async () => {
     await startCluster(3);
     site.world.network.setBase({ delay: { kind: 'uniform', minMs: 8, maxMs: 12 } });

@@ -1,11 +1,8 @@
 import type { ClusterClock } from '../cluster-clock.js';
-import type { Member } from '../membership/member.js';
-import type { Clock } from '../ports/ports.js';
 import type { Entry } from '../ports/store.js';
 import { compareVersions, type Version } from '../version.js';
 import { MAX_FORMER } from '../voting/register.js';
 import type { AckMessage } from '../wire/message.js';
-import type { Waiter } from './write-batcher.js';
 
 /**
  * A replica acknowledges a write even if a higher version beats it. Usually that is right: the two writes overlap, and
@@ -67,31 +64,4 @@ export async function fateOf(clock: ClusterClock, entry: Entry, remark: Remark, 
   if (later[0] === undefined) return wasBehind ? 'lost' : 'stands';
   clock.follow(later[0]);
   return later.length > MAX_FORMER ? 'unknown' : 'lost';
-}
-
-/** A member that is silent for this long isn't waited for. */
-export const PATIENCE_MS = 1000;
-
-/** Holds back the ACKs of a write until all of `members` have answered, so that no remark comes after the quorum. */
-export function afterAll(clock: Clock, members: readonly Member[], waiter: Waiter): Waiter {
-  const silent = new Set(members.map(({ id }) => id));
-  const held: (readonly [Member, boolean])[] = [];
-  let remarks: Remark | undefined;
-  const release = (): void => {
-    timer.cancel();
-    silent.clear();
-    for (const [member, isTaken] of held.splice(0)) waiter.settled(member, isTaken, remarks);
-  };
-  const timer = clock.setTimer(PATIENCE_MS, release);
-  return {
-    get isWaiting() {
-      return waiter.isWaiting;
-    },
-    settled: (member, isTaken, remark) => {
-      held.push([member, isTaken]);
-      remarks = bothRemarks(remarks, remark);
-      silent.delete(member.id);
-      if (silent.size === 0) release();
-    },
-  };
 }

@@ -5,8 +5,8 @@ import type { Timer } from '../ports/ports.js';
 import { Ticker } from '../timers.js';
 import type { VoterKeeper } from '../voting/voter-keeper.js';
 import type { Part, PutMessage, PutsMessage } from '../wire/message.js';
+import { HeldAcks } from './held-acks.js';
 import { FULL_FAN_OUT, fanOut, type QuorumOptions } from './quorum.js';
-import { afterAll } from './remarks.js';
 import type { Repair } from './repair.js';
 import { type Batch, type BatchListener, type Pace, type Write, WriteBatcher } from './write-batcher.js';
 
@@ -27,10 +27,11 @@ export class Spreader implements BatchListener {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #repair: Repair;
-  readonly #voters: Pick<VoterKeeper, 'areTooFew'>;
+  readonly #voters: Pick<VoterKeeper, 'awaited'>;
   readonly #options: QuorumOptions;
   readonly #everybody: Part;
   readonly #batcher: WriteBatcher;
+  readonly #heldAcks: HeldAcks;
   readonly #ticker: Ticker;
   #connecting: Timer | undefined;
   /** Bounded by what is decided in one turn of the event loop. */
@@ -43,7 +44,7 @@ export class Spreader implements BatchListener {
     ports: GossipPorts,
     peers: Peers,
     repair: Repair,
-    voters: Pick<VoterKeeper, 'areTooFew'>,
+    voters: Pick<VoterKeeper, 'awaited'>,
     options: QuorumOptions,
   ) {
     this.#voters = voters;
@@ -53,6 +54,7 @@ export class Spreader implements BatchListener {
     this.#options = options;
     this.#everybody = { from: peers.self.id, until: peers.self.id };
     this.#batcher = new WriteBatcher(ports, peers, options.timeoutMs, this);
+    this.#heldAcks = new HeldAcks(ports.clock);
     this.#ticker = new Ticker(ports.clock, KEEP_MS, () => this.#connect());
     peers.members.subscribe((event) => this.#memberChanged(event));
   }
@@ -73,15 +75,13 @@ export class Spreader implements BatchListener {
   /**
    * Sends a write of this node to the enclave: at once to as many members as have to acknowledge it. The message asks for
    * no reply of its own.
-   *
-   * While a node that has just joined isn't a voter yet, a quorum need not include a voter. So all members are asked.
    */
   begin(write: Write, acks: number): void {
     const { message, waiter } = write;
-    if (waiter === undefined || !this.#voters.areTooFew) return this.#start([write], acks);
+    const { awaited } = this.#voters;
+    if (waiter === undefined || awaited.length === 0) return this.#start([write], acks);
     const { members } = this.#place;
-    const awaited = members.filter(isCapable);
-    this.#start([{ message, waiter: afterAll(this.#ports.clock, awaited, waiter) }], members.length);
+    this.#start([{ message, waiter: this.#heldAcks.hold(waiter, awaited) }], members.length);
   }
 
   /** Sends the enclave what voters have decided. Whoever asked for it is answered first, and can go on meanwhile. */
@@ -214,7 +214,8 @@ export class Spreader implements BatchListener {
     }
   }
 
-  #memberChanged({ member }: MemberEvent): void {
+  #memberChanged({ kind, member }: MemberEvent): void {
+    if (kind === 'left') this.#heldAcks.left(member);
     if (!isLive(member)) this.#passedOver.delete(member.id);
     this.#connecting?.cancel();
     this.#connecting = this.#ports.clock.setTimer(SETTLED_MS, () => this.#connect());

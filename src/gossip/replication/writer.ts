@@ -15,10 +15,11 @@ import type { Counter, Log, Uplink } from '../ports/ports.js';
 import type { Entry } from '../ports/store.js';
 import { Deadlines, within } from '../timers.js';
 import type { ConditionalWriter } from '../voting/conditional-writer.js';
+import { VOTE_TIMEOUT_MS } from '../voting/polls.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';
 import { forwards, quorumSize } from './quorum.js';
 import type { Applier } from './receiver.js';
-import { bothRemarks, fateOf, PATIENCE_MS, type Remark } from './remarks.js';
+import { bothRemarks, fateOf, type Remark } from './remarks.js';
 import type { Repair } from './repair.js';
 import type { Spreader } from './spreader.js';
 import type { Waiter } from './write-batcher.js';
@@ -216,7 +217,7 @@ export class Writer {
     const message = { ...put, ageMs: Math.max(0, this.#clock.nowMs() - entry.createdMs) };
     if (this.#applier.apply(entry) === 'stored') this.#applier.writes.add(message);
     if (isOnlyCopy && this.#enclave.voters.length > 0) {
-      return within(this.#clock, new Promise((resolve) => this.#replicate(message, resolve)), PATIENCE_MS);
+      return within(this.#clock, new Promise((resolve) => this.#replicate(message, resolve)), VOTE_TIMEOUT_MS);
     }
     this.#spreader.announce(message);
     return undefined;

@@ -43,6 +43,8 @@ const LOST_MS = 1000;
 /** After how many of these again, where that takes long. */
 const MOST_PAUSES = 5;
 
+const NOBODY: readonly Member[] = [];
+
 /** Changes of a member after which the list may have to be another one. */
 const CHANGES: ReadonlySet<MemberEvent['kind']> = new Set([
   'joined',
@@ -131,13 +133,19 @@ export class VoterKeeper {
     return this.#voters.list !== undefined && !this.#voters.isLost;
   }
 
-  /** Whether a small enclave has fewer voters than it should, or this node hasn't asked yet. Never with earlier releases. */
-  get areTooFew(): boolean {
+  /**
+   * The members whose ACK a plain write needs besides its quorum. Normally there are none. While a small enclave has fewer
+   * voters than it should, a quorum need not include one, so all voters are needed. Earlier releases make no remarks.
+   */
+  get awaited(): readonly Member[] {
     const { members } = this.#peers;
     const { list, hasAsked } = this.#voters;
     const replicas = members.replicaCount();
     const isShort = list === undefined ? !hasAsked : list.voters.length < votersFor(replicas);
-    return isShort && replicas <= MAX_SEATS && members.enclavePeers().every(({ extension }) => extension?.remarks);
+    if (!isShort || replicas > MAX_SEATS) return NOBODY;
+    const mayVote = ({ extension }: Member): boolean =>
+      extension?.remarks === true && (list === undefined || isIn(list.voters, extension));
+    return members.enclavePeers().filter((member) => isCapable(member) && mayVote(member));
   }
 
   get report(): VotersReport {

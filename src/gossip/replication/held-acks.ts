@@ -1,0 +1,50 @@
+import type { Member } from '../membership/member.js';
+import type { Clock } from '../ports/ports.js';
+import { VOTE_TIMEOUT_MS } from '../voting/polls.js';
+import { bothRemarks, type Remark } from './remarks.js';
+import type { Waiter } from './write-batcher.js';
+
+/** A voter that stops takes no writes, so it can't say whether it has decided something past them. */
+const UNSAID: Remark = { isOvertaken: true, clusterMs: 0 };
+
+/** Holds back the ACKs of a write until certain voters have answered, so that their remarks don't come after the quorum. */
+export class HeldAcks {
+  readonly #clock: Clock;
+  /** With the ids of the voters that each still waits for. Bounded by the writes of `VOTE_TIMEOUT_MS`. */
+  readonly #waiting = new Map<Waiter, Set<string>>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Returns the waiter to use in place of `waiter`. A silent voter is waited for as long as in a vote. */
+  hold(waiter: Waiter, voters: readonly Member[]): Waiter {
+    const silent = new Set(voters.map(({ id }) => id));
+    const acks: (readonly [Member, boolean])[] = [];
+    let remarks: Remark | undefined;
+    const release = (): void => {
+      timer.cancel();
+      silent.clear();
+      this.#waiting.delete(holder);
+      for (const [member, isTaken] of acks.splice(0)) waiter.settled(member, isTaken, remarks);
+    };
+    const timer = this.#clock.setTimer(VOTE_TIMEOUT_MS, release);
+    const holder: Waiter = {
+      get isWaiting() {
+        return waiter.isWaiting;
+      },
+      settled: (member, isTaken, remark) => {
+        acks.push([member, isTaken]);
+        remarks = bothRemarks(remarks, remark);
+        silent.delete(member.id);
+        if (silent.size === 0) release();
+      },
+    };
+    this.#waiting.set(holder, silent);
+    return holder;
+  }
+
+  left(member: Member): void {
+    for (const [holder, silent] of this.#waiting) if (silent.has(member.id)) holder.settled(member, false, UNSAID);
+  }
+}
