@@ -35,11 +35,13 @@ export class Schedule {
   /** Ends early if the cluster is stuck, because another fault could then take away its majority. */
   async run(choices: Choices): Promise<void> {
     const { recorder, durationMs } = this.#setup;
+    // This can take 30 s if the nodes started as two clusters and merged, so it doesn't count towards the duration.
     await this.#untilNext();
+    const endMs = recorder.nowMs + durationMs;
     for (const fault of this.#faults(choices)) {
       if (this.#isStuck) return;
       await delay(choices.between(MIN_CALM_MS, MAX_CALM_MS));
-      if (recorder.nowMs >= durationMs) return;
+      if (recorder.nowMs >= endMs) return;
       await this.#apply(fault, choices.fork());
       if (!this.#isStuck) await this.#untilNext();
     }
