@@ -150,15 +150,33 @@ describe('a plain write that overlaps a conditional one', () => {
     expect(writer.metrics.value('repram_writes_rewritten_total')).toBeGreaterThan(0);
   });
 
-  test('is never lost while a restarted node catches up, and only one node votes', async () => {
+  test('is never lost while only one of three nodes votes', async () => {
     await startCluster(3);
-    await fill(node(1));
     await site.stop(node(3));
-    nodes[2] = site.start('n3', 3, optionsFor(3, SLOW_REPAIR));
+    nodes[2] = site.start('n3', 3, optionsFor(3));
+    for (const { core } of nodes) core.gossip.voters.stop();
     await site.run(2);
     const outcomes = [...(await race(node(1), node(2))), ...(await race(node(2), node(1)))];
     expect(new Set(outcomes)).toEqual(new Set(['201 written plain']));
     expect(node(1).metrics.value('repram_voters')).toBe(1);
+  });
+
+  test('is seen by a voter that has lost it in a restart and is still catching up', async () => {
+    await startCluster(3);
+    await fill(node(1));
+    await site.run(2);
+    // Only n1 and n3 get the writes, and n2 doesn't compare.
+    node(2).core.gossip.repair.stop();
+    node(3).core.gossip.repair.stop();
+    site.cut([2]);
+    const keys = Array.from({ length: 20 }, (_, index) => `k${index}`);
+    for (const key of keys) expect(await site.result(put(node(1), key, 'plain'))).toBe(201);
+    site.world.kill(node(1));
+    site.heal();
+    nodes[0] = site.start('n1', 1, optionsFor(3, SLOW_REPAIR));
+    expect(await site.world.runUntil(() => node(1).core.gossip.voters.report.canVote, 3000)).toBe(true);
+    const outcomes = await site.result(Promise.all(keys.map((key) => write(node(1), key, 'conditional'))));
+    expect([node(1).isReady, new Set(outcomes.map(({ kind }) => kind))]).toEqual([false, new Set(['unmet'])]);
   });
 
   test('does not wait for the only voter once that has left', async () => {

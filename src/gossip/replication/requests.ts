@@ -59,7 +59,7 @@ export interface HeldKey extends KeyVersion {
  * - `pull`: the entries in these leaves that would live here, and fit.
  * - `vote`: take these steps towards conditional writes, as a voter of this list.
  * - `change`: make this conditional write for me; of attached nodes only, which cannot ask the voters.
- * - `voters`: this list of voters is the latest that the asker knows. `isLeaving`: the asker looks for a successor.
+ * - `voters`: this list of voters is the latest that the asker knows.
  * - `succeed`: agree to `next` as the list after that one; without `next`, promise to agree to nothing below the ballot.
  * - `learn`: what was decided, for a new voter of `list`.
  *
@@ -75,7 +75,7 @@ export type ReplicaQuestion =
   | { readonly op: 'fetch'; readonly keys: readonly string[] }
   | ({ readonly op: 'vote'; readonly steps: readonly Step[] } & ListName)
   | ({ readonly op: 'change' } & Change)
-  | { readonly op: 'voters'; readonly list?: VoterList; readonly gone: readonly string[]; readonly isLeaving?: true }
+  | { readonly op: 'voters'; readonly list?: VoterList; readonly gone: readonly string[] }
   | { readonly op: 'succeed'; readonly after: ListName; readonly ballot: Ballot; readonly next?: VoterList }
   | { readonly op: 'learn'; readonly list: VoterList; readonly position?: number };
 
@@ -139,7 +139,7 @@ interface Replies {
   /** `longer`: values were left out that do not fit at the asker. */
   readonly pull: { readonly entries: readonly Entry[]; readonly cursor?: string; readonly longer?: true };
   /** A result for each step; or the list that counts here, where it is another one. */
-  readonly vote: { readonly results?: readonly StepResult[]; readonly list?: VoterList };
+  readonly vote: { readonly results?: readonly StepResult[]; readonly list?: VoterList; readonly isCatchingUp?: true };
   readonly change: { readonly outcome: ChangeOutcome };
   readonly voters: { readonly isReady: boolean; readonly list?: VoterList; readonly gone: readonly string[] };
   /** The highest ballot that was promised, and what was agreed to before; or the list that counts here. */

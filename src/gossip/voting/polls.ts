@@ -32,6 +32,8 @@ export type PollOutcome =
 /** What polls need of the list of voters. */
 export interface VotersView {
   readonly list: VoterList | undefined;
+  /** Whether this node may still lack plain writes that its previous process acknowledged. */
+  readonly isCatchingUp: boolean;
   /** This node's own vote; `undefined` where it may not vote now. */
   vote(step: Step): StepResult | undefined;
   /** Asks a process. `undefined` where that has ended, or does not answer. */
@@ -54,6 +56,9 @@ class Poll {
   #open: number;
   #promised: Ballot | undefined;
   #isFull = false;
+  /** A voter that is catching up may lack a plain write, so the others are heard too, until the poll is late. */
+  #hearsAll = false;
+  #isLate = false;
   #settle: ((outcome: PollOutcome) => void) | undefined;
 
   constructor(step: Step, voters: number, others: readonly VoteSender[], settle: (outcome: PollOutcome) => void) {
@@ -74,19 +79,33 @@ class Poll {
   }
 
   /** Somebody takes long. */
-  askAll(): void {
+  late(): void {
+    this.#isLate = true;
+    if (this.#taken >= this.#needed) this.#end({ kind: 'majority', told: this.#told });
+    this.#askAll();
+  }
+
+  #askAll(): void {
     while (!this.isOver && this.#asked < this.#others.length) this.#askNext();
   }
 
   /** @param result `undefined` where the voter has not voted */
-  add(result: StepResult | undefined): void {
+  add(result: StepResult | undefined, isCatchingUp: boolean): void {
+    if (this.isOver) return;
     this.#open--;
+    this.#hearsAll ||= isCatchingUp && result?.kind === 'told';
+    if (this.#hearsAll) this.#askAll();
     const isTaken = result?.kind === 'told' || result?.kind === 'accepted';
     if (isTaken) this.#taken++;
     if (result?.kind === 'told') this.#told.push(result);
     if (result?.kind === 'full') this.#isFull = true;
     if (result?.kind === 'refused') this.#promised = higher(this.#promised, result.promised);
-    if (this.#taken >= this.#needed) this.#end({ kind: 'majority', told: this.#told });
+    this.#judge(isTaken);
+  }
+
+  #judge(isTaken: boolean): void {
+    const hasHeardEnough = !this.#hearsAll || this.#open === 0 || this.#isLate;
+    if (this.#taken >= this.#needed && hasHeardEnough) this.#end({ kind: 'majority', told: this.#told });
     else if (this.#taken + this.#open < this.#needed) this.#end(this.#failure);
     else if (!isTaken) this.#askNext();
   }
@@ -126,7 +145,7 @@ export class Polls {
     this.#clock = clock;
     this.#peers = peers;
     this.#voters = voters;
-    this.#late = new Deadlines(clock, LATE_MS, (poll) => poll.askAll());
+    this.#late = new Deadlines(clock, LATE_MS, (poll) => poll.late());
   }
 
   get list(): VoterList | undefined {
@@ -144,7 +163,7 @@ export class Polls {
         resolve(outcome);
       });
       let deadline: Deadline<Poll> | undefined;
-      if (others.length < list.voters.length) poll.add(this.#voters.vote(step));
+      if (others.length < list.voters.length) poll.add(this.#voters.vote(step), this.#voters.isCatchingUp);
       poll.begin();
       if (!poll.isOver) deadline = this.#late.add(poll);
     });
@@ -181,6 +200,8 @@ class VoteSender {
   /** Bounded by the decisions under way. */
   #queue: Item[] = [];
   #isBusy = false;
+  /** As of the voter's last answer. */
+  #isCatchingUp = false;
   /** Monotonic time of the last question that was not answered. */
   #silentMs = Number.NEGATIVE_INFINITY;
 
@@ -217,7 +238,7 @@ class VoteSender {
 
   async #sendBatch(items: readonly Item[]): Promise<void> {
     const results = items.length === 0 ? [] : await this.#ask(items.map(({ step }) => step));
-    for (const [at, { poll }] of items.entries()) poll.add(results[at]);
+    for (const [at, { poll }] of items.entries()) poll.add(results[at], this.#isCatchingUp);
   }
 
   /** The others have decided some by now without this voter: those are left out. */
@@ -243,7 +264,8 @@ class VoteSender {
       this.#voters.doubted();
       return [];
     }
-    const { results = [], list, clusterMs } = answer;
+    const { results = [], list, clusterMs, isCatchingUp = false } = answer;
+    this.#isCatchingUp = isCatchingUp;
     if (list !== undefined) this.#voters.heard(list);
     // What it tells of lifetimes was so when it answered: this process may have stood still since.
     const isLate = clusterMs !== undefined && this.#clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS;

@@ -73,8 +73,7 @@ export class VoterChoice {
   async #isReadyAt(voter: Voter): Promise<boolean> {
     if (voter.instance === this.#peers.self.instance) return this.#voters.isPrepared();
     const member = this.#peers.members.get(voter.id);
-    const question = { op: 'voters', gone: [], ...(this.#voters.isLeaving && ({ isLeaving: true } as const)) } as const;
-    const outcome = member && (await this.ask(member, question, READY_MS));
+    const outcome = member && (await this.ask(member, { op: 'voters', gone: [] }, READY_MS));
     return outcome?.kind === 'ok' && outcome.answer.instance === voter.instance && outcome.answer.isReady;
   }
 

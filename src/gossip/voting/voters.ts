@@ -103,6 +103,10 @@ export class Voters implements VotersView, ElectorView {
     return this.#belonging.isSettled;
   }
 
+  get isCatchingUp(): boolean {
+    return !this.#repair.hasCaughtUp;
+  }
+
   get knowsAll(): boolean {
     return this.#knowsAll;
   }
@@ -223,18 +227,22 @@ export class Voters implements VotersView, ElectorView {
     if (clusterMs !== undefined && this.#ports.clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS) return { op: 'vote' };
     const isSame = list !== undefined && compareEras(list.era, era) === 0 && list.number === number;
     if (isSame && this.mayVote && this.#isCovered(steps))
-      return { op: 'vote', results: steps.map((step) => this.#registers.take(step)) };
+      return {
+        op: 'vote',
+        results: steps.map((step) => this.#registers.take(step)),
+        ...(this.isCatchingUp && { isCatchingUp: true }),
+      };
     return { op: 'vote', ...(list && !isSame && { list }) };
   }
 
   /** Another node tells the list that it knows, or asks for it. */
-  receiveList({ list, gone, isLeaving }: QuestionOf<'voters'>): ReplicaReply<'voters'> {
+  receiveList({ list, gone }: QuestionOf<'voters'>): ReplicaReply<'voters'> {
     if (list !== undefined) this.heard(list);
     this.heardGone(gone);
     const known = this.#list;
     return {
       op: 'voters',
-      isReady: this.isPrepared(isLeaving),
+      isReady: this.isPrepared(),
       gone: this.gone,
       ...(known && known !== list && { list: known }),
     };
@@ -257,15 +265,12 @@ export class Voters implements VotersView, ElectorView {
 
   /**
    * Whether this node could become a voter at once: it has learnt most of what was decided before. If it hasn't, it starts
-   * to. It must have caught up too, because a voter also reports the plain writes in its store.
-   *
-   * @param isUrgent a voter is about to stop, and can't wait for this node to catch up
+   * to. It may still lack values: a seat that stays empty until it has caught up could cost the majority.
    */
-  isPrepared(isUrgent = false): boolean {
+  isPrepared(): boolean {
     const list = this.#list;
     if (this.isLeaving || !this.isSettled || list === undefined || this.isLost) return false;
     if (isIn(list.voters, this.#peers.self)) return this.#knowsAll;
-    if (!this.#repair.hasCaughtUp && !isUrgent) return false;
     const isRecent = this.#ports.clock.monotonicMs() - this.#preparedMs < PREPARED_MS;
     if (!isRecent && !this.#isPreparing) void this.#prepare(list);
     return isRecent;

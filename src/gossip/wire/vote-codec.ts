@@ -33,9 +33,14 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       ...readListName(fields),
       steps: fields.certain('data', rowsOf(decodeSteps)) ?? [],
     }),
-    reply: ({ results, list }) => ({ data: results && encodeResults(results), list: list && voterListFields(list) }),
+    reply: ({ results, list, isCatchingUp }) => ({
+      data: results && encodeResults(results),
+      list: list && voterListFields(list),
+      behind: isCatchingUp,
+    }),
     readReply: (fields) => ({
       op: 'vote',
+      ...(fields.flag('behind') && { isCatchingUp: true }),
       ...present({
         results: fields.parsed('data', rowsOf(decodeResults)),
         list: fields.parsed('list', readVoterList),
@@ -71,15 +76,10 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     }),
   },
   voters: {
-    question: ({ list, gone, isLeaving }) => ({
-      list: list && voterListFields(list),
-      gone: gone.length > 0 ? gone : undefined,
-      leaving: isLeaving,
-    }),
+    question: ({ list, gone }) => ({ list: list && voterListFields(list), gone: gone.length > 0 ? gone : undefined }),
     readQuestion: (fields) => ({
       op: 'voters',
       gone: readGone(fields),
-      ...(fields.flag('leaving') && { isLeaving: true }),
       ...present({ list: fields.parsed('list', readVoterList) }),
     }),
     reply: ({ isReady, list, gone }) => ({
