@@ -5,7 +5,7 @@ import { quoted } from '../text.js';
 import type { RawHeaders } from './replies.js';
 import { schemeOf } from './request-target.js';
 
-/** Why a request is refused, as it is answered. */
+/** The HTTP response for a rejected request. */
 export interface AccessRefusal {
   readonly status: 401 | 403;
   readonly text: string;
@@ -18,12 +18,12 @@ const LOOPBACK_HOST = /^(?:localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d+)?$/i;
 const PROXY_HEADER = /^(?:forwarded|via|x-real-ip|x-forwarded-.+)$/;
 
 const ADVICE =
-  'Without an admin token, this node answers here only to requests that come from its own machine directly. ' +
-  'Start it with REPRAM_ADMIN_TOKEN or --admin-token-file, and send the token as Authorization: Bearer';
+  'This node has no admin token, so its admin API only accepts direct requests from its own machine. ' +
+  'Start it with REPRAM_ADMIN_TOKEN or --admin-token-file, and send the token as Authorization: Bearer TOKEN';
 
 /**
- * Decides who may use the admin routes: who shows the admin token. Without a configured one, whoever is on the same
- * machine may, as far as no proxy and no web page speaks for somebody else.
+ * Guards the admin routes. If an admin token is configured, every request must carry it. Otherwise only local requests
+ * are accepted, and not if they come through a proxy or from a web page of another origin.
  */
 export class AdminAccess {
   readonly #digest: Buffer | undefined;
@@ -32,25 +32,25 @@ export class AdminAccess {
     this.#digest = token === undefined ? undefined : digestOf(token);
   }
 
-  /** `undefined` if the request may pass. */
+  /** Returns `undefined` if the request is allowed. */
   refusalOf(req: IncomingMessage): AccessRefusal | undefined {
     if (this.#digest === undefined) {
       const why = whyNotLocal(req);
       return why === undefined ? undefined : unauthorized(`${ADVICE}. This request ${why}`);
     }
     const token = shownToken(req);
-    if (token === undefined) return unauthorized('This needs the admin token of the node, as Authorization: Bearer');
+    if (token === undefined) return unauthorized('Admin token required: send it as Authorization: Bearer TOKEN');
     if (timingSafeEqual(digestOf(token), this.#digest)) return undefined;
-    return { status: 403, text: 'This is not the admin token of the node', headers: [] };
+    return { status: 403, text: 'Invalid admin token', headers: [] };
   }
 }
 
-/** The token that a request shows, if any. */
+/** Returns the request's bearer token, if any. */
 export function shownToken({ headers }: IncomingMessage): string | undefined {
   return BEARER.exec(headers.authorization ?? '')?.[1];
 }
 
-/** Digests are of one length, so that the time of a comparison tells nothing of the token. */
+/** Digests have a fixed length, so comparing them leaks nothing about the token through timing. */
 export function digestOf(token: string): Buffer {
   return createHash('sha256').update(token).digest();
 }
@@ -59,23 +59,25 @@ export function unauthorized(text: string): AccessRefusal {
   return { status: 401, text, headers: ['WWW-Authenticate', 'Bearer'] };
 }
 
-/** Why a request may come from elsewhere, or speak for somebody elsewhere. */
+/** Returns the reason why a request may not be local, or `undefined` if it is local. */
 function whyNotLocal(req: IncomingMessage): string | undefined {
   const { socket, headers, httpVersionMinor } = req;
-  if (!LOOPBACK_ADDRESS.test(socket.remoteAddress ?? '')) return 'comes from another machine';
+  if (!LOOPBACK_ADDRESS.test(socket.remoteAddress ?? '')) return 'came from another machine';
   const proxied = Object.keys(headers).find((name) => PROXY_HEADER.test(name));
-  if (proxied !== undefined) return `came through a proxy: it has the header ${quoted(proxied)}`;
-  // nginx adds no header unless it is told to, and has long spoken HTTP/1.0 to what is behind it.
-  if (httpVersionMinor === 0) return 'may have come through a proxy: it is HTTP/1.0';
+  if (proxied !== undefined) return `came through a proxy (it has a ${quoted(proxied)} header)`;
+  // By default nginx adds no proxy headers, but it has long used HTTP/1.0 for upstream requests.
+  if (httpVersionMinor === 0) return 'uses HTTP/1.0, so it may have come through a proxy';
   if (!LOOPBACK_HOST.test(headers.host ?? '')) {
-    return `names the host ${quoted(headers.host ?? '')}, which is no loopback name`;
+    return `is addressed to ${quoted(headers.host ?? '')}, which is not a loopback host`;
   }
   return whyFromPage(headers, schemeOf(req));
 }
 
 /**
- * Why a request is that of a web page that does not come from the node at `ownHost`; `undefined` where it is none. Such a page can send one
- * under a host name of its own that it lets resolve to this address (DNS rebinding), and then seems to be of the same origin.
+ * Returns a reason if the request comes from a web page that the node at `ownHost` did not serve.
+ *
+ * The Host header is checked too, because a page can point its own host name at this address (DNS rebinding) and then
+ * appear to have the same origin.
  */
 export function whyForeignPage(req: IncomingMessage, ownHost: string): string | undefined {
   const { headers } = req;
@@ -83,7 +85,9 @@ export function whyForeignPage(req: IncomingMessage, ownHost: string): string | 
   const host = headers.host ?? '';
   const name = host.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
   const isOwn = LOOPBACK_HOST.test(host) || isIP(name) > 0 || name.toLowerCase() === ownHost.toLowerCase();
-  return isOwn ? whyFromPage(headers, schemeOf(req)) : `names the host ${quoted(host)}, which is none of this node`;
+  return isOwn
+    ? whyFromPage(headers, schemeOf(req))
+    : `is addressed to ${quoted(host)}, which is not this node’s host name`;
 }
 
 function whyFromPage(
@@ -91,8 +95,8 @@ function whyFromPage(
   scheme: string,
 ): string | undefined {
   if (origin !== undefined && origin.toLowerCase() !== `${scheme}://${host.toLowerCase()}`) {
-    return `is that of a web page of ${quoted(origin)}`;
+    return `came from a web page at ${quoted(origin)}`;
   }
-  if (site !== undefined && site !== 'same-origin' && site !== 'none') return 'is that of a web page of another origin';
+  if (site !== undefined && site !== 'same-origin' && site !== 'none') return 'came from a cross-origin web page';
   return undefined;
 }

@@ -7,35 +7,35 @@ import { BodyWatch } from './bodies.js';
 import { onceClosed } from './connections.js';
 import { clientAddress, networkOf } from './request-admission.js';
 
-/** Most bytes that are held only for unread answers: once for all clients, and once for all peers. */
+/** Maximum bytes held only for unread responses. Clients and peers each get a budget of this size. */
 export const MAX_UNREAD_BYTES: number = 128 * 1024 * 1024;
 
-/** An address that holds more than this share of the limit loses its answers first. */
+/** An address that uses more than this share of the limit has its responses aborted first. */
 const MAX_ADDRESS_SHARE = 1 / 2;
 
-/** Memory that answers are sent from. */
+/** A block of memory that one or more responses are sent from. */
 interface AnswerBuffer {
   readonly bytes: number;
   /** The address of the first reader, which is charged for the memory. */
   readonly address: string;
-  /** One callback for each answer, which ends it. */
+  /** One callback per response, which aborts that response. */
   readonly readers: Set<() => void>;
 }
 
 /**
- * Counts the memory that is held only for answers that their clients have not read yet. Answers with the same value
- * count once. A value that the store holds counts from when the store releases it.
+ * Tracks memory that is held only because clients haven't read their responses yet. Responses that share a value count
+ * once, and a stored value only counts after the store releases it.
  *
- * Above the limit, the answer that has made no progress for longest is ended. So a client that does not read never
- * causes another one to be refused.
+ * Over the limit, the response that has been stalled longest is aborted. A client that doesn't read therefore never
+ * causes another client to be rejected.
  */
 export class UnreadBudget {
   /**
-   * Answers sent from memory that the store holds as well, by that memory. Bounded by the connections, like the next
-   * two.
+   * Buffers that the store also holds, keyed by their memory. This collection and the next two are bounded by the
+   * number of connections.
    */
   readonly #stored = new Map<object, AnswerBuffer>();
-  /** Memory held only for answers, in order of last progress, the oldest first. */
+  /** Buffers held only for responses, longest stalled first. */
   readonly #unstored = new Set<AnswerBuffer>();
   readonly #byAddress = new Map<string, number>();
   #heldBytes = 0;
@@ -44,19 +44,19 @@ export class UnreadBudget {
     return this.#heldBytes;
   }
 
-  /** Whether any answer is being sent from memory of the store. */
+  /** True if any response is being sent directly from the store's memory. */
   get readsStored(): boolean {
     return this.#stored.size > 0;
   }
 
-  /** Number of addresses that are charged now. */
+  /** Number of addresses currently charged for memory. */
   get addresses(): number {
     return this.#byAddress.size;
   }
 
   /**
-   * Opens the share of an answer with memory of its own. `onDisplaced` is called when others need the memory, and
-   * must end the answer.
+   * Starts tracking a response that has its own buffer. `onDisplaced` is called if other responses need the memory, and
+   * must abort the response.
    */
   open(address: string, bytes: number, onDisplaced: () => void): UnreadShare {
     const buffer: AnswerBuffer = { bytes, address, readers: new Set([onDisplaced]) };
@@ -65,8 +65,8 @@ export class UnreadBudget {
   }
 
   /**
-   * Opens the share of an answer sent from `memory`, which the store holds. The store calls `releasedByStore` when it
-   * no longer does.
+   * Starts tracking a response that is sent from the store's `memory`. The store calls `releasedByStore` when it drops
+   * that memory.
    */
   openStored(address: string, memory: ArrayBufferLike, onDisplaced: () => void): UnreadShare {
     const buffer = this.#stored.get(memory) ?? { bytes: memory.byteLength, address, readers: new Set() };
@@ -80,7 +80,9 @@ export class UnreadBudget {
     return { ...share, release };
   }
 
-  /** The store no longer holds `memory`. From now on it is held only for answers, and counts. */
+  /**
+   * Called when the store drops `memory`. Only responses keep it alive from then on, so it counts against the budget.
+   */
   releasedByStore(memory: ArrayBufferLike): void {
     const buffer = this.#stored.get(memory);
     if (buffer === undefined) return;
@@ -110,7 +112,7 @@ export class UnreadBudget {
     }
   }
 
-  /** The memory to free next. Memory of an address above its share goes first. */
+  /** Picks the buffer to free next, preferring addresses that are over their share. */
   #oldestUnread(): AnswerBuffer | undefined {
     const most = MAX_UNREAD_BYTES * MAX_ADDRESS_SHARE;
     for (const buffer of this.#unstored) if ((this.#byAddress.get(buffer.address) ?? 0) > most) return buffer;
@@ -133,21 +135,21 @@ export class UnreadBudget {
 export interface UnreadShare {
   /** Reports that the client has read more. */
   readonly progressed: () => void;
-  /** Reports that the answer was read, or that its client is gone. */
+  /** Reports that the response was fully read, or that the client disconnected. */
   readonly release: () => void;
 }
 
 /**
- * How long a client may make no progress in reading an answer, in milliseconds. It may take 24 s more until that is
- * noticed. The limit is longer than that for request bodies: on a fast line, the system reports what was read only
- * every megabyte or two.
+ * How long a client may go without reading any of its response, in milliseconds. Detection can take up to 24 s longer.
+ * The limit is higher than for request bodies because, on a fast link, the kernel only reports progress every megabyte
+ * or two.
  */
 export const MAX_UNREAD_MS = 120_000;
 
-/** Clients and peers have separate budgets, so that clients that do not read cost no peer its answer. */
+/** Clients and peers have separate budgets, so stalled clients can't cause a response to a peer to be aborted. */
 type Reader = 'clients' | 'peers';
 
-/** Ends answers that are not read, and keeps the memory of unread answers within the budgets. */
+/** Aborts responses that clients don't read, and keeps the memory of unread responses within budget. */
 export class UnreadAnswers {
   readonly #trustProxy: boolean;
   readonly #displaced: Counter;
@@ -164,21 +166,21 @@ export class UnreadAnswers {
     this.#watch = new BodyWatch(ports, MAX_UNREAD_MS);
     this.#displaced = metrics.counter(
       'repram_answers_displaced_total',
-      'Answers cut off: others needed the memory, and they had not been read for longest.',
+      'Longest-stalled responses aborted to free memory.',
     );
-    this.#slow = metrics.counter('repram_answers_slow_total', 'Answers cut off: their client read nothing for long.');
-    metrics.gauge('repram_answers_held_bytes', 'Bytes held for nothing but answers that are not read yet.', () => {
+    this.#slow = metrics.counter('repram_answers_slow_total', 'Responses aborted because the client stopped reading.');
+    metrics.gauge('repram_answers_held_bytes', 'Bytes held only for unread responses.', () => {
       const { clients, peers } = this.#budgets;
       return clients.heldBytes + peers.heldBytes;
     });
   }
 
-  /** The store no longer holds the value of `entry`. */
+  /** Called when the store drops the value of `entry`. */
   releasedByStore(entry: Entry): void {
     if (this.#budgets.clients.readsStored) this.#budgets.clients.releasedByStore(entry.bytes.buffer);
   }
 
-  /** Counts an answer that was written in one go, if some of it is unread. */
+  /** Charges the unread part of a response that was written in a single call. */
   count(res: ServerResponse, reader: Reader): void {
     const bytes = res.writableLength;
     if (bytes === 0 || res.destroyed) return;
@@ -187,8 +189,8 @@ export class UnreadAnswers {
   }
 
   /**
-   * Counts an answer to a client and watches its progress until it is read or the client is gone. `memory` is the
-   * memory of the store that it is sent from, or the number of bytes of its own.
+   * Charges a client response to the budget and watches its progress until it is read or the client disconnects.
+   * `memory` is either the store's buffer that it is sent from, or the size of its own buffer in bytes.
    */
   follow(res: ServerResponse, memory: ArrayBufferLike | number): UnreadShare {
     const { clients } = this.#budgets;
@@ -208,14 +210,14 @@ export class UnreadAnswers {
     return share;
   }
 
-  /** The same for an answer to a client that was copied and written to the connection itself. */
+  /** Like `follow`, for a response that was copied and written directly to the socket. */
   followWritten(socket: Socket): void {
     const address = networkOf(socket);
     const bytes = socket.writableLength;
     const share = this.#budgets.clients.open(address, bytes, () => cut(socket, this.#displaced));
     const readBytes = (): number => socket.bytesWritten - socket.writableLength;
     const endWatch = this.#watch.begin(readBytes, () => cut(socket, this.#slow));
-    // Called when all that was written before has been taken, or the connection is gone.
+    // The callback runs once all earlier writes are flushed or the connection closes.
     socket.write('', () => {
       endWatch();
       share.release();
@@ -227,7 +229,7 @@ export class UnreadAnswers {
   }
 }
 
-/** Closes the whole connection: nothing else can be sent on it. */
+/** Closes the whole connection, because nothing can follow a half-sent response. */
 function cut(socket: Socket, counter: Counter): void {
   if (socket.destroyed) return;
   counter.inc();
@@ -235,18 +237,15 @@ function cut(socket: Socket, counter: Counter): void {
 }
 
 /**
- * Longer values are written in parts of this many bytes, and progress is measured between parts. Smaller parts would
- * save memory but slow down fast clients: 128 KiB costs them a third of their time.
+ * Larger values are written in parts of this size, and progress is measured between parts. Smaller parts would save
+ * memory but slow down fast clients: with 128 KiB they lose a third of their time.
  */
 const PART_BYTES = 1024 * 1024;
 
 /** The parts of a body. The iterator yields all but the last and returns the last. */
 export type BodyParts = Iterator<Uint8Array, Uint8Array, undefined>;
 
-/**
- * Writes the bodies of answers to clients. Long bodies are written no faster than they are read. The head must have
- * been written.
- */
+/** Writes response bodies to clients, applying backpressure to large ones. The caller must write the headers first. */
 export class AnswerWriter {
   readonly #unread: UnreadAnswers;
   readonly #turns: Turns;
@@ -256,9 +255,10 @@ export class AnswerWriter {
     this.#turns = new Turns(ports);
   }
 
-  /** `isStored`: `bytes` are the very bytes that the store holds. */
+  /** @param isStored true if `bytes` is the store's own memory rather than a copy */
   endWithValue(res: ServerResponse, bytes: Uint8Array, isStored: boolean): void {
-    // The store keeps short values together. An answer that is not read would hold all of them.
+    // The store packs small values into shared buffers. Copy the value so that an unread response doesn't pin the whole
+    // buffer.
     if (isStored && bytes.byteLength < bytes.buffer.byteLength)
       return this.endWithValue(res, new Uint8Array(bytes), false);
     const memory = isStored ? bytes.buffer : bytes.byteLength;
@@ -273,7 +273,7 @@ export class AnswerWriter {
     this.#endAtOnce(res, bytes, memory);
   }
 
-  /** Writes a body whose parts take work to make. Each part is made when the one before it has been read. */
+  /** Writes a body that is expensive to generate. Each part is generated only after the previous one has been read. */
   endWithParts(res: ServerResponse, first: IteratorResult<Uint8Array, Uint8Array>, parts: BodyParts): void {
     const { byteLength } = first.value;
     if (first.done) return this.#endAtOnce(res, first.value, byteLength);
@@ -284,17 +284,14 @@ export class AnswerWriter {
     });
   }
 
-  /** An answer that the system takes at once, as it mostly does, needs no watching. */
+  /** The kernel usually accepts the whole response at once, and then there is nothing to track. */
   #endAtOnce(res: ServerResponse, bytes: Uint8Array, memory: ArrayBufferLike | number): void {
     res.end(bytes);
     if (res.writableLength > 0) this.#unread.follow(res, memory);
   }
 }
 
-/**
- * Writes parts one by one. `onRead` is called when a part has been read, and must call its argument to have the next
- * one written.
- */
+/** Writes the parts one at a time. `onRead` is called after each part is read, and must call `next` to continue. */
 function write(
   res: ServerResponse,
   { value, done }: IteratorResult<Uint8Array, Uint8Array>,

@@ -5,8 +5,8 @@ import { Ticker } from '../../gossip/timers.js';
 import { clientAddress } from './request-admission.js';
 
 /**
- * Most chunks that are kept apart before they are joined. A body may arrive byte by byte, and each chunk costs far
- * more than a byte. A body of the largest size in chunks of the largest size stays below this.
+ * Number of chunks to collect before concatenating them. A body may arrive one byte at a time, and each chunk has far
+ * more than a byte of overhead. A maximum-size body sent in full-size chunks stays below this number.
  */
 const MAX_LOOSE = 256;
 
@@ -45,21 +45,18 @@ export class Chunks {
   }
 }
 
-/** Most bytes of request bodies that are held at a time: once for all clients, and once for all peers. */
+/** Maximum bytes of request bodies held at once. Clients and peers each get a budget of this size. */
 export const MAX_BODIES_BYTES: number = 128 * 1024 * 1024;
 
-/**
- * The part of that limit that large bodies may use. The rest is left for small bodies, however many large ones
- * arrive.
- */
+/** How much of `MAX_BODIES_BYTES` large bodies may use. The rest is reserved for small bodies. */
 export const MAX_LARGE_BODIES_BYTES: number = 96 * 1024 * 1024;
 
-/** A body above this size is large. Probes, membership updates and small writes are below it. */
+/** Bodies above this size count as large. Probes, membership updates and small writes stay below it. */
 export const SMALL_BODY_BYTES: number = 64 * 1024;
 
 /**
- * How long a small body cannot be displaced by younger ones, in milliseconds. Honest clients finish a small body in
- * that time.
+ * How long a small body is protected from being displaced by newer ones, in milliseconds. Well-behaved clients finish
+ * sending within this time.
  */
 export const SAFE_MS = 2000;
 
@@ -67,8 +64,8 @@ export const SAFE_MS = 2000;
 const MAX_ADDRESS_SHARE = 1 / 2;
 
 /**
- * Most addresses that are remembered although no bytes of theirs are held. They are likely to send more, and a `Map`
- * that is emptied with every request leaves tables behind, like the `Set` described in `BodyWatch`.
+ * Maximum number of addresses to remember while they hold no bytes. They are likely to send again, and emptying a `Map`
+ * after every request creates long-lived garbage (see the note on `Set` in `BodyWatch`).
  */
 export const MAX_IDLE_ADDRESSES = 64;
 
@@ -87,21 +84,21 @@ interface Body extends Usage {
 }
 
 /**
- * Counts the bytes of the request bodies that are being received, in total and by address. Received bytes count, not
- * announced ones.
+ * Tracks the memory used by incoming request bodies, in total and per address. It counts received bytes, not
+ * Content-Length.
  *
- * If there is no room for a small body, older small bodies that have had their time are displaced. An attacker who
- * wants to keep small bodies out has to fill all the room again every two seconds. Large bodies do not displace each
- * other, or none would ever finish.
+ * If a small body doesn't fit, it displaces small bodies older than `SAFE_MS`. To block small bodies, an attacker would
+ * have to refill the whole budget every two seconds. Large bodies never displace each other, because then none would
+ * finish.
  */
 export class BodyBudget {
   readonly #clock: Clock;
   readonly #total: Usage = { bytes: 0, largeBytes: 0 };
-  /** Addresses with bytes held, and up to `MAX_IDLE_ADDRESSES` others. Bounded by the connections. */
+  /** Addresses that hold bytes, plus up to `MAX_IDLE_ADDRESSES` idle ones. Bounded by the number of connections. */
   readonly #byAddress = new Map<string, Usage>();
   /**
-   * Small bodies being received, the oldest first. Bounded by the connections. Not a `Set`, for the reason given in
-   * `BodyWatch`.
+   * Small bodies being received, oldest first. Bounded by the number of connections. See `BodyWatch` for why this is
+   * not a `Set`.
    */
   readonly #small = new Yallist<Body>();
 
@@ -113,14 +110,14 @@ export class BodyBudget {
     return this.#total.bytes;
   }
 
-  /** Number of addresses that are remembered now. */
+  /** Number of addresses currently tracked. */
   get addresses(): number {
     return this.#byAddress.size;
   }
 
   /**
-   * Opens the share of one body. `announcedBytes` is its announced length, or 0. `onDisplaced` is called when others
-   * need its room, and must release the share.
+   * Starts tracking a body. `announcedBytes` is its Content-Length, or 0 if unknown. `onDisplaced` is called if other
+   * bodies need the space, and must release the share.
    */
   open(address: string, announcedBytes: number, onDisplaced: () => void): BodyShare {
     const sinceMs = this.#clock.monotonicMs();
@@ -145,12 +142,12 @@ export class BodyBudget {
   }
 
   /**
-   * Displaces older small bodies, the oldest first, until there is room. If the address itself is above its share,
-   * only its own bodies help.
+   * Displaces older small bodies, oldest first, until `body` fits. If its address is over its share, only bodies from
+   * that address are displaced.
    */
   #displaceFor(body: Body, bytes: number): boolean {
     const safeSinceMs = this.#clock.monotonicMs() - SAFE_MS;
-    // The next node is read first, because a displaced body leaves the list.
+    // Read `next` in advance, because displacing a body removes it from the list.
     for (let node = this.#small.head, next = node?.next; node !== undefined; node = next, next = node?.next) {
       const other = node.value;
       if (other === body || other.sinceMs > safeSinceMs) return false;
@@ -183,9 +180,8 @@ export class BodyBudget {
 }
 
 export interface BodyShare {
-  /** Reserves room for a body of `bytes` bytes so far. Returns false if there is none. */
+  /** Grows the reservation to `bytes` in total. Returns false if there is no room. */
   readonly grow: (bytes: number) => boolean;
-  /** Releases the whole share. */
   readonly release: () => void;
 }
 
@@ -195,42 +191,41 @@ function hasCapacity(usage: Readonly<Usage>, added: number, addedLarge: number, 
   );
 }
 
-/** How long a body may go without progress, in milliseconds. It may take 2 s more until that is noticed. */
+/** How long a body may go without progress, in milliseconds. Detection can take up to 2 s longer. */
 export const MAX_STALL_MS = 10_000;
 
-/** The bytes that count as progress of a large body in that time: 13 kbit/s. For a small body, one byte counts. */
+/** Bytes that a large body must deliver per `MAX_STALL_MS` (13 kbit/s). For a small body, one byte is enough. */
 export const MIN_PROGRESS_BYTES: number = 16 * 1024;
 
 /**
- * Checks in that time. Checks are counted rather than time measured: after a pause of the whole process, the data
- * that arrived meanwhile is read before the next check.
+ * We count checks instead of measuring time. If the whole process is paused, data that arrived during the pause is then
+ * read before the next check.
  */
 const CHECKS_PER_STALL = 10;
 
 interface Watched {
   readonly size: () => number;
   readonly onStall: () => void;
-  /** The size at the last progress, and the number of checks since. */
+  /** The size when the body last made progress. `checks` counts the checks since then. */
   lastSize: number;
   checks: number;
 }
 
-/** Finds bodies that stall, or arrive too slowly for the memory they hold. */
+/** Detects bodies that stall, or that arrive too slowly for the memory they hold. */
 export class BodyWatch {
   readonly #ticker: Ticker;
   /**
-   * One entry for each body being received. Bounded by the connections. Not a `Set`: a `Set` that is filled and
-   * emptied with every request leaves tables behind, which keep their former entries alive until V8 collects the
-   * whole heap.
+   * One entry per body being received, so bounded by the number of connections. This is not a `Set` because filling and
+   * emptying a `Set` on every request leaves old hash tables behind. Those keep their entries alive until V8 runs a
+   * full garbage collection.
    */
   readonly #bodies = new Yallist<Watched>();
 
-  /** @param maxStallMs how long a body may go without progress */
   constructor(ports: Pick<Ports, 'clock'>, maxStallMs: number = MAX_STALL_MS) {
     this.#ticker = new Ticker(ports.clock, maxStallMs / CHECKS_PER_STALL, () => this.#check());
   }
 
-  /** Watches a body and calls `onStall` when it stalls. Returns a function that ends the watch. */
+  /** Watches a body and calls `onStall` if it stalls. Returns a function that stops watching. */
   begin(size: () => number, onStall: () => void): () => void {
     const watched = new Node<Watched>({ size, onStall, lastSize: 0, checks: 0 });
     this.#bodies.pushNode(watched);
@@ -254,13 +249,13 @@ export class BodyWatch {
   }
 }
 
-/** Clients and peers have separate budgets, so that clients that stall their uploads cannot keep gossip out. */
+/** Clients and peers have separate budgets, so stalled client uploads can't block gossip. */
 type Sender = 'clients' | 'peers';
 
 /**
- * - `too-large`: the body is longer than allowed.
+ * - `too-large`: the body exceeds the size limit.
  * - `busy`: too many bytes are being received, in total or from this address.
- * - `slow`: the body stalled, arrived too slowly, or was displaced by others.
+ * - `slow`: the body stalled, arrived too slowly, or was displaced by other bodies.
  * - `gone`: the client closed the connection.
  */
 export type BodyFault = 'too-large' | 'busy' | 'slow' | 'gone';
@@ -270,8 +265,8 @@ export type BodyResult =
   | { readonly ok: false; readonly reason: BodyFault };
 
 /**
- * Reads request bodies, within a limit for each body and a budget for all of them. The rest of a refused body is read
- * while the answer is sent: see `Response`.
+ * Reads request bodies, enforcing a size limit per body and a memory budget for all of them. If a body is rejected,
+ * `Response` reads and discards the rest while it sends the error.
  */
 export class BodyReader {
   readonly #tooLarge: Counter;
@@ -280,8 +275,7 @@ export class BodyReader {
   readonly #trustProxy: boolean;
   readonly #watch: BodyWatch;
   /**
-   * Callbacks for clients that wait for a go-ahead before they send their body. An entry lives as long as its
-   * request.
+   * Callbacks for clients that wait for 100 Continue before sending their body. An entry lives as long as its request.
    */
   readonly #beforeReading = new WeakMap<IncomingMessage, () => void>();
   readonly #budgets: Readonly<Record<Sender, BodyBudget>>;
@@ -291,11 +285,17 @@ export class BodyReader {
     this.#trustProxy = options.trustProxy;
     this.#watch = new BodyWatch(ports);
     this.#budgets = { clients: new BodyBudget(ports), peers: new BodyBudget(ports) };
-    this.#tooLarge = metrics.counter('repram_bodies_too_large_total', 'Requests refused: their body is too long.');
-    this.#busy = metrics.counter('repram_bodies_busy_total', 'Requests refused: too many bodies were being read.');
+    this.#tooLarge = metrics.counter(
+      'repram_bodies_too_large_total',
+      'Requests rejected because the body was too large.',
+    );
+    this.#busy = metrics.counter(
+      'repram_bodies_busy_total',
+      'Requests rejected because too many bodies were being read.',
+    );
     this.#slow = metrics.counter(
       'repram_bodies_slow_total',
-      'Requests refused: their body stalled or came too slowly.',
+      'Requests rejected because the body stalled or arrived too slowly.',
     );
     metrics.gauge('repram_bodies_held_bytes', 'Bytes of request bodies being read.', () => {
       const { clients, peers } = this.#budgets;
@@ -303,14 +303,14 @@ export class BodyReader {
     });
   }
 
-  /** Has `callback` called just before the body of `req` is read. It is not called if the body is never read. */
+  /** Registers `callback` to run just before the body of `req` is read. It doesn't run if the body is never read. */
   beforeReading(req: IncomingMessage, callback: () => void): void {
     this.#beforeReading.set(req, callback);
   }
 
   /**
-   * Reads the whole body. A client's body has memory of its own. A peer's body may be part of a larger buffer, and
-   * must not be kept. Never rejects.
+   * Reads the whole body. A client's body gets its own buffer. A peer's body may be a slice of a larger buffer, so the
+   * caller must not keep it. Never rejects.
    */
   read(req: IncomingMessage, maxBytes: number, sender: Sender): Promise<BodyResult> {
     const announcedBytes = Number(req.headers['content-length'] ?? 0);

@@ -10,20 +10,23 @@ import { MCP_PATH } from './mcp-routes.js';
 import { PAGE_PATH } from './page-routes.js';
 import { isRead, replyText } from './replies.js';
 
-/** What tells nothing of the cluster: whether the node is there, the page without what it shows, and hints for peers. */
+/**
+ * Paths that reveal nothing about the cluster: the health check, the page without its data, and the upgrade hints for
+ * peers.
+ */
 const OPEN_PATHS = [HEALTH_PATH, PAGE_PATH, TREE_PATH, MUX_PATH];
 
-/** What clients may ask for without a token. */
+/** Returns the paths that clients may request without a token. */
 export function openPathsOf({ protectMetrics = false }: Pick<NodeConfig, 'protectMetrics'>): ReadonlySet<string> {
   return new Set([...OPEN_PATHS, ...(protectMetrics ? [] : [METRICS_PATH])]);
 }
 
-/** Decides what a client may, by the token that it shows. Routes of peers and operators have rules of their own. */
+/** Authorizes client requests by their bearer token. Peer and admin routes have their own checks. */
 export class ClientAccess {
   readonly #tokens: ClientTokens;
   readonly #openPaths: ReadonlySet<string>;
   #revision = 0;
-  /** What is being answered, and the token that was shown for it. Bounded by the open connections. */
+  /** Open responses and the token each was authorized with. Bounded by the number of connections. */
   readonly #answers = new Map<ServerResponse, string>();
 
   constructor(tokens: ClientTokens, config: Pick<NodeConfig, 'protectMetrics'>) {
@@ -32,36 +35,37 @@ export class ClientAccess {
     tokens.onChange = () => this.#endWithdrawn();
   }
 
-  /** Whether clients have to show a token. */
+  /** True if clients must send a token. */
   get isAsked(): boolean {
     return this.#tokens.areNeeded;
   }
 
-  /** Returns whether a request may pass. If not, it has been answered. */
+  /** Returns true if the request is allowed. Otherwise sends the error response and returns false. */
   admit(req: IncomingMessage, res: ServerResponse, path: string): boolean {
     if (!this.#tokens.areNeeded || this.#openPaths.has(path)) return true;
     const token = shownToken(req);
-    // Who asks the MCP server may read at least. What it asks for is judged there.
+    // Any MCP request needs read access. The MCP server checks write access for each tool call.
     const refusal = this.refusalOf(token, isRead(req) || path === MCP_PATH, path);
     if (refusal !== undefined) replyText(req, res, refusal.status, refusal.text, refusal.headers);
     else if (token !== undefined) this.#follow(res, token);
     return refusal === undefined;
   }
 
-  /** Another number each time that other tokens count. */
+  /** Changes whenever the set of valid tokens changes. */
   get revision(): number {
     return this.#revision;
   }
 
-  /** Why who shows this token may not read or write there; `undefined` if that is allowed. */
+  /** Returns why `token` may not make this read or write, or `undefined` if it may. */
   refusalOf(token: string | undefined, isRead: boolean, path?: string): AccessRefusal | undefined {
     if (!this.#tokens.areNeeded) return undefined;
-    if (token === undefined) return unauthorized('This node asks for a client token, as Authorization: Bearer TOKEN');
+    if (token === undefined) return unauthorized('Client token required: send it as Authorization: Bearer TOKEN');
     const holder = this.#tokens.holderOf(token);
-    if (holder === undefined) return forbidden('This is not a client token of the node, or it is not one any more');
-    if (holder.may === 'ask' && path !== TOPOLOGY_PATH) return forbidden(`Other nodes ask for ${TOPOLOGY_PATH} only`);
+    if (holder === undefined) return forbidden('Invalid or revoked client token');
+    if (holder.may === 'ask' && path !== TOPOLOGY_PATH)
+      return forbidden(`A node’s token is only valid for ${TOPOLOGY_PATH}`);
     if (holder.may === 'write' || isRead) return undefined;
-    return forbidden(`The client token of ${quoted(holder.name)} is for reading only`);
+    return forbidden(`The client token of ${quoted(holder.name)} is read-only`);
   }
 
   #follow(res: ServerResponse, token: string): void {
@@ -69,7 +73,7 @@ export class ClientAccess {
     onceClosed(res, () => this.#answers.delete(res));
   }
 
-  /** Streams have no end of their own. */
+  /** Closes responses whose token was revoked. A stream would otherwise stay open forever. */
   #endWithdrawn(): void {
     this.#revision++;
     for (const [res, token] of this.#answers) if (this.#tokens.holderOf(token) === undefined) res.destroy();

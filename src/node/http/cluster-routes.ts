@@ -26,12 +26,15 @@ import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyRemoved, r
 import { countMalformed, flagIn, percentDecode, type Target } from './request-target.js';
 import type { RolloutRoutes } from './rollout-routes.js';
 
-/** Answers a request. `id` is what stands in the path for the name in braces. */
+/** Handles a request. `id` is the value of the route's path parameter. */
 type Answer = (req: IncomingMessage, res: ServerResponse, query: string, id: string) => void | Promise<void>;
 
-/** The admin routes: what operators see of the cluster, and what they can have it do. */
+/**
+ * The admin API, with which operators inspect and manage the cluster. This class checks admin access for every request
+ * and handles nodes, tasks and drain itself. It delegates the other paths to their own route classes.
+ */
 export class ClusterRoutes {
-  /** Of two whose pattern fits a path, the first answers. */
+  /** The first matching pattern wins. */
   readonly #routes: readonly { readonly route: string; readonly pattern: RegExp; readonly answer: Answer }[];
   readonly #clock: TaskClock;
   readonly #malformed: Counter;
@@ -81,14 +84,14 @@ export class ClusterRoutes {
     this.#routes = answers.map(([route, answer]) => ({ route, pattern: patternOf(route), answer }));
   }
 
-  /** The paths that are answered, with names in braces for what changes. */
+  /** All routes, with path parameters in braces. */
   get paths(): readonly string[] {
     return this.#routes.map(({ route }) => route);
   }
 
   async handle(req: IncomingMessage, res: ServerResponse, { path, query }: Target): Promise<void> {
     const refusal = this.#access.refusalOf(req);
-    // Without it the answer has no CORS headers, so that no web page can read it.
+    // Dropping Origin suppresses the CORS headers, so other web pages can't read the response.
     delete req.headers.origin;
     if (refusal !== undefined) return replyText(req, res, refusal.status, refusal.text, refusal.headers);
     for (const { pattern, answer } of this.#routes) {
@@ -139,7 +142,7 @@ export class ClusterRoutes {
   #task(req: IncomingMessage, res: ServerResponse, id: string): void {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
     const task = this.#operations.task(id);
-    if (task === undefined) return replyText(req, res, 404, `No task ${quoted(id)} is known here`);
+    if (task === undefined) return replyText(req, res, 404, `Task ${quoted(id)} not found`);
     replyJson(req, res, 200, taskJson(this.#clock, task));
   }
 
@@ -157,20 +160,20 @@ export class ClusterRoutes {
   }
 }
 
-/** Matches the paths of a route, and takes what stands there for the name in braces. */
+/** Builds a regex that matches the route and captures its path parameter. */
 function patternOf(route: string): RegExp {
   return new RegExp(`^${route.replace(/\{\w+\}/, '(.*)')}$`);
 }
 
-/** An id as it is in a path. It may hold slashes itself, percent-encoded or not, as keys may. */
+/** Decodes an id from a path. Like a key, an id may contain slashes, percent-encoded or not. */
 function idOf(encoded: string): Parsed<string> {
   const id = percentDecode(encoded);
-  if (id === undefined) return refuse('Invalid id: it must be percent-encoded UTF-8');
-  return isName(id) ? accept(id) : refuse(`Invalid id: it must be 1 to ${MAX_ID_BYTES} bytes of printable UTF-8`);
+  if (id === undefined) return refuse('Invalid id: must be percent-encoded UTF-8');
+  return isName(id) ? accept(id) : refuse(`Invalid id: must be 1 to ${MAX_ID_BYTES} bytes of printable UTF-8`);
 }
 
 function unknownNode(id: string): string {
-  return `No node ${quoted(id)} is known here`;
+  return `Node ${quoted(id)} not found`;
 }
 
 function refusalOf(
@@ -179,15 +182,18 @@ function refusalOf(
 ): readonly [status: number, text: string] {
   switch (answer.kind) {
     case 'alive':
-      return [409, `The node may be alive: ${answer.detail}. force=true removes it all the same`];
+      return [409, `The node may be alive: ${answer.detail}. Use force=true to remove it anyway`];
     case 'below-quorum': {
       const { enclave, live, needed } = answer;
-      const left = `${live} live ${live === 1 ? 'node' : 'nodes'}, and a majority is ${needed}`;
-      const risk = 'the other nodes may still be running behind a partition';
-      return [409, `Without it, enclave ${quoted(enclave)} has ${left}: ${risk}. force=true removes it all the same`];
+      const left = `${live} live ${live === 1 ? 'node' : 'nodes'}, but a majority is ${needed}`;
+      const risk = 'The other nodes may still be running behind a partition';
+      return [
+        409,
+        `Removing the node would leave enclave ${quoted(enclave)} with ${left}. ${risk}. Use force=true to remove it anyway`,
+      ];
     }
     case 'self':
-      return [400, 'A node does not remove itself: drain it instead, with POST /v1/cluster/drain'];
+      return [400, 'A node cannot remove itself: drain it with POST /v1/cluster/drain instead'];
     default:
       return [404, unknownNode(id)];
   }

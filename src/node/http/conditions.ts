@@ -4,20 +4,21 @@ import type { WriteOutcome } from '../../gossip/replication/writer.js';
 import type { ChangeOutcome, Condition, PresentValue } from '../../gossip/voting/outcomes.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 
+/** The texts for 201, 202 and 507 are part of wire v1 and must not change. */
 export const WRITE_ANSWERS: Readonly<Record<WriteOutcome, readonly [status: number, text: Uint8Array]>> = {
   quorum: [201, Buffer.from('OK')],
   pending: [202, Buffer.from('Accepted (quorum pending)')],
   full: [507, Buffer.from('Node storage capacity exceeded')],
-  overloaded: [503, Buffer.from('Too many writes are waiting for their quorum')],
+  overloaded: [503, Buffer.from('Too many writes are waiting for a quorum')],
 };
 
-/** What a client is told of a conditional write, or of a deletion. */
+/** The response to a conditional write or a delete. */
 export interface ChangeAnswer {
   readonly status: number;
   readonly text: Uint8Array;
-  /** What was written. Its fencing number is the time in its version. */
+  /** The entry that was written. Its fencing number is the timestamp in its version. */
   readonly entry?: Entry | undefined;
-  /** What is there, where the condition does not hold. */
+  /** The current value, if the condition failed. */
   readonly present?: PresentValue | undefined;
 }
 
@@ -28,11 +29,11 @@ export function answerToChange(outcome: ChangeOutcome): ChangeAnswer {
     case 'deleted':
       return { status: 200, text: Buffer.from('Deleted') };
     case 'absent':
-      return { status: 404, text: Buffer.from('There is nothing to delete') };
+      return { status: 404, text: Buffer.from('Nothing to delete') };
     case 'unmet':
       return { status: 412, text: Buffer.from(unmetText(outcome.present)), present: outcome.present };
     case 'undecided':
-      return { status: 503, text: Buffer.from(`Nothing has changed: ${outcome.why}`) };
+      return { status: 503, text: Buffer.from(`Nothing was changed: ${outcome.why}`) };
     case 'unknown':
       return { status: 504, text: Buffer.from(UNKNOWN) };
     case 'full':
@@ -43,39 +44,39 @@ export function answerToChange(outcome: ChangeOutcome): ChangeAnswer {
   }
 }
 
-const UNKNOWN = 'Nobody knows yet whether this has happened: read the key with ?consistency=quorum to find out';
+const UNKNOWN = 'Outcome unknown: read the key with ?consistency=quorum to see whether the change was applied';
 
 function unmetText(present: PresentValue | undefined): string {
-  const found = present === undefined ? 'there is no value' : `the value that is there is ${present.tag}`;
-  return `Nothing has changed: the condition does not hold, as ${found}`;
+  const found = present === undefined ? 'the key has no value' : `the current ETag is ${present.tag}`;
+  return `Precondition failed: ${found}`;
 }
 
-/** Which fields a weak tag can match in (RFC 9110 section 13.1). */
+/** Whether a weak tag can match in each header (RFC 9110 section 13.1). */
 const MATCHES_WEAKLY = { 'If-Match': false, 'If-None-Match': true } as const;
 
-/** An entity tag (RFC 9110 section 8.8.3), and what may stand between two. */
+/** An entity tag (RFC 9110 section 8.8.3), and the separators allowed between tags. */
 const TAG = /(W\/)?("[!#-~\x80-\xff]*")/g;
 const BETWEEN = /^[\s,]*$/;
-const TAG_FORM = 'an ETag with its quotes, several with commas, or *';
+const TAG_FORM = 'a quoted ETag, a comma-separated list of ETags, or *';
 
-/** Reads the tags of a field that can match, without `W/`. There may be none, which is a condition that never holds. */
+/** Parses a header and returns the tags that can match, without `W/`. If none can, the condition always fails. */
 function tagsOf(name: keyof typeof MATCHES_WEAKLY, text: string): Parsed<string> {
   if (text.trim() === '*') return accept('*');
   const tags = [...text.matchAll(TAG)];
   if (tags.length === 0 || !BETWEEN.test(text.replace(TAG, ''))) {
-    return refuse(`Invalid ${name} ${quoted(text)}: it takes ${TAG_FORM}`);
+    return refuse(`Invalid ${name} ${quoted(text)}: expected ${TAG_FORM}`);
   }
   const able = tags.filter(([, weak]) => MATCHES_WEAKLY[name] || weak === undefined);
   return accept(able.map(([, , tag]) => tag).join(', '));
 }
 
-/** The condition that `If-Match` makes. */
+/** Parses an `If-Match` value into a condition. */
 export function ifMatching(text: string): Parsed<Condition> {
   const tags = tagsOf('If-Match', text);
   return tags.ok ? accept({ ifMatch: tags.value }) : tags;
 }
 
-/** The condition of a request; `undefined` where it has none. */
+/** Parses the request's condition. The value is `undefined` if the request is unconditional. */
 export function conditionOf({
   'if-match': match,
   'if-none-match': noneMatch,
@@ -94,17 +95,19 @@ interface Refusal {
 }
 
 /**
- * Why a change with these headers is refused; `undefined` where it may pass. Whoever sends a condition relies on it: `If-Unmodified-Since`
- * counts in whole seconds, in which a value may change many times. Beside `If-Match` it does not count (RFC 9110 section 13.1.4). A part
- * of a value would take the place of the whole (section 14.5).
+ * Rejects a write or delete whose headers we can neither honour nor safely ignore.
+ *
+ * `If-Unmodified-Since` has a resolution of one second, and a value can change many times in a second. It is ignored if
+ * `If-Match` is present (RFC 9110 section 13.1.4). Ignoring `Content-Range` would replace the whole value with a
+ * fragment (section 14.5).
  */
 export function refusalOfChange(headers: IncomingHttpHeaders): Refusal | undefined {
   if (headers['content-range'] !== undefined) {
-    return { status: 400, text: 'Nothing has changed: a value is written as a whole, and Content-Range names a part' };
+    return { status: 400, text: 'Content-Range is not supported: write the whole value' };
   }
   if (headers['if-unmodified-since'] === undefined || headers['if-match'] !== undefined) return undefined;
   return {
     status: 501,
-    text: 'Nothing has changed: If-Unmodified-Since is too coarse here; use If-Match with an ETag',
+    text: 'If-Unmodified-Since is not supported: use If-Match with an ETag',
   };
 }

@@ -1,38 +1,42 @@
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 
-/** Where so many requests of a connection wait for earlier ones, no more are read, but for those that came with the last. */
+/**
+ * A connection is paused once this many pipelined requests are queued. Requests from the same read are still queued.
+ */
 const MAX_WAITING = 100;
 
 export interface Connection {
-  /** Requests received and not fully answered. */
+  /** Number of requests received but not yet fully answered. */
   unanswered: number;
-  /** The request that node:http received last, `undefined` once it is answered. */
+  /** The latest request parsed by node:http, or `undefined` once it is answered. */
   lastRequest: IncomingMessage | undefined;
-  /** Begin the requests that came before the one under way was answered. Bounded by `MAX_WAITING`, and one read of 64 KiB. */
+  /** Callbacks that start the queued pipelined requests. Bounded by `MAX_WAITING` plus one 64 KiB read. */
   readonly next: (() => void)[];
   /** Called once all earlier requests are answered. */
   waiting: (() => void) | undefined;
-  /** The connection speaks another protocol now, or is about to. */
+  /** True if the connection has switched to another protocol, or is about to. */
   isUpgraded: boolean;
-  /** Called as each answer ends. All requests of a connection share it, since it is on the path of every read. */
+  /** Called when a response finishes. It runs on every read, so all requests on a connection share one closure. */
   readonly onAnswered: () => void;
 }
 
 /**
- * Whether all requests before the bytes being read now are answered. A request whose body is still arriving does not
- * count, since the bytes belong to it.
+ * Returns true if all requests that precede the incoming bytes have been answered. A request whose body is still
+ * arriving is excluded, because those bytes belong to it.
  */
 function isAnswered({ unanswered, lastRequest }: Connection): boolean {
   return unanswered === 0 || (unanswered === 1 && lastRequest?.complete === false);
 }
 
-/** Whether the connection no longer speaks HTTP. */
 export function isUpgraded(connection: Connection): boolean {
   return connection.isUpgraded;
 }
 
-/** The open connections, with the number of unanswered requests of each. Bounded by the server's `maxConnections`. */
+/**
+ * Tracks open connections and their unanswered requests, so that pipelined requests run in order and shutdown can close
+ * each connection when it is idle. Bounded by the server's `maxConnections`.
+ */
 export class Connections {
   readonly #open = new Map<Socket, Connection>();
   #closing = false;
@@ -56,8 +60,8 @@ export class Connections {
   }
 
   /**
-   * Counts a request that `res` will answer, and has it begun once the earlier ones of its connection are answered: a read
-   * sees what was written before it (RFC 9112 section 9.3.2).
+   * Registers a request and calls `begin` once all earlier requests on its connection are answered. This ensures that a
+   * pipelined read sees the writes before it (RFC 9112 section 9.3.2).
    */
   addRequest(req: IncomingMessage, res: ServerResponse, begin: () => void): void {
     const { socket } = req;
@@ -70,15 +74,15 @@ export class Connections {
     const { next } = connection;
     next.push(begin);
     if (next.length < MAX_WAITING) return;
-    // Later, since node:http reads on after each request that it has parsed.
+    // Pause on the next tick, because node:http resumes the socket after each request it parses.
     process.nextTick(() => {
       if (next.length >= MAX_WAITING) socket.pause();
     });
   }
 
   /**
-   * Calls `callback` once all earlier requests of the connection are answered. Unless requests are pipelined, that is
-   * at once. Answers are sent in the order of their requests (RFC 9112 section 9.3.2).
+   * Calls `callback` once all earlier requests on the connection are answered, which is immediately unless requests are
+   * pipelined. Responses must be sent in request order (RFC 9112 section 9.3.2).
    */
   afterAnswers(socket: Socket, callback: () => void): void {
     const connection = this.#open.get(socket);
@@ -86,15 +90,15 @@ export class Connections {
     else connection.waiting ??= callback;
   }
 
-  /** Marks a connection as upgraded. Its new protocol is responsible for closing it. */
+  /** Marks a connection as upgraded. The handler of the new protocol is responsible for closing it. */
   upgrade(socket: Socket): void {
     const connection = this.#open.get(socket);
     if (connection !== undefined) connection.isUpgraded = true;
   }
 
   /**
-   * Closes every connection: idle ones now, and the others as soon as their requests are answered. Upgraded
-   * connections are left alone.
+   * Closes idle connections immediately, and busy ones once their requests are answered. Upgraded connections are left
+   * alone.
    */
   close(): void {
     this.#closing = true;
@@ -103,7 +107,7 @@ export class Connections {
     }
   }
 
-  /** Closes a tenth of the connections, the oldest idle ones first. `onEnd` is called for each. */
+  /** Closes idle connections, oldest first, up to a tenth of all connections. Calls `onEnd` for each. */
   makeRoom(onEnd: () => void): void {
     let remaining = Math.ceil(this.#open.size / 10);
     for (const [socket, connection] of this.#open) {
@@ -114,7 +118,7 @@ export class Connections {
     }
   }
 
-  /** Cuts all connections, or the selected ones. */
+  /** Destroys the selected connections, or all of them by default. */
   destroy(isSelected: (connection: Connection) => boolean = () => true): void {
     for (const [socket, connection] of this.#open) if (isSelected(connection)) socket.destroy();
   }
@@ -135,13 +139,13 @@ export class Connections {
   }
 }
 
-/** Calls `callback` once, when the answer is sent or its connection is gone. */
+/** Calls `callback` once, when the response has been sent or the connection closes. */
 export function onceClosed(res: ServerResponse, callback: () => void): void {
   if (res.req.socket.destroyed) callback();
   else res.once('close', callback);
 }
 
-/** Calls `callback` once, if the client closes its side before the answer is sent. */
+/** Calls `callback` once if the client half-closes the connection before the response is sent. */
 export function onceHalfClosed(res: ServerResponse, callback: () => void): void {
   const { socket } = res.req;
   if (socket.readableEnded) return callback();
@@ -149,13 +153,13 @@ export function onceHalfClosed(res: ServerResponse, callback: () => void): void 
   res.once('close', () => socket.off('end', callback));
 }
 
-/** Counts operations in progress and reports when there are none. Bounded by the open connections. */
+/** Counts operations in progress, so that shutdown can wait for them. Bounded by the number of connections. */
 export class InFlight {
   #count = 0;
-  /** Bounded by the callers of `finished`: there is one, at shutdown. */
+  /** Holds at most one entry in practice, because only shutdown calls `finished`. */
   #waiting: (() => void)[] = [];
 
-  /** Runs `work` and counts it until it ends. */
+  /** Counts `work` as in progress until it settles. */
   async during<T>(work: () => Promise<T>): Promise<T> {
     this.begin();
     try {
@@ -165,7 +169,7 @@ export class InFlight {
     }
   }
 
-  /** Counts an operation until `end`. */
+  /** Must be paired with a call to `end`. */
   begin(): void {
     this.#count++;
   }
@@ -182,16 +186,15 @@ export class InFlight {
   }
 }
 
-/** Most bytes that are read of an unwanted body before the connection is cut. */
+/** Maximum bytes of an unwanted body to discard before closing the connection. */
 export const MAX_DISCARDED_BYTES: number = 32 * 1024 * 1024;
 
-/** How long the next chunk of such a body is awaited, in milliseconds. */
+/** How long to wait for the next chunk of an unwanted body, in milliseconds. */
 const LINGER_MS = 2000;
 
 /**
- * An answer that may be ready before its request has fully arrived. It then ends, and with it a connection that is to
- * be closed, only when the rest of the request has been read. If the connection were closed earlier it would be
- * reset, and a proxy that is still sending would never see the answer (RFC 9112 section 9.6).
+ * A response that delays `end` until the rest of the request body has been read. Closing the connection earlier would
+ * reset it, and a proxy that is still sending would never see the response (RFC 9112 section 9.6).
  */
 export class Response<Req extends IncomingMessage = IncomingMessage> extends ServerResponse<Req> {
   #isLingering = false;
@@ -216,7 +219,7 @@ export class Response<Req extends IncomingMessage = IncomingMessage> extends Ser
     return this;
   }
 
-  /** A client that waits for a go-ahead sends no body after a final answer. */
+  /** A client that is waiting for 100 Continue sends no body after a final response. */
   #isBodyComing(): boolean {
     const { complete, destroyed, headers } = this.req;
     if (complete || destroyed || (headers.expect !== undefined && !this.#hasAskedForBody)) return false;
@@ -224,7 +227,7 @@ export class Response<Req extends IncomingMessage = IncomingMessage> extends Ser
   }
 }
 
-/** Calls `onEnd` when the body has been read, or when its sender is gone or silent. */
+/** Discards the body. Calls `onEnd` when it is complete, or when the sender disconnects or stalls. */
 function discard(req: IncomingMessage, onEnd: () => void): void {
   let bytes = 0;
   const end = (): void => {

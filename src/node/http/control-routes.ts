@@ -36,12 +36,12 @@ const JSON_TYPE: RawHeaders = ['Content-Type', 'application/json'];
 export type Handler = (req: IncomingMessage, res: ServerResponse, target: Target) => void | Promise<void>;
 
 export interface ControlRoutes {
-  /** What clients and supervisors may ask for. */
+  /** The paths available to clients and supervisors. */
   readonly paths: readonly string[];
   readonly handle: Handler;
 }
 
-/** Answers the control plane: everything except data, keys, events and gossip. */
+/** Builds the health, status, topology, metrics and OpenAPI routes. Unknown paths also end up here and get a 404. */
 export function controlRoutes(
   { clock, metrics }: { readonly clock: Clock; readonly metrics: PrometheusMetrics },
   { network, replication }: Pick<NodeConfig, 'network' | 'replication'>,
@@ -81,7 +81,7 @@ export function controlRoutes(
     (body: (target: Target) => object): Handler =>
     (req, res, target) =>
       reply(req, res, 200, Buffer.from(JSON.stringify(body(target))), JSON_TYPE);
-  // A proxy that does not pass upgrades on turns a WebSocket handshake into a plain GET request.
+  // A proxy that doesn't forward upgrades turns a WebSocket handshake into a plain GET request.
   const upgradeRequired: Handler = (req, res) => replyText(req, res, 426, 'Upgrade required: WebSocket', TO_WEBSOCKET);
 
   const routes = new Map<string, Handler>([
@@ -108,7 +108,7 @@ export function controlRoutes(
   const paths = [...routes.keys()];
   for (const path of [TREE_PATH, MUX_PATH]) routes.set(path, upgradeRequired);
   const handle: Handler = (req, res, target) => {
-    // RFC 3986 section 3.3 has no backslash in a path, and some clients take one for a slash.
+    // RFC 3986 section 3.3 doesn't allow backslashes in a path, and some clients treat them as slashes.
     if (target.path.includes('\\')) return replyText(req, res, 400, 'Bad request');
     const handler = routes.get(decodedPath(target.path));
     if (handler === undefined) return replyText(req, res, 404, 'Not found');
@@ -117,7 +117,7 @@ export function controlRoutes(
   return { paths, handle };
 }
 
-/** An encoded slash stays one, and is none (RFC 3986 section 2.2): a proxy that guards a path does not know it by that. */
+/** Leaves encoded slashes encoded (RFC 3986 section 2.2). Otherwise `%2F` could bypass a proxy's path rules. */
 function decodedPath(path: string): string {
   try {
     return decodeURI(path);
@@ -130,12 +130,12 @@ function isVerbose(query: string): boolean {
   return new URLSearchParams(query).has('verbose');
 }
 
-/** What a node holds, and may hold, for answers. */
+/** Returns the node's storage usage and limit as JSON. */
 export function storageOf({ held, maxBytes }: Core['store']): Overview['storage'] {
   return { keys: held.values, bytes: held.bytes, max_bytes: Number.isFinite(maxBytes) ? maxBytes : null };
 }
 
-/** How the other nodes are, and whether enough of the enclave live for a write to be answered 201. */
+/** Reports member counts, and whether enough replicas are live for a write to return 201. */
 function clusterStatus({ members }: Gossip, replication: number): object {
   const quorum = {
     needed: quorumSize(members.replicaCount(), replication),
@@ -164,7 +164,10 @@ function topology(gossip: Gossip, verbose: boolean): object[] {
   }));
 }
 
-/** Members that died and still count for a quorum. A node that was restarted since does not know them. */
+/**
+ * Lists dead members that still count towards the quorum. A node that restarted after they died doesn't know about
+ * them.
+ */
 function deadOf({ members }: Gossip): object[] {
   const counted = members.dead().filter(({ verified }) => verified);
   return counted.map(({ id, address, enclave, extension }) => {
@@ -173,12 +176,12 @@ function deadOf({ members }: Gossip): object[] {
   });
 }
 
-/** The peers of a node that is attached to another one: the members that it could attach to. */
+/** An attached node lists the members it could attach to as its peers. */
 function parentCandidates({ transient }: TreeManager): object[] {
   return transient.members.map(({ id, address, httpPort, enclave }) => ({ id, address, http_port: httpPort, enclave }));
 }
 
-/** The place of this node in the tree, for `/v1/status`. */
+/** This node's position in the tree, for `/v1/status`. */
 export function treeStatus({ role, substrate, transient }: TreeManager): Readonly<Record<string, unknown>> {
   if (role === 'substrate') return { role, children: substrate.children.length, room: substrate.capacity };
   const { state, parent, reattachments, outbox } = transient.status;
@@ -192,7 +195,7 @@ export function treeStatus({ role, substrate, transient }: TreeManager): Readonl
   };
 }
 
-/** The place of this node in the tree, for `/v1/topology`. */
+/** This node's position in the tree, for `/v1/topology`. */
 export function treeTopology({ role, substrate, transient }: TreeManager): Readonly<Record<string, unknown>> {
   if (role === 'transient') return { role, parent: parentJson(transient.status.parent), children: [] };
   return { role, children: substrate.children.map(({ id, enclave }) => ({ id, enclave })) };

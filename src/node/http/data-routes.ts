@@ -31,15 +31,15 @@ import { Waits } from './waits.js';
 
 export const DATA_PREFIX = '/v1/data/';
 
-/** TTL of a write that names none, in seconds (wire v1). */
+/** TTL for writes that don't specify one, in seconds (wire v1). */
 export const DEFAULT_TTL_SECONDS = 3600;
 
-/** Longest time that a request may wait for a value, in seconds. */
+/** Upper limit for `?wait=`. */
 const MAX_WAIT_SECONDS = 300;
 
 const ALLOW = 'GET, HEAD, PUT, DELETE, OPTIONS';
 export const WAIT_FORM: string = `whole seconds from 1 to ${MAX_WAIT_SECONDS}, such as 30, 30s or 5m`;
-/** Which copy a read gives, the default first. */
+/** Read consistency levels. The first is the default. */
 export const CONSISTENCIES = ['one', 'quorum'] as const;
 const EMPTY = new Uint8Array(0);
 
@@ -51,10 +51,11 @@ const ABSENT: HttpReply = { status: 404, headers: [], body: EMPTY };
 type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'serving'>;
 
 /**
- * `GET`, `HEAD`, `PUT` and `DELETE /v1/data/{key}`, directly on node:http, since they are on the path of every read and write.
+ * Handles `GET`, `HEAD`, `PUT` and `DELETE /v1/data/{key}`. This is the hot path, so it uses node:http directly. The
+ * fast lane shares `answerTo` and `write` through `PlainRoutes`.
  */
 export class DataRoutes {
-  /** The client writes in progress, from the first byte of the request to the answer. */
+  /** Client writes in progress, counted from the start of the request until the response. */
   readonly writes: InFlight = new InFlight();
   readonly waits: Waits;
   readonly #malformed: Counter;
@@ -78,7 +79,7 @@ export class DataRoutes {
     this.#writer = writer;
   }
 
-  /** What is answered to a plain read that found `entry`. */
+  /** Builds the response to an unconditional read. */
   answerTo(entry: Entry | undefined): HttpReply {
     if (entry === undefined) return ABSENT;
     const headers = this.#headersOf(entry, entityTag(entry));
@@ -86,7 +87,10 @@ export class DataRoutes {
     return { status: 200, headers, body: entry.bytes };
   }
 
-  /** Writes a value, which passes into the store's hands. `onAnswer` is called when its quorum is decided, or at once. */
+  /**
+   * Writes a value. The store takes ownership of `bytes`. `onAnswer` is called when the outcome is known, which may be
+   * synchronously.
+   */
   write(
     key: string,
     bytes: Uint8Array,
@@ -107,7 +111,7 @@ export class DataRoutes {
     });
   }
 
-  /** What is told of a value when it is read, when it was written, and where it is still the same. */
+  /** Metadata headers for reads, writes and 304 responses. */
   #headersOf(entry: Pick<Entry, 'createdMs' | 'ttlSeconds' | 'expiresAtMs'>, tag: string): string[] {
     const { clock } = this.#core;
     const created = isoTime(clock.wallAt(entry.createdMs));
@@ -117,8 +121,8 @@ export class DataRoutes {
 
   async handle(req: IncomingMessage, res: ServerResponse, target: Target): Promise<void> {
     const key = percentDecode(target.path.slice(DATA_PREFIX.length));
-    if (key === undefined) return this.#refuse(req, res, 'Invalid key: it must be percent-encoded UTF-8');
-    if (!isKey(key)) return this.#refuse(req, res, `Invalid key: it must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`);
+    if (key === undefined) return this.#refuse(req, res, 'Invalid key: must be percent-encoded UTF-8');
+    if (!isKey(key)) return this.#refuse(req, res, `Invalid key: must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`);
     if (req.method === 'GET' || req.method === 'HEAD') {
       if (target.query !== '') return this.#readWithQuery(req, res, key, target);
       return this.#answer(req, res, this.#core.store.get(key));
@@ -150,15 +154,15 @@ export class DataRoutes {
     const consistency = parameterIn(search, 'consistency') ?? CONSISTENCIES[0];
     if (!CONSISTENCIES.some((known) => known === consistency)) {
       const allowed = CONSISTENCIES.join(' or ');
-      return this.#refuse(req, res, `Invalid consistency ${quoted(consistency)}: it must be ${allowed}`);
+      return this.#refuse(req, res, `Invalid consistency ${quoted(consistency)}: must be ${allowed}`);
     }
     const wait = parameterIn(search, 'wait');
     if (wait !== undefined) {
       const seconds = parseLifetime(wait) ?? Number.POSITIVE_INFINITY;
       if (seconds > MAX_WAIT_SECONDS)
-        return this.#refuse(req, res, `Invalid wait ${quoted(wait)}: it takes ${WAIT_FORM}`);
+        return this.#refuse(req, res, `Invalid wait ${quoted(wait)}: expected ${WAIT_FORM}`);
       if (consistency === 'quorum') {
-        return this.#refuse(req, res, 'Invalid wait: it is for the copy of this node, and not for consistency=quorum');
+        return this.#refuse(req, res, 'Invalid wait: cannot be combined with consistency=quorum');
       }
       return this.#readLater(req, res, key, seconds, target);
     }
@@ -178,7 +182,10 @@ export class DataRoutes {
     }
   }
 
-  /** Answers once there is a value that the client does not know, or the one that it knows was deleted; else when the time is over. */
+  /**
+   * Long poll. Responds when the key has a value that is new to the client, the client's value is deleted, or the wait
+   * times out.
+   */
   async #readLater(
     req: IncomingMessage,
     res: ServerResponse,
@@ -193,7 +200,7 @@ export class DataRoutes {
       const refusal = this.waits.refusalOf(address);
       if (refusal !== undefined) return replyText(req, res, 503, refusal, RETRY);
       await this.waits.hold({ key, address, isReady }, seconds * 1000, (end) => {
-        // The client has most likely gone. Without this, only a failed write would show it.
+        // A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails.
         onceHalfClosed(res, end);
         onceClosed(res, end);
       });
@@ -207,7 +214,10 @@ export class DataRoutes {
     this.#answer(req, res, entry);
   }
 
-  /** Whether the store holds this very value. A quorum read may return the value of another replica. */
+  /**
+   * Returns true if the bytes are the local store's own memory. A quorum read may return another replica's value
+   * instead.
+   */
   #isStored({ key, bytes }: Entry): boolean {
     return this.#core.store.get(key)?.bytes.buffer === bytes.buffer;
   }
@@ -234,7 +244,7 @@ export class DataRoutes {
   ): Promise<void> {
     const body = await this.#bodies.read(req, MAX_VALUE_BYTES, 'clients');
     if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_VALUE_BYTES);
-    // Others are being given what it held by then.
+    // The node may have been removed while the body was arriving. It is then already handing its data over.
     if (this.#core.serving.removal !== undefined) return replyRemoved(req, res);
     const answer = await new Promise<HttpReply>((resolve) => {
       this.write(key, body.bytes, ttlSeconds, condition, resolve);
@@ -254,29 +264,29 @@ export class DataRoutes {
   }
 }
 
-/** Whether there is something that the client has not said that it knows (`If-None-Match`). */
+/** Returns true if the entry differs from what the client says it has in `If-None-Match`. */
 function isNews(req: IncomingMessage, entry: Entry | undefined): entry is Entry {
   return hasNews(req.headers['if-none-match'], entry);
 }
 
-/** Why a quorum gave no answer. */
+/** Returns the error text for a failed quorum read. */
 export function unreadText(outcome: Exclude<ReadOutcome, { readonly kind: 'found' }>): string {
-  if (outcome.kind !== 'unreached') return 'Too many reads are waiting for their quorum';
+  if (outcome.kind !== 'unreached') return 'Too many reads are waiting for a quorum';
   return `Quorum not reached: ${outcome.why ?? `${outcome.answered} of ${outcome.needed} replicas answered`}`;
 }
 
-/** Answers a request whose body was refused. */
+/** Sends the error response for a rejected body. */
 export function replyToBadBody(req: IncomingMessage, res: ServerResponse, reason: BodyFault, maxBytes: number): void {
-  if (reason === 'too-large') replyText(req, res, 413, `Body too large: at most ${maxBytes} bytes`);
-  if (reason === 'busy') replyText(req, res, 503, 'Too many uploads at once', ['Retry-After', '1']);
-  if (reason === 'slow') replyText(req, res, 408, 'Body too slow', ['Connection', 'close']);
+  if (reason === 'too-large') replyText(req, res, 413, `Body too large: the limit is ${maxBytes} bytes`);
+  if (reason === 'busy') replyText(req, res, 503, 'Too many concurrent uploads', ['Retry-After', '1']);
+  if (reason === 'slow') replyText(req, res, 408, 'Request body arrived too slowly', ['Connection', 'close']);
 }
 
-/** Reads the TTL from `?ttl=`, else from the field `X-TTL`, else takes the default. The value is not clamped yet. */
+/** Reads the TTL from `?ttl=`, falling back to the `X-TTL` header and then the default. Doesn't clamp it. */
 export function ttlOf(query: string, field: string): Parsed<number> {
   const inQuery = query === '' ? '' : (parameterIn(new URLSearchParams(query), 'ttl') ?? '');
   const [name, text] = inQuery === '' ? ['X-TTL', field] : ['ttl', inQuery];
   if (text === '') return accept(DEFAULT_TTL_SECONDS);
   const seconds = parseLifetime(text);
-  return seconds === undefined ? refuse(`Invalid ${name} ${quoted(text)}: it takes ${LIFETIME_FORM}`) : accept(seconds);
+  return seconds === undefined ? refuse(`Invalid ${name} ${quoted(text)}: expected ${LIFETIME_FORM}`) : accept(seconds);
 }

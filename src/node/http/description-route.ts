@@ -3,9 +3,9 @@ import type { Handler } from './control-routes.js';
 import { reply } from './replies.js';
 
 /**
- * `GET /v1/openapi.json`: the description of the API. It is put together, and the code for it loaded, when somebody first asks.
+ * Handles `GET /v1/openapi.json`. The description, and the code that builds it, are loaded on the first request.
  *
- * @param paths what this node answers
+ * @param paths returns the paths that this node serves
  */
 export function descriptionRoute(config: NodeConfig, paths: () => readonly string[]): Handler {
   let description: Buffer | undefined;

@@ -30,13 +30,13 @@ import {
 import { clientAddress } from './request-admission.js';
 import { countMalformed, parameterIn } from './request-target.js';
 
-/** Most streams of one path at a time. */
+/** Maximum number of concurrent streams per route. */
 export const MAX_EVENT_STREAMS = 64;
 
-/** Most of them from one address. */
+/** Maximum number of concurrent streams per route from one address. */
 export const MAX_EVENT_STREAMS_PER_ADDRESS = 16;
 
-/** Time between two heartbeats, in milliseconds. Proxies close connections that are idle for longer. */
+/** Heartbeats keep proxies from closing an idle stream. */
 export const HEARTBEAT_MS = 15_000;
 
 /** How long a client should wait before it reconnects, in milliseconds. */
@@ -44,7 +44,10 @@ export const RETRY_MS = 2000;
 
 const RETRY = ['Retry-After', '10'] as const;
 
-/** The readers of one path that answers with server-sent events. `Filter` says what one of them wants. */
+/**
+ * Manages the server-sent event streams of one route, including their limits and heartbeats. `Filter` describes the
+ * events that a subscriber wants.
+ */
 export class EventStreams<Filter> {
   readonly #readers: string;
   readonly #trustProxy: boolean;
@@ -56,9 +59,9 @@ export class EventStreams<Filter> {
   readonly #streams = new Map<EventStream, { readonly address: string; readonly filter: Filter }>();
 
   /**
-   * @param readers who they are, for refusals and metrics
-   * @param metric the metric that counts them
-   * @param onEmpty called when the last one has gone
+   * @param readers what the clients subscribe to, as shown in error messages and metric help texts
+   * @param metric name of the gauge that counts the streams
+   * @param onEmpty called when the last stream closes
    */
   constructor(
     { clock, metrics }: Pick<Ports, 'clock' | 'metrics'>,
@@ -70,16 +73,22 @@ export class EventStreams<Filter> {
     this.#trustProxy = trustProxy;
     this.#onEmpty = onEmpty;
     this.#heartbeat = new Ticker(clock, HEARTBEAT_MS, () => this.#sendHeartbeats());
-    this.#refused = metrics.counter(`${metric}_refused_total`, `Readers of ${readers} refused: too many.`);
-    this.#dropped = metrics.counter(`${metric}_dropped_total`, `Readers of ${readers} cut off: too slow.`);
-    metrics.gauge(metric, `Readers of ${readers} connected.`, () => this.#streams.size);
+    this.#refused = metrics.counter(
+      `${metric}_refused_total`,
+      `Subscriptions to ${readers} rejected because too many were open.`,
+    );
+    this.#dropped = metrics.counter(
+      `${metric}_dropped_total`,
+      `Subscribers to ${readers} disconnected for reading too slowly.`,
+    );
+    metrics.gauge(metric, `Connected subscribers to ${readers}.`, () => this.#streams.size);
   }
 
   get size(): number {
     return this.#streams.size;
   }
 
-  /** Answers with a stream, or refuses it where there are too many. `opening` makes its first bytes. */
+  /** Opens a stream, or responds with 503 if too many are open. `opening` returns the stream's first bytes. */
   serve(req: IncomingMessage, res: ServerResponse, filter: Filter, opening: () => Buffer): void {
     const address = clientAddress(req, this.#trustProxy);
     const refusal = this.#refusalOf(address);
@@ -92,7 +101,7 @@ export class EventStreams<Filter> {
     const stream = new EventStream(res, opening(), () => this.#dropped.inc());
     this.#streams.set(stream, { address, filter });
     this.#heartbeat.start();
-    // The client has most likely gone. Without this, only a failed write would show it.
+    // A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails.
     onceHalfClosed(res, () => stream.end());
     onceClosed(res, () => {
       this.#streams.delete(stream);
@@ -103,8 +112,8 @@ export class EventStreams<Filter> {
   }
 
   /**
-   * Sends each reader what `bytesFor` its filter gives, if anything. One that has `lost` its place is cut off. `isIdle` says whether
-   * it has read all that it was sent before.
+   * Calls `bytesFor` for each subscriber and sends the result, if any. A result of `lost` disconnects the subscriber.
+   * `isIdle` is true if the subscriber has read everything sent so far.
    */
   broadcast(bytesFor: (filter: Filter, isIdle: boolean) => Buffer | 'lost' | undefined): void {
     for (const [stream, { filter }] of this.#streams) {
@@ -114,18 +123,19 @@ export class EventStreams<Filter> {
     }
   }
 
-  /** Ends every stream, so that its client connects to another node. */
+  /** Closes all streams so that clients reconnect to another node. */
   close(): void {
     for (const stream of this.#streams.keys()) stream.end();
   }
 
   #refusalOf(address: string): string | undefined {
     const readers = this.#readers;
-    if (this.#streams.size >= MAX_EVENT_STREAMS) return `Too many readers of ${readers}: at most ${MAX_EVENT_STREAMS}`;
+    if (this.#streams.size >= MAX_EVENT_STREAMS)
+      return `Too many subscribers to ${readers}: the limit is ${MAX_EVENT_STREAMS}`;
     let ofAddress = 0;
     for (const other of this.#streams.values()) if (other.address === address) ofAddress++;
     if (ofAddress < MAX_EVENT_STREAMS_PER_ADDRESS) return undefined;
-    return `Too many readers of ${readers} at this address: at most ${MAX_EVENT_STREAMS_PER_ADDRESS}`;
+    return `Too many subscribers to ${readers} from this address: the limit is ${MAX_EVENT_STREAMS_PER_ADDRESS}`;
   }
 
   #sendHeartbeats(): void {
@@ -136,8 +146,8 @@ export class EventStreams<Filter> {
 const WHOLE = /^\d{1,15}$/;
 
 /**
- * The event after which a stream is to go on, if the client names one. `Last-Event-ID` takes precedence over `since`,
- * because a client that reconnects on its own repeats its first URL.
+ * Returns the event id to resume after, if the client sent one. `Last-Event-ID` takes precedence over `since`, because
+ * a client that reconnects automatically reuses its original URL.
  */
 export function positionOf(req: IncomingMessage, search: URLSearchParams): Parsed<number | undefined> {
   const header = req.headers['last-event-id'];
@@ -145,17 +155,17 @@ export function positionOf(req: IncomingMessage, search: URLSearchParams): Parse
     header === undefined ? ['since', parameterIn(search, 'since')] : ['Last-Event-ID', String(header)];
   if (position === undefined) return accept(undefined);
   if (WHOLE.test(position)) return accept(Number(position));
-  return refuse(`Invalid ${name} ${quoted(position)}: it must be the id of an event, or 0 for all that are kept`);
+  return refuse(`Invalid ${name} ${quoted(position)}: expected an event id, or 0 for all retained events`);
 }
 
-/** Most bytes that a client may leave unread, in addition to the opening of the stream. */
+/** Maximum bytes that a client may leave unread, on top of the stream's opening. */
 export const MAX_BACKLOG_BYTES: number = 256 * 1024;
 
-/** A client with unread bytes at this many heartbeats in a row is considered gone. */
+/** A client is considered gone if it has unread data at this many consecutive heartbeats. */
 const MAX_STALLED_HEARTBEATS = 4;
 
 /**
- * One stream of events. Its backlog is bounded by the size of its opening and `MAX_BACKLOG_BYTES`. A client that
+ * A single event stream. Its backlog is limited to the size of its opening plus `MAX_BACKLOG_BYTES`. A client that
  * reads too slowly is disconnected, and can reconnect to get the events it missed.
  */
 export class EventStream {
@@ -164,7 +174,7 @@ export class EventStream {
   readonly #maxBacklogBytes: number;
   #stalledHeartbeats = 0;
 
-  /** @param opening written whatever its size, which whoever makes it has to bound */
+  /** @param opening always written in full, so the caller must limit its size */
   constructor(res: ServerResponse, opening: Buffer, onSlow: () => void) {
     this.#res = res;
     this.#onSlow = onSlow;
@@ -189,13 +199,13 @@ export class EventStream {
     else this.cutOff();
   }
 
-  /** A client with unread bytes is cut off, so that it does not delay a shutdown. */
+  /** Destroys the connection if the client has unread data, so that it can't delay a shutdown. */
   end(): void {
     if (this.isIdle) this.#res.end();
     else this.#res.destroy();
   }
 
-  /** Ends the stream of a client that reads too slowly. */
+  /** Disconnects a client that reads too slowly. */
   cutOff(): void {
     if (this.#res.destroyed) return;
     this.#onSlow();
@@ -208,8 +218,8 @@ export const EVENTS_PATH = '/v1/events';
 type ValidEventQuery = Extract<EventQuery, { readonly ok: true }>;
 
 /**
- * `GET /v1/events`: events of this node as server-sent events, directly on node:http, since streams need
- * backpressure.
+ * Handles `GET /v1/events`, which streams this node's events as server-sent events. It uses node:http directly because
+ * streams need backpressure.
  */
 export class EventRoutes {
   readonly #nodeId: string;
@@ -243,12 +253,14 @@ export class EventRoutes {
     this.#streams.serve(req, res, parsed.kinds, () => this.#opening(parsed));
   }
 
-  /** Ends every stream, so that its client connects to another node. */
+  /** Closes all streams so that clients reconnect to another node. */
   close(): void {
     this.#streams.close();
   }
 
-  /** The first bytes of a stream. Each event in them carries the id to continue from, should the stream break there. */
+  /**
+   * Builds the first bytes of a stream. Each event carries the id to resume from if the stream breaks right after it.
+   */
   #opening({ kinds, since }: ValidEventQuery): Buffer {
     const events = this.#events;
     const members = this.#members.live().map(eventMember);
@@ -275,12 +287,12 @@ export class EventRoutes {
   }
 }
 
-/** The parsed query of a request for events, or what is wrong with it. */
+/** The parsed query of an events request, or an error message. */
 export type EventQuery =
   | { readonly ok: true; readonly kinds: KindFilter; readonly since: number | undefined }
   | { readonly ok: false; readonly fault: string };
 
-/** The kinds of event that a client wants; `undefined` = all. */
+/** The event kinds that a client wants, or `undefined` for all. */
 export type KindFilter = ReadonlySet<NodeEventKind> | undefined;
 
 /** Parses `?kinds=a,b` and `?since=id`. */
@@ -289,7 +301,10 @@ export function eventQuery(req: IncomingMessage, query: string): EventQuery {
   const names = search.getAll('kinds').flatMap(itemsOf);
   if (!names.every(isNodeEventKind)) {
     const unknown = names.find((kind) => !isNodeEventKind(kind)) ?? '';
-    return { ok: false, fault: `Invalid kinds: ${quoted(unknown)} is none; allowed: ${NODE_EVENT_KINDS.join(', ')}` };
+    return {
+      ok: false,
+      fault: `Invalid kinds: unknown kind ${quoted(unknown)}; allowed: ${NODE_EVENT_KINDS.join(', ')}`,
+    };
   }
   const since = positionOf(req, search);
   if (!since.ok) return { ok: false, fault: since.detail ?? 'Invalid since' };

@@ -8,35 +8,35 @@ export type OnAnswer = (answer: HttpReply) => void;
 
 export interface PlainHandler {
   /**
-   * Whether it answers the request; otherwise node:http has to.
+   * Returns true if it handles the request, or false to leave the request to node:http.
    *
-   * @param onAnswer called once, which may be before this returns
+   * @param onAnswer called once, possibly before this method returns
    */
   answer(request: PlainRequest, body: Buffer, socket: Socket, onAnswer: OnAnswer): boolean;
-  /** The answer to a request that could not be answered for a fault of the node. */
+  /** Returns the response for a request that failed with an internal error. */
   failed(request: PlainRequest, error: unknown): HttpReply;
-  /** Called when the system has not taken the whole answer yet. */
+  /** Called if the kernel didn't accept the whole response at once. */
   unread(socket: Socket): void;
 }
 
-/** What the server does for the lane. */
+/** The parts of the HTTP server that the fast lane uses. */
 export interface LaneServer {
-  /** Has node:http take a connection, for good. */
+  /** Hands a connection over to node:http permanently. */
   toHttp(socket: Socket): void;
-  /** Called when nothing has come on a new connection for `firstRequestMs`. */
+  /** Called if a new connection sends nothing for `firstRequestMs`. */
   silent(socket: Socket): void;
   readonly firstRequestMs: number;
-  /** How long an idle connection is kept. */
+  /** How long an idle connection stays open. */
   readonly keepAliveMs: number;
 }
 
 /**
- * Answers plain requests without node:http, which takes as much time for a request as all the rest of the node: with the
- * lane, a node answers almost twice as many reads.
+ * Serves simple requests without node:http, which costs as much per request as the rest of the node combined. This
+ * almost doubles read throughput.
  *
- * A connection begins here. At the first request that the lane does not answer, or that does not come in one piece, it is
- * given to node:http with all that was read of that request, and stays there. So each byte has one parser: a request that
- * two of them see in different places can be smuggled past one (RFC 9112 section 11.2).
+ * Every connection starts here. If a request is unsupported or doesn't arrive in one chunk, the connection moves to
+ * node:http permanently, along with the bytes of that request. This way only one parser handles each byte. Two parsers
+ * that disagree about request boundaries would allow request smuggling (RFC 9112 section 11.2).
  */
 export class FastLane {
   readonly #handler: PlainHandler;
@@ -49,29 +49,29 @@ export class FastLane {
     this.#server = server;
   }
 
-  /** Takes a new connection, which nobody reads yet. */
+  /** Takes over a new connection. Nothing else may be reading from it. */
   join(socket: Socket, connection: Connection): void {
     new Lane(this.#handler, this.#server, this.#requests, this.#entrance, socket, connection).begin();
     this.#entrance.accepted();
   }
 }
 
-/** How long requests are answered in each turn of the event loop while connections come in, in milliseconds. */
+/** Time budget for requests per event loop turn while new connections are arriving, in milliseconds. */
 const TURN_MS = 0.05;
 
 /**
- * Lets new connections in before those that are there take all the time. Node.js accepts one in each turn of the event
- * loop: a thousand that come at once would wait for a thousand turns in which everybody else is answered.
+ * Keeps busy connections from starving new ones. Node.js accepts one connection per event loop turn, so a burst of a
+ * thousand connections takes a thousand turns. This class keeps those turns short.
  */
 export class Entrance {
-  /** Whether a connection came in this turn or the last. Requests wait as long. */
+  /** True if a connection was accepted in this turn or the previous one. Requests are queued while it is true. */
   isCrowded = false;
-  /** Whether one has come in since the last turn. */
+  /** True if a connection was accepted since the last turn ended. */
   #isComing = false;
-  /** Requests that wait, in their order. Bounded by the connections, which have one each. */
+  /** Queued requests in arrival order, at most one per connection. */
   #waiting: (() => void)[] = [];
 
-  /** A connection has come in. Others may follow. */
+  /** Called for each new connection. More may be waiting behind it. */
   accepted(): void {
     this.#isComing = true;
     if (this.isCrowded) return;
@@ -79,12 +79,11 @@ export class Entrance {
     setImmediate(this.#endTurn);
   }
 
-  /** Has `answer` called when it is its turn. */
   wait(answer: () => void): void {
     this.#waiting.push(answer);
   }
 
-  /** Called after everything that came in this turn. */
+  /** Runs after all I/O callbacks of the current turn. */
   readonly #endTurn = (): void => {
     this.isCrowded = this.#isComing;
     this.#isComing = false;
@@ -97,7 +96,7 @@ export class Entrance {
   };
 }
 
-/** The lane on one connection. */
+/** The fast lane's state for one connection. */
 class Lane {
   readonly #handler: PlainHandler;
   readonly #server: LaneServer;
@@ -106,11 +105,11 @@ class Lane {
   readonly #socket: Socket;
   readonly #connection: Connection;
   #hasAnswered = false;
-  /** Whether it is the turn of this connection, while others come in. */
+  /** True while `Entrance` lets this connection run during a burst of new connections. */
   #hasTurn = false;
-  /** Whether a request waits for its answer. What comes meanwhile is left unread. */
+  /** True while a request is waiting for its response. Further data is left unread until then. */
   #isWaiting = false;
-  /** Whether the client has ended its side meanwhile. */
+  /** True if the client half-closed the connection while a request was waiting. */
   #hasEnded = false;
 
   constructor(
@@ -145,7 +144,7 @@ class Lane {
     if (!this.#isWaiting) this.#entrance.wait(this.#onTurn);
   };
 
-  /** Reads what was given back, so that it comes to `#onData` once more. */
+  /** Reads the chunk that was pushed back, which triggers `#onData` again. */
   readonly #onTurn = (): void => {
     this.#hasTurn = true;
     this.#socket.read();
@@ -153,7 +152,7 @@ class Lane {
   };
 
   #take(chunk: Buffer): void {
-    // The connection may have been closed meanwhile.
+    // The connection may have closed while the chunk was queued.
     if (!this.#socket.writable) return;
     const request = this.#requests.read(chunk);
     if (request !== undefined && this.#answers(request, chunk)) return;
@@ -163,13 +162,13 @@ class Lane {
     this.#socket.resume();
   }
 
-  /** It comes once more when the socket resumes, to whoever reads it then. The end of the client's side comes after it. */
+  /** Pushes the chunk back for the next reader. It is emitted again when the socket resumes, before any `end` event. */
   #giveBack(chunk: Buffer): void {
     this.#socket.pause();
     this.#socket.unshift(chunk);
   }
 
-  /** The end comes also while a request waits. */
+  /** The `end` event can fire while a request is still waiting for its response. */
   readonly #onEnd = (): void => {
     if (this.#isWaiting) this.#hasEnded = true;
     else this.#socket.end();
@@ -182,17 +181,20 @@ class Lane {
     this.#server.silent(this.#socket);
   };
 
-  /** Whether the lane answers a request. It does if that is all of `chunk`, and the client has read what it was sent. */
+  /**
+   * Tries to handle the request in the fast lane. Returns false unless `chunk` is exactly one request and earlier
+   * responses have been flushed.
+   */
   #answers(request: PlainRequest, chunk: Buffer): boolean {
     const socket = this.#socket;
     if (request.headBytes + request.fields.contentLength !== chunk.length || socket.writableLength > 0) return false;
     this.#isWaiting = true;
     this.#connection.unanswered++;
-    // The answers of a turn of the event loop are sent one right after the other: a client on the same machine that is still
-    // busy with one need not be woken for the next, which costs as much as a read does here.
+    // Send all responses of one event loop turn back to back. A local client that is still busy with one response then
+    // needs no wakeup for the next, and a wakeup costs as much as serving a read.
     let isAnswered = false;
     const onAnswer = (answer: HttpReply): void => {
-      // A write that failed half way may still find its quorum, while the next request waits.
+      // A write that threw partway through may still reach its quorum later, while the next request is waiting.
       if (isAnswered) return;
       isAnswered = true;
       setImmediate(() => this.#send(answer));
@@ -208,7 +210,7 @@ class Lane {
     return false;
   }
 
-  /** Answers the request that waits. */
+  /** Sends the response to the pending request. */
   #send(answer: HttpReply): void {
     this.#isWaiting = false;
     const socket = this.#socket;
@@ -224,28 +226,28 @@ class Lane {
     this.#hasAnswered = true;
     socket.write(bytes);
     if (socket.writableLength === 0) return;
-    // The system has not taken all of it yet: the next answer goes elsewhere.
+    // The socket still references these bytes, so the next response must not overwrite them.
     space = space.subarray(bytes.length);
     if (!('encrypted' in socket)) return this.#handler.unread(socket);
-    // With TLS, it is not known before the end of this turn whether the system takes all of it.
+    // With TLS, we only know at the end of this turn whether the kernel accepted everything.
     setImmediate(() => {
       if (socket.writable && socket.writableLength > 0) this.#handler.unread(socket);
     });
   }
 }
 
-/** A connection that breaks is closed, and its requests with it. */
+/** Socket errors need no handling: the connection closes, and its requests are dropped. */
 function ignore(): void {}
 
 const SPACE_BYTES = 32 * 1024;
 
 /**
- * Where answers are put together. The system mostly copies them at once, so that the next one can have the same place. That,
- * and beginnings that are made once, take a tenth off what a read costs.
+ * Scratch buffer for building responses. The kernel usually copies a response immediately, so the next one can reuse
+ * the space. Together with the cached prefixes below, this makes reads 10% cheaper.
  */
 let space: Buffer = Buffer.alloc(0);
 
-/** How answers of each status begin. Bounded by the statuses that there are. */
+/** Status line and base headers, cached per status code. */
 const beginnings = new Map<number, Buffer>();
 
 function beginningOf(status: number): Buffer {
@@ -256,7 +258,7 @@ function beginningOf(status: number): Buffer {
   return beginning;
 }
 
-/** An answer after which the connection is kept, with its fields in the order in which node:http writes them. */
+/** Serializes a keep-alive response, with headers in the same order as node:http writes them. */
 function bytesOf({ status, headers, body }: HttpReply): Buffer {
   const begin = beginningOf(status);
   const rest = `${linesOf(headers)}Content-Length: ${body.byteLength}\r\nDate: ${dateText()}\r\nConnection: keep-alive\r\n\r\n`;
@@ -271,7 +273,7 @@ function bytesOf({ status, headers, body }: HttpReply): Buffer {
 let dateSecond = 0;
 let date = '';
 
-/** The present time for the Date header, which has whole seconds. */
+/** Returns the Date header value, cached for the current second. */
 function dateText(): string {
   const second = Math.floor(Date.now() / 1000);
   if (second !== dateSecond) {

@@ -3,7 +3,9 @@ import type { GroupPlan, GroupReport, Groups } from '../../operations/healing/cl
 import { quoted } from '../text.js';
 import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } from './replies.js';
 
-/** The groups of managers: how they stand, and whether they heal. Who may ask was decided before. */
+/**
+ * Admin routes to inspect manager groups and to pause or resume healing. `ClusterRoutes` has already checked access.
+ */
 export class GroupRoutes {
   readonly #groups: Groups;
 
@@ -42,8 +44,8 @@ export class GroupRoutes {
 
   #unknown(req: IncomingMessage, res: ServerResponse, name: string): void {
     const known = this.#groups.all().map((group) => quoted(group.name));
-    const others = known.length === 0 ? 'nor any other' : `but ${known.join(', ')}`;
-    replyText(req, res, 404, `No group ${quoted(name)} is known here, ${others}`);
+    const others = known.length === 0 ? 'there are no groups' : `known groups: ${known.join(', ')}`;
+    replyText(req, res, 404, `Group ${quoted(name)} not found; ${others}`);
   }
 }
 

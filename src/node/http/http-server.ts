@@ -10,12 +10,12 @@ import { KEEP_ALIVE_MS, rawResponse } from './replies.js';
 import { type TlsEvents, TlsServer } from './tls-server.js';
 
 /**
- * A request that accepts only upgrades to WebSocket. An offer of any other protocol is ignored (RFC 9110 section
- * 7.8), since some clients offer HTTP/2 with each request. node:http reads `upgrade` to decide whether a request is
- * an upgrade.
+ * A request that only allows upgrades to WebSocket. Offers of other protocols are ignored (RFC 9110 section 7.8),
+ * because some clients offer HTTP/2 with every request. node:http reads `upgrade` to decide whether to treat a request
+ * as an upgrade.
  */
 export class Request extends IncomingMessage {
-  /** Set by the parser: the method is CONNECT, or the Connection header names an Upgrade header. */
+  /** Set by the parser if the method is CONNECT or the Connection header lists Upgrade. */
   isOffer = false;
 
   get upgrade(): boolean {
@@ -27,24 +27,24 @@ export class Request extends IncomingMessage {
   }
 }
 
-/** Most open connections. Further ones are closed at once. */
+/** Maximum number of open connections. Any more are closed immediately. */
 export const MAX_CONNECTIONS = 20_000;
 
 /**
- * Most connections that the system holds until they are accepted. Most systems allow 4096. A client beyond that hears
- * nothing, and tries again after a second, and then after ever longer times.
+ * Length of the kernel's accept queue. Most systems cap it at 4096. If the queue is full, a client gets no reply and
+ * retries after a second, with increasing backoff.
  */
 const BACKLOG = 16_384;
 
 /** Above this share of the limit, idle connections are closed to make room. */
 const CROWDED_SHARE = 0.95;
 
-/** How long a refused connection stays open for reading, in milliseconds, so that the client sees the answer. */
+/** How long a rejected connection stays open for reading, in milliseconds, so that the client receives the response. */
 const LINGER_MS = 1000;
 
 /**
- * A connection without any traffic for this long is cut, in milliseconds. It is longer than the longest write timeout
- * that can be configured.
+ * A connection with no traffic for this long is closed, in milliseconds. This exceeds the highest configurable write
+ * timeout.
  */
 const SILENCE_TIMEOUT_MS = 11 * 60 * 1000;
 
@@ -52,58 +52,58 @@ const OPTIONS = {
   IncomingMessage: Request,
   ServerResponse: Response,
   headersTimeout: 20_000,
-  /** For the whole request: enough for a value of the largest size over a slow line. */
+  /** Covers the whole request, and is long enough for a maximum-size value on a slow link. */
   requestTimeout: 120_000,
   connectionsCheckingInterval: 5000,
   maxHeaderSize: 16 * 1024,
-  /** The router checks the Host header, so that this refusal looks like every other. */
+  /** The router checks the Host header itself, so that this error looks like all the others. */
   requireHostHeader: false,
 } as const;
 
 export type RequestHandler = (req: IncomingMessage, res: ServerResponse) => void;
 
 /**
- * `taken`: the handler is responsible for the connection from now on. `unknown`: the handler does not serve this
- * path.
+ * - `taken`: the handler now owns the connection.
+ * - `unknown`: the handler doesn't serve this path.
  */
 export type UpgradeOutcome = 'taken' | 'unknown' | { readonly refusal: string };
 
 /**
- * Answers an upgrade request once all earlier requests are answered. `head` holds the bytes that arrived after the
- * request.
+ * Handles an upgrade request, after all earlier requests on the connection are answered. `head` contains the bytes that
+ * followed the request.
  */
 export type UpgradeHandler = (req: IncomingMessage, socket: Socket, head: Buffer) => Promise<UpgradeOutcome>;
 
 export interface RequestHandlers {
   readonly request: RequestHandler;
-  /** Answers plain requests faster than `request`. Without it, none are. */
+  /** Fast path for simple requests. If omitted, all requests go to `request`. */
   readonly plain?: PlainHandler;
-  /** For a request that expects `100-continue` before it sends its body (RFC 9110 section 10.1.1). */
+  /** Handles requests with `Expect: 100-continue` (RFC 9110 section 10.1.1). */
   readonly expectation: RequestHandler;
-  /** For a request with any other expectation. */
+  /** Handles requests with any other Expect header. */
   readonly unknownExpectation: RequestHandler;
-  /** Without it, every upgrade is refused. */
+  /** If omitted, all upgrades are rejected. */
   readonly upgrade?: UpgradeHandler;
-  /** Called for each upgrade that came to nothing for a fault of the node. */
+  /** Called when an upgrade fails with an internal error. */
   readonly failed?: (req: IncomingMessage, error: unknown) => void;
   /** Called for each connection that is closed because too many are open. */
   readonly dropped?: () => void;
   /** Called for each request that cannot be parsed or arrives too slowly. */
   readonly malformed?: () => void;
-  /** Called for each connection without TLS, where the server speaks both. */
+  /** Called for each plaintext connection if the server accepts both TLS and plaintext. */
   readonly unencrypted?: () => void;
-  /** Called for each client with which TLS could not be established. */
+  /** Called for each failed TLS handshake. */
   readonly handshakeFault?: TlsEvents['fault'];
 }
 
 /**
- * The node's only listening socket. Each connection goes through TLS, where that is spoken, to the fast lane, and from there
- * to node:http. Anything that is not HTTP is answered with a 4xx status and cut off.
+ * Owns the node's only listening socket. Each connection passes through TLS (if enabled), then the fast lane, and then
+ * node:http if the fast lane can't serve it. Anything that isn't HTTP gets a 4xx response and is disconnected.
  */
 export class HttpServer {
   readonly #door: Door;
   readonly #tls: TlsServer | undefined;
-  /** Reads the connections that it is given, and accepts none itself. */
+  /** Never listens itself. It only parses the connections that we hand to it. */
   readonly #http: Server;
   readonly #connections = new Connections();
   #handlers: Partial<RequestHandlers> = {};
@@ -111,15 +111,15 @@ export class HttpServer {
   readonly #keepAliveMs: number;
 
   /**
-   * @param options.keepAliveMs how long an idle connection is kept. The client should close first: otherwise a
-   * request may arrive at a closing socket.
-   * @param tls has the server speak HTTPS, and HTTP as well unless its mode is `require`
+   * @param options.keepAliveMs how long an idle connection stays open. The client should close first, or its request
+   * may hit a closing socket.
+   * @param tls enables HTTPS. Plain HTTP is still accepted unless the mode is `require`.
    */
   constructor({ keepAliveMs = KEEP_ALIVE_MS }: { readonly keepAliveMs?: number | undefined } = {}, tls?: NodeTls) {
     this.#keepAliveMs = keepAliveMs;
     this.#http = createServer({ ...OPTIONS, keepAliveTimeout: keepAliveMs });
     this.#http.timeout = SILENCE_TIMEOUT_MS;
-    // As `#take` has it. The types of Node.js lack this option.
+    // Matches `allowHalfOpen` in `#take`. This option is missing from the Node.js type definitions.
     Object.assign(this.#http, { httpAllowHalfOpen: true });
     this.#http.on('clientError', (error: NodeJS.ErrnoException, socket: Duplex) =>
       this.#fault(error.code, socket as Socket),
@@ -138,7 +138,7 @@ export class HttpServer {
     });
     this.#door.maxConnections = MAX_CONNECTIONS;
     this.#door.on('drop', () => this.#handlers.dropped?.());
-    // node:http checks from then on how long requests take.
+    // node:http only starts enforcing request timeouts after this event.
     this.#door.once('listening', () => this.#http.emit('listening'));
   }
 
@@ -163,7 +163,7 @@ export class HttpServer {
   }
 
   /**
-   * Binds the port, then passes every request to the handlers that `attach` returns for it. Resolves with the bound
+   * Binds the port, calls `attach` with it, and routes all requests to the returned handlers. Resolves with the bound
    * port.
    */
   listen(port: number, host: string | undefined, attach: (port: number) => RequestHandlers): Promise<number> {
@@ -185,9 +185,9 @@ export class HttpServer {
     });
   }
 
-  /** Requests will come on this connection. */
+  /** Starts serving requests on a connection. */
   #take(socket: Socket): void {
-    // A client that has closed its side, as `nc -N` does, still gets its whole answer.
+    // A client that half-closes, as `nc -N` does, still gets its full response.
     socket.allowHalfOpen = true;
     if (this.#connections.size >= CROWDED_SHARE * this.#door.maxConnections)
       this.#connections.makeRoom(() => this.#handlers.dropped?.());
@@ -214,8 +214,8 @@ export class HttpServer {
   }
 
   /**
-   * Stops accepting, closes each connection once its requests are answered, and resolves when the last one is closed.
-   * Upgraded connections have a second to close in their own way before they are cut.
+   * Stops accepting connections, closes each one after its requests are answered, and resolves when all are closed.
+   * Upgraded connections get one second to close gracefully before they are destroyed.
    */
   close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#door.close(() => resolve()));
@@ -228,7 +228,7 @@ export class HttpServer {
     });
   }
 
-  /** Stops accepting and cuts every connection. */
+  /** Stops accepting connections and destroys the open ones. */
   destroy(): void {
     this.#door.close();
     this.#connections.destroy();
@@ -240,7 +240,7 @@ export class HttpServer {
     return (req, res) => this.#connections.addRequest(req, res, () => handler(req, res));
   }
 
-  /** The error listener is added first: a client that resets the connection must not end the process. */
+  /** Adds the error listener first, so that a connection reset can't crash the process. */
   #onUpgrade(req: IncomingMessage, socket: Socket, head: Buffer): void {
     socket.on('error', () => socket.destroy());
     const { upgrade } = this.#handlers;
@@ -265,7 +265,7 @@ export class HttpServer {
     this.#refuse(socket, answer);
   }
 
-  /** Something is wrong with what came, or nothing has come. */
+  /** Handles a malformed request or a request timeout. */
   #fault(code: string | undefined, socket: Socket): void {
     const answer = answerToFault(code);
     if (answer !== undefined && !socket.writableEnded) this.#handlers.malformed?.();
@@ -273,8 +273,8 @@ export class HttpServer {
   }
 
   /**
-   * Answers and closes a connection that node:http no longer handles. Without an answer, or if the socket is not
-   * writable, the connection is only cut.
+   * Sends `answer` and closes a connection that node:http no longer manages. If there is no answer or the socket isn't
+   * writable, just destroys the socket.
    */
   #refuse(socket: Socket, answer: string | undefined): void {
     if (socket.writableEnded) return;
@@ -293,9 +293,9 @@ function cannotBind(port: number, host: string | undefined, cause: Error): Repra
   const code = 'code' in cause ? String(cause.code) : cause.message;
   const where = host === undefined ? `port ${port}` : formatHostPort({ host, port });
   const why: Readonly<Record<string, string>> = {
-    EADDRINUSE: 'another process listens there',
-    EACCES: 'no permission to bind it',
-    EADDRNOTAVAIL: 'the address is none of this machine’s',
+    EADDRINUSE: 'another process is already listening on it',
+    EACCES: 'permission denied',
+    EADDRNOTAVAIL: 'the address does not belong to this machine',
     ENOTFOUND: 'the host name does not resolve',
   };
   return new RepramError('CANNOT_BIND', `cannot bind ${where}: ${why[code] ?? code}`, {
@@ -306,7 +306,7 @@ function cannotBind(port: number, host: string | undefined, cause: Error): Repra
 
 const NO_TUNNELS = rawResponse(405, 'Method not allowed', ['Allow', 'GET, HEAD, PUT, POST, DELETE, OPTIONS']);
 
-/** The answer to a request that node:http could not parse, or `undefined` if the client is gone. */
+/** Returns the response to a request that node:http couldn't parse, or `undefined` if the client is gone. */
 function answerToFault(code: string | undefined): string | undefined {
   switch (code) {
     case 'ECONNRESET':

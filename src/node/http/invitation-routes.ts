@@ -16,7 +16,7 @@ const JOIN_STATUS: Readonly<Record<Exclude<JoinAnswer['kind'], 'joined' | 'attac
   'no-answer': 504,
 };
 
-/** Inviting nodes, and taking an invitation. Who may was decided before. */
+/** Admin routes to create a join token and to join a cluster with one. `ClusterRoutes` has already checked access. */
 export class InvitationRoutes {
   readonly #invitations: Pick<Invitations, 'create' | 'accept'>;
   readonly #bodies: Pick<BodyReader, 'read'>;
@@ -36,7 +36,7 @@ export class InvitationRoutes {
     replyJson(req, res, 200, tokenJson(answer));
   }
 
-  /** The body is the token. */
+  /** The request body is the join token. */
   async accept(req: IncomingMessage, res: ServerResponse): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
     const body = await this.#bodies.read(req, MAX_TOKEN_TEXT_BYTES, 'clients');
@@ -52,7 +52,7 @@ function ttlIn(query: string): Parsed<number | undefined> {
   const text = new URLSearchParams(query).getAll('ttl').join();
   if (text === '') return accept(undefined);
   const seconds = parseLifetime(text);
-  return seconds === undefined ? refuse(`Invalid ttl ${quoted(text)}: it takes ${LIFETIME_FORM}`) : accept(seconds);
+  return seconds === undefined ? refuse(`Invalid ttl ${quoted(text)}: expected ${LIFETIME_FORM}`) : accept(seconds);
 }
 
 function faultOf(parsed: Parsed<unknown>): string {

@@ -12,7 +12,10 @@ export const KEYS_PATH = '/v1/keys';
 const ALLOW = 'GET, HEAD, OPTIONS';
 const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'];
 
-/** `GET /v1/keys`: the keys that this node holds, directly on node:http, since long lists need backpressure. */
+/**
+ * Handles `GET /v1/keys`, which lists this node's keys. It uses node:http directly because long lists need
+ * backpressure.
+ */
 export class KeyRoutes {
   readonly #clock: Pick<Clock, 'nowMs'>;
   readonly #store: Pick<Store, 'keys' | 'get'>;
@@ -47,20 +50,20 @@ export class KeyRoutes {
     else this.#answers.endWithParts(res, first, list);
   }
 
-  /** `undefined` where the value has expired since its key was read. */
+  /** Returns `undefined` if the value expired after its key was listed. */
   #detailsOf(key: string): object | undefined {
     const entry = this.#store.get(key);
     return entry && factsOf(entry, this.#clock.nowMs());
   }
 }
 
-/** An empty limit is none, as an empty TTL is. */
+/** An empty `limit` is treated as absent, like an empty TTL. */
 function keyQuery(query: string): Parsed<Pick<KeyQuery, 'prefix' | 'cursor' | 'limit'>> {
   const search = new URLSearchParams(query);
   const [prefix, cursor, limit] = [search.get('prefix'), search.get('cursor'), parameterIn(search, 'limit') ?? ''];
   const most = /^\d+$/.test(limit) ? Number(limit) : 0;
   if (limit !== '' && most === 0) {
-    return refuse(`Invalid limit ${quoted(limit)}: it takes a whole number above 0; without it, all keys come`);
+    return refuse(`Invalid limit ${quoted(limit)}: expected a positive integer, or omit it to list all keys`);
   }
   return accept({
     ...(prefix !== null && { prefix }),
@@ -69,26 +72,25 @@ function keyQuery(query: string): Parsed<Pick<KeyQuery, 'prefix' | 'cursor' | 'l
   });
 }
 
-/** A part ends when it reaches this length, in characters. Making one takes a millisecond or two. */
+/** Target length of one part, in characters. Building a part takes a millisecond or two. */
 export const PART_LENGTH: number = 64 * 1024;
 
 /**
- * Keys read from the store at a time. Together they are shorter than a part, unless most of their characters have to
- * be escaped.
+ * Number of keys read from the store per batch. A batch is shorter than a part unless most characters need escaping.
  */
 const KEYS_AT_A_TIME = 64;
 
 /**
- * Keys examined at a time. If so many of them have expired that fewer than `KEYS_AT_A_TIME` are found, the part ends
- * as well: it took as much work.
+ * Maximum number of keys scanned per batch. If so many have expired that the batch comes up short, the part ends early,
+ * because the scan has already used up its time.
  */
 const LOOKS_AT_A_TIME = 2000;
 
 /**
- * The list of keys as JSON, in parts. The generator yields all but the last part and returns the last. Each part is
- * read from the store when it is requested, so the list includes later changes to keys that it has not reached yet.
+ * Generates the key list as JSON, in parts. It yields every part except the last, which it returns. Parts are read from
+ * the store lazily, so the list reflects changes to keys that it hasn't reached yet.
  *
- * @param itemOf what stands in the list in place of a key; `undefined` leaves it out
+ * @param itemOf maps a key to its list item, or to `undefined` to omit it
  */
 export function* keyList(
   store: Pick<Store, 'keys'>,
@@ -100,7 +102,7 @@ export function* keyList(
   let separator = '';
   let last: string | undefined;
   for (let from: KeyQuery = query; ; ) {
-    // One key more than the list still takes shows whether others follow.
+    // Fetch one extra key to find out whether there is another page.
     const limit = Math.min(remaining + 1, KEYS_AT_A_TIME);
     const { keys, nextCursor } = store.keys({ ...from, limit, looks: LOOKS_AT_A_TIME });
     const listed = keys.slice(0, remaining);

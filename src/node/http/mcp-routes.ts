@@ -11,22 +11,22 @@ import { BASE_HEADERS, pairsOf, reply, replyText } from './replies.js';
 
 export const MCP_PATH = '/mcp';
 
-/** The largest value, each of whose characters JSON may write as six, and room for the rest of the message. */
+/** Fits a maximum-size value even if JSON escapes every character as six bytes, plus the rest of the message. */
 export const MAX_MESSAGE_BYTES: number = 6 * MAX_VALUE_BYTES + 1024 * 1024;
 
 /** JSON-RPC 2.0 section 5.1. */
-const NO_JSON = '{"jsonrpc":"2.0","id":null,"error":{"code":-32700,"message":"the body is no JSON"}}';
+const NO_JSON = '{"jsonrpc":"2.0","id":null,"error":{"code":-32700,"message":"the body is not valid JSON"}}';
 
 interface Parts {
   readonly log: Log;
   readonly host: string;
-  /** Reads and writes of this node. */
+  /** Returns a client that reads and writes through this node. */
   readonly notes: () => Repram;
   readonly access: Pick<ClientAccess, 'refusalOf'>;
   readonly bodies: Pick<BodyReader, 'read'>;
 }
 
-/** Tools for agents, by the URL alone. Nothing of it is loaded before the first asks. */
+/** Serves MCP over HTTP, so that an agent only needs the node's URL. The MCP code is loaded on the first request. */
 export class McpRoutes {
   readonly #parts: Parts;
   #http: Promise<McpHttp> | undefined;
@@ -38,7 +38,13 @@ export class McpRoutes {
   async handle(req: IncomingMessage, res: ServerResponse): Promise<void> {
     const { host, bodies } = this.#parts;
     const why = whyForeignPage(req, host);
-    if (why !== undefined) return replyText(req, res, 403, `The MCP server is not for web pages. This request ${why}`);
+    if (why !== undefined)
+      return replyText(
+        req,
+        res,
+        403,
+        `The MCP server does not accept requests from other websites. This request ${why}`,
+      );
     const message = await this.#messageOf(req, res, bodies);
     if (res.writableEnded || res.destroyed) return;
     this.#http ??= this.#load();
@@ -50,7 +56,7 @@ export class McpRoutes {
     await (await this.#http)?.close();
   }
 
-  /** Where there is none that can be read, the request has been answered. */
+  /** Reads and parses the body of a POST. If that fails, sends the error response. */
   async #messageOf(req: IncomingMessage, res: ServerResponse, bodies: Parts['bodies']): Promise<unknown> {
     if (req.method !== 'POST') return undefined;
     const body = await bodies.read(req, MAX_MESSAGE_BYTES, 'clients');

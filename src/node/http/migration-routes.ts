@@ -13,10 +13,10 @@ import type { BodyReader } from './bodies.js';
 import { replyToBadBody } from './data-routes.js';
 import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } from './replies.js';
 
-/** Converts the times of tasks, which are those of the cluster, to what the wall clock of this machine showed. */
+/** Converts task timestamps from cluster time to this machine's wall clock. */
 export type TaskClock = Pick<ClusterClock, 'ownAt' | 'wallAt'>;
 
-/** A task as clients get it. */
+/** Converts a task to its JSON form for clients. */
 export function taskJson(
   clock: TaskClock,
   { id, kind, target, state, steps, by, beganMs, changedMs }: Task,
@@ -37,10 +37,10 @@ function isoTime(clock: TaskClock, clusterMs: number): string {
   return new Date(clock.wallAt(clock.ownAt(clusterMs))).toISOString();
 }
 
-/** What operators ask of moves. */
+/** The migration operations that the admin API uses. */
 export type Migrations = Pick<Moves, 'all' | 'get' | 'begin' | 'cancel'>;
 
-/** Longest wish, in bytes: two ids, each character of which may be written as an escape. */
+/** Maximum request body size. It fits two ids even if every character is escaped. */
 const MAX_WISH_BYTES = 4096;
 const FIELDS = ['source', 'target', 'dry_run'] as const;
 const FORM = '{ "source": ID, "target": ID, "dry_run": false }';
@@ -51,7 +51,7 @@ const REFUSAL_STATUS: Readonly<Record<Exclude<MoveAnswer['kind'], 'accepted' | '
   'no-answer': 504,
 };
 
-/** Nodes that take the place of others. Who may ask was decided before. */
+/** Admin routes for migrations, in which one node replaces another. `ClusterRoutes` has already checked access. */
 export class MigrationRoutes {
   readonly #clock: TaskClock;
   readonly #moves: Migrations;
@@ -85,7 +85,7 @@ export class MigrationRoutes {
     const answer = await this.#moves.begin({ source, target }, { dryRun });
     if (answer.kind === 'possible') return replyJson(req, res, 200, { status: 'possible', source, target });
     if (answer.kind !== 'accepted')
-      return replyText(req, res, REFUSAL_STATUS[answer.kind], `Refused: ${answer.reason}`);
+      return replyText(req, res, REFUSAL_STATUS[answer.kind], `Cannot migrate: ${answer.reason}`);
     const { task } = answer;
     replyJson(req, res, 202, this.#json(task), ['Location', `${MIGRATIONS_PATH}/${pathSegment(task.id)}`]);
   }
@@ -106,16 +106,16 @@ export class MigrationRoutes {
 }
 
 function unknownMigration(id: string): string {
-  return `No migration ${quoted(id)} is known here`;
+  return `Migration ${quoted(id)} not found`;
 }
 
 function cancelRefusal(
   answer: Exclude<CancelAnswer, 'cancelled' | 'unknown'>,
   { by, state }: Task,
 ): readonly [status: number, text: string] {
-  if (answer === 'unreachable') return [504, `Its target ${quoted(by)} does not answer: try again`];
-  const why = state === 'running' ? 'it has come to its cutover, and only goes forward' : `it is ${state}`;
-  return [409, `It cannot be cancelled any more: ${why}`];
+  if (answer === 'unreachable') return [504, `The migration target ${quoted(by)} is not responding: try again`];
+  const why = state === 'running' ? 'it has already reached the cutover' : `it has already finished (${state})`;
+  return [409, `Cannot cancel the migration: ${why}`];
 }
 
 function wishIn(bytes: Uint8Array): Parsed<MoveWish & { readonly dryRun: boolean }> {
@@ -123,18 +123,18 @@ function wishIn(bytes: Uint8Array): Parsed<MoveWish & { readonly dryRun: boolean
   if (wish === undefined) return refuse(`The body must be a JSON object: ${FORM}`);
   const unknown = Object.keys(wish).find((name) => !FIELDS.some((known) => known === name));
   if (unknown !== undefined) {
-    return refuse(`Unknown field ${quoted(unknown)}${didYouMean(unknown, FIELDS)}. The body takes ${FORM}`);
+    return refuse(`Unknown field ${quoted(unknown)} (expected ${FORM})${didYouMean(unknown, FIELDS)}`);
   }
   const [source, target] = [idIn(wish, 'source'), idIn(wish, 'target')];
   if (!source.ok) return source;
   if (!target.ok) return target;
   const { dry_run: dryRun = false } = wish;
-  if (typeof dryRun !== 'boolean') return refuse('Invalid dry_run: it must be true or false');
+  if (typeof dryRun !== 'boolean') return refuse('Invalid dry_run: must be true or false');
   return accept({ source: source.value, target: target.value, dryRun });
 }
 
 function idIn(wish: JsonObject, field: 'source' | 'target'): Parsed<string> {
   const id = wish[field];
-  if (id === undefined) return refuse(`The field ${field} is missing. The body takes ${FORM}`);
-  return isName(id) ? accept(id) : refuse(`Invalid ${field}: it must be a node id, 1 to ${MAX_ID_BYTES} bytes of text`);
+  if (id === undefined) return refuse(`Missing field ${field}. Expected ${FORM}`);
+  return isName(id) ? accept(id) : refuse(`Invalid ${field}: must be a node id of 1 to ${MAX_ID_BYTES} bytes of text`);
 }

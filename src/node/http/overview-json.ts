@@ -1,19 +1,22 @@
-// What `GET /v1/overview` answers. The page reads it too, so this file imports nothing.
+// Response types of `GET /v1/overview`. The status page uses them too, so this file must not import anything.
 
-/** A node as the one that is asked sees it. The fields are those of `GET /v1/cluster/nodes`. */
+/** A node as seen by the responding node. Field names match `GET /v1/cluster/nodes`. */
 export interface OverviewNode {
   readonly id: string;
   readonly address: string;
   readonly http_port: number;
   readonly enclave: string;
   readonly state: 'alive' | 'suspect' | 'dead' | 'left' | 'removed';
-  /** How long it has been in this state; absent where nobody has counted. */
+  /** How long the node has been in this state. Absent if that isn't tracked. */
   readonly since_ms?: number;
-  /** Time since its last sign of life; absent where there was none. */
+  /** Time since the node was last heard from. Absent if it never was. */
   readonly last_heard_ms?: number;
   readonly failed_probes: number;
   readonly self: boolean;
-  /** Ids of the nodes that are attached to it. What follows is its own word, and absent until it has given it. */
+  /**
+   * Ids of the node's children. The node reports this and the following fields itself, so they are absent until it
+   * responds.
+   */
   readonly children?: readonly string[];
   readonly keys?: number;
   readonly version?: string;
@@ -21,11 +24,11 @@ export interface OverviewNode {
 
 export interface OverviewEnclave {
   readonly name: string;
-  /** The replicas that a quorum is taken over, the dead included. */
+  /** Number of replicas that the quorum is based on, including dead ones. */
   readonly replicas: number;
-  /** Those that answer. */
+  /** Number of replicas that are responding. */
   readonly live: number;
-  /** Copies that a write needs for a 201. */
+  /** Number of copies that a write needs to return 201. */
   readonly quorum: number;
 }
 
@@ -36,7 +39,7 @@ export interface Overview {
   readonly cluster: string | null;
   /** `null` until the node has found or started a cluster. */
   readonly cluster_id: string | null;
-  /** Clusters with another identity that this node has met lately, each with the `host:port` of one node. */
+  /** Other clusters that this node has seen recently, each with the `host:port` of one of its nodes. */
   readonly other_clusters: readonly { readonly id: string; readonly address: string }[];
   readonly enclave: string;
   readonly role: 'substrate' | 'transient';
@@ -45,25 +48,25 @@ export interface Overview {
   readonly uptime_ms: number;
   readonly memory_bytes: number;
   readonly storage: { readonly keys: number; readonly bytes: number; readonly max_bytes: number | null };
-  /** Since the start of the node. */
+  /** Counts since the node started. */
   readonly writes: {
-    /** Answered 201. */
+    /** Writes that returned 201. */
     readonly quorum: number;
-    /** Answered 202. */
+    /** Writes that returned 202. */
     readonly pending: number;
-    /** Answered 503 or 507. */
+    /** Writes that returned 503 or 507. */
     readonly refused: number;
-    /** Of other nodes, and stored here. */
+    /** Writes received from other nodes and stored here. */
     readonly received: number;
-    /** Writes of a transient that no quorum is known to hold yet. */
+    /** On a transient, writes that a quorum hasn't confirmed yet. */
     readonly waiting: number;
   };
-  /** Why the node has nobody to share its data with; `null` where it has. */
+  /** Why the node has no peers to replicate to, or `null` if it has peers. */
   readonly alone: string | null;
-  /** What keeps the node from being ready; empty where it is. */
+  /** Reasons why the node is not ready. Empty if it is ready. */
   readonly unready: readonly string[];
-  /** The own enclave first. Empty where the node is a transient: it does not know who counts. */
+  /** This node's enclave comes first. Empty on a transient, which doesn't track quorums. */
   readonly enclaves: readonly OverviewEnclave[];
-  /** This node first. */
+  /** This node comes first. */
   readonly nodes: readonly OverviewNode[];
 }

@@ -22,7 +22,10 @@ export interface OverviewParts {
   readonly askNode: AskNode;
 }
 
-/** The cluster as this node sees it, with whom the others say that they carry. */
+/**
+ * Builds the data for the status page. It combines this node's view of the cluster with what the other nodes report
+ * about themselves, such as their children.
+ */
 export class ClusterOverview {
   readonly #parts: OverviewParts;
   readonly #startedMs: number;
@@ -112,7 +115,9 @@ export class ClusterOverview {
     };
   }
 
-  /** A transient probes nobody: whom its parent has named counts as alive as long as it answers. */
+  /**
+   * A transient sends no probes. It treats the members listed by its parent as alive while they respond to the survey.
+   */
   #candidates(): readonly OverviewNode[] {
     const candidates = [...this.#parts.core.tree.transient.members].sort(byId);
     this.#survey.ask(
@@ -152,11 +157,11 @@ function ownWord(answer: NodeAnswer | undefined): Partial<OverviewNode> {
   return { children, ...(storage && { keys: storage.values }), ...(version !== undefined && { version }) };
 }
 
-/** Least time between the beginnings of two rounds, in milliseconds. */
+/** Minimum time between the starts of two rounds, in milliseconds. */
 const ROUND_MS = 2000;
-/** Each node that is asked makes it longer, so that there are never more than 20 questions a second. */
+/** A round lasts at least this long per node, which caps the survey at 20 requests per second. */
 const ROUND_PER_NODE_MS = 50;
-/** How long the last answer of a node counts once it gives none, in milliseconds, on top of two rounds. */
+/** A node's last response is kept for two rounds plus this many milliseconds. */
 const KEPT_MS = 20_000;
 const ANSWER_MS = 1000;
 const AT_A_TIME = 16;
@@ -166,13 +171,16 @@ interface Asked {
   readonly address: HostPort;
 }
 
-/** What other nodes say of themselves. They are asked only while somebody wants to know, however many do. */
+/**
+ * Polls other nodes for their status. It only polls while the overview is being requested, and the rate doesn't depend
+ * on the number of viewers.
+ */
 class Survey {
   readonly #clock: Clock;
   readonly #askNode: AskNode;
-  /** By id. Bounded by the nodes of the last rounds. */
+  /** Latest response by node id. Bounded by the nodes polled in recent rounds. */
   readonly #answers = new Map<string, { readonly answer: NodeAnswer; readonly atMs: number }>();
-  /** Ids of those that gave none in the last round. */
+  /** Ids of the nodes that didn't respond in the last round. */
   readonly #silent = new Set<string>();
   #isAsking = false;
   #nextMs = Number.NEGATIVE_INFINITY;
@@ -182,7 +190,7 @@ class Survey {
     this.#askNode = askNode;
   }
 
-  /** The last answer of a node, for a while also after it has gone: others may have been attached to it. */
+  /** Returns a node's last response. It is kept for a while after the node is gone, because it may list children. */
   answerOf(id: string): NodeAnswer | undefined {
     return this.#answers.get(id)?.answer;
   }
@@ -191,7 +199,7 @@ class Survey {
     return this.#silent.has(id);
   }
 
-  /** Begins a round where one is due. Its answers are there later. */
+  /** Starts a round in the background if one is due. */
   ask(nodes: readonly Asked[]): void {
     const nowMs = this.#clock.monotonicMs();
     if (this.#isAsking || nowMs < this.#nextMs) return;

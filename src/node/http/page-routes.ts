@@ -15,7 +15,9 @@ import {
 export const PAGE_PATH = '/';
 export const OVERVIEW_PATH = '/v1/overview';
 
-/** The same place for this file as source, as compiled and in the bundle of the command line: all are three folders deep. */
+/**
+ * This relative path works from the source, the compiled output and the CLI bundle, because all are three folders deep.
+ */
 const PAGE_FILE: URL = new URL('../../../dist/page/index.html', import.meta.url);
 
 interface Page {
@@ -23,7 +25,7 @@ interface Page {
   readonly headers: RawHeaders;
 }
 
-/** The page that shows the cluster to people, and what it is drawn from. Nothing of it is loaded before somebody looks. */
+/** Serves the cluster status page and its data. Both are loaded on first use. */
 export class PageRoutes {
   readonly #parts: OverviewParts;
   readonly #startedMs: number;
@@ -35,12 +37,12 @@ export class PageRoutes {
     this.#startedMs = parts.core.clock.monotonicMs();
   }
 
-  /** What is answered besides the page. */
+  /** The paths served in addition to the page itself. */
   get paths(): readonly string[] {
     return this.#parts.config.noPage ? [] : [OVERVIEW_PATH];
   }
 
-  /** Whether this is a request for the page, or for what it shows. */
+  /** Returns true if the request is for the page or its data. */
   serves(req: IncomingMessage, path: string): boolean {
     if (this.#parts.config.noPage) return false;
     return path === OVERVIEW_PATH || (path === PAGE_PATH && isRead(req));
@@ -48,7 +50,7 @@ export class PageRoutes {
 
   async handle(req: IncomingMessage, res: ServerResponse, path: string): Promise<void> {
     if (path === PAGE_PATH) return this.#sendPage(req, res);
-    // Without it the answer has no CORS headers, so that no page of another origin can read it.
+    // Dropping Origin suppresses the CORS headers, so cross-origin pages can't read the response.
     delete req.headers.origin;
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
     this.#overview ??= new ClusterOverview(this.#parts, this.#startedMs);
@@ -64,7 +66,7 @@ export class PageRoutes {
   }
 }
 
-/** Whether a request is one of a browser that is to show a page. */
+/** Returns true if the request looks like a browser navigation. */
 export function wantsHtml({ headers }: IncomingMessage): boolean {
   return headers.accept?.includes('text/html') ?? false;
 }
@@ -81,7 +83,7 @@ async function loadPage(): Promise<Page> {
     "base-uri 'none'",
     "form-action 'none'",
     "frame-ancestors 'none'",
-    // The browser itself then refuses to read text as HTML.
+    // Makes the browser refuse to parse strings as HTML.
     "require-trusted-types-for 'script'",
     "trusted-types 'none'",
   ];
@@ -96,7 +98,7 @@ async function loadPage(): Promise<Page> {
   return { bytes, headers };
 }
 
-/** The content of the only such element, as a content policy names it. */
+/** Returns the CSP hash of the element's content. The page must contain exactly one such element. */
 function hashOf(html: string, element: string): string {
   const [, content = ''] = new RegExp(`<${element}>(.*?)</${element}>`, 's').exec(html) ?? [];
   return `'sha256-${createHash('sha256').update(content).digest('base64')}'`;

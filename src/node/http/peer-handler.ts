@@ -26,29 +26,36 @@ const CBOR_TYPE = { 'content-type': 'application/cbor' } as const;
 
 const ACCEPTED: PeerReply = { status: 200, headers: JSON_TYPE, body: encodeAnswer() };
 const FULL = textAnswer(507, 'Node storage capacity exceeded');
-const MISDIRECTED = textAnswer(421, 'Misdirected: this is another node');
-const DECLINED = textAnswer(409, 'No consent to a new manager now');
-const SELF_REQUEST = textAnswer(421, 'Misdirected: you are this node');
-const ID_TAKEN = textAnswer(409, 'Node id taken: this node bears it; ids must be unique');
+const MISDIRECTED = textAnswer(421, 'Misdirected: this is not the node you addressed');
+const DECLINED = textAnswer(409, 'This node does not consent to a new manager right now');
+const SELF_REQUEST = textAnswer(421, 'Misdirected: you have contacted yourself');
+const ID_TAKEN = textAnswer(409, 'Node id taken: this node has the same id; ids must be unique');
 const NOT_ADMITTED = textAnswer(
   403,
-  'Not taken in: the address is this node’s own, the node was removed, or there is no room',
+  'Not admitted: the address belongs to this node, the joining node was removed, or the member table is full',
 );
-const BUSY = textAnswer(503, 'Too many joiners are being dialled back', { 'retry-after': '1' });
-const FOREIGN = textAnswer(403, 'Of another enclave or cluster: its data is none of this node’s');
-const NOT_A_MEMBER = textAnswer(403, 'Not a member here: introduce yourself first');
+const BUSY = textAnswer(503, 'Too many joining nodes are being checked for reachability', { 'retry-after': '1' });
+const FOREIGN = textAnswer(403, 'Wrong enclave or cluster: this node does not replicate your data');
+const NOT_A_MEMBER = textAnswer(403, 'Not a member: join the cluster first');
 const PARENT_REQUEST = textAnswer(421, 'Misdirected: this node is attached to you');
-const ATTACHED_ONLY = textAnswer(403, 'No member: this node is attached to another one, and carries nobody');
+const ATTACHED_ONLY = textAnswer(
+  403,
+  'Not a member: this node is attached to a parent and does not accept other nodes',
+);
 const NO_ROOT = textAnswer(403, 'Not a root: join through a node on the signed root list');
 const DRAINING = textAnswer(503, 'Shutting down', { 'retry-after': '1', connection: 'close' });
-const PARTING = textAnswer(503, 'Removed from the cluster: others take what this node holds', { 'retry-after': '10' });
+const PARTING = textAnswer(503, 'Removed from the cluster: this node is handing over its data', {
+  'retry-after': '10',
+});
+// Joining nodes match on the next three texts (see refusals.ts), so don't change them.
 const SIGNED = textAnswer(403, NO_SECRET);
 const MISSING_SIGNATURE = textAnswer(403, 'Missing signature');
 const INVALID_SIGNATURE = textAnswer(403, 'Invalid signature');
 
 /**
- * Answers requests of peers, whatever transport carried them: gossip messages, requests to join, and requests of
- * other replicas. If the cluster has a secret, every request must be signed.
+ * Handles peer requests regardless of transport: gossip messages, join requests and replica requests. It verifies and
+ * decodes each one, passes it to the gossip layer and encodes the reply. `PeerRoutes` calls it for HTTP, and
+ * `MuxServer` for WebSockets. If the cluster has a secret, every request must be signed.
  */
 export class PeerHandler {
   readonly #core: Pick<Core, 'gossip' | 'keys' | 'ageBound' | 'tree'>;
@@ -59,7 +66,7 @@ export class PeerHandler {
 
   /**
    * @param admitsJoiners whether nodes may join through this one. On a public network with a root list, only roots
-   * admit joiners.
+   * admit new nodes.
    */
   constructor(
     metrics: Metrics,
@@ -68,19 +75,22 @@ export class PeerHandler {
   ) {
     this.#core = core;
     this.#admitsJoiners = admitsJoiners;
-    this.#unsigned = metrics.counter('repram_signature_failures_total', 'Gossip refused: signature missing or wrong.');
-    this.#malformed = metrics.counter('repram_malformed_messages_total', 'Gossip refused: malformed.');
-    this.#unknown = metrics.counter('repram_unknown_messages_total', 'Gossip of a type this node does not know.');
+    this.#unsigned = metrics.counter(
+      'repram_signature_failures_total',
+      'Gossip rejected because of a missing or invalid signature.',
+    );
+    this.#malformed = metrics.counter('repram_malformed_messages_total', 'Gossip rejected as malformed.');
+    this.#unknown = metrics.counter('repram_unknown_messages_total', 'Gossip messages of an unknown type.');
   }
 
-  /** The refusal for a request without the signature it needs, or `undefined`. It is known before the body is read. */
+  /** Returns an error reply if a required signature is missing. This can be checked before the body is read. */
   refusalOf(signature: string | undefined): PeerReply | undefined {
     if (!this.#core.keys.areRequired || (signature !== undefined && signature !== '')) return undefined;
     this.#unsigned.inc();
     return MISSING_SIGNATURE;
   }
 
-  /** Handles the body of one request and returns the answer. Never throws. */
+  /** Handles a request body and returns the reply. Never throws. */
   answer(path: PeerPath, body: Uint8Array, signature: string | undefined): PeerReply | Promise<PeerReply> {
     if (path === MESSAGE_PATH) return this.message(body, signature);
     if (path === REPLICA_PATH) return this.question(body, signature);
@@ -89,21 +99,21 @@ export class PeerHandler {
     return this.#isMember ? this.#bootstrap(body, signature) : this.#referElsewhere(body);
   }
 
-  /** Handles one question between replicas and returns the answer. Never throws. */
+  /** Handles a request from another replica and returns the reply. Never throws. */
   question(body: Uint8Array, signature: string | undefined): PeerReply {
     const refusal = this.#checkSignature(body, signature);
     if (refusal !== undefined) return refusal;
     return this.#isMember ? this.#replica(body) : ATTACHED_ONLY;
   }
 
-  /** Handles one gossip message and returns the answer. Never throws. */
+  /** Handles a gossip message and returns the reply. Never throws. */
   message(body: Uint8Array, signature: string | undefined): PeerReply {
     const refusal = this.#checkSignature(body, signature);
     if (refusal !== undefined) return refusal;
     return this.#isMember ? this.#message(body) : MISDIRECTED;
   }
 
-  /** Only a node that can be dialled is a member and handles requests of peers. */
+  /** Only nodes that accept inbound connections are members and handle peer requests. */
   get #isMember(): boolean {
     return this.#core.tree.role === 'substrate';
   }
@@ -125,15 +135,15 @@ export class PeerHandler {
     return this.#take(decoded.message);
   }
 
-  /** @param isCbor a message of writes that is acknowledged in the form it came in */
+  /** @param isCbor true for a batch of writes in CBOR, which is acknowledged in CBOR too */
   #take(message: DecodedMessage, isCbor = false): PeerReply {
     if (message.type === 'UNKNOWN') {
       this.#unknown.inc();
       return ACCEPTED;
     }
     const { gossip, ageBound } = this.#core;
-    // A stale PING for another node must not be answered as if it had reached that node. That it was misdirected is
-    // no secret.
+    // A stale PING meant for another node must not look as if it reached that node. Revealing that it was misdirected
+    // is harmless.
     if (!ageBound.admits(message)) return gossip.isMisdirected(message) ? MISDIRECTED : staleAnswer(ageBound);
     if (gossip.serving.isDraining && (message.type === 'PUT' || message.type === 'PUTS')) return DRAINING;
     const receipt = gossip.receive(message);
@@ -159,8 +169,8 @@ export class PeerHandler {
     const decoded = decodeBootstrapRequest(body);
     if (!decoded.ok) return this.#refuse(decoded.error);
     const { request } = decoded;
-    // A node with a secret would refuse all answers of this one, which has none. Older nodes are admitted all the
-    // same: on their own they would lose the data they are given.
+    // A joining node with a secret would reject all our unsigned replies, so we reject it here. Older nodes are
+    // admitted anyway, because on their own they would lose the data written to them.
     if (!keys.areGiven && signature && request.extension) return SIGNED;
     ageBound.met(request.nodeId, request.clockMs);
     const clock = request.clockMs === undefined ? {} : { clockMs: ageBound.clock.wallMs() };
@@ -173,8 +183,9 @@ export class PeerHandler {
   }
 
   /**
-   * A joiner that cannot be dialled is given the members that it could attach to. An older node that is refused would
-   * take itself for the whole cluster. Whoever carries this node finds no other cluster here: it may be all there is.
+   * Handles a join request on a transient. A joining node that is unreachable gets the list of members it could attach
+   * to, because an older node would assume that it is the whole cluster if we rejected it. Our own parent gets a 421,
+   * so that it doesn't mistake us for a separate cluster when it may be the only member.
    */
   #referElsewhere(body: Uint8Array): PeerReply {
     const { members, status } = this.#core.tree.transient;
@@ -185,7 +196,7 @@ export class PeerHandler {
     return { status: 200, headers: JSON_TYPE, body: encodeBootstrapAnswer({ peers }) };
   }
 
-  /** A node that drains or was removed still answers reads of other replicas, and takes no entries. */
+  /** A draining or removed node still serves reads from other replicas, but accepts no new entries. */
   #replica(body: Uint8Array): PeerReply {
     const { gossip, ageBound } = this.#core;
     const decoded = decodeReplicaRequest(body, ageBound.clock);
@@ -227,7 +238,7 @@ export class PeerHandler {
   }
 }
 
-/** Whether an answer refuses a request for its signature. Its sender is not a peer. */
+/** Returns true if the reply rejects a request for its signature, which means that the sender is not a peer. */
 export function refusesUnsigned(answer: PeerReply): boolean {
   return answer === MISSING_SIGNATURE || answer === INVALID_SIGNATURE;
 }
@@ -249,7 +260,8 @@ function answerTo(admission: JoinDecision, clock: Pick<BootstrapAnswer, 'clockMs
     case 'id-taken':
       return ID_TAKEN;
     case 'foreign':
-      return textAnswer(403, `Of another cluster: this node is of ${admission.cluster}`);
+      // Joining nodes match on "another cluster".
+      return textAnswer(403, `This node belongs to another cluster: ${admission.cluster}`);
     case 'uninvited':
       return textAnswer(403, TOKEN_REFUSAL + admission.why);
     case 'refused':
@@ -261,7 +273,7 @@ function answerTo(admission: JoinDecision, clock: Pick<BootstrapAnswer, 'clockMs
 
 const ALLOW = 'POST, OPTIONS';
 
-/** Tells the peer that it may open a WebSocket for many messages at a time. */
+/** Tells the peer that it can open a WebSocket to multiplex its messages. */
 const MUX_OFFER: RawHeaders = [MUX_HEADER, '1'];
 
 const MAX_BYTES: Readonly<Record<PeerPath, number>> = {
@@ -270,7 +282,9 @@ const MAX_BYTES: Readonly<Record<PeerPath, number>> = {
   [REPLICA_PATH]: MAX_REPLICA_BYTES,
 };
 
-/** The routes of peers on node:http: admits a request, reads its body and writes the answer of the handler. */
+/**
+ * Serves the peer routes over node:http. It admits each request, reads the body and sends the reply from `PeerHandler`.
+ */
 export class PeerRoutes {
   readonly #handler: PeerHandler;
   readonly #admission: RequestAdmission;
@@ -298,7 +312,7 @@ export class PeerRoutes {
     this.#answer(req, res, answer, path === MESSAGE_PATH && answer.status === 200 ? MUX_OFFER : undefined);
   }
 
-  /** A sender that cannot sign is not a peer, and counts towards the limit of clients. */
+  /** A sender without a valid signature is not a peer, so the client rate limit applies to it. */
   #answer(req: IncomingMessage, res: ServerResponse, answer: PeerReply, extraHeaders: RawHeaders = []): void {
     if (refusesUnsigned(answer) && !this.#admission.admitClient(req, res)) return;
     reply(req, res, answer.status, answer.body, [...rawHeaders(answer.headers), ...extraHeaders]);

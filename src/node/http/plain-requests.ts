@@ -4,12 +4,12 @@ import { conditionOf } from './conditions.js';
 import { isHostField } from './request-target.js';
 
 /**
- * A request that every parser of HTTP/1.1 reads alike: the bytes after its head are its body, and nothing in it changes
- * how the connection goes on.
+ * A request that all HTTP/1.1 parsers interpret the same way. The bytes after the headers are the body, and no header
+ * changes the state of the connection.
  */
 export interface PlainRequest {
   readonly method: string;
-  /** In origin form. */
+  /** The request target, in origin form. */
   readonly url: string;
   readonly headBytes: number;
   readonly fields: PlainFields;
@@ -17,41 +17,45 @@ export interface PlainRequest {
 
 export interface PlainFields {
   readonly contentLength: number;
-  /** `X-TTL`, empty where it is left out. */
+  /** The `X-TTL` header, or an empty string if it is absent. */
   readonly ttl: string;
-  /** What `If-Match` and `If-None-Match` say. */
+  /** Parsed from `If-Match` and `If-None-Match`. */
   readonly condition: Condition | undefined;
-  /** Whether no other field can change the answer to a request for a value. */
+  /** True if the condition is valid and no other header could affect the response of a data route. */
   readonly isUsual: boolean;
 }
 
-/** Longer heads are not read here. */
+/** Requests with longer headers are left to node:http. */
 const MAX_HEAD_BYTES = 2048;
 
-/** Most blocks of header fields that are remembered. Together they take 1 MiB. */
+/** Maximum number of cached header blocks. A full cache takes 1 MiB. */
 const MAX_KNOWN = 512;
 
 const REQUEST_LINE = /^(GET|HEAD|PUT|POST|OPTIONS) (\/[\w.~%!$&'()*+,;=:@/?-]*) HTTP\/1\.1$/;
 const FIELD = /^([\w.-]+): ?([!-~][ -~]*)$/;
 
-/** Fields that say nothing to the routes for values. */
+/** Headers that the fast lane either handles or can safely ignore. */
 const USUAL: ReadonlySet<string> = new Set([
   ...['accept', 'accept-encoding', 'accept-language', 'cache-control', 'connection', 'content-length', 'content-type'],
   ...['host', 'if-match', 'if-none-match', 'pragma', 'sec-fetch-mode', 'user-agent', 'x-ttl'],
 ]);
 
-/** Fields that change how a body is sent, or how the connection goes on. */
+/** Headers that change the body's framing or the state of the connection. */
 const UNCLEAR: ReadonlySet<string> = new Set(['expect', 'proxy-connection', 'transfer-encoding', 'upgrade']);
 
-/** What ends the head of a request. */
 const HEAD_END = '\r\n\r\n';
 
-/** Reads the heads of plain requests. Clients send the same fields again and again, which are read once. */
+/**
+ * Parses the request line and headers of plain requests. Clients repeat the same headers, so parsed header blocks are
+ * cached.
+ */
 export class PlainRequests {
-  /** Fields by their text. Bounded by `MAX_KNOWN`. */
+  /** Parsed header blocks, keyed by their raw text. Bounded by `MAX_KNOWN`. */
   readonly #known = new Map<string, PlainFields>();
 
-  /** The request that `chunk` begins with; `undefined` where it is not plain, or its head not complete. */
+  /**
+   * Parses the request at the start of `chunk`. Returns `undefined` if it is not plain or its headers are incomplete.
+   */
   read(chunk: Buffer): PlainRequest | undefined {
     const text = chunk.toString('latin1', 0, MAX_HEAD_BYTES);
     const lineEnd = text.indexOf('\r\n');
@@ -66,7 +70,8 @@ export class PlainRequests {
   #fieldsOf(text: string): PlainFields | undefined {
     const known = this.#known.get(text);
     if (known !== undefined) return known;
-    // Parts of `text` would keep the whole request, and with it the beginning of a value that may be gone by then.
+    // Copy the text. A substring would keep the whole request in memory, including the start of a value that may have
+    // expired.
     const owned = ownedText(text);
     const fields = readFields(owned);
     if (fields === undefined) return undefined;
@@ -88,7 +93,7 @@ function readFields(text: string): PlainFields | undefined {
   return { contentLength: Number(length), ttl, condition: condition.ok ? condition.value : undefined, isUsual };
 }
 
-/** The values by lower-case names; `undefined` where one is unclear, or stands there twice. */
+/** Returns the headers by lowercase name, or `undefined` if any is malformed, duplicated or in `UNCLEAR`. */
 function linesIn(text: string): ReadonlyMap<string, string> | undefined {
   const fields = new Map<string, string>();
   for (const line of text.split('\r\n')) {

@@ -11,7 +11,10 @@ import { type HttpReply, logFailure } from './replies.js';
 import type { RequestAdmission } from './request-admission.js';
 import { parseTarget, percentDecode } from './request-target.js';
 
-/** Longer values are sent by node:http, from the memory that the store holds. Shorter ones are copied. */
+/**
+ * Values up to this size are copied into the response. Larger ones go through node:http, which sends them without
+ * copying.
+ */
 const MAX_COPIED_BYTES = 16 * 1024;
 
 interface Parts {
@@ -24,8 +27,8 @@ interface Parts {
 }
 
 /**
- * Answers plain reads and writes of values as `Router` does. It leaves everything else to the router, whatever is to be
- * refused included, so that only one place does so.
+ * The fast lane's handler for simple reads and writes, with the same results as `Router`. Everything else falls through
+ * to the router, including requests that will be rejected, so that rejections live in one place.
  */
 export class PlainRoutes implements PlainHandler {
   readonly #parts: Parts;
@@ -42,7 +45,7 @@ export class PlainRoutes implements PlainHandler {
     const target = parseTarget(url);
     if (target === undefined) return false;
     const path = target.path.slice(DATA_PREFIX.length);
-    // The key of a read is needed for a moment, and can be a part of the request. Decoding makes it a text of its own.
+    // A read doesn't keep its key, so a substring of the request is fine. Decoding creates a separate string.
     const key = method === 'GET' && !path.includes('%') ? path : percentDecode(path);
     if (!isKey(key)) return false;
     if (method === 'PUT') return this.#write(key, target.query, fields, body, socket, onAnswer);

@@ -13,17 +13,16 @@ export interface ReadinessCheck {
 
 export interface ReadinessReport {
   readonly ready: boolean;
-  /** `ready` or `not ready`. */
   readonly summary: string;
-  /** One line for each check: `[+]` passed, `[-]` failed. */
+  /** One line per check, marked `[+]` if it passed and `[-]` if it failed. */
   readonly text: string;
-  /** What keeps the node from being ready. */
+  /** Details of the failed checks. */
   readonly failed: readonly string[];
 }
 
 /**
- * Whether the node should receive requests. One failed check makes it not ready. Checks that always pass are there
- * for information.
+ * Reports whether the node should receive requests. A single failed check makes it not ready. Checks that always pass
+ * are informational.
  */
 export function readinessOf(core: Core): ReadinessReport {
   return reportOf([
@@ -36,7 +35,10 @@ export function readinessOf(core: Core): ReadinessReport {
   ]);
 }
 
-/** For who asks a node about itself: why it is not ready, and nothing where it is. */
+/**
+ * Returns the `waiting` field for status responses. It explains why the node is not ready, and is absent if the node is
+ * ready.
+ */
 export function waitingOf(core: Core): { readonly waiting?: string } {
   const { failed } = readinessOf(core);
   return failed.length === 0 ? {} : { waiting: failed.join('; ') };
@@ -52,31 +54,31 @@ export function reportOf(checks: readonly ReadinessCheck[]): ReadinessReport {
 
 function servingCheck({ serving: { successor, isDraining } }: Core): ReadinessCheck {
   if (successor !== undefined) {
-    const detail = `clients are sent to ${formatHostPort(successor)}, which has taken the place of this node`;
+    const detail = `replaced by ${formatHostPort(successor)}; clients are redirected there`;
     return { name: 'serving', ok: false, detail };
   }
   return { name: 'serving', ok: !isDraining, detail: isDraining ? 'draining' : 'accepting requests' };
 }
 
-/** A node that an operator has removed turns clients away. It is to be restarted once others hold what it held. */
+/** A removed node rejects clients. It should only be restarted after it has handed over its data. */
 function memberCheck({ serving: { removal }, gossip: { repair } }: Core): ReadinessCheck {
   if (removal === undefined) return { name: 'member', ok: true, detail: 'not removed' };
   const { isDone = false, left = 0 } = repair.lastDuty ?? {};
   const rest = isDone
-    ? 'others hold what it held: restart the node to join again'
-    : `giving others what only it holds, ${left} ${left === 1 ? 'value' : 'values'} left; do not restart it yet`;
+    ? 'its data has been handed over, so you can restart it to rejoin'
+    : `handing over its data, ${left} ${left === 1 ? 'value' : 'values'} left; do not restart it yet`;
   return { name: 'member', ok: false, detail: `removed by ${removal.by}; ${rest}` };
 }
 
-/** For information only: a stranger at a seed's address must not take a healthy cluster out of service. */
+/** Informational only, because a foreign node at a seed's address must not take a healthy cluster out of service. */
 function clusterCheck({ self, belonging }: Core): ReadinessCheck {
-  const others = belonging.otherClusters.map((sighting) => `${sightingText(sighting)}, and is kept separate`);
+  const others = belonging.otherClusters.map((sighting) => `${sightingText(sighting)}; the clusters are kept separate`);
   return { name: 'cluster', ok: true, detail: [self.identity.id || 'none yet', ...others].join('; ') };
 }
 
 /**
- * A node that does not know where it belongs, or that the others do not reach, would be followed by the next one with
- * the same fault: a rollout has to stop here.
+ * Fails if the node is unsure which cluster it belongs to, or if its peers can't reach it. This stops a rollout before
+ * the next node restarts with the same problem.
  */
 function peersCheck({ gossip, belonging, tree, self }: Core): ReadinessCheck {
   const live = `${gossip.members.live().length} live`;
@@ -86,15 +88,16 @@ function peersCheck({ gossip, belonging, tree, self }: Core): ReadinessCheck {
   const { doubt } = belonging;
   if (doubt !== undefined) return { name: 'peers', ok: false, detail: `${live}; ${doubt}` };
   if (belonging.reachability.isUnreached) {
-    const detail = `${live}; none of them has reached this node at ${formatHostPort(self.address)}: see --address`;
+    const detail = `${live}; no peer has reached this node at ${formatHostPort(self.address)}: check --address`;
     return { name: 'peers', ok: false, detail };
   }
   return { name: 'peers', ok: true, detail: live + why };
 }
 
 /**
- * A node without a parent serves what it holds, and keeps new writes until it has a parent. One that was to be dialled,
- * and cannot be, holds no copy that counts: if all of a cluster became so, nobody would hold one.
+ * A transient without a parent is still ready: it serves its own data and queues writes until it attaches. The check
+ * fails if the node was meant to be reachable but isn't. Its copies don't count towards a quorum, so a cluster of such
+ * nodes would have no replicas.
  */
 function treeCheck({ self, hasOwnAddress, tree: { role, substrate, transient } }: Core): ReadinessCheck {
   if (role === 'substrate')
@@ -102,13 +105,15 @@ function treeCheck({ self, hasOwnAddress, tree: { role, substrate, transient } }
   const { parent, state } = transient.status;
   if (hasOwnAddress) {
     const address = formatHostPort(self.address);
-    const detail = `no other node reached it at ${address}: start it again with the right --address, or --inbound false`;
+    const detail = `no other node can reach this node at ${address}: restart it with the correct --address, or with --inbound false`;
     return { name: 'tree', ok: false, detail };
   }
   return { name: 'tree', ok: true, detail: parent === undefined ? `transient, ${state}` : `attached to ${parent.id}` };
 }
 
-/** A new node is not ready until it holds what its enclave holds. After that it stays ready, whichever members join. */
+/**
+ * A new node is not ready until it has caught up with its enclave. Members that join later don't make it unready again.
+ */
 function dataCheck({ gossip: { repair }, tree: { role, transient } }: Core): ReadinessCheck {
   const { catchUp } = repair;
   const isAttached = role === 'transient';
@@ -116,7 +121,7 @@ function dataCheck({ gossip: { repair }, tree: { role, transient } }: Core): Rea
   const line = repairLine(isAttached ? transient.status.repair : repair.status);
   if (ok && !isAttached && repair.unheld > 0) {
     const [values, verb] = repair.unheld === 1 ? ['value', 'does'] : ['values', 'do'];
-    const detail = `${repair.unheld} ${values} ${verb} not fit into its storage: give it more memory, or --max-storage-mb`;
+    const detail = `${repair.unheld} ${values} ${verb} not fit in storage: give the node more memory or raise --max-storage-mb`;
     return { name: 'data', ok: false, detail };
   }
   if (ok || (isAttached && transient.status.parent !== undefined)) return { name: 'data', ok, detail: line };
@@ -127,7 +132,9 @@ function dataCheck({ gossip: { repair }, tree: { role, transient } }: Core): Rea
 
 function leftLine({ members, givesUpMs }: CatchUpState & { readonly kind: 'comparing' }): string {
   const left = `${members} ${members === 1 ? 'member' : 'members'} left`;
-  return givesUpMs === undefined ? left : `${left}, given up after ${Math.ceil(givesUpMs / 1000)} s of silence`;
+  return givesUpMs === undefined
+    ? left
+    : `${left}, giving up after ${Math.ceil(givesUpMs / 1000)} s without a response`;
 }
 
 function repairLine(status: RepairStatus): string {
@@ -135,10 +142,10 @@ function repairLine(status: RepairStatus): string {
     case 'alone':
       return 'no other replica to compare with';
     case 'catching-up':
-      return `catching up with ${status.branchesLeft} of ${BRANCHES} ranges left`;
+      return `catching up, ${status.branchesLeft} of ${BRANCHES} ranges left`;
     case 'comparing':
       return 'comparing with other replicas';
     case 'equal':
-      return `equal to ${status.memberId} ${Math.floor(status.ageMs / 1000)} s ago`;
+      return `in sync with ${status.memberId} as of ${Math.floor(status.ageMs / 1000)} s ago`;
   }
 }

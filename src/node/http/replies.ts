@@ -5,22 +5,19 @@ import type { Log } from '../../gossip/ports/ports.js';
 import { VERSION } from '../version.js';
 import { schemeOf, type Target } from './request-target.js';
 
-/** Header names and values in turn, as `ServerResponse.writeHead` takes them. */
+/** Alternating header names and values, as accepted by `ServerResponse.writeHead`. */
 export type RawHeaders = readonly string[];
 
-/** An answer to a client, without the headers that every answer has, and without its length. */
+/** A response to a client. `headers` excludes `BASE_HEADERS` and Content-Length. */
 export interface HttpReply {
   readonly status: number;
   readonly headers: RawHeaders;
   readonly body: Uint8Array;
 }
 
-/** Has a client come back soon. */
 export const RETRY: RawHeaders = ['Retry-After', '1'];
 
-/**
- * The answer to a peer. Header names are in lower case. Replies are shared between requests and must not be changed.
- */
+/** A response to a peer, with lowercase header names. Replies are shared between requests, so don't modify them. */
 export interface PeerReply {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
@@ -28,18 +25,18 @@ export interface PeerReply {
 }
 
 /**
- * How long an idle connection is kept, in milliseconds. It is longer than load balancers keep theirs: those of Google
- * Cloud keep them for 600 s.
+ * How long an idle connection stays open, in milliseconds. This must exceed the idle timeout of load balancers, which
+ * is 600 s on Google Cloud.
  */
 export const KEEP_ALIVE_MS = 620_000;
 
 /**
- * How long clients are told that they may reuse an idle connection, in seconds. It is shorter than `KEEP_ALIVE_MS`,
- * because a device in between may drop the connection sooner, and the next request would be lost.
+ * The keep-alive timeout advertised to clients, in seconds. It is shorter than `KEEP_ALIVE_MS` because a middlebox may
+ * drop the connection earlier, which would lose the next request.
  */
 export const KEEP_ALIVE_HINT_S = 75;
 
-/** Headers of every answer. */
+/** Headers sent with every response. */
 export const BASE_HEADERS: RawHeaders = [
   'Keep-Alive',
   `timeout=${KEEP_ALIVE_HINT_S}`,
@@ -51,33 +48,33 @@ export const BASE_HEADERS: RawHeaders = [
   'strict-origin-when-cross-origin',
   'Content-Security-Policy',
   "default-src 'self'",
-  // Each answer is of one node and one moment. Without this, caches also keep a 404.
+  // A response is only valid for one node at one moment. Without this header, caches would even store a 404.
   'Cache-Control',
   'no-store',
   'X-REPRAM-Node',
   VERSION,
 ];
 
-/** Headers of a 426 answer, which name the protocol to upgrade to (RFC 9110 section 15.5.22). */
+/** Headers for a 426 response, which must name the protocol to upgrade to (RFC 9110 section 15.5.22). */
 export const TO_WEBSOCKET: RawHeaders = ['Connection', 'Upgrade', 'Upgrade', 'websocket'];
 
-/** Headers that a browser page of any origin may read (wire v1: every origin is echoed). */
+/** Response headers that cross-origin pages may read. As in wire v1, every origin is allowed. */
 const EXPOSED = 'ETag, Retry-After, X-Created-At, X-Fencing-Number, X-Original-TTL, X-Remaining-TTL, X-REPRAM-Node';
 
-/** Headers that such a page may send in any case. */
+/** Request headers that cross-origin pages may always send. */
 const ALLOWED = 'Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID, X-TTL, X-Repram-Signature';
 
 const NAMES = /^[\w-]+(?:, ?[\w-]+)*$/;
 
-/** CORS headers for a request from `origin`. There are none without an origin. */
+/** Returns the CORS headers for `origin`, or none if the request has no origin. */
 export function corsHeaders(origin: string | undefined): RawHeaders {
   if (origin === undefined) return [];
   return ['Access-Control-Allow-Origin', origin, 'Access-Control-Expose-Headers', EXPOSED, 'Vary', 'Origin'];
 }
 
 /**
- * CORS headers for a preflight request. Tools of a page add headers of their own to each request, such as for tracing: whatever is `asked`
- * for is allowed, since it changes no more than it would without a browser.
+ * Returns the CORS headers for a preflight request. All headers in `asked` are allowed, because tracing libraries and
+ * similar tools add their own. This is safe, since any non-browser client could send them too.
  */
 export function preflightHeaders(origin: string | undefined, asked = ''): RawHeaders {
   if (origin === undefined) return [];
@@ -90,21 +87,20 @@ export function preflightHeaders(origin: string | undefined, asked = ''): RawHea
   ];
 }
 
-/** The headers as pairs of name and value. */
 export function pairsOf(headers: RawHeaders): [name: string, value: string][] {
   const pairs: [string, string][] = [];
   for (let i = 0; i + 1 < headers.length; i += 2) pairs.push([headers[i] as string, headers[i + 1] as string]);
   return pairs;
 }
 
-/** The headers as lines, each with its end. */
+/** Formats the headers as CRLF-terminated lines. */
 export function linesOf(headers: RawHeaders): string {
   let lines = '';
   for (let at = 0; at + 1 < headers.length; at += 2) lines += `${headers[at]}: ${headers[at + 1]}\r\n`;
   return lines;
 }
 
-/** A complete text response, for sockets that node:http no longer handles. It ends the connection. */
+/** Builds a complete text response with `Connection: close`, for sockets that node:http no longer manages. */
 export function rawResponse(status: number, text: string, more: RawHeaders = []): string {
   const lines = linesOf([
     ...BASE_HEADERS,
@@ -124,24 +120,24 @@ const EVENT_STREAM_TYPE = 'text/event-stream';
 
 export const STREAM_HEADERS: RawHeaders = [
   ...['Content-Type', EVENT_STREAM_TYPE],
-  // Without this, nginx holds events back until its buffer is full.
+  // Without this, nginx delays events until its buffer is full.
   ...['X-Accel-Buffering', 'no'],
 ];
 
 /** Shows proxies and clients that the stream is alive. */
 export const HEARTBEAT: Buffer = Buffer.from(': heartbeat\n\n');
 
-/** One event on the wire. JSON text has no line breaks, so the data fits on one line. */
+/** Serializes a server-sent event. The JSON contains no line breaks, so it fits on one `data` line. */
 export function formatEvent(event: { readonly id: number; readonly kind: string }): Buffer {
   return Buffer.from(`id: ${event.id}\nevent: ${event.kind}\ndata: ${JSON.stringify(event)}\n\n`);
 }
 
-/** How long a client should wait before it reconnects, in milliseconds. */
+/** Tells the client how many milliseconds to wait before reconnecting. */
 export function formatRetry(ms: number): Buffer {
   return Buffer.from(`retry: ${ms}\n\n`);
 }
 
-/** A whole stream that only tells its client to reconnect later. */
+/** Builds a complete stream that only tells the client to reconnect later. */
 function formatRefusal(reason: string, retryMs: number): Buffer {
   return Buffer.concat([Buffer.from(`: ${reason}\n`), formatRetry(retryMs)]);
 }
@@ -149,10 +145,10 @@ function formatRefusal(reason: string, retryMs: number): Buffer {
 const TEXT: RawHeaders = ['Content-Type', 'text/plain; charset=utf-8'];
 
 /**
- * Answers with a text. Does nothing if an answer has begun or the client is gone.
+ * Sends a plain-text response. Does nothing if the headers were already sent or the client is gone.
  *
- * A browser's EventSource never reconnects after an answer that is not a stream (HTML Living Standard, section
- * 9.2.3). If a retry can help, it gets a stream that ends at once, so that it reconnects on its own.
+ * A browser's EventSource never reconnects after a response that isn't a stream (HTML Living Standard, section 9.2.3).
+ * For retryable errors we therefore send it a stream that ends immediately, which makes it reconnect.
  */
 export function replyText(
   req: IncomingMessage,
@@ -169,7 +165,6 @@ export function replyText(
 
 const JSON_HEADERS: RawHeaders = ['Content-Type', 'application/json'];
 
-/** Answers with JSON. */
 export function replyJson(
   req: IncomingMessage,
   res: ServerResponse,
@@ -185,7 +180,7 @@ function retryMs(headers: RawHeaders): number {
   return at < 0 ? 1000 : Number(headers[at + 1]) * 1000;
 }
 
-/** Answers with `body`, which is left out for HEAD. Does nothing if an answer has begun or the client is gone. */
+/** Sends a response, without the body for HEAD. Does nothing if the headers were already sent or the client is gone. */
 export function reply(
   req: IncomingMessage,
   res: ServerResponse,
@@ -201,26 +196,26 @@ export function reply(
   else res.end(body);
 }
 
-/** Tells the operator which request has failed for a fault of the node, and where. The client hears of a 500 only. */
+/** Logs an internal error with the request's method and path. The client only sees a generic 500. */
 export function logFailure(
   log: Log,
   { method, url = '' }: { readonly method?: string | undefined; readonly url?: string | undefined },
   error: unknown,
 ): void {
   const [path] = url.split('?', 1);
-  log.error('a request failed', { method, path, ...faultOf(error) });
+  log.error('request failed with an internal error', { method, path, ...faultOf(error) });
 }
 
-/** To all who ask a removed node for values: it is sent no writes. */
-export const REMOVED = 'This node was removed from its cluster, and hears of no writes: ask another one';
-/** Until somebody restarts it, in seconds. */
+/** A removed node receives no writes, so it rejects data requests instead of serving stale values. */
+export const REMOVED = 'This node was removed from its cluster and no longer receives writes: use another node';
+/** Retry-After for a removed node, in seconds. The node stays unavailable until it is restarted. */
 export const REMOVED_FOR_S = 10;
 
 export function replyRemoved(req: IncomingMessage, res: ServerResponse): void {
   replyText(req, res, 503, REMOVED, ['Retry-After', String(REMOVED_FOR_S)]);
 }
 
-/** Sends a client on to the node that has taken the place of this one, with the same method and body. */
+/** Redirects a client to the node that replaced this one. A 307 preserves the method and body. */
 export function redirect(
   req: IncomingMessage,
   res: ServerResponse,
@@ -228,17 +223,17 @@ export function redirect(
   { path, query }: Target,
 ): void {
   const url = `${schemeOf(req)}://${formatHostPort(successor)}${path}${query === '' ? '' : `?${query}`}`;
-  replyText(req, res, 307, 'Another node has taken the place of this one', ['Location', url]);
+  replyText(req, res, 307, 'This node has been replaced by another node', ['Location', url]);
 }
 
-/** The methods of a path that only answers questions. */
+/** The Allow header of read-only routes. */
 export const READ_METHODS = 'GET, HEAD, OPTIONS';
 
 export function isRead({ method }: IncomingMessage): boolean {
   return method === 'GET' || method === 'HEAD';
 }
 
-/** Answers 405 and names the allowed methods (RFC 9110 section 15.5.6). */
+/** Responds with 405 and lists the allowed methods (RFC 9110 section 15.5.6). */
 export function replyMethodNotAllowed(req: IncomingMessage, res: ServerResponse, allow: string): void {
   replyText(req, res, 405, `Method not allowed; allowed: ${allow}`, ['Allow', allow]);
 }

@@ -7,10 +7,11 @@ import { fullBucket, type TokenBucket, type TokenLimit, takeToken } from '../../
 import { type PeerReply, rawResponse, replyText } from './replies.js';
 
 /**
- * The address by which a client is counted. IPv6 clients are counted by their /64, since each owns at least one (RFC
- * 6177). Behind a trusted proxy the last entry of `X-Forwarded-For` counts, because the proxy itself wrote it.
- * `X-Real-IP` counts only if that header is missing: a proxy that writes `X-Forwarded-For` may pass on an `X-Real-IP`
- * that the client wrote.
+ * Returns the address that a client's limits are tracked under. IPv6 clients are grouped by /64, because each client
+ * owns at least one (RFC 6177).
+ *
+ * Behind a trusted proxy we use the last entry of `X-Forwarded-For`, which the proxy wrote itself. `X-Real-IP` is only
+ * a fallback, because a proxy that sets `X-Forwarded-For` may pass on a forged `X-Real-IP`.
  */
 export function clientAddress(req: IncomingMessage, trustProxy: boolean): string {
   const { 'x-forwarded-for': forwarded, 'x-real-ip': real } = req.headers;
@@ -18,7 +19,7 @@ export function clientAddress(req: IncomingMessage, trustProxy: boolean): string
   return named === '' ? networkOf(req.socket) : network(named);
 }
 
-/** The same for a connection over which no proxy passes requests on. */
+/** Like `clientAddress`, for a direct connection without a proxy. */
 export function networkOf({ remoteAddress = '' }: Socket): string {
   return network(remoteAddress);
 }
@@ -26,7 +27,7 @@ export function networkOf({ remoteAddress = '' }: Socket): string {
 /** Address forms that some proxies write: `203.0.113.7:51234`, `[2001:db8::1]:443`, both also in quotes. */
 const WITH_PORT = /^"?(?:\[([^\]]+)\]|([\d.]+))(?::\d+)?"?$/;
 
-/** The address in the last entry, or an empty string if it is not an address. */
+/** Returns the address in the last entry, or an empty string if that entry is not an IP address. */
 function lastAddress(entries: string): string {
   const last = entries.slice(entries.lastIndexOf(',') + 1).trim();
   if (isIP(last) > 0) return last;
@@ -46,17 +47,17 @@ function network(address: string): string {
   return `${groups.slice(0, 4).join(':')}::/64`;
 }
 
-/** Most addresses with a token bucket. The least recently seen are forgotten first. */
+/** Maximum number of addresses with a token bucket. The least recently seen are evicted first. */
 export const MAX_TRACKED_ADDRESSES = 65_536;
 
 export interface RateLimitCounters {
-  /** Requests that were refused. */
+  /** Counts rejected requests. */
   readonly limited: Counter;
-  /** Addresses that were forgotten to make room for others. */
+  /** Counts addresses evicted to make room for others. */
   readonly forgotten: Counter;
 }
 
-/** A token bucket for each address. */
+/** Rate limits requests with one token bucket per address. */
 export class RateLimiter {
   readonly #clock: Clock;
   readonly #limit: TokenLimit;
@@ -68,7 +69,7 @@ export class RateLimiter {
     this.#limit = limit;
     this.#limited = counters.limited;
     this.#buckets = new LRUCache({
-      // With `max` instead, memory for all of them would be taken at once.
+      // Using `max` instead would preallocate memory for all entries.
       maxSize: MAX_TRACKED_ADDRESSES,
       sizeCalculation: () => 1,
       dispose: (_bucket, _address, reason) => {
@@ -77,7 +78,7 @@ export class RateLimiter {
     });
   }
 
-  /** Longest time until one more request is allowed, in whole seconds. */
+  /** The longest a client has to wait for its next token, in whole seconds. */
   get retryAfterSeconds(): number {
     return Math.ceil(1 / this.#limit.perSecond);
   }
@@ -89,7 +90,7 @@ export class RateLimiter {
     return false;
   }
 
-  /** The same, without counting a refusal. */
+  /** Like `take`, but doesn't count a rejection in the metrics. */
   takeIfAny(address: string): boolean {
     const nowMs = this.#clock.monotonicMs();
     let bucket = this.#buckets.get(address);
@@ -102,27 +103,27 @@ export class RateLimiter {
 }
 
 /**
- * Messages per second that one address may send as a peer. It is far above the limit for clients: the gossip of an
- * honest cluster is the sum of all its clients' writes, and must not compete with them.
+ * Rate limit per peer address. It is far above the client limit, because gossip carries the writes of all the cluster's
+ * clients and must not compete with them.
  */
 const PEER_LIMIT = { perSecond: 50_000, burst: 100_000 } as const;
 
 export interface AdmissionOptions {
-  /** Client requests per second and address. A burst may be twice that. */
+  /** Client requests per second per address. Bursts of twice as many are allowed. */
   readonly rateLimit: number;
   readonly trustProxy: boolean;
 }
 
-/** Says who may speak as a peer on the strength of a certificate. Returns the refusal, or `undefined`. */
+/** Authorizes peers by their TLS certificate. Each method returns the reason for rejection, or `undefined`. */
 export interface PeerCertificates {
   refusalOf(socket: Socket): string | undefined;
-  /** The same for a node that asks to join, which has to be reached from here as well. */
+  /** The check for a joining node, which this node must also be able to connect to. */
   refusalOfJoiner(req: IncomingMessage): string | undefined;
 }
 
 /**
- * Decides whether a request is admitted. Clients and peers have separate budgets, and a draining node admits no
- * clients.
+ * Applies rate limits and peer certificate checks before a request reaches its route. Clients and peers have separate
+ * limits, and a draining node rejects all clients.
  */
 export class RequestAdmission {
   readonly serving: Pick<Serving, 'isDraining'>;
@@ -143,23 +144,23 @@ export class RequestAdmission {
     this.#trustProxy = options.trustProxy;
     const forgotten = metrics.counter(
       'repram_rate_limit_addresses_forgotten_total',
-      'Addresses whose use was forgotten, because too many others came.',
+      'Addresses evicted from the rate limiter to make room for others.',
     );
     this.#clients = new RateLimiter(
       clock,
       { perSecond: options.rateLimit, burst: Math.max(1, options.rateLimit * 2) },
       {
-        limited: metrics.counter('repram_rate_limited_requests_total', 'Requests refused: the client sends too many.'),
+        limited: metrics.counter('repram_rate_limited_requests_total', 'Client requests rejected by the rate limit.'),
         forgotten,
       },
     );
     this.#peers = new RateLimiter(clock, PEER_LIMIT, {
-      limited: metrics.counter('repram_rate_limited_peer_requests_total', 'Gossip refused: the peer sends too much.'),
+      limited: metrics.counter('repram_rate_limited_peer_requests_total', 'Peer requests rejected by the rate limit.'),
       forgotten,
     });
   }
 
-  /** Returns whether a client's request is admitted. If not, the request has been answered. */
+  /** Returns true if a client request is admitted. Otherwise sends the error response and returns false. */
   admitClient(req: IncomingMessage, res: ServerResponse): boolean {
     if (this.serving.isDraining) {
       replyText(req, res, 503, 'Shutting down', ['Retry-After', '1', 'Connection', 'close']);
@@ -168,22 +169,21 @@ export class RequestAdmission {
     return this.#admit(this.#clients, req, res);
   }
 
-  /** Whether a client's request is admitted that no proxy has passed on. It is not refused yet. */
+  /**
+   * Rate limit check for the fast lane, which only serves direct clients. If it fails, the router sends the rejection.
+   */
   admitsPlain(socket: Socket): boolean {
     return this.#clients.takeIfAny(networkOf(socket));
   }
 
-  /**
-   * The same for an operator, who is admitted while the node drains as well: who asked for it sees how far it is, and
-   * why it takes long.
-   */
+  /** Like `admitClient`, but also admits requests during a drain, so that the operator can follow its progress. */
   admitOperator(req: IncomingMessage, res: ServerResponse): boolean {
     return this.#admit(this.#clients, req, res);
   }
 
   /**
-   * Returns whether a request comes over a connection on which a peer has shown who it is, where that is asked for. If
-   * not, it has been answered, and counts towards the limit of clients.
+   * Returns true if the peer's certificate is acceptable or none is required. Otherwise charges the request to the
+   * client rate limit, sends the error response and returns false.
    */
   admitCertificate(req: IncomingMessage, res: ServerResponse, isJoining: boolean): boolean {
     const refusal =
@@ -193,14 +193,14 @@ export class RequestAdmission {
     return false;
   }
 
-  /** Returns whether a peer's request is admitted. If not, the request has been answered. */
+  /** Returns true if a peer request is admitted. Otherwise sends the error response and returns false. */
   admitPeer(req: IncomingMessage, res: ServerResponse): boolean {
     return this.#admit(this.#peers, req, res);
   }
 
   /**
-   * The refusal for somebody who asks to upgrade the connection too often, or without the certificate of a peer, or
-   * `undefined` if it is admitted. Draining is checked by the endpoint of the new protocol.
+   * Returns a raw error response if an upgrade request exceeds the rate limit or lacks a required peer certificate. The
+   * WebSocket endpoint checks for draining itself.
    */
   refusalOfUpgrade(req: IncomingMessage): string | undefined {
     const tooMany = this.refusalOfSession(req);
@@ -209,23 +209,23 @@ export class RequestAdmission {
     return refusal === undefined ? undefined : rawResponse(403, refusal);
   }
 
-  /** The same for a client, which needs no certificate. */
+  /** Like `refusalOfUpgrade`, for client sessions, which need no certificate. */
   refusalOfSession(req: IncomingMessage): string | undefined {
     if (this.admitCall(clientAddress(req, this.#trustProxy))) return undefined;
     return rawResponse(429, 'Rate limit exceeded', ['Retry-After', String(this.retryAfterSeconds)]);
   }
 
-  /** Whether the client at this address may make one more call. */
+  /** Charges one session call to the client's rate limit. Returns false if the limit is exceeded. */
   admitCall(address: string): boolean {
     return this.#clients.take(address);
   }
 
-  /** When a client that was refused may call again, at the latest. */
+  /** The longest a rate-limited client has to wait before retrying. */
   get retryAfterSeconds(): number {
     return this.#clients.retryAfterSeconds;
   }
 
-  /** The refusal for a message from an address that has sent too many, or `undefined` if it is admitted. */
+  /** Returns a 429 reply if the peer address exceeds its rate limit, or `undefined` otherwise. */
   refusalOfPeer(address: string): PeerReply | undefined {
     if (this.#peers.take(address)) return undefined;
     const headers = { 'retry-after': String(this.#peers.retryAfterSeconds) };

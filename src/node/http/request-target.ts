@@ -6,27 +6,24 @@ const HOST = /^(?:\[[\da-f:.]{2,45}\]|[\w.~!$&'()*+,;=-]{1,255})(?::(\d{1,5}))?$
 const MAX_PORT = 65_535;
 
 /**
- * Whether `text` is valid in a Host header or as the authority of a request target (RFC 9110 section 7.2, RFC 3986
- * section 3.2): a non-empty host, and a port if there is a colon. Percent-encoding is refused, since no host name in
- * HTTP needs it.
+ * Returns true if `text` is a valid Host header or request authority (RFC 9110 section 7.2, RFC 3986 section 3.2). The
+ * host must not be empty, and a colon must be followed by a port. Percent-encoding is rejected, because HTTP host names
+ * never need it.
  */
 export function isHostField(text: string): boolean {
   const match = HOST.exec(text);
   return match !== null && Number(match[1] ?? 0) <= MAX_PORT;
 }
 
-/** A request target (RFC 9112 section 3.2), as far as this server uses it. */
+/** The parts of a request target (RFC 9112 section 3.2) that this server uses. */
 export interface Target {
   /** Still percent-encoded. */
   readonly path: string;
-  /** Without the question mark. Empty if there is none. */
+  /** The query string without the question mark. Empty if there is none. */
   readonly query: string;
 }
 
-/**
- * Splits a request target in origin or absolute form. The authority of the absolute form is ignored. `undefined` for
- * any other form.
- */
+/** Splits a request target in origin or absolute form, ignoring any authority. Returns `undefined` for other forms. */
 export function parseTarget(url: string): Target | undefined {
   const origin = url.startsWith('/') ? url : stripAuthority(url);
   if (origin === undefined) return undefined;
@@ -42,12 +39,12 @@ function stripAuthority(url: string): string | undefined {
   return target.startsWith('/') ? target : `/${target}`;
 }
 
-/** The scheme under which a request reached this node. What a proxy in front speaks does not count. */
+/** Returns the scheme of the connection to this node, regardless of what a proxy in front of it uses. */
 export function schemeOf({ socket }: IncomingMessage): 'http' | 'https' {
   return 'encrypted' in socket ? 'https' : 'http';
 }
 
-/** Decodes percent-encoded UTF-8. `undefined` if it is malformed. */
+/** Decodes percent-encoded UTF-8. Returns `undefined` if it is malformed. */
 export function percentDecode(text: string): string | undefined {
   try {
     return decodeURIComponent(text);
@@ -56,14 +53,17 @@ export function percentDecode(text: string): string | undefined {
   }
 }
 
-/** Counts requests that are refused because their head is malformed. */
+/** Returns the counter for requests rejected as malformed. */
 export function countMalformed(metrics: Metrics): Counter {
-  return metrics.counter('repram_malformed_requests_total', 'Requests refused: head, target or key is malformed.');
+  return metrics.counter(
+    'repram_malformed_requests_total',
+    'Requests rejected because of a malformed header, target or key.',
+  );
 }
 
 /**
- * What is wrong with a request that node:http accepted, or `undefined`. A proxy in front may parse such a request
- * differently, so it is refused (RFC 9112 sections 2.3, 3.2 and 6.1).
+ * Returns an error message for a request that node:http accepts but a proxy might parse differently. Such requests must
+ * be rejected (RFC 9112 sections 2.3, 3.2 and 6.1).
  */
 export function requestFault(req: IncomingMessage): string | undefined {
   if (req.httpVersionMajor !== 1) return 'Unsupported HTTP version';
@@ -85,15 +85,18 @@ function countOf(name: string, rawHeaders: readonly string[]): number {
   return count;
 }
 
-/** A parameter of a query, `undefined` where it is left out. Several that differ are joined, so that none is taken. */
+/**
+ * Returns a query parameter, or `undefined` if it is absent. Conflicting values are joined with commas, so that
+ * validation fails instead of picking one.
+ */
 export function parameterIn(search: URLSearchParams, name: string): string | undefined {
   const texts = new Set(search.getAll(name));
   return texts.size === 0 ? undefined : [...texts].join();
 }
 
-/** A flag of a query: `true` or `false`, which it is where it is left out. */
+/** Parses a boolean query parameter, which defaults to false. */
 export function flagIn(query: string, name: string): Parsed<boolean> {
   const text = parameterIn(new URLSearchParams(query), name) ?? 'false';
   if (text === 'true' || text === 'false') return accept(text === 'true');
-  return refuse(`Invalid ${name} ${quoted(text)}: it must be true or false`);
+  return refuse(`Invalid ${name} ${quoted(text)}: must be true or false`);
 }

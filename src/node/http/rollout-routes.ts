@@ -6,10 +6,10 @@ import type { Core } from '../core.js';
 import { quoted } from '../text.js';
 import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } from './replies.js';
 
-const STOPPING: NextAnswer = { ok: false, detail: 'the node that was asked stops' };
+const STOPPING: NextAnswer = { ok: false, detail: 'the node you asked is shutting down' };
 const MERGING: NextAnswer = {
   ok: false,
-  detail: 'two clusters, or two halves of one, have just merged and are exchanging their values',
+  detail: 'two clusters, or two sides of a partition, have just merged and are still syncing their values',
 };
 
 const MERGE_STATUS: Readonly<Record<Exclude<MergeAnswer['kind'], 'merged' | 'same-cluster'>, number>> = {
@@ -20,7 +20,7 @@ const MERGE_STATUS: Readonly<Record<Exclude<MergeAnswer['kind'], 'merged' | 'sam
 
 type RolloutCore = Pick<Core, 'clock' | 'self' | 'gossip' | 'operations'>;
 
-/** The admin routes for rollouts, and for an operator's word on where a node belongs. */
+/** Admin routes for rolling restarts, and for starting or merging clusters. */
 export class RolloutRoutes {
   readonly #core: RolloutCore;
 
@@ -52,7 +52,7 @@ export class RolloutRoutes {
         req,
         res,
         400,
-        `Invalid with ${quoted(text)}: it takes the host:port of a node in the other cluster`,
+        `Invalid "with" parameter ${quoted(text)}: expected the host:port of a node in the other cluster`,
       );
     }
     const answer = await mergeWith(this.#core, address);

@@ -51,22 +51,22 @@ import { countMalformed, parseTarget, requestFault, type Target } from './reques
 import { RolloutRoutes } from './rollout-routes.js';
 import { WATCH_PATH, WatchRoutes } from './watch-routes.js';
 
-/** Probes of a supervisor. They are answered even if the address is above its limit, and while the node drains. */
+/** Liveness and readiness probes. They bypass the rate limit and are still served during a drain. */
 export const PROBES: ReadonlySet<string> = new Set([LIVE_PATH, READY_PATH]);
 
-/** What load balancers and Prometheus ask unless they are told otherwise is the route that they mean, with its rules. */
+/** Aliases for the default paths of load balancers and Prometheus. An alias follows the access rules of its target. */
 export const MEANT: ReadonlyMap<string, string> = new Map([
   ['/metrics', METRICS_PATH],
   [PAGE_PATH, READY_PATH],
 ]);
 
-/** Only browsers get the page. */
+/** Resolves an alias. Browsers that request `/` get the status page instead. */
 function meantBy(req: IncomingMessage, target: Target): Target {
   const path = MEANT.get(target.path);
   return path === undefined || (target.path === PAGE_PATH && wantsHtml(req)) ? target : { ...target, path };
 }
 
-/** Whether every node answers the same there. The rest tells about this node. */
+/** Returns true if any node in the cluster can serve this path. The other paths report on this specific node. */
 export function isSharedPath(path: string): boolean {
   return path.startsWith(DATA_PREFIX) || [KEYS_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path);
 }
@@ -77,32 +77,32 @@ export interface RouterPorts {
   readonly metrics: PrometheusMetrics;
   readonly clientTokens: ClientTokens;
   readonly askNode: AskNode;
-  /** Reads and writes of this node. */
+  /** Returns a client that reads and writes through this node. */
   readonly notes: () => Repram;
-  /** Where peers speak TLS. */
+  /** Set if peers use TLS. */
   readonly peerCertificates?: PeerCertificates | undefined;
 }
 
 /**
- * The HTTP API of a node. It passes each request to its routes. An unexpected error there becomes a 500 answer and a
- * log line.
+ * The entry point of a node's HTTP API. It creates the route handlers, applies rate limits and access checks, and
+ * dispatches each request from `HttpServer`. An unexpected error in a handler is logged and becomes a 500 response.
  */
 export class Router {
   readonly admission: RequestAdmission;
   readonly data: DataRoutes;
   readonly plain: PlainRoutes;
-  /** What lasts longer than a request: streams of events, and sessions. */
+  /** Closes the long-lived connections: event streams and sessions. */
   readonly events: { close(): void };
-  /** Serves the WebSockets on which peers send many messages at a time. */
+  /** Serves the WebSockets over which peers multiplex messages. */
   readonly muxes: MuxServer;
-  /** Serves the WebSockets on which clients make many calls at a time. */
+  /** Serves the WebSockets over which clients multiplex calls. */
   readonly sessions: SessionServer;
   readonly #log: Log;
   readonly #malformed: Counter;
   readonly #bodies: BodyReader;
   readonly #unread: UnreadAnswers;
   readonly #peers: PeerRoutes;
-  /** What clients ask for besides values, by path. */
+  /** Client routes other than `/v1/data`, by path. */
   readonly #routes: ReadonlyMap<string, Handler>;
   readonly #serving: Core['serving'];
   readonly #access: ClientAccess;
@@ -171,7 +171,7 @@ export class Router {
     this.#control = controlRoutes(ports, config, self, core, description, omega);
   }
 
-  /** What clients and operators may call, with names in braces for what changes. */
+  /** All client and admin routes, with path parameters in braces. */
   get #paths(): readonly string[] {
     const ofValues = [`${DATA_PREFIX}{key}`, ...this.#routes.keys(), SESSION_PATH];
     return [...ofValues, ...this.#control.paths, ...MEANT.keys(), ...this.#page.paths, ...this.#cluster.paths];
@@ -191,8 +191,8 @@ export class Router {
   };
 
   /**
-   * A client that waits for a go-ahead gets it when its body is about to be read. If it gets a final answer instead,
-   * nobody knows whether the body still follows, so node:http closes the connection.
+   * Sends 100 Continue just before the body is read. If the client gets a final response instead, it may or may not
+   * still send the body, so node:http closes the connection.
    */
   readonly handleExpectation: RequestHandler = (req, res) => {
     this.#bodies.beforeReading(req, () => res.writeContinue());
@@ -219,7 +219,7 @@ export class Router {
   async #toClient(req: IncomingMessage, res: ServerResponse, target: Target): Promise<void> {
     const { path } = target;
     const successor = isSharedPath(path) ? this.#serving.successor : undefined;
-    // Also while this node drains: the other one serves.
+    // Redirect clients even during a drain, because the successor can serve them.
     const isAdmitted = successor ? this.admission.admitOperator(req, res) : this.admission.admitClient(req, res);
     if (!isAdmitted) return;
     if (!this.#access.admit(req, res, path)) return;
@@ -243,8 +243,10 @@ export class Router {
   }
 
   /**
-   * Pages of every origin may call what clients call, and none may call the admin routes or the MCP server. No limit counts here: a browser tells a page
-   * nothing of a preflight that was refused, not even when to come back, and the answer costs less than a refusal.
+   * Allows any origin to call the client routes, and none to call the admin routes or the MCP server.
+   *
+   * Preflights are not rate limited. Browsers hide a failed preflight and its Retry-After from the page, and a success
+   * is cheaper to send than a rejection.
    */
   #preflight(req: IncomingMessage, res: ServerResponse, target: Target | undefined): void {
     const { origin, 'access-control-request-method': method, 'access-control-request-headers': asked } = req.headers;

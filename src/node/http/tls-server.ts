@@ -3,43 +3,44 @@ import { createServer, type Server, type TLSSocket } from 'node:tls';
 import type { NodeTls } from '../tls/node-tls.js';
 import { rawResponse } from './replies.js';
 
-/** Longest handshake, in milliseconds. */
+/** Handshake timeout, in milliseconds. */
 const HANDSHAKE_MS = 10_000;
 
-/** How a TLS connection begins: with a record of its handshake (RFC 8446 section 5.1). A request begins with a letter. */
+/** The first byte of a TLS connection (RFC 8446 section 5.1). An HTTP request starts with a letter instead. */
 const HANDSHAKE_RECORD = 22;
 
-/** A node that does not believe this one says nothing: it closes the connection. */
+/** A node that doesn't trust our certificate closes the connection without saying why. */
 const BROKEN_OFF =
-  'it broke off: for it the certificate of this node is of another CA, has expired or is for another address; or it waited too long';
+  'the client aborted the handshake: it timed out, or rejected this node’s certificate (unknown CA, expired, or wrong address)';
 
+/** Joining nodes match on "speaks HTTPS" (see refusals.ts), so keep that phrase. */
 const PLAIN = rawResponse(
   426,
-  'This port speaks HTTPS, and this was plain HTTP: use https:// (a node: --tls-cert-file)',
+  'This port speaks HTTPS, but the request was plain HTTP: use https://, or start the connecting node with --tls-cert-file',
   ['Upgrade', 'TLS/1.2, HTTP/1.1'],
 );
 
-/** What becomes of connections. */
+/** Callbacks for the outcome of each connection. */
 export interface TlsEvents {
-  /** TLS is established on a connection. */
+  /** The TLS handshake succeeded. */
   secured(socket: TLSSocket): void;
-  /** A connection speaks plain HTTP, where that is allowed. */
+  /** The connection uses plain HTTP, and the TLS mode allows that. */
   plain(socket: Socket): void;
-  /** TLS could not be established with the client at `address`. */
+  /** The TLS handshake with the client at `address` failed. */
   fault(address: string, error: Error): void;
 }
 
 /**
- * Speaks TLS on the connections that it is given. It shows the present certificate, and accepts clients without one, and
- * with any: only some routes ask for a good one.
+ * Terminates TLS on the connections that `HttpServer` passes in, always using the current certificate. It accepts
+ * clients with any certificate or none, because only some routes require a valid one.
  */
 export class TlsServer {
   readonly #server: Server;
   readonly #takesPlain: boolean;
   readonly #events: TlsEvents;
   /**
-   * Connections that have not got through yet, by the address of the client, which is the same for the connection and for
-   * TLS over it. Bounded by the server's `maxConnections`.
+   * Connections that are still in their handshake. They are keyed by client address and port, which the raw socket and
+   * its TLS socket have in common. Bounded by the server's `maxConnections`.
    */
   readonly #open = new Map<string, Socket>();
 
@@ -60,7 +61,7 @@ export class TlsServer {
     this.#server.on('tlsClientError', (error, secured) => this.#failed(error, secured));
   }
 
-  /** Takes a new connection, which nobody reads yet. */
+  /** Takes over a new connection. Nothing else may be reading from it. */
   take(socket: Socket): void {
     const name = nameOf(socket);
     const address = socket.remoteAddress ?? '?';
@@ -68,7 +69,7 @@ export class TlsServer {
     socket.once('close', () => {
       if (this.#open.get(name) !== socket) return;
       this.#open.delete(name);
-      // Some health checks connect and say nothing.
+      // Some health checks connect without sending anything, which is not an error.
       if (socket.bytesRead > 0) this.#events.fault(address, new Error(BROKEN_OFF));
     });
     if (this.#takesPlain) this.#decide(socket, name);
@@ -81,13 +82,13 @@ export class TlsServer {
     for (const socket of sockets) socket.destroy();
   }
 
-  /** The first byte tells TLS from plain HTTP. Who sends none is cut off. */
+  /** Uses the first byte to tell TLS from plain HTTP. Disconnects a client that sends nothing. */
   #decide(socket: Socket, name: string): void {
     const cut = (): void => void socket.destroy();
     socket.setTimeout(HANDSHAKE_MS, cut).on('error', cut);
     socket.once('data', (chunk: Buffer) => {
       socket.setTimeout(0, cut).off('error', cut);
-      // It comes once more, to whoever reads from now on.
+      // Push the chunk back so that the next reader gets it.
       socket.pause();
       socket.unshift(chunk);
       if (chunk[0] === HANDSHAKE_RECORD) return void this.#server.emit('connection', socket);
@@ -97,7 +98,7 @@ export class TlsServer {
     });
   }
 
-  /** TLS reports a fault. Plain HTTP is answered as such. */
+  /** Handles a failed handshake. A plain HTTP request gets a plain HTTP error response. */
   #failed(error: NodeJS.ErrnoException, secured: TLSSocket): void {
     const name = nameOf(secured);
     const socket = this.#open.get(name);

@@ -2,24 +2,24 @@ import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/timers.js';
 import type { MemoryStore } from '../store/memory-store.js';
 
-/** Most requests that wait for a value at a time. */
+/** Maximum number of requests that can wait for a value at once. */
 const MAX_WAITS = 10_000;
 
-/** The share of them that may come from one address. */
+/** The share of that limit that one address may use. */
 const ADDRESS_SHARE = 1 / 4;
 
-/** Time between two looks at the clock and at the node, in milliseconds. */
+/** How often to check for timeouts and for the node leaving, in milliseconds. */
 const PERIOD_MS = 100;
 
-/** Requests that are answered without a pause: some milliseconds of work. */
+/** Number of waiters to check before yielding to the event loop. This is a few milliseconds of work. */
 const SLICE = 50;
 
-/** Who waits for a value, by whatever way the call came. */
+/** An HTTP request or session call that is waiting for a value. */
 export interface Waiter {
   readonly key: string;
-  /** Of the client. */
+  /** The client's address. */
   readonly address: string;
-  /** Whether there is something to answer with. */
+  /** Returns true once there is something to respond with. */
   readonly isReady: () => boolean;
 }
 
@@ -29,8 +29,8 @@ interface Wait extends Waiter {
 }
 
 /**
- * Holds requests back until the value of their key changes, or their time is over. They are found by key, so that a
- * write costs the same however many wait for others, and nothing where nobody waits.
+ * Holds long-poll requests until their key changes or they time out. Waiters are indexed by key, so a write isn't
+ * slowed down by waiters on other keys. The store is only observed while there are waiters.
  */
 export class Waits {
   readonly #clock: Clock;
@@ -38,17 +38,17 @@ export class Waits {
   readonly #isNodeLeaving: () => boolean;
   readonly #refused: Counter;
   readonly #ticker: Ticker;
-  /** Bounded by `MAX_WAITS`, like the next three. */
+  /** This and the next two collections are bounded by `MAX_WAITS`. */
   readonly #byKey = new Map<string, Set<Wait>>();
   readonly #byAddress = new Map<string, number>();
-  /** Those whose key was written or whose time is over, and that have not been looked at since. */
+  /** Waiters whose key changed or whose timeout passed, and that haven't been checked yet. */
   readonly #woken = new Set<Wait>();
   #isTurnComing = false;
   #count = 0;
   #most = MAX_WAITS;
   #stopObserving: (() => void) | undefined;
 
-  /** @param isNodeLeaving ends all waits once it is true */
+  /** @param isNodeLeaving once this returns true, all waits end */
   constructor(
     { clock, metrics }: Pick<Ports, 'clock' | 'metrics'>,
     store: Pick<MemoryStore, 'observe'>,
@@ -58,29 +58,34 @@ export class Waits {
     this.#store = store;
     this.#isNodeLeaving = isNodeLeaving;
     this.#ticker = new Ticker(clock, PERIOD_MS, () => this.#wakeOverdue());
-    this.#refused = metrics.counter('repram_waits_refused_total', 'Requests to wait for a value refused: too many.');
-    metrics.gauge('repram_waits', 'Requests that wait for a value.', () => this.#count);
+    this.#refused = metrics.counter(
+      'repram_waits_refused_total',
+      'Requests to wait for a value, rejected because too many were waiting.',
+    );
+    metrics.gauge('repram_waits', 'Requests currently waiting for a value.', () => this.#count);
   }
 
-  /** Leaves connections to others: at most half of those that the node accepts may wait. */
+  /** Limits waiters to half of the node's connections, leaving the rest for other requests. */
   limitConnections(connections: number): void {
     this.#most = Math.min(MAX_WAITS, Math.ceil(connections / 2));
   }
 
-  /** Why one more request of this address cannot wait, or `undefined` if it can. */
+  /** Returns why another request from this address can't wait, or `undefined` if it can. */
   refusalOf(address: string): string | undefined {
     const ofAddress = Math.ceil(this.#most * ADDRESS_SHARE);
     const refusal =
       this.#count >= this.#most
-        ? `Too many requests wait for values: at most ${this.#most}`
+        ? `Too many requests are waiting for values: the limit is ${this.#most}`
         : (this.#byAddress.get(address) ?? 0) >= ofAddress
-          ? `Too many requests of this address wait for values: at most ${ofAddress}`
+          ? `Too many requests from this address are waiting for values: the limit is ${ofAddress}`
           : undefined;
     if (refusal !== undefined) this.#refused.inc();
     return refusal;
   }
 
-  /** Resolves when the call is to be answered, or when its client is gone: `onGone` is given what to call then. */
+  /**
+   * Resolves when it is time to respond or the client disconnects. `onGone` receives the callback to run on disconnect.
+   */
   hold(waiter: Waiter, ms: number, onGone: (end: () => void) => void): Promise<void> {
     return new Promise((resolve) => {
       const wait: Wait = { ...waiter, untilMs: this.#clock.monotonicMs() + ms, resolve };
@@ -122,8 +127,8 @@ export class Waits {
   }
 
   /**
-   * The write comes first, and answers follow once it has been passed on. A timer would cost a busy machine more than
-   * the answers do, so that only many of them are divided into turns.
+   * Waiters are answered in a microtask, so that the write is forwarded first. Timers are only used to split up large
+   * batches, because on a busy machine a timer costs more than the responses.
    */
   #wake(key: string): void {
     const ofKey = this.#byKey.get(key);
@@ -152,7 +157,7 @@ export class Waits {
     this.#isTurnComing = false;
   }
 
-  /** Many that began together end together, and all do where the node leaves. */
+  /** Wakes the waiters that have timed out. This can be many at once, and is all of them if the node is leaving. */
   #wakeOverdue(): void {
     const nowMs = this.#nowMs();
     for (const ofKey of this.#byKey.values()) {
@@ -161,7 +166,7 @@ export class Waits {
     if (this.#woken.size > 0) this.#beginTurns();
   }
 
-  /** No wait outlasts a node that leaves. */
+  /** Returns infinity if the node is leaving, which makes every wait time out. */
   #nowMs(): number {
     return this.#isNodeLeaving() ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs();
   }

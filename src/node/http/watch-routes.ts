@@ -10,21 +10,23 @@ import { countMalformed } from './request-target.js';
 
 export const WATCH_PATH = '/v1/watch';
 
-/** Changes are sent together, this long after the first of them or the last piece, in milliseconds. */
+/** Changes are batched for this long after the first change or the previous batch, in milliseconds. */
 const GATHER_MS = 10;
 
-/** A reader is sent no more than this at a time, and one event, and the next piece once it has read it. */
+/**
+ * Maximum batch size, which one event may overshoot. A subscriber gets the next batch after reading the previous one.
+ */
 const PIECE_BYTES = MAX_BACKLOG_BYTES / 2;
 
-/** Most bytes of missed changes that a stream begins with. */
+/** Maximum bytes of missed changes replayed at the start of a stream. */
 const MAX_REPLAY_BYTES = 1024 * 1024;
 
-/** Most clients that ask again and again, at a time. */
+/** Maximum number of concurrent long polls. */
 const MAX_POLLS = 1024;
 
 interface Reader {
   readonly prefix: string;
-  /** All that concerns it up to this change was told. */
+  /** The subscriber has been sent all matching changes up to this id. */
   since: number;
 }
 
@@ -32,7 +34,10 @@ interface Poll extends Reader {
   readonly end: () => void;
 }
 
-/** `GET /v1/watch`: changes of the keys that this node holds, as server-sent events. */
+/**
+ * Handles `GET /v1/watch`, which streams changes to this node's keys as server-sent events. Sessions get the same
+ * events through `poll`. Changes are only recorded while clients are watching.
+ */
 export class WatchRoutes {
   readonly #nodeId: string;
   readonly #clock: Core['clock'];
@@ -40,7 +45,7 @@ export class WatchRoutes {
   readonly #changes: KeyChanges;
   readonly #formatted = new EncodedOnce(formatEvent);
   readonly #streams: EventStreams<Reader>;
-  /** Those who ask again and again. Bounded by `MAX_POLLS`. */
+  /** Pending long polls. Bounded by `MAX_POLLS`. */
   readonly #polls = new Set<Poll>();
   #gathering: Timer | undefined;
 
@@ -56,7 +61,7 @@ export class WatchRoutes {
     this.#changes = new KeyChanges(clock, store, () => {
       if (this.#isRead) this.#gather();
     });
-    const names = { readers: 'changed keys', metric: 'repram_watch_streams' };
+    const names = { readers: 'key changes', metric: 'repram_watch_streams' };
     this.#streams = new EventStreams(ports, names, options, () => this.#endIfUnread());
     serving.removals.subscribe(() => this.close());
   }
@@ -65,7 +70,7 @@ export class WatchRoutes {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
     const search = new URLSearchParams(query);
     const [prefix = '', ...others] = new Set(search.getAll('prefix'));
-    if (others.length > 0) return this.#refuse(req, res, 'Invalid prefix: only one can be watched');
+    if (others.length > 0) return this.#refuse(req, res, 'Invalid prefix: only one prefix can be watched per request');
     const since = positionOf(req, search);
     if (!since.ok) return this.#refuse(req, res, since.detail ?? 'Invalid since');
     const reader = { prefix, since: 0 };
@@ -77,8 +82,9 @@ export class WatchRoutes {
   }
 
   /**
-   * The same for a client that asks again and again: what has changed below `prefix` after the change `since`, once there is something, and
-   * else how far it has read, after `ms`. `undefined` where too many ask. `onGone` is given what to call when the client is gone.
+   * The long-polling version of `handle`. Resolves with the changes under `prefix` after `since` as soon as there are
+   * any, or with just the current position after `ms`. Resolves with `undefined` if too many polls are pending.
+   * `onGone` receives the callback to run when the client disconnects.
    */
   poll(
     prefix: string,
@@ -107,7 +113,7 @@ export class WatchRoutes {
     this.#endIfUnread();
   }
 
-  /** Ends every stream, so that its client connects to another node. */
+  /** Closes all streams and polls so that clients reconnect to another node. */
   close(): void {
     this.#streams.close();
     for (const { end } of this.#polls) end();
@@ -131,7 +137,10 @@ export class WatchRoutes {
     return this.#eventsAfter(prefix, since);
   }
 
-  /** `hello`, and what the client missed, the newest changes where it is too much. */
+  /**
+   * Returns `hello` followed by the changes that the client missed. If they exceed `MAX_REPLAY_BYTES`, only the newest
+   * are included.
+   */
   #eventsAfter(prefix: string, since: number | undefined): readonly Buffer[] {
     const begin = since ?? this.#changes.lastId;
     const { from, hasGap, events } = this.#changes.after(begin);
@@ -157,7 +166,7 @@ export class WatchRoutes {
     this.#gathering ??= this.#clock.setTimer(GATHER_MS, () => this.#send());
   }
 
-  /** Sends those who watch keys what has changed, or the next piece of it. */
+  /** Sends each subscriber its next batch of changes. */
   #send(): void {
     this.#gathering = undefined;
     const { lastId } = this.#changes;
@@ -189,7 +198,7 @@ export class WatchRoutes {
     return piece.length === 0 ? undefined : Buffer.concat(piece);
   }
 
-  /** The changes between `after` and `id` are lost to the reader. */
+  /** Tells the subscriber that the changes between `after` and `id` are lost. */
   #gap(after: number, id: number): Buffer {
     const event: GapEvent = { id, at: this.#now(), kind: 'gap', after };
     return formatEvent(event);

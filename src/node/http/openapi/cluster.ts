@@ -15,121 +15,121 @@ import {
 import { type Answer, FLAG, inPath, json, type Operation, optional, type Paths, refTo, text } from './elements.js';
 import type { SchemaName } from './schemas.js';
 
-const NODE = inPath('id', 'The id of a node.', MAX_ID_BYTES, 'node-2');
-const TASK = inPath('id', 'The id of a task.', MAX_ID_BYTES, 'remove-5f2a9c01b7de');
-const GROUP = inPath('name', 'The name of a group of managers.', MAX_ID_BYTES, 'managers');
-const MIGRATION = inPath('id', 'The id of a migration.', MAX_ID_BYTES, 'move-5f2a9c01b7de');
+const NODE = inPath('id', 'Node id.', MAX_ID_BYTES, 'node-2');
+const TASK = inPath('id', 'Task id.', MAX_ID_BYTES, 'remove-5f2a9c01b7de');
+const GROUP = inPath('name', 'Name of the manager group.', MAX_ID_BYTES, 'managers');
+const MIGRATION = inPath('id', 'Migration id.', MAX_ID_BYTES, 'move-5f2a9c01b7de');
 
-const BAD_NAME = text('The name is none.');
-const BAD_BODY = { 408: text('The body came too slowly.'), 413: text('The body is too large.') };
-const BUSY = text('Too many bodies are being read.', 'Retry-After');
+const BAD_NAME = text('Invalid name or id.');
+const BAD_BODY = { 408: text('The request body arrived too slowly.'), 413: text('The request body is too large.') };
+const BUSY = text('Too many concurrent uploads.', 'Retry-After');
 
-/** An answer whose header says where to see how it goes on. */
+/** A response whose Location header points to the operation's progress. */
 function begun(description: string, schema: SchemaName): Answer {
   return { ...json(description, schema), headers: { Location: refTo('headers', 'Location') } };
 }
 
-/** Reads one of several things by its name. */
+/** An operation on a single resource, identified by a path parameter. */
 function one(operationId: string, summary: string, name: typeof NODE, schema: SchemaName): Operation {
-  const responses = { 200: json('It is known here.', schema), 400: BAD_NAME, 404: text('It is not known here.') };
+  const responses = { 200: json('The requested resource.', schema), 400: BAD_NAME, 404: text('Not found.') };
   return { operationId, summary, parameters: [name], responses };
 }
 
-/** What operators see and change. */
+/** The admin API. */
 export const CLUSTER_PATHS: Paths = {
   [NODES_PATH]: {
     get: {
       operationId: 'listNodes',
-      summary: 'List the nodes of the cluster',
-      responses: { 200: json('The one that is asked comes first.', 'Nodes') },
+      summary: 'List the nodes in the cluster',
+      responses: { 200: json('All nodes, starting with the one that handled the request.', 'Nodes') },
     },
   },
   [`${NODES_PATH}/{id}`]: {
-    get: one('getNode', 'Read how one node is', NODE, 'Node'),
+    get: one('getNode', 'Get a node', NODE, 'Node'),
     delete: {
       operationId: 'removeNode',
-      summary: 'Remove a node that is gone for good',
-      description: 'Drain a node that runs instead.',
-      parameters: [NODE, optional('query', 'force', 'Removes it also where that seems wrong.', FLAG)],
+      summary: 'Remove a dead node from the cluster',
+      description: 'To take a running node out of the cluster, drain it instead.',
+      parameters: [NODE, optional('query', 'force', 'Skip the safety checks.', FLAG)],
       responses: {
-        200: json('It was removed before.', 'AlreadyRemoved'),
-        202: begun('It is being removed.', 'Task'),
-        400: text('The id is none, or that of the node that is asked; or `force` is neither `true` nor `false`.'),
-        404: text('It is not known here.'),
-        409: text('It answers, or its enclave would have fewer live nodes than a quorum takes.'),
-        503: text('The node that is asked was removed itself.', 'Retry-After'),
+        200: json('The node was already removed.', 'AlreadyRemoved'),
+        202: begun('Removal has started.', 'Task'),
+        400: text('The id is invalid or is this node’s own, or `force` is not `true` or `false`.'),
+        404: text('Node not found.'),
+        409: text('The node may be alive, or its enclave would have too few live nodes for a quorum.'),
+        503: text('This node has itself been removed.', 'Retry-After'),
       },
     },
   },
   [DRAIN_PATH]: {
     post: {
       operationId: 'drainNode',
-      summary: 'Stop the node that is asked, in order',
-      parameters: [optional('query', 'wait', 'Answers just before the node closes.', FLAG)],
+      summary: 'Stop this node gracefully',
+      parameters: [optional('query', 'wait', 'Delay the response until just before the node shuts down.', FLAG)],
       responses: {
-        200: json('How it went.', 'Task'),
-        202: begun('It stops.', 'Task'),
-        400: text('`wait` is neither `true` nor `false`.'),
+        200: json('The result of the drain.', 'Task'),
+        202: begun('The node has started draining.', 'Task'),
+        400: text('`wait` is not `true` or `false`.'),
       },
     },
   },
   [NEXT_PATH]: {
     get: {
       operationId: 'getNext',
-      summary: 'Ask whether the next node may be stopped',
-      responses: { 200: json('Whether it may, and why.', 'Next', { ok: true, detail: 'all nodes are there' }) },
+      summary: 'Check whether it is safe to stop the next node',
+      responses: { 200: json('The verdict and its reason.', 'Next', { ok: true, detail: 'all nodes are up' }) },
     },
   },
   [BEGIN_PATH]: {
     post: {
       operationId: 'beginCluster',
-      summary: 'Have a node that waits for others begin a cluster or an enclave',
-      responses: { 200: json('`begun`, or `in_a_cluster` where there was nothing to begin.', 'Begun') },
+      summary: 'Make a waiting node start a new cluster or enclave',
+      responses: { 200: json('`begun`, or `in_a_cluster` if there was nothing to start.', 'Begun') },
     },
   },
   [MERGE_PATH]: {
     post: {
       operationId: 'mergeClusters',
-      summary: 'Make this cluster join another one',
+      summary: 'Merge this cluster into another one',
       parameters: [{ ...optional('query', 'with', 'The `host:port` of a node in the other cluster.'), required: true }],
       responses: {
-        200: json('`merged`, or `same_cluster` if the two nodes were in one cluster already.', 'Merged'),
-        400: text('`with` is not a `host:port`.'),
-        409: text('The other node rejects this one, or this node is not a member.'),
-        504: text('No node answers there.'),
+        200: json('`merged`, or `same_cluster` if both nodes were already in the same cluster.', 'Merged'),
+        400: text('`with` is not a valid `host:port`.'),
+        409: text('The other node rejected this one, or this node is not a member.'),
+        504: text('No node responded at that address.'),
       },
     },
   },
   [JOIN_TOKEN_PATH]: {
     get: {
       operationId: 'createJoinToken',
-      summary: 'Invite nodes',
+      summary: 'Create a join token',
       parameters: [
-        optional('query', 'ttl', `How long the token counts: ${LIFETIME_FORM}.`),
-        optional('query', 'once', 'It lets in one process only.', FLAG),
+        optional('query', 'ttl', `How long the token is valid: ${LIFETIME_FORM}.`),
+        optional('query', 'once', 'Allow only one process to join with the token.', FLAG),
       ],
       responses: {
-        200: json('Who has the token may join.', 'JoinToken'),
-        400: text('A parameter is not understood.'),
-        409: text('The cluster has no secret to sign it with.'),
+        200: json('The token. Anyone who has it can join the cluster.', 'JoinToken'),
+        400: text('Invalid parameter.'),
+        409: text('The cluster has no secret to sign the token with.'),
       },
     },
   },
   [JOIN_PATH]: {
     post: {
       operationId: 'joinCluster',
-      summary: 'Have a node that is alone join a cluster',
+      summary: 'Make a standalone node join a cluster',
       requestBody: {
-        description: `A join token: up to ${MAX_TOKEN_TEXT_BYTES} bytes.`,
+        description: `A join token of up to ${MAX_TOKEN_TEXT_BYTES} bytes.`,
         required: true,
         content: { 'text/plain': { schema: { type: 'string' } } },
       },
       responses: {
-        200: json('`joined`; or `attached`, where nobody can dial the node.', 'Joined'),
-        400: text('The token does not count.'),
-        409: text('The node has members already, or is turned away.'),
+        200: json('`joined`, or `attached` if the node does not accept inbound connections.', 'Joined'),
+        400: text('Invalid token.'),
+        409: text('The node already has peers, or the cluster rejected it.'),
         503: BUSY,
-        504: text('Nobody answers.'),
+        504: text('No node in the cluster responded.'),
         ...BAD_BODY,
       },
     },
@@ -137,25 +137,29 @@ export const CLUSTER_PATHS: Paths = {
   [GROUPS_PATH]: {
     get: {
       operationId: 'listGroups',
-      summary: 'List the groups of managers',
-      responses: { 200: json('The groups.', 'Groups') },
+      summary: 'List manager groups',
+      responses: { 200: json('All manager groups.', 'Groups') },
     },
   },
-  [`${GROUPS_PATH}/{name}`]: { get: one('getGroup', 'Read how a group stands', GROUP, 'Group') },
-  [`${GROUPS_PATH}/{name}/plan`]: { get: one('getGroupPlan', 'Ask who would start whom next', GROUP, 'GroupPlan') },
-  [`${GROUPS_PATH}/{name}/pause`]: {
-    post: one('pauseGroup', 'Keep managers from starting others, for up to a day', GROUP, 'Group'),
+  [`${GROUPS_PATH}/{name}`]: { get: one('getGroup', 'Get a manager group', GROUP, 'Group') },
+  [`${GROUPS_PATH}/{name}/plan`]: {
+    get: one('getGroupPlan', 'Show which managers would be started next, and by whom', GROUP, 'GroupPlan'),
   },
-  [`${GROUPS_PATH}/{name}/resume`]: { post: one('resumeGroup', 'Let managers start others again', GROUP, 'Group') },
+  [`${GROUPS_PATH}/{name}/pause`]: {
+    post: one('pauseGroup', 'Stop managers from starting replacements, for up to a day', GROUP, 'Group'),
+  },
+  [`${GROUPS_PATH}/{name}/resume`]: {
+    post: one('resumeGroup', 'Allow managers to start replacements again', GROUP, 'Group'),
+  },
   [MIGRATIONS_PATH]: {
     get: {
       operationId: 'listMigrations',
       summary: 'List migrations',
-      responses: { 200: json('The latest comes first.', 'Migrations') },
+      responses: { 200: json('All migrations, newest first.', 'Migrations') },
     },
     post: {
       operationId: 'beginMigration',
-      summary: 'Have one node take the place of another',
+      summary: 'Start a migration that replaces one node with another',
       requestBody: {
         required: true,
         content: {
@@ -166,29 +170,29 @@ export const CLUSTER_PATHS: Paths = {
         },
       },
       responses: {
-        200: json('Nothing keeps it from beginning: the answer to a dry run.', 'MigrationPossible'),
-        202: begun('It has begun.', 'Migration'),
-        400: text('The body is not understood.'),
-        404: text('One of the nodes is not known.'),
-        409: text('It cannot be, for the reason in the text.'),
+        200: json('The dry run succeeded: the migration can start.', 'MigrationPossible'),
+        202: begun('The migration has started.', 'Migration'),
+        400: text('Invalid request body.'),
+        404: text('The source or target node was not found.'),
+        409: text('The migration is not possible. The response body explains why.'),
         503: BUSY,
-        504: text('The target did not answer: look whether it has begun.'),
+        504: text('The target did not respond. Check whether the migration has started.'),
         ...BAD_BODY,
       },
     },
   },
-  [`${MIGRATIONS_PATH}/{id}`]: { get: one('getMigration', 'Read how far a migration is', MIGRATION, 'Migration') },
+  [`${MIGRATIONS_PATH}/{id}`]: { get: one('getMigration', 'Get the progress of a migration', MIGRATION, 'Migration') },
   [`${MIGRATIONS_PATH}/{id}/cancel`]: {
     post: {
       operationId: 'cancelMigration',
-      summary: 'Give a migration up',
+      summary: 'Cancel a migration',
       parameters: [MIGRATION],
       responses: {
-        202: json('It is given up.', 'Migration'),
+        202: json('The migration is being cancelled.', 'Migration'),
         400: BAD_NAME,
-        404: text('It is not known here.'),
-        409: text('It is past its cutover, or over.'),
-        504: text('The target does not answer.'),
+        404: text('Migration not found.'),
+        409: text('The migration has reached its cutover or has already finished.'),
+        504: text('The target is not responding.'),
       },
     },
   },
@@ -196,8 +200,8 @@ export const CLUSTER_PATHS: Paths = {
     get: {
       operationId: 'listTasks',
       summary: 'List tasks',
-      responses: { 200: json('The latest comes first.', 'Tasks') },
+      responses: { 200: json('All tasks, newest first.', 'Tasks') },
     },
   },
-  [`${TASKS_PATH}/{id}`]: { get: one('getTask', 'Read how far a task is', TASK, 'Task') },
+  [`${TASKS_PATH}/{id}`]: { get: one('getTask', 'Get the progress of a task', TASK, 'Task') },
 };

@@ -12,33 +12,33 @@ import { valuePaths } from './values.js';
 const INFO = {
   title: 'repram-node',
   version: VERSION,
-  summary: 'Notes that every node of a cluster finds, and that end by themselves.',
+  summary: 'A peer-to-peer, in-memory key-value store whose values expire.',
   description:
-    'Every answer has the header `X-REPRAM-Node`. `HEAD` is answered as `GET`, without the body, wherever that only reads. ' +
-    'A malformed request is answered 400, a wrong method 405 with `Allow`, an unknown path 404.',
+    'Every response has an `X-REPRAM-Node` header. Read-only `GET` routes also accept `HEAD`. ' +
+    'Malformed requests return 400, unsupported methods return 405 with `Allow`, and unknown paths return 404.',
   license: { name: 'MIT', identifier: 'MIT' },
 };
 
 const TAGS = {
-  Values: 'Values, their keys, and what happens to them.',
-  State: 'What a node tells of itself and its cluster.',
-  Cluster: 'What operators see and change.',
+  Values: 'Read, write, list and watch values.',
+  State: 'Health, status, metrics and events of a node and its cluster.',
+  Cluster: 'Admin API to inspect and manage the cluster.',
 };
 
 const SECURITY = {
   clientToken: {
     type: 'http',
     scheme: 'bearer',
-    description: 'A client token, where the node asks for one.',
+    description: 'A client token, if the node requires one.',
   },
   adminToken: {
     type: 'http',
     scheme: 'bearer',
-    description: 'The admin token. A node without one answers requests from its own machine only.',
+    description: 'The admin token. A node without one only accepts admin requests from its own machine.',
   },
 };
 
-/** What is asked of a request on its way to the route, as `Router` does. */
+/** The checks that `Router` applies before a request reaches its route, and the errors they can produce. */
 interface Way {
   readonly security: readonly Json[];
   readonly refusals: Readonly<Record<string, RefusalName>>;
@@ -69,9 +69,9 @@ function withWay(item: PathItem, tag: keyof typeof TAGS, { security, refusals }:
 }
 
 /**
- * The API as OpenAPI 3.1.
+ * Builds the OpenAPI 3.1 description.
  *
- * @param routes what this node answers; one that nobody has described is there without a call
+ * @param routes the paths that this node serves. An undocumented path is listed without operations.
  */
 export function describeApi(config: NodeConfig, routes: readonly string[]): Json {
   const parts = { Values: valuePaths(config), State: STATE_PATHS, Cluster: CLUSTER_PATHS };

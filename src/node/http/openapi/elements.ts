@@ -1,6 +1,6 @@
 import type { SchemaName } from './schemas.js';
 
-// The parts of a description, as OpenAPI 3.1 names them.
+// Building blocks for the OpenAPI 3.1 description.
 
 export type Json = Readonly<Record<string, unknown>>;
 
@@ -10,21 +10,24 @@ export interface Answer {
   readonly content?: Readonly<Record<string, Json>>;
 }
 
-/** By status. There is no `default`: beside it, the types of generated clients do not tell answers apart. */
+/**
+ * Responses by status code. There is no `default`, because it would stop generated client types from telling responses
+ * apart.
+ */
 export type Answers = Readonly<Record<string, Answer | Json>>;
 
 export interface Operation {
-  /** What generated clients call the function. */
+  /** The function name in generated clients. */
   readonly operationId: string;
   readonly summary: string;
   readonly description?: string;
   readonly parameters?: readonly Json[];
   readonly requestBody?: Json;
-  /** Besides those that the way to the route gives. */
+  /** Excludes the common errors, which `describeApi` adds. */
   readonly responses: Answers;
 }
 
-/** What can be called at one path. `HEAD` is described where it tells something of its own. */
+/** The operations on one path. `HEAD` is only listed if it is useful in its own right. */
 export interface PathItem {
   readonly summary?: string;
   readonly description?: string;
@@ -35,7 +38,7 @@ export interface PathItem {
   readonly delete?: Operation;
 }
 
-/** By path, as the router has it. */
+/** Keyed by the router's path patterns. */
 export type Paths = Readonly<Record<string, PathItem>>;
 
 const TEXT = { type: 'string' };
@@ -44,19 +47,19 @@ export function refTo(kind: 'headers' | 'responses' | 'schemas', name: string): 
   return { $ref: `#/components/${kind}/${name}` };
 }
 
-/** An answer in words. */
+/** A plain-text response. */
 export function text(description: string, ...headers: readonly HeaderName[]): Answer {
   return { description, ...withHeaders(headers), content: { 'text/plain': { schema: TEXT } } };
 }
 
-/** An answer in JSON. Several schemas: it is one of them. */
+/** A JSON response. If several schemas are given, the body matches any one of them. */
 export function json(description: string, schemas: SchemaName | readonly SchemaName[], example?: unknown): Answer {
   const [first, ...others] = [schemas].flat().map((name) => refTo('schemas', name));
   const schema = others.length === 0 ? first : { anyOf: [first, ...others] };
   return { description, content: { 'application/json': { schema, ...(example !== undefined && { example }) } } };
 }
 
-/** Server-sent events. */
+/** A response with server-sent events. */
 export function stream(description: string, event: SchemaName, example: string): Answer {
   const contentSchema = { type: 'array', items: refTo('schemas', event) };
   const schema = { ...TEXT, contentMediaType: 'text/event-stream', contentSchema };
@@ -68,12 +71,11 @@ export function withHeaders(names: readonly HeaderName[]): Pick<Answer, 'headers
   return { headers: Object.fromEntries(names.map((name) => [name, refTo('headers', name)])) };
 }
 
-/** A parameter that may be left out. */
 export function optional(place: 'query' | 'header', name: string, description: string, schema: Json = TEXT): Json {
   return { name, in: place, description, schema };
 }
 
-/** What stands in the path for a name in braces. */
+/** A path parameter. */
 export function inPath(name: string, description: string, maxLength: number, example: string): Json {
   return { name, in: 'path', required: true, description, schema: { ...TEXT, minLength: 1, maxLength }, example };
 }
@@ -92,26 +94,29 @@ type HeaderName =
   | 'Location'
   | 'WWW-Authenticate';
 
-/** Headers of answers that tell something besides the body. */
+/** Response headers shared between operations. */
 export const HEADERS: Readonly<Record<HeaderName, Json>> = {
-  ETag: { description: 'Which write it is, with its quotes: the same on every node.', schema: TEXT },
-  'X-Created-At': { description: 'When it was written.', schema: { ...TEXT, format: 'date-time' } },
-  'X-Original-TTL': { description: 'Its lifetime in seconds, as the node gave it.', schema: seconds },
-  'X-Remaining-TTL': { description: 'What is left of it, in seconds.', schema: seconds },
-  'X-Fencing-Number': { description: 'Rises with each conditional write of the key.', schema: seconds },
-  'Retry-After': { description: 'When to ask again, in seconds.', schema: seconds },
-  Location: { description: 'Where to ask.', schema: { ...TEXT, format: 'uri-reference' } },
-  'WWW-Authenticate': { description: 'What the node asks for.', schema: { ...TEXT, const: 'Bearer' } },
+  ETag: { description: 'Quoted tag that identifies the write. It is the same on every node.', schema: TEXT },
+  'X-Created-At': { description: 'When the value was written.', schema: { ...TEXT, format: 'date-time' } },
+  'X-Original-TTL': { description: 'The TTL that the node applied, in seconds.', schema: seconds },
+  'X-Remaining-TTL': { description: 'Seconds until the value expires.', schema: seconds },
+  'X-Fencing-Number': { description: 'Increases with each conditional write to the key.', schema: seconds },
+  'Retry-After': { description: 'Seconds to wait before retrying.', schema: seconds },
+  Location: { description: 'The URL to request next.', schema: { ...TEXT, format: 'uri-reference' } },
+  'WWW-Authenticate': { description: 'The required authentication scheme.', schema: { ...TEXT, const: 'Bearer' } },
 };
 
 export type RefusalName = 'Unauthorized' | 'Forbidden' | 'TooManyRequests' | 'Unavailable' | 'Moved' | 'Failed';
 
-/** Refusals on the way to a route, which many have in common. */
+/** Error responses shared by many routes. */
 export const REFUSALS: Readonly<Record<RefusalName, Answer>> = {
-  Unauthorized: text('No token was shown, and the node asks for one.', 'WWW-Authenticate'),
-  Forbidden: text('The node does not know the token, or it does not allow this.'),
-  TooManyRequests: text('Too many requests of this address.', 'Retry-After'),
-  Unavailable: text('The node is busy, stops, or was removed: ask again, or another one.', 'Retry-After'),
-  Moved: text('Another node has taken the place of this one: ask there, with the same method and body.', 'Location'),
-  Failed: text('A fault of the node, which its log describes.'),
+  Unauthorized: text('The node requires a token, and none was sent.', 'WWW-Authenticate'),
+  Forbidden: text('The token is invalid or does not allow this operation.'),
+  TooManyRequests: text('Too many requests from this address.', 'Retry-After'),
+  Unavailable: text('The node is busy, shutting down or removed. Retry, or use another node.', 'Retry-After'),
+  Moved: text(
+    'Another node has replaced this one. Repeat the request there with the same method and body.',
+    'Location',
+  ),
+  Failed: text('Internal error. See the node’s log for details.'),
 };

@@ -9,16 +9,16 @@ import { type Json, refTo } from './elements.js';
 const { whole, time, texts } = answers;
 
 const health = z.object({
-  status: z.enum(['healthy', 'removed']).describe('`removed`: an operator has removed the node from its cluster.'),
+  status: z.enum(['healthy', 'removed']).describe('`removed` if an operator has removed the node from its cluster.'),
   ...texts('node_id', 'network', 'enclave'),
 });
 
 const facts = {
   key: z.string(),
-  size: whole.describe('In bytes.'),
-  original_ttl: whole.describe('In seconds.'),
-  remaining_ttl: whole.describe('In seconds.'),
-  etag: z.string().describe('With its quotes.'),
+  size: whole.describe('Size of the value in bytes.'),
+  original_ttl: whole.describe('The TTL that the node applied, in seconds.'),
+  remaining_ttl: whole.describe('Seconds until the value expires.'),
+  etag: z.string().describe('The ETag, including its quotes.'),
 };
 const keyDetails: z.ZodType<EntryFacts> = z.object(facts);
 
@@ -50,24 +50,26 @@ const overview: z.ZodType<Overview> = z.object({
   ...texts('node_id', 'version', 'network', 'enclave'),
   cluster: z.string().nullable(),
   cluster_id: z.string().nullable(),
-  other_clusters: z.array(z.object(texts('id', 'address'))).describe('Other clusters that this node has met lately.'),
+  other_clusters: z
+    .array(z.object(texts('id', 'address')))
+    .describe('Other clusters that this node has seen recently.'),
   role: z.enum(['substrate', 'transient']),
   parent: z.string().nullable().describe('The node that this one is attached to.'),
   uptime_ms: whole,
   memory_bytes: whole,
   storage: answers.storage,
   writes: z.object({ quorum: whole, pending: whole, refused: whole, received: whole, waiting: whole }),
-  alone: z.string().nullable().describe('Why the node has nobody to share its data with.'),
-  unready: z.array(z.string()).describe('What keeps the node from being ready.'),
+  alone: z.string().nullable().describe('Why the node has no peers to replicate to.'),
+  unready: z.array(z.string()).describe('Reasons why the node is not ready.'),
   enclaves: z.array(z.object({ name: z.string(), replicas: whole, live: whole, quorum: whole })),
   nodes: z.array(overviewNode),
 });
 
-const nodeId = z.string().min(1).describe('The id of a node.');
+const nodeId = z.string().min(1).describe('Node id.');
 const migrationWish = z.strictObject({
   source: nodeId,
   target: nodeId,
-  dry_run: z.boolean().optional().describe('Begins nothing, and says whether it could.'),
+  dry_run: z.boolean().optional().describe('Only check whether the migration could start.'),
 });
 
 export type SchemaName =
@@ -131,7 +133,7 @@ const SCHEMAS: Readonly<Record<SchemaName, z.ZodType>> = {
   Topology: answers.topology,
 };
 
-/** What JSON can be, by name, as JSON Schema. */
+/** Returns all request and response bodies as JSON Schema, keyed by name. */
 export function schemas(): Readonly<Record<string, Json>> {
   const named = z.registry<{ id: string }>();
   for (const [id, schema] of Object.entries(SCHEMAS)) named.add(schema, { id });
@@ -139,7 +141,7 @@ export function schemas(): Readonly<Record<string, Json>> {
     io: 'input',
     uri: (id) => String(refTo('schemas', id)['$ref']),
     override: ({ jsonSchema }) => {
-      // Clients are to take fields that they do not know, which is what holds where nothing is said.
+      // Clients must accept unknown fields, which is the default if `additionalProperties` is absent.
       if (jsonSchema.properties !== undefined && jsonSchema.additionalProperties !== false) {
         delete jsonSchema.additionalProperties;
       }

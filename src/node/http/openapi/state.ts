@@ -8,16 +8,19 @@ import { OVERVIEW_PATH, PAGE_PATH } from '../page-routes.js';
 import { type Json, json, type Operation, optional, type Paths, stream, text } from './elements.js';
 import { POSITION } from './values.js';
 
-/** It counts by being there. */
+/** Only the presence of the parameter matters, not its value. */
 const verbose = (description: string): Json =>
   optional('query', 'verbose', description, { type: 'boolean', const: true });
 
-const READY_ANSWERS = { 200: text('The node is ready.'), 503: text('It is not ready: send it no requests yet.') };
+const READY_ANSWERS = {
+  200: text('The node is ready.'),
+  503: text('The node is not ready. Do not send it requests yet.'),
+};
 
 const metrics = (operationId: string, summary: string): Operation => ({
   operationId,
   summary,
-  responses: { 200: text('In the text format of Prometheus.') },
+  responses: { 200: text('Metrics in the Prometheus text format.') },
 });
 
 const JOINED = `id: 12
@@ -26,29 +29,33 @@ data: {"id":12,"at":"2026-01-01T12:00:00.000Z","kind":"joined","member":{"id":"n
 
 `;
 
-/** What a node tells of itself and of its cluster. */
+/** Routes that report the state of a node and its cluster. */
 export const STATE_PATHS: Paths = {
   [LIVE_PATH]: {
-    get: { operationId: 'getLiveness', summary: 'Ask whether the node lives', responses: { 200: text('It does.') } },
+    get: {
+      operationId: 'getLiveness',
+      summary: 'Check whether the node is alive',
+      responses: { 200: text('The node is alive.') },
+    },
   },
   [READY_PATH]: {
     get: {
       operationId: 'getReadiness',
-      summary: 'Ask whether the node is ready for requests',
-      parameters: [verbose('Tells each check, and what is missing.')],
+      summary: 'Check whether the node is ready for requests',
+      parameters: [verbose('List each check and its result.')],
       responses: READY_ANSWERS,
     },
   },
   [PAGE_PATH]: {
     get: {
       operationId: 'getRoot',
-      summary: 'Ask the same as load balancers do',
-      description: 'Browsers get the page that shows the cluster.',
-      parameters: [verbose('Tells each check, and what is missing.')],
+      summary: 'Check readiness at the path that load balancers use by default',
+      description: 'Browsers get the cluster status page instead.',
+      parameters: [verbose('List each check and its result.')],
       responses: {
         ...READY_ANSWERS,
         200: {
-          description: 'The node is ready; or the page.',
+          description: 'The node is ready. For browsers, the status page.',
           content: { 'text/plain': { schema: { type: 'string' } }, 'text/html': { schema: { type: 'string' } } },
         },
       },
@@ -57,9 +64,9 @@ export const STATE_PATHS: Paths = {
   [HEALTH_PATH]: {
     get: {
       operationId: 'getHealth',
-      summary: 'Ask which node this is',
+      summary: 'Get the node’s identity and health',
       responses: {
-        200: json('The node.', 'Health', {
+        200: json('The node’s id, network, enclave and health.', 'Health', {
           status: 'healthy',
           node_id: 'node-1',
           network: 'private',
@@ -71,35 +78,38 @@ export const STATE_PATHS: Paths = {
   [STATUS_PATH]: {
     get: {
       operationId: 'getStatus',
-      summary: 'Ask how the node is',
-      responses: { 200: json('What it holds, and whether writes find their quorum.', 'Status') },
+      summary: 'Get the node’s status',
+      responses: {
+        200: json('The node’s status, including storage usage and whether writes can reach a quorum.', 'Status'),
+      },
     },
   },
   [TOPOLOGY_PATH]: {
     get: {
       operationId: 'getTopology',
-      summary: 'Ask which other nodes this one knows',
-      parameters: [verbose('Tells the state of each as well, in `x`.')],
-      responses: { 200: json('Its place in the cluster.', 'Topology') },
+      summary: 'List the peers that this node knows',
+      parameters: [verbose('Include each peer’s state in `x`.')],
+      responses: { 200: json('The node’s peers and its position in the cluster.', 'Topology') },
     },
   },
   [OVERVIEW_PATH]: {
     get: {
       operationId: 'getOverview',
-      summary: 'Ask for what the page shows',
-      description: 'What others say of themselves is some seconds old. Pages of other origins cannot read it.',
+      summary: 'Get the data shown on the status page',
+      description:
+        'Data reported by other nodes may be a few seconds old. Cross-origin pages cannot read this response.',
       responses: { 200: json('The cluster as this node sees it.', 'Overview') },
     },
   },
-  [METRICS_PATH]: { get: metrics('getMetrics', 'Read the metrics of the node') },
-  '/metrics': { get: metrics('scrapeMetrics', 'Read the same where Prometheus looks for them') },
+  [METRICS_PATH]: { get: metrics('getMetrics', 'Get the node’s metrics') },
+  '/metrics': { get: metrics('scrapeMetrics', 'Get the node’s metrics at the default Prometheus path') },
   [EVENTS_PATH]: {
     get: {
       operationId: 'watchEvents',
-      summary: 'Follow what happens to the members of the cluster',
+      summary: 'Stream cluster membership events',
       parameters: [
         {
-          ...optional('query', 'kinds', 'Leaves out other kinds, but for `hello` and `gap`.', {
+          ...optional('query', 'kinds', 'Only send events of these kinds. `hello` and `gap` are always sent.', {
             type: 'array',
             items: { type: 'string', enum: NODE_EVENT_KINDS },
           }),
@@ -108,23 +118,23 @@ export const STATE_PATHS: Paths = {
         ...POSITION,
       ],
       responses: {
-        200: stream('A stream without an end.', 'NodeEvent', JOINED),
-        400: text('A parameter is not understood.'),
+        200: stream('An open-ended stream of events.', 'NodeEvent', JOINED),
+        400: text('Invalid parameter.'),
       },
     },
   },
   [SESSION_PATH]: {
     summary: 'Make many calls over one WebSocket',
-    description: 'It carries binary messages, which OpenAPI does not describe. The JavaScript client speaks them.',
+    description: 'Uses binary messages, which OpenAPI cannot describe. The JavaScript client implements the protocol.',
   },
   [MCP_PATH]: {
     summary: 'Tools for agents',
-    description: 'A server of the Model Context Protocol, which clients of that speak.',
+    description: 'A Model Context Protocol (MCP) server. Connect to it with an MCP client.',
   },
   [OPENAPI_PATH]: {
     get: {
       operationId: 'getDescription',
-      summary: 'Read this description',
+      summary: 'Get this OpenAPI description',
       responses: {
         200: { description: 'OpenAPI 3.1.', content: { 'application/json': { schema: { type: 'object' } } } },
       },

@@ -22,12 +22,12 @@ const inWords = (seconds: number): string => formatDuration(seconds * 1000);
 
 const KEY = inPath(
   'key',
-  `1 to ${MAX_KEY_BYTES} bytes of UTF-8, percent-encoded. It may hold slashes, encoded or not.`,
+  `1 to ${MAX_KEY_BYTES} bytes of UTF-8, percent-encoded. May contain slashes, encoded or not.`,
   MAX_KEY_BYTES,
   'notes/1',
 );
 
-/** Any bytes. Clients send and read them as they are. */
+/** Arbitrary bytes, sent and returned unchanged. */
 const BYTES: Json = { schema: { type: 'string', format: 'binary' } };
 
 const VALUE_HEADERS = ['ETag', 'X-Created-At', 'X-Original-TTL', 'X-Remaining-TTL'] as const;
@@ -36,83 +36,97 @@ const CONDITIONS = [
   optional(
     'header',
     'If-Match',
-    'Only where the value still has this `ETag`, or one of several with commas; `*`: any.',
+    'Only proceed if the current value has this `ETag`, or one from a comma-separated list. `*` matches any value.',
   ),
-  optional('header', 'If-None-Match', '`*`: only where there is no value.'),
+  optional('header', 'If-None-Match', 'With `*`, only proceed if the key has no value.'),
 ];
 
-const KNOWN = optional('header', 'If-None-Match', 'The `ETag` of the value that you have, which is not sent again.');
+const KNOWN = optional(
+  'header',
+  'If-None-Match',
+  'The `ETag` of the value you already have. Returns 304 if it is unchanged.',
+);
 
 const READ = [
   KEY,
-  optional('query', 'consistency', '`one`: the copy of this node. `quorum`: the newest that enough replicas know.', {
-    type: 'string',
-    enum: CONSISTENCIES,
-    default: CONSISTENCIES[0],
-  }),
-  optional('query', 'wait', `Holds the answer back until there is a value that you do not have: ${WAIT_FORM}.`),
+  optional(
+    'query',
+    'consistency',
+    '`one` reads this node’s copy. `quorum` returns the newest value from a quorum of replicas.',
+    {
+      type: 'string',
+      enum: CONSISTENCIES,
+      default: CONSISTENCIES[0],
+    },
+  ),
+  optional('query', 'wait', `How long to wait for a value that you do not have yet: ${WAIT_FORM}.`),
   KNOWN,
 ];
 
 const READ_ANSWERS = {
-  304: { description: 'The value is still the one that you have.', ...withHeaders(VALUE_HEADERS) },
-  400: text('The key or a parameter is not understood.'),
-  404: { description: 'There is no value, or it has expired.' },
+  304: { description: 'The value has not changed.', ...withHeaders(VALUE_HEADERS) },
+  400: text('Invalid key or parameter.'),
+  404: { description: 'The key does not exist or has expired.' },
 };
 
-/** What a conditional write and a deletion have in common. */
+/** Responses shared by conditional writes and deletes. */
 const CHANGE_ANSWERS = {
-  400: text('The key, the lifetime or the condition is not understood.'),
-  412: text(
-    'The condition does not hold, and nothing has changed. The headers tell of what is there.',
-    ...VALUE_HEADERS,
-  ),
-  501: text('`If-Unmodified-Since` is too coarse for a condition.'),
-  504: text('It is not known whether this has happened: read the key with `consistency=quorum`.'),
+  400: text('Invalid key, TTL or condition.'),
+  412: text('The condition failed and nothing was changed. The headers describe the current value.', ...VALUE_HEADERS),
+  501: text('`If-Unmodified-Since` is not supported. Use `If-Match`.'),
+  504: text('The outcome is unknown. Read the key with `consistency=quorum` to check.'),
 };
 
 const written = (description: string): Answer => text(description, ...VALUE_HEADERS, 'X-Fencing-Number');
 
 function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): Operation {
-  const clamped = `The node gives ${inWords(min)} to ${inWords(max)}; under a condition from a second on.`;
-  const ttl = `How long the value lives: ${LIFETIME_FORM}. Unless given, ${inWords(DEFAULT_TTL_SECONDS)}. ${clamped}`;
+  const clamped = `The node clamps it to between ${inWords(min)} and ${inWords(max)}. For conditional writes the minimum is one second.`;
+  const ttl = `Time to live: ${LIFETIME_FORM}. Defaults to ${inWords(DEFAULT_TTL_SECONDS)}. ${clamped}`;
   return {
     operationId: 'putValue',
     summary: 'Store a value',
-    description:
-      'Replaces the value of the key and its lifetime. With a condition, only one of several writers succeeds.',
-    parameters: [KEY, optional('query', 'ttl', ttl), optional('header', 'X-TTL', 'The same as `ttl`.'), ...CONDITIONS],
+    description: 'Replaces the key’s value and TTL. If several writers send the same condition, at most one succeeds.',
+    parameters: [
+      KEY,
+      optional('query', 'ttl', ttl),
+      optional('header', 'X-TTL', 'Alternative to the `ttl` parameter.'),
+      ...CONDITIONS,
+    ],
     requestBody: {
-      description: `The value: up to ${MAX_VALUE_BYTES} bytes, whatever type is named.`,
+      description: `The value, up to ${MAX_VALUE_BYTES} bytes. The content type is ignored.`,
       required: true,
       content: { 'application/octet-stream': BYTES, 'text/plain': { schema: { type: 'string' }, example: 'hello' } },
     },
     responses: {
-      200: written('Written under the condition, in the place of another value.'),
-      201: written('A majority of the replicas holds the value.'),
-      202: text('This node holds the value; the majority was not there in time.', ...VALUE_HEADERS),
+      200: written('The conditional write replaced an existing value.'),
+      201: written('A majority of the replicas stored the value.'),
+      202: text('This node stored the value, but a majority did not confirm it in time.', ...VALUE_HEADERS),
       ...CHANGE_ANSWERS,
-      408: text('The body came too slowly.'),
+      408: text('The request body arrived too slowly.'),
       413: text('The value is too large.'),
-      507: text('The storage of the node is full.'),
+      507: text('The node’s storage is full.'),
     },
   };
 }
 
 const PAGING = [
-  optional('query', 'prefix', 'How the keys begin.'),
-  optional('query', 'cursor', '`next_cursor` of the answer before.'),
-  optional('query', 'limit', 'Most keys of one answer. Unless given, all come.', { type: 'integer', minimum: 1 }),
-  optional('query', 'details', 'Tells size, lifetime and `ETag` of each.', FLAG),
+  optional('query', 'prefix', 'Only list keys that start with this prefix.'),
+  optional('query', 'cursor', 'The `next_cursor` from the previous response.'),
+  optional('query', 'limit', 'Maximum number of keys to return. Defaults to all.', { type: 'integer', minimum: 1 }),
+  optional('query', 'details', 'Include each key’s size, TTL and `ETag`.', FLAG),
 ];
 
-/** Where a stream of events goes on. */
+/** Parameters for resuming an event stream. */
 export const POSITION: readonly Json[] = [
-  optional('query', 'since', 'The id of the last event that you have; 0 for all that are kept.', {
+  optional('query', 'since', 'Resume after this event id. Use 0 to replay all retained events.', {
     type: 'integer',
     minimum: 0,
   }),
-  optional('header', 'Last-Event-ID', 'The same as `since`, as browsers say it. It takes precedence.'),
+  optional(
+    'header',
+    'Last-Event-ID',
+    'The header that browsers send to resume a stream. Takes precedence over `since`.',
+  ),
 ];
 
 const WATCHED = `id: 7
@@ -139,11 +153,11 @@ export function valuePaths(config: NodeConfig): Paths {
       },
       head: {
         operationId: 'headValue',
-        summary: 'Ask whether there is a value, and how long it lives',
+        summary: 'Check whether a value exists and get its TTL',
         parameters: READ,
         responses: {
           ...READ_ANSWERS,
-          200: { ...withHeaders(VALUE_HEADERS), description: 'There is a value.' },
+          200: { ...withHeaders(VALUE_HEADERS), description: 'The value exists.' },
         },
       },
       put: putValue(config),
@@ -153,7 +167,7 @@ export function valuePaths(config: NodeConfig): Paths {
         parameters: [KEY, ...CONDITIONS],
         responses: {
           ...CHANGE_ANSWERS,
-          200: text('There is no value any more.'),
+          200: text('The value was deleted.'),
           404: text('There was nothing to delete.'),
         },
       },
@@ -162,25 +176,25 @@ export function valuePaths(config: NodeConfig): Paths {
       get: {
         operationId: 'listKeys',
         summary: 'List keys',
-        description: 'Sorted by bytes. Where `next_cursor` is there, more follow.',
+        description: 'Keys are sorted bytewise. If the response has a `next_cursor`, more keys follow.',
         parameters: PAGING,
         responses: {
           200: json('The keys.', ['KeyPage', 'KeyDetailsPage'], {
             keys: ['notes/1', 'notes/2'],
             next_cursor: 'notes/2',
           }),
-          400: text('`limit` is no whole number above 0, or `details` neither `true` nor `false`.'),
+          400: text('`limit` is not a positive integer, or `details` is not `true` or `false`.'),
         },
       },
     },
     [WATCH_PATH]: {
       get: {
         operationId: 'watchKeys',
-        summary: 'Follow what happens to keys',
-        parameters: [optional('query', 'prefix', 'How the keys begin.'), ...POSITION],
+        summary: 'Stream changes to keys',
+        parameters: [optional('query', 'prefix', 'Only watch keys that start with this prefix.'), ...POSITION],
         responses: {
-          200: stream('A stream without an end.', 'KeyEvent', WATCHED),
-          400: text('A parameter is not understood.'),
+          200: stream('An open-ended stream of events.', 'KeyEvent', WATCHED),
+          400: text('Invalid parameter.'),
         },
       },
     },
