@@ -2,46 +2,46 @@ import { faultOf } from '../../gossip/error.js';
 import type { Clock, Log, Ports } from '../../gossip/ports/ports.js';
 import type { NodeEvent, NodeEventDraft } from './node-event.js';
 
-/** Most events that are kept for clients that reconnect to a stream. */
+/** Maximum number of events kept for clients that reconnect to a stream. */
 export const MAX_KEPT_EVENTS = 1024;
 
 export type NodeEventListener = (event: NodeEvent) => void;
 
 export interface SubscribeOptions {
-  /** Also delivers the kept events after the one with this id, before `subscribe` returns. 0 = all of them. */
+  /** Replays the retained events after this id before `subscribe` returns. 0 replays all of them. */
   readonly since?: number;
 }
 
-/** The events of a node. */
+/** Subscription API for a node's events. */
 export interface NodeEvents {
   /**
-   * Calls `listener` synchronously with each event from now on, in order. An error that it throws is logged and
+   * Calls `listener` synchronously for each new event, in order. If the listener throws, the error is logged and
    * otherwise ignored.
    *
-   * @returns a function that ends the subscription
+   * @returns a function that unsubscribes
    */
   subscribe(listener: NodeEventListener, options?: SubscribeOptions): () => void;
 }
 
-/** Numbers events, keeps the last `MAX_KEPT_EVENTS`, and passes each to the listeners. */
+/**
+ * Assigns ids to events and delivers them to subscribers. Keeps the last `MAX_KEPT_EVENTS` so that a client that
+ * reconnects can catch up.
+ */
 export class EventLog implements NodeEvents {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #kept: RecentEvents<NodeEvent>;
-  /**
-   * Bounded by the subscribers: the event streams share one listener, and the program that embeds this node has its
-   * own.
-   */
+  /** Stays small: all event streams share one listener, and the rest belong to the program that embeds the node. */
   readonly #listeners = new Set<NodeEventListener>();
 
-  /** The first id is the present time, so that ids keep rising when the process restarts. */
+  /** Ids start at the current time, so they keep increasing across restarts. */
   constructor(ports: Pick<Ports, 'clock' | 'log'>) {
     this.#clock = ports.clock;
     this.#log = ports.log;
     this.#kept = new RecentEvents(Math.floor(ports.clock.nowMs()), MAX_KEPT_EVENTS);
   }
 
-  /** The id of the last event. Before the first event, the id before the first. */
+  /** Id of the latest event. If there is none yet, one less than the first id. */
   get lastId(): number {
     return this.#kept.lastId;
   }
@@ -53,7 +53,7 @@ export class EventLog implements NodeEvents {
   }
 
   subscribe(listener: NodeEventListener, options: SubscribeOptions = {}): () => void {
-    // A wrapper, so that two subscriptions of one function can end separately.
+    // Wrap the listener so that two subscriptions of the same function can be cancelled separately.
     const subscription: NodeEventListener = (event) => listener(event);
     this.#listeners.add(subscription);
     if (options.since !== undefined)
@@ -61,7 +61,7 @@ export class EventLog implements NodeEvents {
     return () => void this.#listeners.delete(subscription);
   }
 
-  /** The kept events after the one with this id. An id from the future counts as a gap. */
+  /** Returns the retained events after `id`. An id that hasn't been issued yet counts as a gap. */
   after(id: number): Replay<NodeEvent> {
     return this.#kept.after(id);
   }
@@ -74,47 +74,47 @@ export class EventLog implements NodeEvents {
     try {
       listener(event);
     } catch (error) {
-      this.#log.error('a listener to events failed', { kind: event.kind, ...faultOf(error) });
+      this.#log.error('an event listener threw an error', { kind: event.kind, ...faultOf(error) });
     }
   }
 }
 
 /** The events that a reader missed. */
 export interface Replay<Event> {
-  /** The id after which `events` continue without a gap. */
+  /** `events` continues from this id without a gap. */
   readonly from: number;
-  /** Whether events between the position of the reader and `from` were lost, or may have been. */
+  /** True if events between the reader's position and `from` may have been lost. */
   readonly hasGap: boolean;
   readonly events: readonly Event[];
 }
 
-/** The last events of a sequence whose ids rise by one. Bounded by its capacity. */
+/** Keeps the most recent events of a sequence with consecutive ids, up to a fixed capacity. */
 export class RecentEvents<Event extends { readonly id: number }> {
   readonly #capacity: number;
-  /** A ring buffer. The event with id n is at index (n - first id) modulo its capacity. */
+  /** Ring buffer. Event n is at index (n - first id) modulo the capacity. */
   readonly #ring: Event[] = [];
   readonly #firstId: number;
   #lastId: number;
 
-  /** @param before the id before the first */
+  /** @param before one less than the first id */
   constructor(before: number, capacity: number) {
     this.#capacity = capacity;
     this.#lastId = before;
     this.#firstId = before + 1;
   }
 
-  /** The id of the last event. Before the first event, the id before the first. */
+  /** Id of the latest event. If there is none yet, one less than the first id. */
   get lastId(): number {
     return this.#lastId;
   }
 
-  /** Adds an event, whose id must be the one after `lastId`. */
+  /** The event's id must be `lastId + 1`. */
   add(event: Event): void {
     this.#lastId = event.id;
     this.#ring[this.#slot(event.id)] = event;
   }
 
-  /** The kept events after the one with this id. An id from the future counts as a gap. */
+  /** Returns the retained events after `id`. An id that hasn't been issued yet counts as a gap. */
   after(id: number): Replay<Event> {
     const oldestId = Math.max(this.#firstId, this.#lastId - this.#capacity + 1);
     const hasGap = id < oldestId - 1 || id > this.#lastId;

@@ -18,7 +18,7 @@ const RESTARTED = 'restarted';
 
 type Translation = (event: MemberEvent) => readonly NodeEventDraft[];
 
-/** The public events for each kind of change in the member table. */
+/** Maps each kind of member table change to its public events. */
 const TRANSLATIONS: Readonly<Record<MemberEventKind, Translation>> = {
   joined: translated('joined'),
   returned: (event) =>
@@ -26,21 +26,23 @@ const TRANSLATIONS: Readonly<Record<MemberEventKind, Translation>> = {
   restarted,
   moved: (event) => (isAnotherProcess(event) ? restarted : translated('moved', formerAddress))(event),
   suspected: translated('suspect', ({ member }) =>
-    member.failedProbes > 0 ? 'a probe failed' : 'on the word of others',
+    member.failedProbes > 0 ? 'a probe failed' : 'reported by other nodes',
   ),
   cleared: translated('cleared'),
   refuted: translated('cleared', () => 'refuted'),
   evicted: translated('evicted', ({ member }) => evictionCause(member)),
-  left: translated('left', ({ member }) => (member.saidGoodbye ? 'said goodbye' : 'its address is another node’s')),
+  left: translated('left', ({ member }) =>
+    member.saidGoodbye ? 'graceful shutdown' : 'another node took over its address',
+  ),
   removed: translated('removed'),
-  // These change nothing that is public.
+  // These changes are not visible to clients.
   verified: () => [],
   spoke: () => [],
   mentioned: () => [],
   mute: () => [],
 };
 
-/** A member in the form of events and snapshots. */
+/** Converts a member to the format used in events and snapshots. */
 export function eventMember(member: Member): EventMember {
   return {
     id: member.id,
@@ -52,7 +54,7 @@ export function eventMember(member: Member): EventMember {
   };
 }
 
-/** The public events for a change in the member table. There may be none. */
+/** Returns the public events, if any, for a change in the member table. */
 export function memberEvents(event: MemberEvent): readonly NodeEventDraft[] {
   return TRANSLATIONS[event.kind](event);
 }
@@ -77,7 +79,7 @@ function formerAddress({ previous }: MemberEvent): string | undefined {
   return previous && `was at ${formatHostPort(previous.address)}`;
 }
 
-/** Another process has taken the place of a member. The data of the former one is gone, as if it had left. */
+/** A new process has replaced the member. The old process's data is gone, so we report a leave and a join. */
 function restarted({ member, previous }: MemberEvent): readonly NodeEventDraft[] {
   const former: EventMember = { ...eventMember(previous ?? member), state: 'left' };
   return [
@@ -86,7 +88,7 @@ function restarted({ member, previous }: MemberEvent): readonly NodeEventDraft[]
   ];
 }
 
-/** Writes the events of the core rooms to `events`. */
+/** Subscribes to the tree, membership, recovery and tasks, and emits their changes to `events`. */
 export function observeCore({ clock, gossip, search, tree }: Core, events: EventLog): void {
   tree.substrate.subscribe(({ kind, child: { id, enclave }, cause }) => {
     events.emit({ kind: `child-${kind}`, child: { id, enclave }, cause });
@@ -114,12 +116,12 @@ export function observeCore({ clock, gossip, search, tree }: Core, events: Event
 
 const KINDS = { running: 'healing-started', done: 'healing-done', failed: 'healing-failed' } as const;
 
-/** Makes events of the tasks that start managers: one when a start begins, and one when it ends. */
+/** Turns tasks that start a manager into healing events: one when the task starts and one when it finishes. */
 export class HealingEvents {
   readonly #clock: Pick<ClusterClock, 'monotonicMs' | 'sinceMs'>;
   readonly #tasks: Pick<TaskBook, 'get'>;
   readonly #createdMs: number;
-  /** Ids of the starts whose beginning was told. Bounded by the tasks that are remembered. */
+  /** Ids of the tasks for which `healing-started` was emitted. Bounded by the size of the task book. */
   readonly #begun = new Set<string>();
 
   constructor(clock: Pick<ClusterClock, 'monotonicMs' | 'sinceMs'>, tasks: Pick<TaskBook, 'get'>) {
@@ -128,7 +130,7 @@ export class HealingEvents {
     this.#createdMs = clock.monotonicMs();
   }
 
-  /** The event for a task that is new or has changed; `undefined` where that is no news. */
+  /** Returns the event for a new or changed task, or `undefined` if there is nothing to report. */
   of(task: Task): NodeEventDraft | undefined {
     const place = startedPlace(task);
     if (place === undefined || this.#isHistory(task) || !this.#isNews(task)) return undefined;
@@ -137,13 +139,13 @@ export class HealingEvents {
     return { kind: KINDS[task.state], manager, by: task.by, ...(cause && task.state !== 'running' && { cause }) };
   }
 
-  /** A node that joins hears of the tasks of the last day. */
+  /** A joining node receives the last day's tasks. Anything that happened before this node started is not reported. */
   #isHistory({ state, beganMs, changedMs }: Task): boolean {
     const agoMs = this.#clock.sinceMs(state === 'running' ? beganMs : changedMs);
     return agoMs > this.#clock.monotonicMs() - this.#createdMs;
   }
 
-  /** Each step changes a task that is under way. */
+  /** A running task changes at every step, but only its start and its result are reported. */
   #isNews({ id, state }: Task): boolean {
     if (state !== 'running') {
       this.#begun.delete(id);

@@ -1,12 +1,12 @@
 import type { RecoveryOutcome } from '../../omega/seed-search.js';
 
-/** A member in an event: the fields of `/v1/topology`, and its state. */
+/** A member as it appears in events: the fields from `/v1/topology` plus its state. */
 export interface EventMember {
   readonly id: string;
   readonly address: string;
   readonly http_port: number;
   readonly enclave: string;
-  /** Absent for nodes of other implementations. */
+  /** Absent for older nodes. */
   readonly incarnation?: number | undefined;
   /** The state after the event: `alive`, `suspect`, `dead`, `left` or `removed`. */
   readonly state: string;
@@ -19,14 +19,14 @@ export interface EventParent {
   readonly http_port: number;
 }
 
-/** The place in a group of managers that a new one is started for. */
+/** The slot in a manager group for which a new manager is being started. */
 export interface EventManager {
   readonly group: string;
   /** `L1`, `L2` and so on. */
   readonly logical_id: string;
 }
 
-/** The fields of an event, by its subject. */
+/** Event fields, grouped by what the event is about. */
 interface Details {
   readonly member: { readonly member: EventMember; readonly cause?: string | undefined };
   readonly recovery: { readonly outcome: RecoveryOutcome };
@@ -34,31 +34,31 @@ interface Details {
   readonly parent: {
     readonly parent: EventParent;
     readonly cause: string;
-    /** How long this node had no parent, in milliseconds. Only if it has one again. */
+    /** How long this node was without a parent, in milliseconds. Only set on `attached` events. */
     readonly duration_ms?: number | undefined;
   };
   readonly start: {
     readonly manager: EventManager;
-    /** Id of the manager that starts it. */
+    /** Id of the manager that is starting the new one. */
     readonly by: string;
-    /** How it ended. */
+    /** Why the start succeeded or failed. */
     readonly cause?: string | undefined;
   };
   readonly node: object;
 }
 
 /**
- * The kinds of event, each with its subject. To add a kind, add a line here: filters, help and the client follow.
- * - `joined`: a member is new, or has come back after leaving.
- * - `returned`: a member has come back after it was evicted.
- * - `suspect`, `cleared`, `evicted`: a member fails probes; it answers again; it is considered dead.
- * - `left`, `removed`: a member left in order; an operator removed it.
- * - `moved`: a member has another address.
- * - `attached`, `detached`: this node, which cannot be dialled, has found a parent, or lost it.
- * - `child-attached`, `child-detached`: a node that cannot be dialled has attached to this one, or gone.
- * - `recovery-started`, `recovery-ended`: this node is alone and asks its seeds; it has stopped asking.
- * - `healing-started`, `healing-done`, `healing-failed`: a manager is being started for a place of its group; one holds
- *   it; none came.
+ * All event kinds and their subjects. To add a kind, add a line here; filters, help texts and the client pick it up.
+ * - `joined`: a member is new, or came back after leaving.
+ * - `returned`: a member came back after being evicted.
+ * - `suspect`, `cleared`, `evicted`: a member is failing probes, is responding again, or was declared dead.
+ * - `left`, `removed`: a member left gracefully, or an operator removed it.
+ * - `moved`: a member's address changed.
+ * - `attached`, `detached`: this node, which accepts no inbound connections, found or lost a parent.
+ * - `child-attached`, `child-detached`: a child attached to this node, or detached from it.
+ * - `recovery-started`, `recovery-ended`: this node is alone and started or stopped contacting its seeds.
+ * - `healing-started`, `healing-done`, `healing-failed`: a manager is being started for a slot, filled it, or never
+ *   came up.
  */
 export const NODE_EVENTS = {
   joined: 'member',
@@ -89,15 +89,15 @@ type DetailsOf<Kind extends NodeEventKind> = Details[(typeof NODE_EVENTS)[Kind]]
 /** An event without its id and time. */
 export type NodeEventDraft = { [Kind in NodeEventKind]: { readonly kind: Kind } & DetailsOf<Kind> }[NodeEventKind];
 
-/** An event as this node saw it. It has the same fields in JSON and on the wire. */
+/** An event observed by this node. The fields are the same in JSON and on the wire. */
 export type NodeEvent = {
-  /** Rises by one with each event, and continues to rise after a restart. */
+  /** Increases by one with each event, and keeps increasing across restarts. */
   readonly id: number;
-  /** ISO 8601, by the clock of this node. */
+  /** ISO 8601 timestamp from this node's clock. */
   readonly at: string;
 } & NodeEventDraft;
 
-/** The first event of a stream: the live members at this moment. Replayed events are already included in it. */
+/** The first event of a stream, listing the live members. The list already reflects any replayed events that follow. */
 export interface HelloEvent {
   /** The stream continues after this id. */
   readonly id: number;
@@ -107,7 +107,9 @@ export interface HelloEvent {
   readonly members: readonly EventMember[];
 }
 
-/** The events between `after` and `id` are lost: they are no longer kept, or another process saw them. */
+/**
+ * Reports that the events between `after` and `id` are lost, because they were dropped or belong to another process.
+ */
 export interface GapEvent {
   readonly id: number;
   readonly at: string;

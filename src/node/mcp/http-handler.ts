@@ -6,18 +6,18 @@ import type { Log } from '../../gossip/ports/ports.js';
 import { reasonOf } from '../text.js';
 import { createMcpServer } from './server.js';
 
-/** Answers one request to the MCP server, as its transport "Streamable HTTP" has it. */
+/** Handles MCP requests over the Streamable HTTP transport. */
 export interface McpHttp {
-  /** @param message what the body says, where there is one */
+  /** @param message the parsed request body, if any */
   answer(req: IncomingMessage, res: ServerResponse, message: unknown, token: string | undefined): Promise<void>;
-  /** Ends the streams that have no end of their own. */
+  /** Closes streams that would otherwise stay open forever. */
   close(): Promise<void>;
 }
 
 /**
- * The same tools for clients of every version of the protocol. Nothing is kept from one request to the next.
+ * Creates a stateless handler that offers the same tools for every protocol version.
  *
- * @param refusalOf why who shows this token may not read, or write
+ * @param refusalOf returns why a token may not read or write, or `undefined` if it may
  */
 export function createMcpHttp(
   notes: Repram,
@@ -27,9 +27,10 @@ export function createMcpHttp(
   const handler = createMcpHandler(
     ({ authInfo }) => createMcpServer({ notes, refusalOf: (isReadOnly) => refusalOf(authInfo?.token, isReadOnly) }),
     {
-      // Proxies end what is silent for a minute, and a call may wait for five. A stream shows that it goes on.
+      // Proxies close connections that are idle for a minute, but a call can wait for five. Streaming keeps the
+      // connection alive.
       responseMode: 'sse',
-      onerror: (error) => log.debug('an MCP request failed', { reason: reasonOf(error) }),
+      onerror: (error) => log.debug('MCP request failed', { reason: reasonOf(error) }),
       logger: {},
     },
   );

@@ -1,18 +1,18 @@
-/** Most bytes of a value in one answer: a model reads all of it, some 8000 tokens of text. */
+/** Maximum bytes of a value per tool result. The model reads all of it, and this is about 8000 tokens of text. */
 export const PART_BYTES: number = 32 * 1024;
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 interface Part {
   readonly data?: string;
-  /** In the place of `data` where the value is no text. */
+  /** Replaces `data` if the value is not valid UTF-8. */
   readonly data_base64?: string;
   readonly size?: number;
-  /** Where the rest begins. */
+  /** Byte offset of the next part. */
   readonly next_offset?: number;
 }
 
-/** The part of a value that begins at `from`, in bytes. A character is never cut. */
+/** Returns the part of a value that starts at byte offset `from`. Never splits a character. */
 export function partOf(bytes: Uint8Array, from: number): Part {
   const isText = isUtf8(bytes);
   const startOf = (at: number): number => (isText ? startOfCharacter(bytes, at) : at);
@@ -26,7 +26,7 @@ export function partOf(bytes: Uint8Array, from: number): Part {
   };
 }
 
-/** The beginning of the character that the byte at `at` belongs to: all but its first byte are 10xxxxxx (RFC 3629). */
+/** Finds the first byte of the character that contains byte `at`. Continuation bytes match 10xxxxxx (RFC 3629). */
 function startOfCharacter(bytes: Uint8Array, at: number): number {
   let start = at;
   while (start < bytes.length && start > 0 && ((bytes[start] as number) & 0xc0) === 0x80) start--;

@@ -12,30 +12,31 @@ import { VERSION } from '../version.js';
 import { TOOLS, type Tool, type ToolAnswer } from './tools.js';
 
 const INSTRUCTIONS =
-  'Notes that agents leave for each other under keys. Each is deleted when its lifetime ends. ' +
-  'Agree on a key with whoever is to read a note, or list keys by a prefix.';
+  'A shared key-value store in which agents leave notes for each other. Each note is deleted when its TTL expires. ' +
+  'Agree on a key with the agent that will read the note, or list keys by prefix.';
 
-/** Clients give up a call after a minute or so, unless they hear of it. In milliseconds. */
+/** Interval between progress notifications. Without them, clients time out after about a minute. */
 const PROGRESS_MS = 15_000;
 
-/** Where the notes are that the tools are for. */
+/** The store that the tools operate on. */
 export interface NotesAccess {
-  /** Calls wait for it, and nothing else does. */
+  /** Only tool calls wait for this promise. Other requests are answered right away. */
   readonly notes: Repram | Promise<Repram>;
-  /** Calls that read wait for it, too: by then the notes of others are there. */
+  /** Resolves when the notes from other nodes have arrived. Read-only tools also wait for this. */
   readonly complete?: Promise<void> | undefined;
-  /** Why the caller may not use a tool; `undefined` where it may. */
+  /** Returns why the caller may not use a tool, or `undefined` if it may. */
   readonly refusalOf?: (isReadOnly: boolean) => string | undefined;
 }
 
-/** An MCP server with the tools, still without a transport. */
+/** Creates an MCP server with all tools. The caller connects it to a transport. */
 export function createMcpServer({ notes, complete, refusalOf }: NotesAccess): Server {
   const server = new Server(
     { name: 'repram', version: VERSION },
     {
       capabilities: { tools: {} },
       instructions: INSTRUCTIONS,
-      // For what a user types into a form, and there is none. The default would be half of this program.
+      // The validator is only used for form input, which we never request. The default one would make up half of the
+      // bundle.
       jsonSchemaValidator: { getValidator: () => () => ({ valid: false, data: undefined, errorMessage: '' }) },
     },
   );
@@ -44,7 +45,10 @@ export function createMcpServer({ notes, complete, refusalOf }: NotesAccess): Se
     const tool = Object.hasOwn(TOOLS, params.name) ? TOOLS[params.name] : undefined;
     if (tool === undefined) {
       const names = Object.keys(TOOLS).join(', ');
-      throw new ProtocolError(ProtocolErrorCode.InvalidParams, `unknown tool ${params.name}; there are ${names}`);
+      throw new ProtocolError(
+        ProtocolErrorCode.InvalidParams,
+        `unknown tool ${params.name}; available tools: ${names}`,
+      );
     }
     const progressToken = mcpReq._meta?.progressToken;
     const startMs = performance.now();
@@ -70,7 +74,7 @@ export function createMcpServer({ notes, complete, refusalOf }: NotesAccess): Se
 }
 
 function infoOf([name, { description, schema, isReadOnly }]: [string, Tool]): ToolInfo {
-  // Some models refuse a schema that names its draft.
+  // Some models reject a schema that contains `$schema`.
   const { $schema: _, ...inputSchema } = z.toJSONSchema(schema, { io: 'input' });
   return {
     name,
@@ -80,7 +84,7 @@ function infoOf([name, { description, schema, isReadOnly }]: [string, Tool]): To
   };
 }
 
-/** Models write `null` for what they leave out. */
+/** Drops `null` arguments, which models send for the options they mean to omit. */
 function givenOf(args: Readonly<Record<string, unknown>> = {}): Readonly<Record<string, unknown>> {
   return Object.fromEntries(Object.entries(args).filter(([, value]) => value !== null));
 }

@@ -20,23 +20,22 @@ import { accept, type Parsed, refuse as refused } from '../text.js';
 import type { Call, CallAnswer } from './frames.js';
 import type { Rights, Session } from './session-server.js';
 
-/** Longest token that a session takes, in bytes. */
 const MAX_TOKEN_BYTES = 4096;
 
-/** The id of an event, or nothing, and a prefix. */
+/** The body of a watch call: an optional event id, a newline and a prefix. */
 const WATCH_QUERY = /^(\d{0,15})\n(.*)$/s;
 
 export interface CallParts {
   readonly core: Pick<Core, 'store' | 'gossip' | 'serving'>;
   readonly admission: Pick<RequestAdmission, 'admitCall' | 'retryAfterSeconds'>;
   readonly access: Pick<ClientAccess, 'refusalOf' | 'revision'>;
-  /** The writes of clients in progress, by whatever way they came. */
+  /** Client writes in progress, over both HTTP and sessions. */
   readonly writes: Pick<InFlight, 'begin' | 'end'>;
   readonly waits: Pick<Waits, 'refusalOf' | 'hold'>;
   readonly watch: Pick<WatchRoutes, 'poll'>;
 }
 
-/** Reads and writes values as `/v1/data` does, and refuses the same. */
+/** Executes the calls of client sessions. Reads and writes behave like `/v1/data`, with the same checks and errors. */
 export class SessionCalls {
   readonly #log: Log;
   readonly #parts: CallParts;
@@ -46,11 +45,11 @@ export class SessionCalls {
   constructor({ log, metrics }: { readonly log: Log; readonly metrics: Metrics }, parts: CallParts) {
     this.#log = log;
     this.#parts = parts;
-    this.#made = metrics.counter('repram_session_calls_total', 'Calls of clients over sessions.');
+    this.#made = metrics.counter('repram_session_calls_total', 'Client calls received over sessions.');
     this.#malformed = countMalformed(metrics);
   }
 
-  /** An error in one call fails that call, and not the process. */
+  /** Catches errors, so that they fail the call instead of crashing the process. */
   make(session: Session, call: Call): void {
     if (call.operation === OPERATIONS.TOKEN) return this.#takeToken(session, call.body);
     this.#made.inc();
@@ -70,17 +69,17 @@ export class SessionCalls {
 
   #failed(call: Call, error: unknown): CallAnswer {
     const [operation] = Object.entries(OPERATIONS).find(([, code]) => code === call.operation) ?? [];
-    this.#log.error('a call failed', { operation, key: call.key, ...faultOf(error) });
+    this.#log.error('session call failed with an internal error', { operation, key: call.key, ...faultOf(error) });
     return refuse(call, 500, 'Internal error');
   }
 
   #takeToken(session: Session, body: Buffer): void {
-    if (body.length > MAX_TOKEN_BYTES) return session.refuse('no token is so long');
+    if (body.length > MAX_TOKEN_BYTES) return session.refuse('token too long');
     session.token = body.toString('latin1');
     session.rights = undefined;
   }
 
-  /** In the order in which requests for values are refused. */
+  /** Runs the checks in the same order as for HTTP data requests. */
   #refusalOf(session: Session, call: Call): CallAnswer | undefined {
     const { admission, core } = this.#parts;
     const departure = this.#departureOf(call);
@@ -97,7 +96,7 @@ export class SessionCalls {
     return refuse(call, 400, fault);
   }
 
-  /** The answer of a node that clients are to leave. */
+  /** Returns the response that sends clients elsewhere if this node was replaced, is draining or was removed. */
   #departureOf(call: Call): CallAnswer | undefined {
     switch (this.#parts.core.serving.refusal) {
       case 'moved':
@@ -123,7 +122,8 @@ export class SessionCalls {
   #write(session: Session, call: Call): void {
     const { id, key, body, ttlSeconds } = call;
     const { core, writes } = this.#parts;
-    // A part would keep the whole message, which may be many times as long, until there is a quorum.
+    // Copy a small value. As a slice, it would keep the much larger message in memory until the write reaches its
+    // quorum.
     const value = 2 * body.length < body.buffer.byteLength ? Buffer.from(body) : body;
     const end = (answer: CallAnswer): void => {
       session.end(answer);
@@ -141,7 +141,7 @@ export class SessionCalls {
     }
   }
 
-  /** Writes or deletes a value under a condition. */
+  /** Handles a conditional write or a delete. */
   #change(session: Session, call: Call): void {
     const { writes } = this.#parts;
     const change = changeIn(call);
@@ -171,7 +171,7 @@ export class SessionCalls {
     }
   }
 
-  /** As `?wait=` does. */
+  /** The session equivalent of `?wait=`. */
   #wait(session: Session, call: Call): void {
     const { core, waits } = this.#parts;
     const { address } = session;
@@ -184,7 +184,7 @@ export class SessionCalls {
     this.#hold(session, call, (ms, onGone) => waits.hold({ key, address, isReady }, ms, onGone).then(answer));
   }
 
-  /** As `/v1/watch` does, but with one answer, after which the client asks again. */
+  /** The session equivalent of `/v1/watch`. It responds once, and then the client polls again. */
   #watch(session: Session, call: Call): void {
     const { id, body } = call;
     const [, since, prefix] = WATCH_QUERY.exec(body.toString()) ?? [];
@@ -193,12 +193,14 @@ export class SessionCalls {
     this.#hold(session, call, async (ms, onGone) => {
       const events = await this.#parts.watch.poll(prefix, position, ms, onGone);
       return events === undefined
-        ? refuse(call, 503, 'Too many readers of changed keys', 10)
+        ? refuse(call, 503, 'Too many subscribers to key changes', 10)
         : { id, status: 200, body: events };
     });
   }
 
-  /** Answers a call once `wait` has an answer, unless the client may not have it any more by then. */
+  /**
+   * Responds when `wait` resolves. Checks access again first, because the token may have been revoked in the meantime.
+   */
   #hold(session: Session, call: Call, wait: (ms: number, onGone: OnGone) => Promise<CallAnswer>): void {
     let end: (() => void) | undefined;
     session.begin();
@@ -232,7 +234,7 @@ export class SessionCalls {
   }
 }
 
-/** What changes a value under a condition, and all that needs the right to write. */
+/** Operations handled by `#change`. `WRITES` lists all operations that need write access. */
 const CHANGES: ReadonlySet<number> = new Set([OPERATIONS.CHANGE, OPERATIONS.DELETE]);
 const WRITES: ReadonlySet<number> = new Set([OPERATIONS.PUT, ...CHANGES]);
 
@@ -241,12 +243,12 @@ type OnGone = (end: () => void) => void;
 function refusalOfForm({ operation, key }: Call): string | undefined {
   if (operation > OPERATIONS.DELETE) return 'Unknown operation';
   if (operation === OPERATIONS.WATCH || key !== undefined) return undefined;
-  return `Invalid key: it must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`;
+  return `Invalid key: must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`;
 }
 
 interface Change {
   readonly condition: Condition;
-  /** `undefined` where it is to be deleted. */
+  /** `undefined` for a delete. */
   readonly value?: Uint8Array | undefined;
 }
 
@@ -254,8 +256,8 @@ const LINE_FEED = 10;
 
 function changeIn({ operation, body }: Call): Parsed<Change> {
   const end = operation === OPERATIONS.DELETE ? body.length : body.indexOf(LINE_FEED);
-  if (end < 0) return refused('Invalid condition: a line feed has to follow it');
-  // A part of the message would keep all of it.
+  if (end < 0) return refused('Invalid condition: must be followed by a line feed');
+  // Copy the value, because a slice would keep the whole message in memory.
   const value = operation === OPERATIONS.DELETE ? undefined : Buffer.from(body.subarray(end + 1));
   const text = body.toString('latin1', 0, end);
   if (text === '' && value === undefined) return accept({ condition: {} });
@@ -270,7 +272,7 @@ function changeAnswer({ id }: Call, outcome: ChangeOutcome): CallAnswer {
   return { ...refuse({ id }, status, text, status === 503 ? 1 : 0), present };
 }
 
-/** The tag of the value that a reader has. */
+/** Returns the ETag of the value that the client already has, if it sent one. */
 function knownBy({ body }: Call): string | undefined {
   return body.length > 0 ? body.toString('latin1') : undefined;
 }

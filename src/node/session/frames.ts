@@ -6,20 +6,20 @@ import { isKey } from '../../gossip/wire/fields.js';
 import { entityTag, remainingSeconds } from '../store/entry-facts.js';
 import { MAX_HEAD_BYTES, writeFrameHead } from '../wire/websocket-frame.js';
 
-/** One call of a client. */
+/** A decoded client call. */
 export interface Call {
   readonly id: number;
-  /** One of `OPERATIONS`, or a number that this version does not know. */
+  /** One of `OPERATIONS`, or an unknown code. */
   readonly operation: number;
   readonly isQuorum: boolean;
-  /** `undefined` if it is no key. */
+  /** `undefined` if the key is invalid. */
   readonly key: string | undefined;
   readonly ttlSeconds: number;
-  /** Shares the memory of the message. */
+  /** A view into the message, not a copy. */
   readonly body: Buffer;
 }
 
-/** Reads the calls of a message one by one, so that the rest can wait. */
+/** Decodes the calls in a message one at a time, so that the session can pause partway through. */
 export class CallReader {
   readonly #message: Buffer;
   #at = 0;
@@ -32,7 +32,7 @@ export class CallReader {
     return this.#at >= this.#message.length;
   }
 
-  /** `undefined` if there is no whole call. */
+  /** Returns `undefined` if the message doesn't contain another complete call. */
   next(): Call | undefined {
     const [message, at] = [this.#message, this.#at];
     const keyAt = at + CALL.headBytes;
@@ -56,32 +56,31 @@ const REPLACEMENT = '\ufffd';
 
 function keyIn(message: Buffer, start: number, end: number): string | undefined {
   const key = message.toString('utf8', start, end);
-  // It stands for what is no UTF-8, and may be in the text itself.
+  // U+FFFD may mean invalid UTF-8, but a valid key can also contain it.
   if (key.includes(REPLACEMENT) && !isUtf8(message.subarray(start, end))) return undefined;
   return isKey(key) ? key : undefined;
 }
 
-/** An answer to a call. */
 export interface CallAnswer {
   readonly id: number;
   readonly status: number;
   /** The value that was read or written. */
   readonly entry?: Entry | undefined;
-  /** What a condition did not hold for. */
+  /** The current value, if a condition failed. */
   readonly present?: PresentValue | undefined;
-  /** The value itself, the number of a write under a condition, or the words of a refusal. */
+  /** The value, the fencing number of a conditional write, or an error message. */
   readonly body?: Uint8Array | undefined;
-  /** For a refusal: when to ask again, in seconds. */
+  /** For errors, the number of seconds to wait before retrying. */
   readonly retryAfter?: number | undefined;
 }
 
-/** When the answers are encoded. */
+/** The clock used for the timestamps and remaining TTLs in responses. */
 export interface EncodingClock {
   nowMs(): number;
   wallAt(ms: number): number;
 }
 
-/** Encodes answers as one WebSocket message, with its head, so that it takes one write. */
+/** Encodes responses as one WebSocket message, including the frame header, so that a single write sends it. */
 export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClock): Buffer {
   const nowMs = clock.nowMs();
   const setMs = clock.wallAt(nowMs) - nowMs;
@@ -112,7 +111,7 @@ export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClo
   return frame.subarray(start);
 }
 
-/** @param setMs what the wall clock shows above the time of the node */
+/** @param setMs offset of the wall clock from the node's clock */
 function writeFacts(
   frame: Buffer,
   at: number,

@@ -9,17 +9,19 @@ import { type Opened, WebSocketEndpoint } from '../transport/websocket-endpoint.
 import { type CallParts, SessionCalls } from './calls.js';
 import { type Call, type CallAnswer, CallReader, type EncodingClock, encodeAnswers } from './frames.js';
 
-/** Most calls of a session that are under way. The next ones are read once some of them are answered. */
+/** Maximum number of calls in progress per session. Further calls are read as earlier ones finish. */
 export const MAX_CALLS = 1024;
 
-/** With so many bytes of answers that are not sent yet, a session reads no further call. The last answer may exceed it. */
+/**
+ * A session stops reading calls once this many response bytes are unsent. The last response may overshoot the limit.
+ */
 export const MAX_UNREAD_BYTES: number = 128 * 1024;
 
 /** Close codes (RFC 6455 section 7.4.1). */
 const GOING_AWAY = 1001;
 const POLICY = 1008;
 
-/** Why the client may not read or write; `undefined` where it may. They hold for one revision of the tokens of the node. */
+/** Cached access checks, valid for one revision of the node's tokens. `undefined` means that access is allowed. */
 export interface Rights {
   readonly revision: number;
   readonly read: AccessRefusal | undefined;
@@ -27,25 +29,28 @@ export interface Rights {
 }
 
 /**
- * A connection on which a client makes many calls at a time. They begin in their order and are answered as they end: all that
- * ended in one turn of the event loop in one message. Where too much is under way or unread, it reads no further, so that the
- * client has to wait.
+ * A WebSocket over which a client makes many concurrent calls. Calls start in order and are answered as they finish.
+ * Responses from the same event loop turn are batched into one message. If too many calls are in progress or too much
+ * is unread, the session stops reading to apply backpressure.
  */
 export class Session {
-  /** Of the client, by which its calls are counted. */
+  /** The client's address, used for rate limiting. */
   readonly address: string;
-  /** The last one that the client has shown. */
+  /** The latest token that the client sent. */
   token: string | undefined;
-  /** What the token allows, as far as it was looked up. */
+  /** What the token allows. Looked up lazily. */
   rights: Rights | undefined;
-  /** When the last message came, in milliseconds of monotonic time. */
+  /** When the last message arrived, in monotonic milliseconds. */
   usedMs: number = performance.now();
-  /** What to do for calls under way when the client is gone. Bounded by `MAX_CALLS`. */
+  /** Callbacks that cancel pending calls when the client disconnects. Bounded by `MAX_CALLS`. */
   readonly onGone: Set<() => void> = new Set();
   readonly #ws: WebSocket;
   readonly #socket: Socket;
   readonly #owner: SessionServer;
-  /** What has come and is not read to its end. Bounded by what the socket gives at a time: it is paused meanwhile. */
+  /**
+   * Messages that still contain unread calls. Bounded by one socket read, because the socket is paused until they are
+   * processed.
+   */
   readonly #messages: CallReader[] = [];
   /** Bounded by `MAX_CALLS` and `MAX_UNREAD_BYTES`. */
   #answers: CallAnswer[] = [];
@@ -66,12 +71,12 @@ export class Session {
     this.#read();
   }
 
-  /** Whether its client needs it: one that waits for an answer says nothing meanwhile. */
+  /** True while calls are in progress. A client that is waiting for a response sends nothing, but it isn't idle. */
   get isUsed(): boolean {
     return this.#underWay > 0;
   }
 
-  /** Counts a call that is answered later, by `end`. */
+  /** Registers a call that `end` will answer later. */
   begin(): void {
     this.#underWay++;
   }
@@ -87,22 +92,22 @@ export class Session {
     this.#answerBytes += answer.body?.byteLength ?? 0;
   }
 
-  /** Sends the answers that are there. */
+  /** Sends the queued responses. */
   flush(clock: EncodingClock): void {
     const answers = this.#answers;
     this.#answers = [];
     this.#answerBytes = 0;
-    // The library would write the head of the frame apart.
+    // Write to the socket directly, because `ws` would write the frame header separately.
     if (this.#ws.readyState === this.#ws.OPEN) this.#socket.write(encodeAnswers(answers, clock));
     this.#read();
   }
 
-  /** Closes the session if nothing is under way. */
+  /** Closes the session if no calls or responses are pending. */
   leave(): void {
     if (this.#underWay === 0 && this.#answers.length === 0) this.#ws.close(GOING_AWAY);
   }
 
-  /** Ends the session with a client that breaks the rules. What it has sent besides is not read. */
+  /** Closes the session after a protocol violation, and discards any calls that haven't been read. */
   refuse(reason: string): void {
     this.#owner.refused();
     this.#ws.removeAllListeners('message');
@@ -110,7 +115,7 @@ export class Session {
     this.#ws.close(POLICY, reason);
   }
 
-  /** Bytes of answers that the system has not taken yet. */
+  /** Response bytes that the kernel hasn't accepted yet. */
   get unreadBytes(): number {
     return this.#socket.writableLength;
   }
@@ -123,7 +128,7 @@ export class Session {
     return this.#underWay < MAX_CALLS && this.#answerBytes + this.unreadBytes < MAX_UNREAD_BYTES;
   }
 
-  /** Makes the calls that have come, as far as there is capacity. */
+  /** Starts queued calls while there is capacity. */
   #read(): void {
     if (this.#messages.length === 0) return;
     for (let [message] = this.#messages; message !== undefined && this.#hasCapacity; [message] = this.#messages) {
@@ -137,21 +142,23 @@ export class Session {
   }
 }
 
-/** Most sessions at a time. Other clients have HTTP, so that who takes them all only costs others time. */
+/**
+ * Maximum number of open sessions. Further clients fall back to HTTP, so using up all sessions only slows them down.
+ */
 const MAX_SESSIONS = 512;
 
-/** Most bytes of answers that all sessions together may leave unread. Above it, the one with most of them ends. */
+/** Maximum unread response bytes across all sessions. Above this, the session with the largest backlog is closed. */
 const MAX_ALL_UNREAD_BYTES: number = 64 * 1024 * 1024;
 
-/** A session without a call for this long may be closed to make room for another, in milliseconds. */
+/** A session with no calls for this many milliseconds may be closed to make room for a new one. */
 export const UNUSED_MS = 10_000;
 
-/** A session without any traffic for this long is cut, in milliseconds. Clients close an unused one sooner. */
+/** A session with no traffic for this many milliseconds is closed. Clients close their idle sessions sooner. */
 const IDLE_TIMEOUT_MS = 75_000;
 
 /**
- * An incomplete message keeps all its chunks in memory, and small chunks cost more than their bytes. Some browsers divide
- * messages. The library's types lack some of these options.
+ * Fragments and chunks are limited because an incomplete message keeps them all in memory, and small chunks have a high
+ * overhead. Some browsers do fragment messages. The `ws` type definitions lack some of these options.
  */
 const OPTIONS = {
   maxPayload: MAX_MESSAGE_BYTES,
@@ -167,7 +174,10 @@ interface SessionPorts {
   readonly metrics: Metrics;
 }
 
-/** Serves the WebSockets on which clients make many calls at a time, on the node's own port. */
+/**
+ * Accepts client sessions on the node's HTTP port and limits their number and memory use. It passes calls to
+ * `SessionCalls` and flushes the responses once per event loop turn.
+ */
 export class SessionServer extends WebSocketEndpoint {
   readonly #clock: EncodingClock;
   readonly #calls: SessionCalls;
@@ -177,7 +187,7 @@ export class SessionServer extends WebSocketEndpoint {
   readonly #displaced: Counter;
   /** Bounded by `MAX_SESSIONS`. */
   readonly #open = new Map<WebSocket, Session>();
-  /** Those with answers to send. */
+  /** Sessions that have responses to send. */
   #answered: Session[] = [];
 
   constructor(
@@ -187,39 +197,42 @@ export class SessionServer extends WebSocketEndpoint {
   ) {
     const limit = { refusalOfUpgrade: (req: IncomingMessage) => parts.admission.refusalOfSession(req) };
     super(SESSION_PATH, OPTIONS, limit, {
-      accepted: metrics.counter('repram_sessions_accepted_total', 'Sessions of clients accepted.'),
-      refused: metrics.counter('repram_sessions_refused_total', 'Handshakes for such sessions refused.'),
+      accepted: metrics.counter('repram_sessions_accepted_total', 'Client sessions accepted.'),
+      refused: metrics.counter('repram_sessions_refused_total', 'Client session handshakes rejected.'),
     });
     this.#clock = clock;
     this.#calls = new SessionCalls({ log, metrics }, parts);
     this.#parts = parts;
     this.#trustProxy = options.trustProxy;
-    this.#faults = metrics.counter('repram_session_faults_total', 'Sessions ended: the client broke the rules.');
+    this.#faults = metrics.counter(
+      'repram_session_faults_total',
+      'Sessions closed because of a protocol violation by the client.',
+    );
     this.#displaced = metrics.counter(
       'repram_sessions_displaced_total',
-      'Sessions cut off: their clients read no answers, and others needed the memory.',
+      'Sessions closed to free the memory of unread responses.',
     );
     parts.core.serving.removals.subscribe(() => this.leave());
-    metrics.gauge('repram_sessions_open', 'Open sessions of clients.', () => this.#open.size);
+    metrics.gauge('repram_sessions_open', 'Open client sessions.', () => this.#open.size);
   }
 
-  /** Clients are to go elsewhere: closes every session, those with calls under way once these are answered. */
+  /** Closes each session once its pending calls are answered, so that clients move to another node. */
   leave(): void {
     for (const session of this.#open.values()) session.leave();
   }
 
-  /** Makes a call, and answers it: at once, or later after `begin`. */
+  /** Executes a call. It is either answered immediately, or registered with `Session.begin` and answered later. */
   make(session: Session, call: Call): void {
     this.#calls.make(session, call);
   }
 
-  /** The session has answers. It is flushed at the end of this turn of the event loop. */
+  /** Schedules the session to be flushed at the end of this event loop turn. */
   answered(session: Session): void {
     this.#answered.push(session);
     if (this.#answered.length === 1) setImmediate(this.#flush);
   }
 
-  /** The client of a session broke the rules. */
+  /** Counts a protocol violation. */
   refused(): void {
     this.#faults.inc();
   }
@@ -234,7 +247,10 @@ export class SessionServer extends WebSocketEndpoint {
     }
   };
 
-  /** Plain reads wait for what was answered before. Those from a quorum are under way, and may all come at once. */
+  /**
+   * Enforces `MAX_ALL_UNREAD_BYTES`. Backpressure limits local reads, but quorum reads that are already in progress can
+   * all finish at once.
+   */
   #limitUnread(): void {
     let all = 0;
     let most: Session | undefined;
@@ -268,7 +284,7 @@ export class SessionServer extends WebSocketEndpoint {
     });
     ws.on('message', (data, isBinary) => {
       if (isBinary) session.receive(data as Buffer);
-      else session.refuse('a message is binary');
+      else session.refuse('messages must be binary');
     });
   }
 
@@ -279,7 +295,7 @@ export class SessionServer extends WebSocketEndpoint {
     unused.terminate();
   }
 
-  /** The session to close if there is no room for another: the one that has been without a call for longest. */
+  /** The longest-idle session, which is closed if a new session needs room. */
   get #unused(): WebSocket | undefined {
     let oldest: WebSocket | undefined;
     let oldestMs = performance.now() - UNUSED_MS;
