@@ -1,4 +1,4 @@
-/** Where a node's HTTP server can be dialled. `host` is a name, an IPv4 or an IPv6 address, never bracketed. */
+/** The address of a node's HTTP server. `host` is a host name or an IP address, without brackets. */
 export interface HostPort {
   readonly host: string;
   readonly port: number;
@@ -11,12 +11,11 @@ const NUMERIC_LABEL = /(^|\.)(\d+|0x[\da-f]*)\.?$/i;
 const IPV6_GROUP = /^[\da-f]{1,4}$/i;
 const PORT = /^[1-9]\d{0,4}$/;
 
-/** Whether `port` is a TCP port that can be dialled. */
 export function isPort(port: unknown): port is number {
   return Number.isInteger(port) && (port as number) >= 1 && (port as number) <= 65_535;
 }
 
-/** Whether `text` is an IPv6 address as RFC 4291 section 2.2 writes it: without brackets and without a zone. */
+/** Checks for an IPv6 address in the text form of RFC 4291 section 2.2, without brackets or a zone. */
 function isIpv6(text: string): boolean {
   const halves = text.split('::');
   if (halves.length > 2 || text.length > 45) return false;
@@ -30,8 +29,8 @@ function isIpv6(text: string): boolean {
 }
 
 /**
- * The host as it is stored and compared: brackets removed, lower case. `undefined` where `text` is neither a host name
- * (RFC 1123, underscores allowed) nor an IP address.
+ * Returns the form in which hosts are stored and compared: lower case, without brackets. Returns `undefined` if `text`
+ * is neither a host name (RFC 1123, plus underscores) nor an IP address.
  */
 export function normaliseHost(text: string): string | undefined {
   if (text.length === 0 || text.length > MAX_HOST_LENGTH) return undefined;
@@ -42,12 +41,15 @@ export function normaliseHost(text: string): string | undefined {
   return HOST_NAME.test(host) && !NUMERIC_LABEL.test(host) ? host : undefined;
 }
 
-/** `host:port`, with IPv6 addresses bracketed (RFC 3986 section 3.2.2). */
+/** Formats `host:port`, with brackets around an IPv6 address (RFC 3986 section 3.2.2). */
 export function formatHostPort(address: HostPort): string {
   return address.host.includes(':') ? `[${address.host}]:${address.port}` : `${address.host}:${address.port}`;
 }
 
-/** Reads `host:port` or `[ipv6]:port`; `undefined` where it is neither. A bare IPv6 address needs brackets. */
+/**
+ * Parses `host:port` or `[ipv6]:port`. Returns `undefined` for anything else, including an IPv6 address without
+ * brackets.
+ */
 export function parseHostPort(text: string): HostPort | undefined {
   const colon = text.lastIndexOf(':');
   if (colon <= 0) return undefined;
@@ -58,23 +60,23 @@ export function parseHostPort(text: string): HostPort | undefined {
   return host !== undefined && isPort(port) ? { host, port } : undefined;
 }
 
-/** Whether two addresses name the same host and port, by spelling. */
+/** Compares the addresses literally, without resolving host names. */
 export function sameHostPort(a: HostPort, b: HostPort): boolean {
   return a.port === b.port && a.host === b.host;
 }
 
-/** Each address once, at its first position. */
+/** Removes duplicates, keeping the first position of each address. */
 export function distinctHostPorts(addresses: readonly Seed[]): readonly Seed[] {
   return [...new Map(addresses.map((address) => [formatSeed(address), address])).values()];
 }
 
 /** An address at which a node looks for its cluster. */
 export interface Seed extends HostPort {
-  /** Set if `host` is a name with several addresses: the one to connect to. TLS still checks the name. */
+  /** The IP address to connect to, if `host` resolves to several. TLS still verifies the host name. */
   readonly ip?: string;
 }
 
-/** @param host as `normaliseHost` returns it */
+/** @param host a host returned by `normaliseHost` */
 export function isIp(host: string): boolean {
   return host.includes(':') || IPV4.test(host);
 }

@@ -3,55 +3,55 @@ import type { Sent } from './replication/requests.js';
 import { compareReadings, type Reading, readingAfter, type Version } from './version.js';
 
 /**
- * The latest time of the cluster, the first millisecond of the year 9000. There it stands still, and writes are
- * counted. Later versions remain possible up to the last time that fits a message, so that an entry with such a
- * version can be replaced.
+ * The maximum cluster time: the first millisecond of the year 9000. The clock stops there, and only the logical counter
+ * advances. Versions can still go up to the largest time that a message can carry, so an entry with a later version can
+ * be overwritten.
  */
 export const LATEST_MS = 221_845_392_000_000;
 
 /**
- * The earliest time at which a node starts, in milliseconds. A message cannot name a moment before 1970, and a node
- * may have to name one from before its start.
+ * The minimum start time of a node, in milliseconds. Messages can't carry times before 1970, and a node may need to
+ * send a time from before it started.
  */
 const EARLIEST_MS = 86_400_000;
 
 /**
- * How long data may be on its way, in milliseconds. Data that seems to take longer comes late, out of the buffers of
- * a broken network or a process that stood still; or its sender does not know the time yet.
+ * Returns the maximum time that data may spend in transit, in milliseconds. Data that looks older was delayed by a
+ * broken network or a paused process, or its sender hasn't learned the cluster time yet.
  *
- * @param bytes how much it is, with what goes before it; the slowest expected line carries 25 kB a second
+ * @param bytes the size of the data, including anything queued ahead of it. The slowest link we expect carries 25 kB/s.
  */
 export function mostOnItsWayMs(bytes: number): number {
   return 10_000 + bytes / 25;
 }
 
-/** From this on a difference to the wall clock is more than rounding and drift, in milliseconds. */
+/** A wall clock change of at least this many milliseconds counts as an adjustment rather than rounding or drift. */
 const SET_MS = 100;
 
 /**
- * The time by which a node judges data. The wall clock sets it at the start only. There are two:
+ * The clock that a node uses for its data. It is initialised from the wall clock at startup and provides two times:
  *
- * - `nowMs`, of this node alone: it never jumps, so it decides how long a value lives.
- * - `clusterMs`, shared by all nodes: that of the clock furthest ahead, since each node follows any later time that
- *   it hears of. It decides which write is newer (a hybrid logical clock: Kulkarni et al., "Logical Physical Clocks",
- *   OPODIS 2014), and how old a message is.
+ * - `nowMs` is local time. It never jumps, so it decides when values expire.
+ * - `clusterMs` is cluster time. Every node adopts any later time that it sees, so the clock that is furthest ahead
+ *   wins. Cluster time decides which write is newer and how old a message is. It is a hybrid logical clock (Kulkarni et
+ *   al., "Logical Physical Clocks", OPODIS 2014).
  *
- * The time of the cluster may jump ahead when nodes meet whose clocks differ. That changes neither the order of
- * writes nor any lifetime. Data of a sender that has not heard of the jump is refused, with the time, and comes
- * again.
+ * Cluster time can jump forward when nodes with different clocks meet. A jump affects neither the order of writes nor
+ * TTLs. If a sender has missed the jump, the receiver rejects its data and returns the current time, and the sender
+ * retries.
  */
 export class ClusterClock implements Clock {
   readonly #clock: Clock;
   /**
-   * What the wall clock was ahead of monotonic time at the start; one that shows 1970, as without a battery, counts
-   * as a day later.
+   * Wall clock minus monotonic time at startup. A wall clock that shows the start of 1970, as on a machine without a
+   * battery, is treated as one day later.
    */
   readonly #originMs: number;
   readonly #startedMs: number;
-  /** How far the time of the cluster is ahead of this node's own. */
+  /** How far cluster time is ahead of local time. */
   #leadMs = 0;
   #last: Reading = { ms: 0, logical: 0 };
-  /** By how much the wall clock has been set since the start, as far as was noticed. */
+  /** The total adjustment of the wall clock detected since startup. */
   #setMs = 0;
 
   constructor(clock: Clock) {
@@ -60,12 +60,12 @@ export class ClusterClock implements Clock {
     this.#startedMs = this.nowMs();
   }
 
-  /** When this process started, by the time of the cluster. */
+  /** When this process started, in cluster time. */
   get startMs(): number {
     return this.#startedMs + this.#leadMs;
   }
 
-  /** In whole milliseconds. */
+  /** Returns local time in whole milliseconds. */
   nowMs(): number {
     return this.#originMs + Math.floor(this.#clock.monotonicMs());
   }
@@ -74,7 +74,7 @@ export class ClusterClock implements Clock {
     return Math.min(this.nowMs() + this.#leadMs, LATEST_MS);
   }
 
-  /** Takes note of a time that another node has named: the cluster's is never behind it. */
+  /** Records a time received from another node, and advances cluster time if it is behind. */
   follow(reading: Reading): void {
     if (reading.ms > LATEST_MS) return;
     if (reading.ms > this.clusterMs()) this.#leadMs = reading.ms - this.nowMs();
@@ -82,44 +82,41 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * A version for a write that is made now: above all that this node has given or heard of.
+   * Returns a version for a new write, higher than any that this node has issued or seen.
    *
-   * @param known the version that the write replaces, which may be beyond what is followed
+   * @param known the version being replaced, which may be later than `follow` accepts
    */
   version(origin: string, known: Reading = this.#last): Version {
     const latest = compareReadings(known, this.#last) > 0 ? known : this.#last;
     const ms = this.clusterMs();
     const reading = ms > latest.ms ? { ms, logical: 0 } : readingAfter(latest);
     if (latest === this.#last || reading.ms <= LATEST_MS) this.#last = reading;
-    // Field by field: V8 gives an object made by spreading and then extended a hidden class of its own, 200 bytes an
-    // entry.
+    // Don't use a spread here. V8 gives each object that is spread and then extended its own hidden class, which costs
+    // 200 bytes per entry.
     return { ms: reading.ms, logical: reading.logical, origin };
   }
 
-  /**
-   * How long ago another node named this time of the cluster, in milliseconds; 0 where it is ahead of what is known
-   * here.
-   */
+  /** Returns the milliseconds elapsed since the given cluster time, or 0 if that time is in the future. */
   sinceMs(clusterMs: number): number {
     return Math.max(0, this.clusterMs() - clusterMs);
   }
 
-  /** This node's own time at a time of the cluster: always the same, until the two move apart. Never in the future. */
+  /** Converts cluster time to local time, capped at the present. The result is stable until cluster time jumps. */
   ownAt(clusterMs: number): number {
     return Math.min(clusterMs - this.#leadMs, this.nowMs());
   }
 
-  /** What goes with a question or an answer: see `Sent`. */
+  /** Returns the timestamps to attach to a request or response. See `Sent`. */
   sent(): Sent {
     return { sentMs: this.nowMs(), clusterMs: this.clusterMs() };
   }
 
-  /** What the wall clock of this machine shows now: for people, and for other nodes to compare theirs with. */
+  /** Returns this machine's wall clock time, for display and for comparing clocks between nodes. */
   wallMs(): number {
     return this.#clock.nowMs();
   }
 
-  /** What it showed at a moment of this node's own time: always the same, unless it was set since. */
+  /** Converts local time to wall clock time. The result is stable until the wall clock is adjusted. */
   wallAt(ownMs: number): number {
     const setMs = Math.floor(this.wallMs()) - this.nowMs();
     if (Math.abs(setMs - this.#setMs) >= SET_MS) this.#setMs = setMs;

@@ -23,12 +23,12 @@ import type {
   ViewDigest,
 } from './wire/message.js';
 
-/** The sender's process, which every message id from `Composer` starts with. `undefined` for other ids. */
+/** Extracts the sender's instance from a message id created by `Composer`. Returns `undefined` for other ids. */
 export function instanceIn(messageId: string): string | undefined {
   return /^([\da-f]{16})-\d+-\d+$/.exec(messageId)?.[1];
 }
 
-/** Writes the messages this node sends in its own name. */
+/** Builds the messages that originate from this node. */
 export class Composer {
   readonly #clock: Pick<ClusterClock, 'clusterMs'>;
   readonly #self: Self;
@@ -55,18 +55,18 @@ export class Composer {
     };
   }
 
-  /** @param part what the receiver passes the writes on to */
+  /** @param part the range of nodes that the receiver should forward the writes to */
   puts(puts: readonly PutMessage[], part?: Part): PutsMessage {
     const sentMs = this.#clock.clusterMs();
     return { type: 'PUTS', ...this.#envelope(), puts, sentMs, ...(part && { part }), wantsReply: true };
   }
 
-  /** Answers several writes under the id of their message. */
+  /** Acknowledges a batch of writes, reusing the batch's message id. */
   ackAll({ from: to, messageId }: PutsMessage, notes: AckNotes): AckMessage {
     return { type: 'ACK', from: this.#self.id, timestampS: this.#nowS(), messageId, to, key: '', ...notes };
   }
 
-  /** Answers a write under the write's own id. */
+  /** Acknowledges a single write, reusing its message id. */
   ack(put: PutMessage): AckMessage {
     return {
       type: 'ACK',
@@ -78,32 +78,36 @@ export class Composer {
     };
   }
 
-  /** @param along the incarnation in which the member is suspected, and updates for it: nothing to an older node */
+  /**
+   * @param along extra fields that older nodes don't support, such as the suspected incarnation and piggybacked updates
+   */
   ping(to: string, along: Pick<PingMessage, 'accused' | 'capacity' | 'updates'> = {}): PingMessage {
     return { type: 'PING', ...this.#envelope(), to, nodeInfo: selfInfo(this.#self), wantsReply: true, ...along };
   }
 
-  /** A PING as older nodes send it: the receiver learns nothing of this node. */
+  /** Builds a PING in the format of older nodes, which doesn't introduce this node to the receiver. */
   barePing(to: string): PingMessage {
     return { type: 'PING', ...this.#envelope(), to };
   }
 
-  /** @param along the process that conflicts with the asker's incarnation, and updates to tell it */
+  /**
+   * @param along extra fields, such as piggybacked updates and the process that conflicts with the pinger's incarnation
+   */
   pong(to: string, along: Pick<PongMessage, 'known' | 'knownIsGone' | 'capacity' | 'updates'> = {}): PongMessage {
     return { type: 'PONG', ...this.#envelope(), to, nodeInfo: selfInfo(this.#self), ...along };
   }
 
-  /** Asks a member to probe another one. */
+  /** Builds a request to probe the member `to` on this node's behalf. */
   pingReq(to: string, timeoutMs: number): PingReqMessage {
     return { type: 'PINGREQ', ...this.#envelope(), to, timeoutMs };
   }
 
-  /** Reports an indirect probe, under the id of the request. */
+  /** Reports the result of an indirect probe, reusing the request's message id. */
   pingAck(request: PingReqMessage, acked: boolean): PingAckMessage {
     return { type: 'PINGACK', ...this.#envelope(), messageId: request.messageId, to: request.from, acked };
   }
 
-  /** Asks for the word of a manager. */
+  /** Builds a request for a manager's consent to start a new manager. */
   consent(group: string, place: number): ConsentMessage {
     return { type: 'CONSENT', ...this.#envelope(), group, place };
   }
@@ -116,17 +120,17 @@ export class Composer {
     return { type: 'NEWS', ...this.#envelope(), updates };
   }
 
-  /** Introduces this node, or tells of another one by hearsay. */
+  /** Introduces this node, or passes on what it knows about another node. */
   sync(nodeInfo: NodeInfo = selfInfo(this.#self)): SyncMessage {
     return { type: 'SYNC', ...this.#envelope(), nodeInfo };
   }
 
-  /** Introduces this node and asks what the receiver knows. Only for nodes that know the extension. */
+  /** Introduces this node and requests the receiver's view of the cluster. Older nodes don't support this. */
   ask(digest: ViewDigest, tasks: number): SyncMessage {
     return { ...this.sync(), wantsReply: true, digest, tasks };
   }
 
-  /** @param tasks those that end with this node: nobody can ask it later how far they came */
+  /** @param tasks the tasks that stop with this node. This is its last chance to report their progress. */
   leave(tasks: readonly Task[] = []): LeaveMessage {
     const updates = tasks.map((task) => ({ kind: 'task', task }) as const);
     const { incarnation } = this.#self;

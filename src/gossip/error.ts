@@ -1,4 +1,4 @@
-/** Every failure this project raises on its own account. */
+/** The codes of all errors that this project throws itself. */
 export type RepramErrorCode =
   | 'BAD_CONFIG'
   | 'BAD_USAGE'
@@ -7,9 +7,7 @@ export type RepramErrorCode =
   | 'REQUEST_FAILED'
   | 'NOT_FOUND';
 
-/**
- * An error with a stable code, the facts that explain it, and what caused it. Messages are for people, codes for code.
- */
+/** An error with a stable code, metadata and an optional cause. Match on the code, because the message may change. */
 export class RepramError extends Error {
   readonly code: RepramErrorCode;
   readonly meta: Readonly<Record<string, unknown>>;
@@ -26,19 +24,21 @@ export class RepramError extends Error {
   }
 }
 
-/** What an error of any kind says. */
+/** Returns the message of any thrown value. */
 export function errorText(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** The calls that an error comes from, one a line. What it says is left out: it may have lines that look like calls. */
+/**
+ * Returns the stack frames of an error, one per line. Omits the message, which may contain lines that look like frames.
+ */
 export function callsOf({ message, stack = '' }: Error): string {
   const says = stack.indexOf(message);
   const end = stack.indexOf('\n', says < 0 ? 0 : says + message.length);
   return end < 0 ? '' : stack.slice(end + 1);
 }
 
-/** What a log says of a fault of this program: the error, and where it comes from. */
+/** Returns the log fields for an unexpected error: its message and stack trace. */
 export function faultOf(error: unknown): { readonly reason: string; readonly stack?: string } {
   return { reason: errorText(error), ...(error instanceof Error && { stack: callsOf(error) }) };
 }

@@ -1,22 +1,22 @@
 import { faultOf } from './error.js';
 import type { Log } from './ports/ports.js';
 
-/** What follows it runs as a microtask. In Node.js, `queueMicrotask` costs many times as much. */
+/** Used to schedule microtasks. In Node.js, `DONE.then` is many times cheaper than `queueMicrotask`. */
 const DONE = Promise.resolve();
 
 /**
- * Hands events to listeners: each event to all of them, in order, after the call that caused it has returned. Things
- * may have changed again meanwhile, so a listener judges by the event alone, or by the state when it runs.
+ * Delivers every event to all listeners, in order, after the call that raised the event has returned. The state may
+ * have changed again by then, so a listener should rely either on the event alone or on the current state.
  */
 export class EventQueue<Event> {
   readonly #log: Log;
   readonly #name: string;
-  /** Bounded by the wiring of the node: each part subscribes once. */
+  /** Bounded because each component of the node subscribes only once. */
   readonly #listeners: ((event: Event) => void)[] = [];
-  /** Bounded by what one turn of the event loop changes. */
+  /** Bounded by the number of changes in one turn of the event loop. */
   #events: Event[] = [];
 
-  /** @param name what the events are about, for the log */
+  /** @param name identifies this queue in the log */
   constructor(log: Log, name: string) {
     this.#log = log;
     this.#name = name;
@@ -32,17 +32,17 @@ export class EventQueue<Event> {
   }
 
   readonly #deliver = (): void => {
-    // The loop reaches those as well that a listener adds.
+    // This loop also delivers events that listeners add while it runs.
     for (const event of this.#events) for (const listener of this.#listeners) this.#tell(listener, event);
     this.#events = [];
   };
 
-  /** An exception of one listener does not affect the others. */
+  /** A listener that throws must not affect the other listeners. */
   #tell(listener: (event: Event) => void, event: Event): void {
     try {
       listener(event);
     } catch (error) {
-      this.#log.error('a listener to events failed', { events: this.#name, ...faultOf(error) });
+      this.#log.error('an event listener threw an error', { events: this.#name, ...faultOf(error) });
     }
   }
 }

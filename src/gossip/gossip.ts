@@ -46,15 +46,15 @@ import type {
 export interface GossipOptions extends MembershipOptions, WriterOptions, LocalReplicaOptions {
   readonly syncIntervalMs: number;
   readonly tagOf: VotingOptions['tagOf'];
-  /** Where this node remembers until when its votes last, over restarts. */
+  /** The file that records when this node's votes expire, so that the time survives a restart. */
   readonly claimsFile?: VotingOptions['claimsFile'];
-  /** Where unknown nodes need a join token. */
+  /** Set if unknown nodes need a join token. */
   readonly invited?: InvitedOnly | undefined;
 }
 
 export interface InvitedOnly {
   readonly tokens: JoinTokens;
-  /** Addresses at which nodes need none. */
+  /** Nodes at these addresses can join without a token. */
   readonly exempt: readonly HostPort[];
 }
 
@@ -63,8 +63,9 @@ const OK: Receipt = { kind: 'ok' };
 const FROM_MEMBERS_ONLY: ReadonlySet<Message['type']> = new Set(['PUTS', 'NEWS', 'LEAVE', 'CONSENT', 'MOVE']);
 
 /**
- * One node's gossip, and the way into this room: what a node can do in its cluster, and which part takes in each
- * message. The parts follow changes of members by themselves.
+ * The entry point to the gossip layer. Wires together membership, joining, replication, repair and voting for one node,
+ * exposes their operations, and routes each incoming message to the component that handles it. The components subscribe
+ * to membership changes themselves.
  */
 export class Gossip {
   readonly members: MemberTable;
@@ -73,42 +74,40 @@ export class Gossip {
   readonly capacities: Capacities;
   /** Writes values, and waits for the quorum. */
   readonly writer: Writer;
-  /** Writes and deletes values under a condition. */
+  /** Performs conditional writes and deletes. */
   readonly conditional: ConditionalWriter;
-  /** Sees to it that there are voters, who decide them. */
+  /** Maintains the set of voters that decide conditional writes. */
   readonly voters: VoterKeeper;
-  /** Reads values on quorum. */
   readonly reader: QuorumReader;
-  /** Sends on the writes of nodes that are attached to this one. */
+  /** Forwards the writes of attached nodes to the cluster. */
   readonly proxyWriter: ProxyWriter;
   /** Applies the writes of other nodes. */
   readonly receiver: Receiver;
-  /** Answers what other replicas ask. */
+  /** Handles requests from other replicas. */
   readonly replica: ReplicaHandler;
-  /** Makes replicas equal. */
+  /** Keeps replicas in sync. */
   readonly repair: Repair;
-  /** Asks to join. */
+  /** Sends this node's join requests. */
   readonly joiner: Joiner;
-  /** Answers those that ask to join. */
+  /** Handles join requests from other nodes. */
   readonly joinAdmission: JoinAdmission;
-  /** Takes in what other replicas hold. */
+  /** Merges entries from other replicas into the store. */
   readonly applier: Pick<Applier, 'merge' | 'mergeExpired'>;
   /**
-   * Each write, own or of a member, that was stored here as it came in; and each write of a member that the store had
-   * no capacity for.
+   * Emits each local or remote write that was stored on arrival, and each remote write that didn't fit in the store.
    */
   readonly writes: EventQueue<PutMessage>;
   readonly belonging: Belonging;
   readonly serving: Serving;
-  /** What operators have asked of the cluster. */
+  /** The tasks that operators have requested. */
   readonly tasks: TaskBook;
-  /** Tells members of tasks and removals. */
+  /** Notifies members of tasks and removals. */
   readonly notices: Notices;
-  /** Finds out whether a member is there. */
+  /** Checks whether a member is alive. */
   readonly presence: PresenceCheck;
-  /** Set by a manager: whether it gives its word for a new one. */
+  /** Set on managers. Returns true to consent to starting a new manager. */
   onConsent: ((message: ConsentMessage) => boolean) | undefined;
-  /** Set by a node that can take part in moves: whether it does what it is asked for. */
+  /** Set on nodes that support migration. Returns true to accept the request. */
   onMove: ((message: MoveMessage) => boolean) | undefined;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
@@ -139,7 +138,7 @@ export class Gossip {
     this.joiner = new Joiner(ports, peers, belonging);
     this.joinAdmission = new JoinAdmission(ports, peers, belonging, invited?.tokens);
 
-    // Where a write does not wait for its quorum, reads and proxied writes still wait for theirs.
+    // A write timeout of 0 means that writes don't wait for a quorum, but reads and proxied writes still do.
     const timeoutMs = options.writeTimeoutMs || SEND_TIMEOUT_MS;
     const applier = new Applier(ports, options.ttl);
     this.#applier = applier;
@@ -167,7 +166,7 @@ export class Gossip {
     this.writer = new Writer(ports, options, peers, applier, this.repair, this.#spreader, belonging, this.conditional);
     this.proxyWriter = new ProxyWriter(ports, peers, applier, this.#spreader, quorum);
 
-    const help = 'Gossip messages taken in, by type.';
+    const help = 'Gossip messages received, by type.';
     this.#received = countMessages(ports.metrics, 'repram_messages_received_total', help);
     peers.sender.replies.subscribe((reply) => this.#receiveReply(reply));
     members.subscribe((event) => this.#memberChanged(event));
@@ -181,7 +180,7 @@ export class Gossip {
     this.#listen();
   }
 
-  /** Starts again after `stop` as well: the members are still known. */
+  /** Can be called again after `stop`, which keeps the member table. */
   start(): void {
     this.#listen();
     this.#membership.start();
@@ -198,8 +197,8 @@ export class Gossip {
   }
 
   /**
-   * Tells every member that understands it that this node leaves for good. Older nodes find out by themselves. Returns
-   * how many have taken it.
+   * Announces that this node is leaving for good, and returns how many members accepted the message. Older nodes don't
+   * understand it and have to detect the departure themselves.
    */
   async leave(): Promise<number> {
     const { self, composer } = this.#peers;
@@ -209,8 +208,8 @@ export class Gossip {
   }
 
   /**
-   * This node is no member any more, and writes and reads through `uplink` from now on. The members are told that it
-   * leaves, and forgotten. Never rejects.
+   * Gives up membership and routes all further reads and writes through `uplink`. Announces the departure to the
+   * members and then forgets them. Never rejects.
    */
   async resign(uplink: Uplink): Promise<void> {
     this.writer.goThrough(uplink);
@@ -221,7 +220,7 @@ export class Gossip {
     for (const { id } of this.members.live()) this.members.leave(id);
   }
 
-  /** Changes what this node is to others: a later incarnation says so to everybody. */
+  /** Changes this node's role and announces the change with a higher incarnation. */
   become(change: Pick<Self, 'seat' | 'learner'>): void {
     const { self } = this.#peers;
     Object.assign(self, change);
@@ -230,10 +229,10 @@ export class Gossip {
   }
 
   /**
-   * Removes a member for an operator: everywhere, and until it joins again as a new process; the tombstone that says so
-   * expires after a day. `undefined` where no member of that id is known.
+   * Removes a member from the whole cluster at an operator's request. The member stays out until it rejoins as a new
+   * process, and its tombstone expires after a day. Returns `undefined` if the member is unknown.
    *
-   * @param member as others know it, where this node does not
+   * @param member the member as reported by other nodes, if this node doesn't know it
    */
   remove(memberId: string, member: Member | undefined = this.members.get(memberId)): Tombstone | undefined {
     if (member === undefined) return undefined;
@@ -245,8 +244,8 @@ export class Gossip {
   }
 
   /**
-   * Ends connections to an address that is no live member's: a late message may have opened one again. Returns whether
-   * there were any.
+   * Closes the connections to an address unless a live member uses it. A late message may have reopened a connection.
+   * Returns true if any were closed.
    */
   disconnect(address: HostPort): boolean {
     if (this.members.live().some((member) => sameHostPort(member.address, address))) return false;
@@ -260,8 +259,8 @@ export class Gossip {
   }
 
   /**
-   * Whether it is a PING for another node. The pinger looks for a former owner of this address, and must not find
-   * one.
+   * Detects a PING addressed to another node. The sender is probing a previous owner of this address, so the probe must
+   * fail.
    */
   isMisdirected(message: Message): boolean {
     return message.type === 'PING' && message.to !== '' && message.to !== this.#peers.self.id;
@@ -278,8 +277,8 @@ export class Gossip {
   }
 
   /**
-   * Most messages carry no cluster identity. They may be meant for the previous owner of this address, so those that
-   * change values or members count only if they come from a known process.
+   * Most messages carry no cluster identity, and may be meant for the previous owner of this address. Messages that
+   * change values or membership are therefore accepted only from a known process.
    */
   #isFromStranger({ type, from, messageId }: Message): boolean {
     const instance = FROM_MEMBERS_ONLY.has(type) ? instanceIn(messageId) : undefined;
@@ -287,7 +286,7 @@ export class Gossip {
     return instance !== undefined && (sender === undefined || !mayBeProcessOf(sender, instance));
   }
 
-  /** A PING for this node's id may come from the cluster that it belonged to before a restart. */
+  /** A PING addressed to this node's id may come from the cluster that this node belonged to before it restarted. */
   #receiveOther(message: Message, speaker: NodeInfo): Receipt {
     const expects = message.type === 'PING' ? message.to : undefined;
     const close = this.belonging.called(speaker, { isSeed: false, expects, seedDigests: [] });
@@ -319,15 +318,15 @@ export class Gossip {
     }
   }
 
-  /** Only an ACK or a PONG may come in the answer to a message. */
+  /** An HTTP response may only carry an ACK or a PONG. */
   #receiveReply(reply: Message): void {
     if (reply.type === 'ACK' || reply.type === 'PONG') this.#receive(reply);
     if (reply.type === 'PONG') this.#membership.receiveAnswer(reply);
   }
 
   /**
-   * A node of another cluster may bear the id of a member. Nothing it says is taken in, and its PING is answered so
-   * that it goes away.
+   * A node of another cluster may have the same id as a member. Its messages are not applied, but its PINGs are
+   * answered so that it stops sending them.
    */
   #receiveForeign(message: Message, speaker: NodeInfo): Receipt {
     this.members.learn(speaker, 'direct');
@@ -335,8 +334,8 @@ export class Gossip {
   }
 
   /**
-   * A sender that takes the ACK in the answer to its request is answered a second time, too: the first answer was
-   * lost.
+   * If the sender expects the ACK in the HTTP response, duplicates are acknowledged too, because the first response
+   * must have been lost.
    */
   #receivePut(message: PutMessage): Receipt {
     const outcome = this.receiver.receive(message);
@@ -351,7 +350,10 @@ export class Gossip {
     return OK;
   }
 
-  /** Without an acknowledgement, the sender finds another way to those that it would have this node pass the writes to. */
+  /**
+   * If no ACK is returned, the sender finds another route to the nodes that this node was asked to forward the writes
+   * to.
+   */
   #receivePuts(message: PutsMessage): Receipt {
     const { from, messageId, part } = message;
     this.members.heard(from);
@@ -365,26 +367,26 @@ export class Gossip {
     return { kind: 'ok', reply: this.#peers.composer.ackAll(message, notes) };
   }
 
-  /** It may be of a write of this node's own, or of one that it proxies. */
+  /** The ACK may be for a local write or a proxied one. */
   #receiveAck(message: AckMessage): void {
     this.writer.receiveAck(message);
     this.proxyWriter.receiveAck(message);
   }
 
   /**
-   * This node takes no part any more, and goes on answering. It probes others until they hold all that it holds, so that it
-   * knows who is there.
+   * A removed node stops taking part in the cluster but still answers requests. It keeps probing the other nodes until
+   * they have all its data, so that it knows which of them are alive.
    */
   #removed({ by }: Tombstone): void {
     const { log } = this.#ports;
     this.#spreader.stop();
     this.#sync.stop();
     this.belonging.stop();
-    log.warn('this node was removed from the cluster: it gives others what only it holds', { by });
+    log.warn('this node was removed from the cluster; handing off values that no other node has', { by });
     void this.repair.giveAll().then((isDone) => {
       if (!isDone) return;
       this.#quit();
-      log.error('this node was removed from the cluster, and others hold its values: restart it to join again', { by });
+      log.error('this node was removed from the cluster and has handed off its values; restart it to rejoin', { by });
     });
   }
 
@@ -405,7 +407,7 @@ export class Gossip {
     const why = kind === 'evicted' ? { why: evictionCause(member) } : {};
     this.#ports.log[isQuiet(kind) ? 'debug' : 'info'](`member ${kind}`, { peer: member.id, ...why });
     if (kind === 'evicted' || kind === 'left' || kind === 'removed') this.disconnect(member.address);
-    // After the connections were ended: that would end this message as well.
+    // Send this only after disconnecting, or the disconnect would abort the message.
     if (kind === 'removed')
       void this.notices.tellRemoved(member).then((isTold) => isTold && this.disconnect(member.address));
     if (kind === 'moved' && previous !== undefined) this.disconnect(previous.address);

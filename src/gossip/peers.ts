@@ -15,7 +15,10 @@ import { Serving } from './serving.js';
 import { backoffMs } from './timers.js';
 import type { Message, MoveAsk, Seat, Task, Tombstone } from './wire/message.js';
 
-/** This node among its peers: who it is, which members it knows, and how it writes and sends messages to them. */
+/**
+ * Bundles what most gossip components need: this node's identity, the member table, and the objects that build and send
+ * messages.
+ */
 export class Peers {
   readonly self: Self;
   readonly identity: Identity;
@@ -36,7 +39,7 @@ export class Peers {
 
 export type MessageCounters = Readonly<Record<Message['type'], Counter>>;
 
-/** One series for each type of message. */
+/** Creates one counter per message type. */
 export function countMessages(metrics: Metrics, name: string, help: string): MessageCounters {
   const counter = (type: Message['type']) => metrics.counter(name, help, { type });
   return {
@@ -55,10 +58,10 @@ export function countMessages(metrics: Metrics, name: string, help: string): Mes
   };
 }
 
-/** Most messages that wait to be sent to one member again. */
+/** Maximum number of messages waiting for a retry, per member. */
 export const MAX_WAITING_MESSAGES = 1024;
 
-/** Most bytes of values in them: a few of the largest. */
+/** Maximum total size of the values waiting for a retry, per member. Fits a few maximum-size values. */
 const MAX_WAITING_BYTES: number = 64 * 1024 * 1024;
 
 interface Waiting {
@@ -67,13 +70,15 @@ interface Waiting {
 }
 
 /**
- * Bounds what waits for busy members: a member that asks all to slow down must not make its peers hoard messages. Has
- * an entry only for members that something waits for.
+ * Limits the messages waiting for each busy member, so that a member that keeps asking its peers to slow down can't
+ * exhaust their memory. Only members with waiting messages have an entry.
  */
 class RetryBudget {
   readonly #waiting = new Map<string, Waiting>();
 
-  /** Whether the message may wait for the member. If so, call `release` afterwards. */
+  /**
+   * Returns true if the message fits in the member's budget. The caller must then call `release` when the wait is over.
+   */
   take(memberId: string, message: Message): boolean {
     const waiting = this.#waiting.get(memberId) ?? { messages: 0, bytes: 0 };
     const bytes = waiting.bytes + sizeOf(message);
@@ -95,13 +100,13 @@ function sizeOf(message: Message): number {
   return message.type === 'PUT' ? message.data.byteLength : 0;
 }
 
-/** A sender gives a request this long (wire v1), in milliseconds. */
+/** The request timeout of wire v1, in milliseconds. */
 export const SEND_TIMEOUT_MS = 5000;
 
 const BUSY_BACKOFF = { baseMs: 100, capMs: 2000 } as const;
 const RESET_BACKOFF_MS = 20;
 
-/** How long a first attempt may take, and who is told that it has failed. */
+/** The timeout for the first attempt, and a callback for when that attempt fails. */
 export interface Patience {
   readonly ms: number;
   readonly onLate: () => void;
@@ -110,14 +115,11 @@ export interface Patience {
 type Taken = Extract<SendOutcome, { readonly kind: 'ok' }>;
 
 /**
- * Sends messages to members. A busy peer is sent the message again with backoff, and one whose connection broke once
- * more over a new one, both within the deadline. Repetitions are safe: gossip is idempotent by message id.
+ * Sends messages to members. Until the deadline, it retries with backoff if the peer is busy, and retries once on a new
+ * connection after a reset. Retries are safe because receivers deduplicate by message id.
  */
 export class Sender {
-  /**
-   * Replies that came in the answers to messages. Listeners hear of one before the caller has the outcome of its
-   * send.
-   */
+  /** Emits the replies found in HTTP responses. Listeners see a reply before the corresponding send resolves. */
   readonly replies: EventQueue<Message>;
   readonly #ports: Omit<GossipPorts, 'store'>;
   readonly #members: MemberTable;
@@ -135,15 +137,15 @@ export class Sender {
     this.#busy = ports.metrics.counter('repram_sends_busy_total', 'Sends that a peer answered with 429 or 503.');
     this.#overflows = ports.metrics.counter(
       'repram_peer_queue_overflows_total',
-      'Messages not sent, because too much waits for the peer.',
+      'Messages dropped because the queue for the peer was full.',
     );
-    this.#failed = ports.metrics.counter('repram_sends_failed_total', 'Sends that ended without reaching the peer.');
+    this.#failed = ports.metrics.counter('repram_sends_failed_total', 'Sends that failed to reach the peer.');
   }
 
   /**
-   * Sends until the member takes it, refuses it for good, or `withinMs` is over. Never rejects.
+   * Retries until the member accepts the message, rejects it permanently, or `withinMs` has passed. Never rejects.
    *
-   * @param patience a first attempt that takes longer counts as lost, and is repeated
+   * @param patience a first attempt that exceeds this timeout counts as lost and is retried
    */
   async send(
     member: Member,
@@ -156,7 +158,7 @@ export class Sender {
     let first = patience && (await this.#sendFirst(member, message, patience));
     let remainingMs = deadlineMs - clock.monotonicMs();
     if (first?.kind === 'timeout') {
-      // This process stood still: what the message says of the age of its data may be long past.
+      // This process was paused, so the age stated in the message may be far out of date.
       if (remainingMs <= 0) return this.#conclude(first);
       first = undefined;
     }
@@ -185,8 +187,8 @@ export class Sender {
     const { address } = member;
     this.#sent[message.type].inc();
     const outcome = await this.#ports.transport.send(address, message, timeoutMs);
-    // Clocks that differ do not make a member dead. Only for a PING does `stale` name the member: another process at
-    // its address refuses all other messages likewise.
+    // Clock skew must not make a member look dead. A `stale` response proves that the member is alive only for a PING,
+    // because another process at the same address would reject any other message in the same way.
     const isThere = outcome.kind === 'stale' && message.type === 'PING';
     if (isThere && member.address === address) this.#members.answered(member.id);
     if (outcome.kind !== 'ok') return outcome;
@@ -194,8 +196,8 @@ export class Sender {
     const isForeign = author !== undefined && this.#members.hasOtherIdentity(author);
     if (!isForeign && member.address === address && vouchesFor(member, message, outcome))
       this.#members.answered(member.id);
-    // A reply names its author, wherever it comes from. A list of nodes is for the caller, and so is the ACK of several
-    // writes.
+    // A reply identifies its author, so it is valid whichever process sent it. Node lists and batch ACKs go only to the
+    // caller.
     if (outcome.reply !== undefined && message.type !== 'PUTS') this.replies.add(outcome.reply);
     return isForeign ? { kind: 'foreign' } : outcome;
   }
@@ -215,28 +217,31 @@ export class Sender {
 }
 
 /**
- * Whether a 200 shows that the member itself is there, and not another process at its address. A reply names its
- * author, a list of nodes begins with it, and a PING is meant for one node. Other messages, such as a SYNC without a
- * reply, are taken by any process there.
+ * Returns true if a 200 response came from the member itself rather than another process at its address. A reply
+ * identifies its author, a node list starts with its author, and only the addressee accepts a PING. Any process would
+ * accept other messages, such as a SYNC that requests no reply.
  */
 function vouchesFor(member: Member, message: Message, { reply, nodes }: Taken): boolean {
   const author = reply?.from ?? nodes?.[0]?.id;
   return author === undefined ? message.type === 'PING' : author === member.id;
 }
 
-/** How long a member has to take a notice, in milliseconds. */
+/** Timeout for delivering a notice to a member, in milliseconds. */
 const NOTICE_TIMEOUT_MS = 1000;
-/** How many members are told of a new task before anybody is answered. */
+/** How many members are notified of a new task before the request that created it is answered. */
 const TOLD_AT_ONCE = 3;
 
-/** Who has taken a notice. */
+/** The result of sending a notice to all members. */
 export interface Reach {
   readonly taken: number;
-  /** Ids of the members that have not. */
+  /** Ids of the members that didn't accept the notice. */
   readonly lacking: readonly string[];
 }
 
-/** Tells and asks members what should not be left to hearsay. Older nodes understand none of it, and are told nothing. */
+/**
+ * Sends notices and requests directly to members when they are too important to leave to gossip. Older nodes don't
+ * understand these messages and are skipped.
+ */
 export class Notices {
   readonly #rng: Rng;
   readonly #peers: Peers;
@@ -252,7 +257,7 @@ export class Notices {
     this.#updates = updates;
   }
 
-  /** Sends a message to each live member itself. */
+  /** Sends a message directly to every live member. */
   async toAll(message: Message): Promise<Reach> {
     const members = this.#members.live().filter(speaksExtension);
     const told = members.map(async (member) => {
@@ -263,12 +268,15 @@ export class Notices {
     return { taken: members.length - lacking.length, lacking };
   }
 
-  /** Tells each live member itself of a removal, besides what they tell each other. */
+  /** Announces a removal directly to every live member, in addition to the usual gossip. */
   announce(tombstone: Tombstone): Promise<Reach> {
     return this.toAll(this.#peers.composer.updates([{ kind: 'removed', tombstone }]));
   }
 
-  /** Resolves once another member knows of the task, or none can be told: it is not lost with this node then. */
+  /**
+   * Copies a task to other members so that it survives the loss of this node. Resolves when one member has it or all
+   * attempts have failed.
+   */
   async share(task: Task): Promise<void> {
     const { composer, sender } = this.#peers;
     const members = this.#members.live().filter((member) => member.state === 'alive' && speaksExtension(member));
@@ -280,12 +288,15 @@ export class Notices {
     await Promise.any(told).catch(() => undefined);
   }
 
-  /** Notes how a task stands, and has all members hear of it. */
+  /** Records the task's state and gossips it to all members. */
   tell(task: Task): void {
     if (this.#tasks.set(task)) this.#updates.tell({ kind: 'task', task });
   }
 
-  /** The node that was asked to remove a member tells the member. Whether it is up to this node, and done. */
+  /**
+   * Notifies a member of its own removal, which is the job of the node that received the removal request. Returns true
+   * if this node sent the notice.
+   */
   async tellRemoved(member: Member): Promise<boolean> {
     const { self, composer, sender } = this.#peers;
     const tombstone = this.#members.tombstones.get(member.id);
@@ -294,14 +305,14 @@ export class Notices {
     return true;
   }
 
-  /** Asks a manager for its word. */
+  /** Requests a manager's consent to start a new manager. */
   async askConsent(manager: Member, { group, place }: Pick<Seat, 'group' | 'place'>): Promise<boolean> {
     const { composer, sender } = this.#peers;
     const { kind } = await sender.once(manager, composer.consent(group, place), NOTICE_TIMEOUT_MS);
     return kind === 'ok';
   }
 
-  /** Asks a node for its part in a move. */
+  /** Asks a node to perform one step of a migration. */
   async askMove(node: Member, ask: MoveAsk, move: string, source: string): Promise<SendOutcome> {
     const { composer, sender } = this.#peers;
     return sender.once(node, composer.move(ask, move, source), NOTICE_TIMEOUT_MS);

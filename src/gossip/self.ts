@@ -1,67 +1,66 @@
 import type { HostPort } from './address.js';
 import type { BootstrapRequest, ClusterIdentity, NodeExtension, NodeInfo, Seat } from './wire/message.js';
 
-/** What this node says about itself. */
+/** The state that this node advertises about itself. */
 export interface Self {
   readonly id: string;
-  /** The advertised address: where others dial this node. */
+  /** The advertised address, which other nodes connect to. */
   readonly address: HostPort;
   readonly gossipPort: number;
   readonly enclave: string;
-  /** The name of the cluster this node is meant for; absent where it has none, and takes part in whatever it meets. */
+  /** The configured cluster name. A node without one accepts any cluster name. */
   readonly cluster?: string;
   /** Only `Identity` and `Belonging` change it. */
   identity: ClusterIdentity;
-  /** Rises, and only here: see `raiseAbove` and `refute`. */
+  /** Only increases, and only through `raiseAbove` and `refute`. */
   incarnation: number;
-  /** It has said, or is about to say, that it leaves, and does not refute what others say of that. */
+  /** This node has announced its departure or is about to, so it doesn't refute reports that it has left. */
   leaving?: true;
   readonly instance: string;
-  /** Its place in a group of managers, once it has taken one. */
+  /** This node's slot in a manager group, if it has one. */
   seat?: Seat | undefined;
-  /** It counts for no quorum, nor does its copy. */
+  /** Neither this node nor its copy of a value counts towards a quorum. */
   learner?: true | undefined;
-  /** It can take part in a move. */
+  /** This node supports migration. */
   readonly moves?: true;
-  /** The state of `Belonging`, as far as peers need it. Code in this node asks `Belonging`. */
+  /** The part of `Belonging`'s state that peers need. Local code should query `Belonging` instead. */
   seeking?: true | undefined;
   returning?: true | undefined;
   /**
-   * Incarnation conflicts: how often this node has raised its incarnation above that of another instance of its id.
-   * Bounded by `MAX_CONFLICTS`: further instances are ignored while they live, and one that is gone takes the place
-   * of the oldest.
+   * For each other instance with this node's id, how often this node has raised its incarnation to outrank it. Holds at
+   * most `MAX_CONFLICTS` entries. When full, a new instance is ignored if it is alive, and evicts the oldest entry if
+   * it is gone.
    */
   readonly conflicts: Map<string, number>;
 }
 
-/** Hardly more than one former process of a node is remembered anywhere. */
+/** The cluster rarely remembers more than one previous process of a node. */
 const MAX_CONFLICTS = 8;
 
 /**
- * By how much the incarnation is raised above that of another instance, the first time and the next ones. A former
- * process that refuted shortly before it ended is known by several incarnations, so there may be several conflicts
- * with it. The steps grow, so that a few are enough for however many refutations.
+ * The margins by which successive conflicts raise the incarnation above the other instance's. A previous process that
+ * refuted suspicions just before it exited is known under several incarnations, so it can cause several conflicts. The
+ * margins grow so that a few raises cover any number of refutations.
  */
 const RAISES: readonly number[] = [1, 16, 256, 4096];
 
 /**
- * - `raised`: the incarnation was raised above that of the other instance.
- * - `duplicate-id`: the other instance is ahead again after every raise. So it is no former process but a living node
- *   with the same id. Returned once; from then on this node leaves the conflict alone, and the instance that is ahead
- *   is the member.
- * - `none`: there is no conflict, or it is left alone.
+ * - `raised`: this node raised its incarnation above the other instance's.
+ * - `duplicate-id`: the other instance got ahead again after every raise, so it must be a live node with the same id.
+ *   This is returned once. Afterwards this node ignores the conflict, and the instance that is ahead is the member.
+ * - `none`: there is no conflict, or it is being ignored.
  */
 export type IncarnationConflict = 'raised' | 'duplicate-id' | 'none';
 
 /**
- * Resolves an incarnation conflict: others know this node's id in an incarnation that is not below its own. That is
- * one of a former process, whose clock was ahead of this one's.
+ * Resolves an incarnation conflict, in which other nodes know this node's id with an equal or higher incarnation. That
+ * incarnation usually belongs to a previous process whose clock was ahead.
  *
- * The conflict may name this node's own instance: a goodbye does not say whose it was, and a late one is put down to
- * the process that is known. Above the largest incarnation there is none; there the instances tell the two apart. A
- * node that leaves raises nothing, and stays away.
+ * The conflict can also involve this node's own instance. A LEAVE doesn't identify its instance, so a late one is
+ * attributed to the current process. At the maximum incarnation, only the instance names distinguish the two processes.
+ * A node that is leaving never raises its incarnation.
  *
- * @param isGone the other instance is dead or has left: its place is free
+ * @param isGone the other instance is dead or has left, so the id is free
  */
 export function raiseAbove(self: Self, known: NodeExtension, isGone = false): IncarnationConflict {
   const { incarnation, instance } = known;
@@ -79,8 +78,8 @@ export function raiseAbove(self: Self, known: NodeExtension, isGone = false): In
 }
 
 /**
- * Whether the instance is remembered, or can be. Another node with this id may be started again any number of times:
- * once it is gone, those before it must not keep this one from its place.
+ * Returns true if the instance is tracked or there is room to track it. A node with a duplicate id may restart any
+ * number of times. Once it is gone, its old instances must not stop this node from reclaiming the id.
  */
 function mayRemember(conflicts: Self['conflicts'], instance: string, isGone: boolean): boolean {
   if (conflicts.has(instance) || conflicts.size < MAX_CONFLICTS) return true;
@@ -89,8 +88,8 @@ function mayRemember(conflicts: Self['conflicts'], instance: string, isGone: boo
 }
 
 /**
- * Raises the incarnation above the one in which this node is suspected, if that is the present one. A suspicion of an
- * earlier one was refuted before, and there can be none of a later one.
+ * Refutes a suspicion of the current incarnation by incrementing it. Suspicions of earlier incarnations are already
+ * refuted, and later incarnations don't exist yet.
  */
 export function refute(self: Self, incarnation: number): boolean {
   if (incarnation !== self.incarnation) return false;
@@ -98,19 +97,18 @@ export function refute(self: Self, incarnation: number): boolean {
   return true;
 }
 
-/** What an operator does where two nodes have one id. */
+/** Advice for the operator when two nodes have the same id. */
 export const UNIQUE_IDS =
-  'ids must be unique: delete the file node-id in a --data-dir that was copied, or give another --node-id';
+  'ids must be unique, so delete the node-id file if --data-dir was copied, or set a different --node-id';
 
-/** Tells an operator that two nodes have one id. */
-export const DUPLICATE_ID_WARNING: string = `another node bears the id of this one; ${UNIQUE_IDS}`;
+export const DUPLICATE_ID_WARNING: string = `another node has the same id as this one; ${UNIQUE_IDS}`;
 
-/** Whether something comes from a cluster of another name. A node without a name belongs to any cluster. */
+/** Returns true if the cluster names differ. A node without a cluster name matches any cluster. */
 export function isForeign(self: Self, { cluster }: { readonly cluster?: string } = {}): boolean {
   return cluster !== undefined && self.cluster !== undefined && cluster !== self.cluster;
 }
 
-/** This node as others list it. */
+/** Describes this node as it appears in node lists. */
 export function selfInfo(self: Self): NodeInfo {
   return {
     id: self.id,
@@ -139,7 +137,7 @@ function selfExtension(self: Self): NodeExtension {
   };
 }
 
-/** This node asking to join. */
+/** Builds this node's join request. */
 export function selfBootstrapRequest(self: Self): BootstrapRequest {
   return {
     nodeId: self.id,

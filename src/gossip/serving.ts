@@ -8,7 +8,7 @@ import type { Tombstone } from './wire/message.js';
  * - `moved`: another node has replaced it, and clients are redirected there.
  * - `removed`: an operator removed it from the cluster.
  * - `draining`: it is shutting down.
- * - `moved-draining`: it is shutting down after a move, and still redirects clients.
+ * - `moved-draining`: it is shutting down after a migration, and still redirects clients.
  */
 export const SERVING_STATES = ['serving', 'moved', 'removed', 'draining', 'moved-draining'] as const;
 export type ServingState = (typeof SERVING_STATES)[number];
@@ -22,11 +22,14 @@ export type Refusal = 'moved' | 'removed' | 'draining';
 interface Row {
   readonly refusal?: Refusal;
   readonly isDraining?: true;
-  /** Events that aren't listed keep the state. */
+  /** Events that aren't listed leave the state unchanged. */
   readonly next: Readonly<Partial<Record<ServingEvent, ServingState>>>;
 }
 
-/** A redirect helps a client more than a 503, so `moved` outlasts the other events. No event leads back to `serving`. */
+/**
+ * A redirect helps a client more than a 503, so a moved node keeps redirecting after other events. No event leads back
+ * to `serving`.
+ */
 const TABLE: Readonly<Record<ServingState, Row>> = {
   serving: { next: { move: 'moved', remove: 'removed', drain: 'draining' } },
   moved: { refusal: 'moved', next: { drain: 'moved-draining' } },
@@ -40,8 +43,8 @@ export function servingTransition(state: ServingState, event: ServingEvent): Ser
 }
 
 /**
- * Decides whether this node serves clients. Shutdown, migration and removal report their events here. Routes, sessions
- * and operations ask here.
+ * Decides whether this node serves clients. Shutdown, migration and removal report their events to this class, and
+ * routes, sessions and operations query it.
  */
 export class Serving {
   /** Fires once, when an operator has removed this node. */

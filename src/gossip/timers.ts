@@ -2,8 +2,8 @@ import { Node, Yallist } from 'yallist';
 import type { Clock, Rng, Timer } from './ports/ports.js';
 
 /**
- * Calls a function at a fixed period until stopped. The first call comes about one period after `start`: at multiples of the period, so that all that
- * have the same wake an idle process together.
+ * Calls a function periodically until stopped, starting about one period after `start`. Ticks are aligned to multiples
+ * of the period, so that tickers with the same period wake an idle process only once.
  */
 export class Ticker {
   readonly #clock: Clock;
@@ -11,7 +11,7 @@ export class Ticker {
   readonly #tick: (lateMs: number) => void;
   #timer: Timer | undefined;
 
-  /** @param tick is told by how much the machine is behind, in milliseconds */
+  /** @param tick receives how late the timer fired, in milliseconds */
   constructor(clock: Clock, periodMs: number, tick: (lateMs: number) => void) {
     this.#clock = clock;
     this.#periodMs = periodMs;
@@ -29,7 +29,7 @@ export class Ticker {
 
   #schedule(): Timer {
     const leftMs = this.#periodMs - (this.#clock.monotonicMs() % this.#periodMs);
-    // A timer may fire a little too early.
+    // Timers can fire slightly early. Don't tick twice for the same period.
     const dueMs = leftMs < this.#periodMs / 2 ? leftMs + this.#periodMs : leftMs;
     const atMs = this.#clock.monotonicMs() + dueMs;
     return this.#clock.setTimer(Math.ceil(dueMs), () => {
@@ -39,22 +39,22 @@ export class Ticker {
   }
 }
 
-/** One of `Deadlines`. */
+/** A handle to an item in `Deadlines`. */
 export type Deadline<Item> = Node<{ readonly item: Item; readonly dueMs: number }>;
 
-/** Things of which each is given the same time. One timer serves them all, however many there are. */
+/** Tracks any number of items that have the same timeout, using a single timer. */
 export class Deadlines<Item> {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #onDue: (item: Item) => void;
   /**
-   * The first that was added comes first. Bounded by those who add. Not a `Map`: one that is filled and emptied all the time
-   * leaves tables behind, which keep their former entries alive until V8 collects the whole heap.
+   * Oldest first. Callers limit the size. This is not a `Map`, because a `Map` that is constantly filled and emptied
+   * leaves old hash tables behind, and those keep deleted entries alive until V8 runs a full garbage collection.
    */
   readonly #list = new Yallist<{ readonly item: Item; readonly dueMs: number }>();
   #timer: Timer | undefined;
 
-  /** @param onDue called for each whose time is over, once it is no longer one of them */
+  /** @param onDue called for each item that times out, after the item has been removed */
   constructor(clock: Clock, timeoutMs: number, onDue: (item: Item) => void) {
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
@@ -65,7 +65,7 @@ export class Deadlines<Item> {
     return this.#list.length;
   }
 
-  /** All that have time left. */
+  /** Returns the items that haven't timed out yet. */
   items(): readonly Item[] {
     return this.#list.toArray().map(({ item }) => item);
   }
@@ -90,7 +90,7 @@ export class Deadlines<Item> {
     for (let first = this.#list.head; first !== undefined; first = this.#list.head) {
       const { item, dueMs } = first.value;
       if (dueMs > nowMs) {
-        // In whole milliseconds: a fraction may be too short for time to pass.
+        // Round up, because the clock may not advance during a fraction of a millisecond.
         this.#timer ??= this.#clock.setTimer(Math.ceil(dueMs - nowMs), this.#look);
         return;
       }
@@ -100,7 +100,7 @@ export class Deadlines<Item> {
   };
 }
 
-/** What `promise` resolves with, or `undefined` where that takes longer than `ms`. */
+/** Resolves with the result of `promise`, or with `undefined` after `ms` milliseconds. */
 export function within<T>(clock: Clock, promise: Promise<T>, ms: number): Promise<T | undefined> {
   return new Promise((resolve) => {
     const timer = clock.setTimer(ms, () => resolve(undefined));
@@ -111,19 +111,17 @@ export function within<T>(clock: Clock, promise: Promise<T>, ms: number): Promis
   });
 }
 
-/**
- * Does long work piece by piece, one piece in each turn of the event loop, so that other work is served in between.
- */
+/** Runs long jobs in small pieces, one piece per turn of the event loop, so that other work can run in between. */
 export class Turns {
   readonly #clock: Clock;
-  /** The first comes next. Bounded by those who ask. */
+  /** First in, first out. Callers limit the size. */
   readonly #waiting = new Set<() => void>();
 
   constructor(ports: { readonly clock: Clock }) {
     this.#clock = ports.clock;
   }
 
-  /** Calls `act`, which should take some milliseconds at most, once it is its turn. */
+  /** Queues `act`, which should run for a few milliseconds at most. */
   take(act: () => void): void {
     this.#waiting.add(act);
     if (this.#waiting.size === 1) this.#arm();
@@ -133,7 +131,8 @@ export class Turns {
     this.#clock.setTimer(0, () => {
       const [next] = this.#waiting;
       if (next === undefined) return;
-      // Before it is removed: what it asks for next comes last, and needs no timer of its own.
+      // Run the callback before removing it, so that anything it queues goes to the back without starting a second
+      // timer.
       next();
       this.#waiting.delete(next);
       if (this.#waiting.size > 0) this.#arm();
@@ -141,16 +140,16 @@ export class Turns {
   }
 }
 
-/** Bounds of an exponential backoff, in milliseconds. */
+/** The initial and maximum delay of an exponential backoff, in milliseconds. */
 export interface BackoffOptions {
   readonly baseMs: number;
   readonly capMs: number;
 }
 
 /**
- * The pause before attempt `attempt` (0 = the first repetition): half of `base * 2^attempt`, capped, and a random share
- * of the other half ("equal jitter", Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog 2015), in
- * milliseconds.
+ * Returns the delay before a retry, in milliseconds. `attempt` is 0 for the first retry. The delay is random, between
+ * 50% and 100% of `ceilingMs` ("equal jitter" in Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog
+ * 2015).
  */
 export function backoffMs(rng: Rng, attempt: number, options: BackoffOptions): number {
   const fullMs = ceilingMs(attempt, options);
@@ -158,28 +157,27 @@ export function backoffMs(rng: Rng, attempt: number, options: BackoffOptions): n
 }
 
 /**
- * As `backoffMs`, drawn from all of `base * 2^attempt`, capped ("full jitter", ibid.): what many nodes lost at the same
- * moment, they do not all try again at another one.
+ * Like `backoffMs`, but between 0% and 100% of `ceilingMs` ("full jitter" in the same article). This spreads out the
+ * retries when many nodes fail at the same moment.
  */
 export function fullJitterMs(rng: Rng, attempt: number, options: BackoffOptions): number {
   return rng.next() * ceilingMs(attempt, options);
 }
 
-/** The longest pause before attempt `attempt`, in milliseconds: `base * 2^attempt`, capped. */
+/** Returns the maximum delay before a retry, in milliseconds: `baseMs * 2^attempt`, capped at `capMs`. */
 export function ceilingMs(attempt: number, { baseMs, capMs }: BackoffOptions): number {
   return Math.min(capMs, baseMs * 2 ** Math.min(attempt, 30));
 }
 
-/** What a bucket holds, and when it was filled last. */
 export interface TokenBucket {
   tokens: number;
-  /** Monotonic time. */
+  /** Monotonic time of the last refill. */
   filledMs: number;
 }
 
 export interface TokenLimit {
   readonly perSecond: number;
-  /** At least 1, or nothing ever gets through. */
+  /** Must be at least 1, or no token can ever be taken. */
   readonly burst: number;
 }
 
@@ -187,7 +185,7 @@ export function fullBucket({ burst }: TokenLimit, nowMs: number): TokenBucket {
   return { tokens: burst, filledMs: nowMs };
 }
 
-/** Fills the bucket by the time that has passed, and takes one token; whether there was one. */
+/** Refills the bucket for the elapsed time and takes one token. Returns false if the bucket is empty. */
 export function takeToken(bucket: TokenBucket, { perSecond, burst }: TokenLimit, nowMs: number): boolean {
   bucket.tokens = Math.min(burst, bucket.tokens + ((nowMs - bucket.filledMs) * perSecond) / 1000);
   bucket.filledMs = nowMs;

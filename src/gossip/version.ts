@@ -1,56 +1,58 @@
 import { isName, ownedText } from './wire/fields.js';
 import { MAX_TIMESTAMP_MS, MAX_TIMESTAMP_S } from './wire/limits.js';
 
-/** A reading of the cluster's clock: see `ClusterClock`. */
+/** A reading of the cluster clock. See `ClusterClock`. */
 export interface Reading {
-  /** Milliseconds since the Unix epoch, as the cluster counts them. */
+  /** Milliseconds since the Unix epoch, in cluster time. */
   readonly ms: number;
-  /** Orders versions of the same millisecond. */
+  /** Orders versions within the same millisecond. */
   readonly logical: number;
 }
 
 /**
- * The version of an entry: when it was written by the cluster's clock, and by which node. The higher version wins
- * everywhere, so replicas that saw the same writes hold the same bytes.
+ * The version of an entry: the cluster time of the write and the node that made it. The higher version always wins, so
+ * replicas that have seen the same writes store the same value.
  */
 export interface Version extends Reading {
-  /** Id of the node the write entered the cluster by; breaks the last tie, by code unit. */
+  /**
+   * Id of the node through which the write entered the cluster. The final tie-breaker, compared by UTF-16 code unit.
+   */
   readonly origin: string;
 }
 
-/** Largest logical part: what a signed 32-bit integer holds. */
+/** Maximum logical counter: the largest signed 32-bit integer. */
 export const MAX_LOGICAL = 2_147_483_647;
 
 /**
- * From this value on, the logical part says that the version of an older node was raised above a held one, and is not
- * a time. Older nodes count their messages there, and never reach it.
+ * A logical counter at or above this value marks an older node's version that was raised to beat a stored version, so
+ * the version doesn't reflect when the write happened. Older nodes' own message counters never get this high.
  */
 export const RAISED: number = 2 ** 29;
 
 /**
- * What the origin of a deletion begins with; the process that made it follows. A deletion is an entry without a value. Older nodes take it for
- * an empty value, and pass the version on with it: so it is harmless wherever it comes from.
+ * The prefix that marks a version's origin as a deletion. It is followed by the process that made the deletion. A
+ * deletion is an entry without a value. Older nodes treat it as an empty value and forward its version unchanged, so it
+ * is safe to receive from any node.
  */
 export const DELETED = '\u2421';
 const DELETED_UNIT = DELETED.charCodeAt(0);
 
-/** Whether the version is that of a deletion. */
 export function isDeletion({ origin }: Pick<Version, 'origin'>): boolean {
   return origin.charCodeAt(0) === DELETED_UNIT;
 }
 
-/** The least reading above another; the last one that fits a message comes after itself. */
+/** Returns the next higher reading, or the same reading if it is already the highest that a message can carry. */
 export function readingAfter({ ms, logical }: Reading): Reading {
   if (logical < MAX_LOGICAL) return { ms, logical: logical + 1 };
   return ms < MAX_TIMESTAMP_MS ? { ms: ms + 1, logical: 0 } : { ms, logical };
 }
 
-/** Negative, zero or positive as `a` is older than, equal to or newer than `b`. */
+/** Returns a negative number if `a` is older than `b`, a positive number if it is newer, and 0 if they are equal. */
 export function compareReadings(a: Reading, b: Reading): number {
   return a.ms - b.ms || a.logical - b.logical;
 }
 
-/** As `compareReadings`. */
+/** Like `compareReadings`, but breaks ties by origin. */
 export function compareVersions(a: Version, b: Version): number {
   const order = compareReadings(a, b);
   if (order !== 0) return order;
@@ -59,8 +61,8 @@ export function compareVersions(a: Version, b: Version): number {
 }
 
 /**
- * Whether another write may have the same version: it was derived for an older node from a whole second, or raised,
- * which each replica does by itself.
+ * Returns true if a different write could have the same version. That happens if the version was derived from an older
+ * node's whole-second timestamp, or was raised, which each replica does independently.
  */
 export function isShareable({ ms, logical }: Reading): boolean {
   return logical >= RAISED || (logical === 0 && ms % 1000 === 999);
@@ -71,24 +73,25 @@ const GO = /-(\d{13})(\d{6})$/;
 const TYPESCRIPT = /-(\d{13})-\d{19}-(\d{1,10})$/;
 const MAX_VERSION_MS = MAX_TIMESTAMP_S * 1000 + 999;
 
-/** The fields of a write that say when and where it entered the cluster. */
+/** The fields of a write that record when and where it entered the cluster. */
 export interface Stamp {
   readonly from: string;
   readonly timestampS: number;
   readonly messageId: string;
-  /** What the id says, where that is known without reading it. */
+  /** The parsed form of `messageId`, if already available. */
   readonly writeId?: WriteId;
 }
 
-/** The parts of the id of a write of ours. */
+/** The parts of a write's message id, in repram-node's format. */
 export interface WriteId {
   readonly version: Version;
-  /** The name of the process start. */
+  /** The random name of the writing process. */
   readonly instance: string;
 }
 
 /**
- * `exact` where the writer said its version; else it was derived, and may differ from what the writer would have said.
+ * `exact` is true if the writer supplied the version. Otherwise the version was derived and may differ from the
+ * writer's own.
  */
 export interface StampedVersion {
   readonly version: Version;
@@ -96,28 +99,27 @@ export interface StampedVersion {
 }
 
 /**
- * The message id of a write of ours: `hlc.<ms>.<logical>.<instance>.<origin>`, numbers in decimal. It carries the
- * version, which so survives an older node that passes the write on and drops every field it does not know.
- * `instance` is the hexadecimal name of this process start: a node whose clock was set back does not repeat an id of
- * its former self.
+ * Formats the message id of a write as `hlc.<ms>.<logical>.<instance>.<origin>`, with decimal numbers. Older nodes drop
+ * unknown fields when they forward a write, so the version has to travel in the id. `instance` is the hexadecimal name
+ * of this process. It prevents duplicate ids if a node restarts with its clock set back.
  */
 export function formatMessageId(version: Version, instance: string): string {
   return `hlc.${version.ms}.${version.logical}.${instance}.${version.origin}`;
 }
 
 /**
- * The version of a write, from its stamp. Every replica derives the same one, since who passes a write on keeps its
+ * Derives the version of a write from its stamp. All replicas get the same result, because forwarding preserves the
  * message id and timestamp.
  *
- * - Our own form names it, origin included: a substrate in the field that passes a write on puts its own id into
- *   `from`. The id is believed only within a second of the timestamp: older nodes put the key in front of their message
- *   ids, and a client may choose a key that looks like an id of ours.
- * - Older nodes stamp whole seconds. Their ids end in the time of the write as well (Go: `-<ns>`; TypeScript:
- *   `-<ms>-<ns>-<counter>`), which is taken where it lies in the second of the timestamp, with the rest of the
- *   nanoseconds or the counter as the logical part: so writes of one sender keep their order.
- * - Otherwise it is the last millisecond of that second. An older node's write must beat one of ours that it saw and
- *   that was made earlier in that second, else the client who overwrites through the older node reads the old value
- *   back.
+ * - An id in repram-node's format contains the version. That includes the origin, because an older substrate replaces
+ *   `from` with its own id when it forwards a write. The id is trusted only if it is within a second of the timestamp:
+ *   older nodes prefix their ids with the key, and a client could choose a key that looks like one of our ids.
+ * - Older nodes send timestamps in whole seconds, but their ids end in a more precise time (Go: `-<ns>`, TypeScript:
+ *   `-<ms>-<ns>-<counter>`). That time is used if it falls within the timestamp's second. The remaining nanoseconds or
+ *   the counter become the logical part, which keeps each sender's writes in order.
+ * - Otherwise the version is the last millisecond of the timestamp's second. An older node's write must beat a
+ *   repram-node write that it saw earlier in that second. If it didn't, a client that overwrites a key through the
+ *   older node would read the old value back.
  */
 export function versionOf(stamp: Stamp): StampedVersion {
   const exact = writeIdOf(stamp);
@@ -126,7 +128,10 @@ export function versionOf(stamp: Stamp): StampedVersion {
   return { version: { ms, logical, origin: stamp.from }, exact: false };
 }
 
-/** The parts of the id of a write; `undefined` where it is none of ours, or not to be believed: see `versionOf`. */
+/**
+ * Parses the message id of a write. Returns `undefined` if the id has another format or can't be trusted (see
+ * `versionOf`).
+ */
 export function writeIdOf(stamp: Stamp): WriteId | undefined {
   if (stamp.writeId !== undefined) return stamp.writeId;
   const match = OURS.exec(stamp.messageId);
@@ -140,12 +145,13 @@ export function writeIdOf(stamp: Stamp): WriteId | undefined {
 }
 
 /**
- * Milliseconds and logical part from the message ids of older nodes; `undefined` where they do not fit the timestamp.
+ * Extracts the milliseconds and logical part from an older node's message id. Returns `undefined` if they don't match
+ * the timestamp.
  */
 function refinedTime(stamp: Stamp): readonly [ms: number, logical: number] | undefined {
   const match = TYPESCRIPT.exec(stamp.messageId) ?? GO.exec(stamp.messageId);
   if (match === null) return undefined;
-  // Nanoseconds since the epoch exceed 2^53: they are cut as text and never become one number.
+  // Nanoseconds since the epoch exceed 2^53, so the digits are split as text before they are converted.
   const ms = Number(match[1]);
   const logical = Number(match[2]);
   return Math.floor(ms / 1000) === stamp.timestampS && logical <= MAX_LOGICAL ? [ms, logical] : undefined;

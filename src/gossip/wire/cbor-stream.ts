@@ -5,28 +5,29 @@ const COUNT = 0;
 const BYTES = 2;
 const LIST = 4;
 
-/** Most bytes of the head of an item. */
+/** Maximum size of an item's head, in bytes. */
 export const HEAD_BYTES = 9;
 
 /**
- * Writes CBOR (RFC 8949) item by item: lists, counts and byte strings, in their shortest form. For writes between nodes, of
- * which there are thousands a second: the library takes three times as long to encode one, and twice as long to decode it.
+ * A streaming CBOR (RFC 8949) encoder for lists, unsigned integers and byte strings, using the shortest form of each.
+ * Nodes exchange thousands of writes per second, and the CBOR library takes three times as long to encode a write and
+ * twice as long to decode it.
  */
 export class CborOutput {
   readonly #buffer: Buffer;
   #at = 0;
 
-  /** @param maxBytes at least what will be written */
+  /** @param maxBytes an upper bound on the size of the output */
   constructor(maxBytes: number) {
     this.#buffer = Buffer.allocUnsafe(maxBytes);
   }
 
-  /** Begins a list of `length` items, which are written next. */
+  /** Starts a list. The caller must write its `length` items next. */
   list(length: number): void {
     this.#head(LIST, length);
   }
 
-  /** A whole number from 0 to `Number.MAX_SAFE_INTEGER`. */
+  /** Writes an integer from 0 to `Number.MAX_SAFE_INTEGER`. */
   count(value: number): void {
     this.#head(COUNT, value);
   }
@@ -37,11 +38,11 @@ export class CborOutput {
     this.#at += bytes.byteLength;
   }
 
-  /** Text, as the bytes of its UTF-8. */
+  /** Writes text as a UTF-8 byte string. */
   text(text: string): void {
     const startAt = this.#at;
     this.#head(BYTES, text.length);
-    // Most texts are ASCII, and short ones are written faster here than by a call into the platform.
+    // Most text is ASCII, and for short strings this loop is faster than a native call.
     for (let i = 0; i < text.length; i++) {
       const code = text.charCodeAt(i);
       if (code >= 0x80) return this.#wideText(text, startAt);
@@ -49,7 +50,7 @@ export class CborOutput {
     }
   }
 
-  /** What was written. */
+  /** Returns the bytes written so far. */
   take(): Uint8Array {
     return this.#buffer.subarray(0, this.#at);
   }
@@ -79,12 +80,12 @@ export class CborOutput {
 }
 
 /**
- * Reads what `CborOutput` writes. It remembers a fault, and gives placeholders from then on: so look at `isWhole` before
- * using anything. Never throws.
+ * Decodes the output of `CborOutput`. Never throws. After the first error all reads return placeholders, so check
+ * `isWhole` before using any result.
  */
 export class CborInput {
   readonly #buffer: Buffer;
-  /** The same bytes. A part of a `Buffer` costs more. */
+  /** A plain view of `#buffer`, because slicing a `Buffer` is slower. */
   readonly #bytes: Uint8Array;
   #at = 0;
   #isFaulty = false;
@@ -95,7 +96,7 @@ export class CborInput {
     this.#bytes = new Uint8Array(buffer, byteOffset, byteLength);
   }
 
-  /** Whether everything was there, and nothing more. */
+  /** True if all input was consumed without errors. */
   get isWhole(): boolean {
     return !this.#isFaulty && this.#at === this.#buffer.byteLength;
   }
@@ -104,7 +105,7 @@ export class CborInput {
     return this.#isFaulty;
   }
 
-  /** The length of a list of at most `max` items. */
+  /** Reads the length of a list, which must not exceed `max`. */
   list(max: number): number {
     return this.#head(LIST, max);
   }
@@ -113,14 +114,14 @@ export class CborInput {
     return this.#head(COUNT, max);
   }
 
-  /** At most `max` bytes. They share memory with the message. */
+  /** Reads a byte string of at most `max` bytes. The result shares memory with the message. */
   bytes(max: number): Uint8Array {
     const length = this.#head(BYTES, max);
     const from = this.#at;
     return this.#bytes.subarray(from, this.#skip(length));
   }
 
-  /** Text of at most `maxBytes` bytes of UTF-8. */
+  /** Reads UTF-8 text of at most `maxBytes` bytes. */
   text(maxBytes: number): string {
     const length = this.#head(BYTES, maxBytes);
     const from = this.#at;
@@ -129,7 +130,7 @@ export class CborInput {
     return this.#buffer.toString('latin1', from, to);
   }
 
-  /** Calls wrong what was read, but does not go with the rest. */
+  /** Marks the input as invalid. Callers use this when an item decodes correctly but fails their own checks. */
   fault(): 0 {
     this.#isFaulty = true;
     return 0;
@@ -141,7 +142,7 @@ export class CborInput {
     return text ?? '';
   }
 
-  /** Goes on by `length` bytes, where there are so many. Returns where that is. */
+  /** Advances by `length` bytes, or records an error if fewer remain. Returns the new position. */
   #skip(length: number): number {
     if (this.#at + length > this.#buffer.byteLength) this.fault();
     else this.#at += length;

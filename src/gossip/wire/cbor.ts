@@ -2,11 +2,11 @@ import { Encoder } from 'cbor-x/index-no-eval';
 import { isJsonObject, type JsonObject, textOf } from './fields.js';
 
 /**
- * What travels as CBOR (RFC 8949) here: maps with ASCII names, arrays, byte strings, numbers and booleans, all of
- * definite length. Text that may be any text travels as bytes: the library's reading of text is lenient about UTF-8,
- * and drops a byte order mark. No number is negative: former versions refuse a message with such a one.
+ * The subset of CBOR (RFC 8949) that nodes exchange: maps with ASCII keys, arrays, byte strings, numbers and booleans,
+ * all of definite length. Arbitrary text is sent as bytes, because the library accepts invalid UTF-8 and strips byte
+ * order marks. Numbers must not be negative, because earlier releases would reject the message.
  *
- * Writes between nodes alone are encoded by `CborOutput`.
+ * Writes between nodes use `CborOutput` instead.
  */
 export type CborValue =
   | number
@@ -16,27 +16,28 @@ export type CborValue =
   | readonly CborValue[]
   | { readonly [name: string]: CborValue };
 
-/** Bounds on a CBOR item. */
 export interface CborBounds {
   readonly maxBytes: number;
-  /** Nested ones, and the names in maps, count. */
+  /** Includes nested values and map keys. */
   readonly maxValues: number;
 }
 
-/** Its types leave out a method that its manual describes. */
+/** The cast adds `useBuffer`, which the library documents but omits from its types. */
 const library = new Encoder({
   useRecords: false,
   variableMapSize: true,
   mapsAsObjects: true,
   tagUint8Array: false,
-  // Without it a value of a hundred bytes keeps the whole message in memory.
+  // Without this option, a 100-byte value would keep the whole message in memory.
   copyBuffers: true,
 }) as Encoder & { useBuffer(buffer: Uint8Array): void };
 
-/** Larger items are not left with the library, which would keep memory for four of their kind. */
+/**
+ * After encoding a larger item, we replace the library's buffer. Otherwise it would retain four times the item's size.
+ */
 const MAX_KEPT_BYTES = 64 * 1024;
 
-/** Encodes a value, into bytes that nothing else writes to. */
+/** Encodes a value into a buffer that the library won't reuse. */
 export function encodeCbor(value: CborValue): Uint8Array {
   const bytes = Buffer.from(library.encode(value));
   if (bytes.byteLength > MAX_KEPT_BYTES) library.useBuffer(Buffer.allocUnsafeSlow(MAX_KEPT_BYTES));
@@ -44,9 +45,9 @@ export function encodeCbor(value: CborValue): Uint8Array {
 }
 
 /**
- * Decodes one item. `undefined` where the bytes exceed the bounds or are anything but what `encodeCbor` can write:
- * tags, which can stand for dates, big integers and references, are refused before the library sees them. Byte
- * strings share memory with nothing else. Never throws.
+ * Decodes one item. Returns `undefined` if the input exceeds the limits or contains anything that `encodeCbor` can't
+ * produce. In particular, tags (dates, big integers, references) are rejected before the library sees them. Byte
+ * strings are copied. Never throws.
  */
 export function decodeCbor(bytes: Uint8Array, { maxBytes, maxValues }: CborBounds): unknown {
   if (bytes.byteLength > maxBytes || !new Scan(bytes, maxValues).isPlain()) return undefined;
@@ -66,17 +67,20 @@ const ARRAY = 4;
 const MAP = 5;
 const SIMPLE = 7;
 
-/** Whole initial bytes of major type 7. */
+/** Complete initial bytes for major type 7. */
 const FALSE = 0xf4;
 const TRUE = 0xf5;
 const DOUBLE = 0xfb;
 
-/** Deepest nesting: the version of an entry in a list is four deep. */
+/** Maximum nesting depth. The version of an entry in a list is at depth 4. */
 const MAX_DEPTH = 8;
-/** Most names in a map. */
+/** Maximum number of keys in a map. */
 const MAX_NAMES = 16;
 
-/** Goes over the heads of an item, and of those within it: a large value costs as little as a small one. Never throws. */
+/**
+ * Validates an item by walking its heads, including nested ones. Byte strings are skipped, so their size doesn't affect
+ * the cost. Never throws.
+ */
 class Scan {
   readonly #bytes: Uint8Array;
   #valuesLeft: number;
@@ -87,7 +91,7 @@ class Scan {
     this.#valuesLeft = maxValues;
   }
 
-  /** Whether the bytes are one item of what `CborValue` names, whole numbers in 32 bits, and nothing more. */
+  /** Returns true if the input is exactly one `CborValue` whose integers fit in 32 bits. */
   isPlain(): boolean {
     return this.#isPlainItem(1) && this.#at === this.#bytes.byteLength;
   }
@@ -110,7 +114,10 @@ class Scan {
     return count >= 0;
   }
 
-  /** The number in a head of definite length; `NaN`, with which nothing above is true, where there is none. */
+  /**
+   * Reads the argument of a definite-length head. Returns `NaN` for an unsupported head, which fails all the checks
+   * above.
+   */
   #argument(info: number): number {
     if (info < 24) return info;
     if (info > 26) return Number.NaN;
@@ -134,10 +141,10 @@ class Scan {
   }
 }
 
-/** The fields of a message by their names; one that is `undefined` is left out. */
+/** The fields of a message, by name. Fields that are `undefined` are omitted. */
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** Turns text into bytes, and leaves out absent fields. */
+/** Converts strings to bytes and omits absent fields. */
 export function cborFields(fields: Fields): { readonly [name: string]: CborValue } {
   const map: Record<string, CborValue> = {};
   for (const name in fields) {
@@ -154,13 +161,16 @@ function cborValue(value: unknown): CborValue | undefined {
   return typeof value === 'object' && value !== null ? cborFields(value as Fields) : undefined;
 }
 
-/** Replaces invalid UTF-8, and text where bytes belong. No field reader accepts it, or mistakes it for an absent field. */
+/**
+ * Stands in for invalid UTF-8, and for text in a field that should contain bytes. Field readers reject it instead of
+ * treating it as absent.
+ */
 const ILL_FORMED = Number.NaN;
 
 /**
- * The reverse of `cborFields`, for a `FieldReader`.
+ * Reverses `cborFields`, so that a `FieldReader` can read the result.
  *
- * @param byteFields which fields hold bytes, at any depth. All other byte strings are text
+ * @param byteFields the fields that contain bytes, at any depth. All other byte strings are decoded as text.
  */
 export function textFields(map: JsonObject, byteFields: readonly string[]): JsonObject {
   const fields: Record<string, unknown> = {};

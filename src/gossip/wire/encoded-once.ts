@@ -1,8 +1,9 @@
 /**
- * Encodes an original once, though it is sent to many nodes and sent again. The result lives as long as the original.
+ * Caches the encoding of an object, which may be sent to many nodes and retried. The cached result lives as long as the
+ * object.
  *
- * It is stored as a hidden property of the original. A `WeakMap` would keep it for longer: V8 frees the values of one
- * only when it collects the whole heap, and every encoded write would wait for that.
+ * The result is stored as a hidden property of the object. A `WeakMap` would retain every encoded write for longer,
+ * because V8 frees `WeakMap` values only during a full garbage collection.
  */
 export class EncodedOnce<Original extends object, Encoded> {
   readonly #encode: (original: Original) => Encoded;

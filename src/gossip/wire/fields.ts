@@ -4,38 +4,40 @@ import { DEFAULT_ENCLAVE } from './message.js';
 
 const CONTROL_OR_LONE_SURROGATE = /[\p{Cc}\p{Cs}]/u;
 
-/** Whether `text` takes at most `maxBytes` as UTF-8. */
 export function fitsUtf8(text: string, maxBytes: number): boolean {
-  // A UTF-16 unit takes at least one byte of UTF-8 and at most three.
+  // A UTF-16 code unit takes one to three bytes in UTF-8.
   if (text.length * 3 <= maxBytes) return true;
   return text.length <= maxBytes && Buffer.byteLength(text) <= maxBytes;
 }
 
-/** Whether `value` can name a node, an enclave or an instance: short, not empty, no control characters. */
+/**
+ * Validates the name of a node, enclave or instance: non-empty, at most `maxBytes` long, and without control
+ * characters.
+ */
 export function isName(value: unknown, maxBytes: number = MAX_ID_BYTES): value is string {
   return (
     typeof value === 'string' && value !== '' && fitsUtf8(value, maxBytes) && !CONTROL_OR_LONE_SURROGATE.test(value)
   );
 }
 
-/** Whether `value` can be a key: 1 to MAX_KEY_BYTES bytes, any character there is. */
+/** Validates a key: 1 to `MAX_KEY_BYTES` bytes of any Unicode characters. */
 export function isKey(value: unknown): value is string {
   return typeof value === 'string' && value !== '' && fitsUtf8(value, MAX_KEY_BYTES) && value.isWellFormed();
 }
 
-/** Whether `value` can be a message id. Nodes in the field put the key into it, so any character goes. */
+/** Older nodes embed the key in their message ids, so any character is allowed. */
 function isMessageId(value: unknown): value is string {
   return typeof value === 'string' && value !== '' && fitsUtf8(value, MAX_MESSAGE_ID_BYTES) && value.isWellFormed();
 }
 
-/** Whether `value` is a whole number from 0 to `max`, itself at most Number.MAX_SAFE_INTEGER. */
+/** Checks for an integer from 0 to `max`. `max` must not exceed `Number.MAX_SAFE_INTEGER`. */
 export function isCount(value: unknown, max: number): value is number {
   return Number.isInteger(value) && (value as number) >= 0 && (value as number) <= max;
 }
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Text that travels as bytes, a byte order mark kept; `undefined` where it is not well-formed UTF-8. */
+/** Decodes UTF-8 and preserves any byte order mark. Returns `undefined` if the input is invalid. */
 export function textOf(value: unknown): string | undefined {
   if (!(value instanceof Uint8Array)) return undefined;
   try {
@@ -45,10 +47,9 @@ export function textOf(value: unknown): string | undefined {
   }
 }
 
-/** A JSON object nothing is known about yet. Its fields are the sender's, so read each through a validator. */
+/** An unvalidated JSON object. Its fields are untrusted, so read each one through a validator. */
 export type JsonObject = Readonly<Record<string, unknown>>;
 
-/** Bounds on the text of a JSON object. */
 export interface JsonBounds {
   readonly maxBytes: number;
   readonly maxValues: number;
@@ -57,8 +58,8 @@ export interface JsonBounds {
 const VALUE_OPENERS = ['[', '{', ','];
 
 /**
- * Reads a JSON object from bytes. `undefined` where they exceed the bounds, or are not well-formed UTF-8 (RFC 8259
- * section 8.1), or not JSON, or JSON but not an object. Never throws.
+ * Parses a JSON object. Returns `undefined` if the input exceeds the limits, is not valid UTF-8 (RFC 8259 section 8.1),
+ * or is not a JSON object. Never throws.
  */
 export function parseJsonObject(bytes: Uint8Array, bounds: JsonBounds): JsonObject | undefined {
   if (bytes.byteLength > bounds.maxBytes) return undefined;
@@ -66,7 +67,7 @@ export function parseJsonObject(bytes: Uint8Array, bounds: JsonBounds): JsonObje
   return text === undefined ? undefined : parseJsonText(text, bounds.maxValues);
 }
 
-/** The same from text, whose length the caller bounds. */
+/** Like `parseJsonObject`, but for a string. The caller must limit its length. */
 export function parseJsonText(text: string, maxValues: number): JsonObject | undefined {
   if (!countsAtMost(text, maxValues)) return undefined;
   try {
@@ -82,9 +83,9 @@ export function isJsonObject(value: unknown): value is JsonObject {
 }
 
 /**
- * Whether a JSON text holds at most `maxValues` values, nested ones included. Every value but the first follows a
- * comma or an opening bracket, so counting those characters, in strings too, errs only upwards. It must come before
- * `JSON.parse`, which takes seconds over ten megabytes of opening brackets.
+ * Checks that a JSON text contains at most `maxValues` values, including nested ones. Every value except the first
+ * follows a comma or an opening bracket, so counting those characters, even inside strings, can only overestimate. Call
+ * this before `JSON.parse`, which takes seconds on 10 MB of opening brackets.
  */
 function countsAtMost(text: string, maxValues: number): boolean {
   if (text.length <= maxValues) return true;
@@ -98,9 +99,9 @@ function countsAtMost(text: string, maxValues: number): boolean {
 }
 
 /**
- * Decodes standard base64 with padding (RFC 4648 section 4) into bytes that share memory with nothing else. `undefined`
- * where `text` is anything but the one canonical encoding of at most `maxBytes` bytes: other alphabets, white space,
- * wrong padding and stray bits at the end are refused.
+ * Decodes standard padded base64 (RFC 4648 section 4) into a new buffer. Returns `undefined` if the result exceeds
+ * `maxBytes` or the encoding is not canonical. Other alphabets, whitespace, wrong padding and stray trailing bits are
+ * all rejected.
  */
 export function decodeBase64(text: string, maxBytes: number): Uint8Array | undefined {
   if (text.length % 4 !== 0) return undefined;
@@ -108,7 +109,7 @@ export function decodeBase64(text: string, maxBytes: number): Uint8Array | undef
   if (byteLength > maxBytes) return undefined;
   const bytes = Buffer.allocUnsafeSlow(byteLength);
   const written = bytes.write(text, 'base64');
-  // The platform's decoder is lenient; that the encoding comes back the same is what makes the text canonical.
+  // Node's decoder is lenient, so re-encode the bytes to check that the text was canonical.
   return written === byteLength && bytes.toString('base64') === text ? bytes : undefined;
 }
 
@@ -123,9 +124,9 @@ function paddingOf(text: string): number {
 }
 
 /**
- * Reads the fields of a JSON object one by one and remembers the first that is wrong. After that every reading is a
- * placeholder, so look at `wrongField` before using any. Where a field is optional, `null` and the empty string or zero
- * of its type read as absent: Go leaves such fields out.
+ * Reads and validates the fields of a JSON object, and records the first invalid field. An invalid field reads as a
+ * placeholder, so check `wrongField` before using any result. In optional fields, `null`, the empty string and zero
+ * count as absent, because Go omits such fields.
  */
 export class FieldReader {
   readonly #object: JsonObject;
@@ -137,29 +138,28 @@ export class FieldReader {
     this.#path = path;
   }
 
-  /** Path of the first field found wrong, as in `node_info.address`. */
+  /** Path of the first invalid field, such as `node_info.address`. */
   get wrongField(): string | undefined {
     return this.#wrongField;
   }
 
-  /** Whether the field is there, and says something. */
   has(field: string): boolean {
     const value = this.#object[field];
     return value !== undefined && value !== null;
   }
 
-  /** A node id. */
+  /** Reads a node id or a similar name. */
   id(field: string, maxBytes?: number): string {
     const value = this.#object[field];
     return isName(value, maxBytes) ? value : this.#wrong(field, '');
   }
 
-  /** A node id, or '' where absent. */
+  /** Returns '' if the field is absent. */
   optionalId(field: string): string {
     return this.#isAbsent(field, '') ? '' : this.id(field);
   }
 
-  /** An enclave name, or the default one where absent. */
+  /** Returns the default enclave if the field is absent. */
   enclave(field: string): string {
     return this.#isAbsent(field, '') ? DEFAULT_ENCLAVE : this.id(field);
   }
@@ -169,7 +169,7 @@ export class FieldReader {
     return isKey(value) ? value : this.#wrong(field, '');
   }
 
-  /** A key, or '' where absent. */
+  /** Returns '' if the field is absent. */
   optionalKey(field: string): string {
     return this.#isAbsent(field, '') ? '' : this.key(field);
   }
@@ -179,57 +179,57 @@ export class FieldReader {
     return isMessageId(value) ? value : this.#wrong(field, '');
   }
 
-  /** A message id, or '' where absent. */
+  /** Returns '' if the field is absent. */
   optionalMessageId(field: string): string {
     return this.#isAbsent(field, '') ? '' : this.messageId(field);
   }
 
-  /** A host name or IP address in its normal form. */
+  /** Reads a host name or IP address and normalises it. */
   host(field: string): string {
     const value = this.#object[field];
     const host = typeof value === 'string' ? normaliseHost(value) : undefined;
     return host ?? this.#wrong(field, '');
   }
 
-  /** A TCP port that can be dialled. */
+  /** Reads a TCP port from 1 to 65535. */
   port(field: string): number {
     const value = this.#object[field];
     return isPort(value) ? value : this.#wrong(field, 0);
   }
 
-  /** A host as `host` reads it, or '' where nobody could dial what stands there. */
+  /** Like `host`, but tolerates a missing or unusable host and returns ''. */
   anyHost(field: string): string {
     const value = this.#object[field] ?? '';
     return typeof value === 'string' ? (normaliseHost(value) ?? '') : this.#wrong(field, '');
   }
 
-  /** A TCP port, or 0 where nobody could dial the number that stands there. */
+  /** Like `port`, but tolerates a missing or out-of-range port and returns 0. */
   anyPort(field: string): number {
     const value = this.#object[field] ?? 0;
     if (!Number.isInteger(value)) return this.#wrong(field, 0);
     return isPort(value) ? value : 0;
   }
 
-  /** A whole number from 0 to `max`. */
+  /** Reads an integer from 0 to `max`. */
   count(field: string, max: number): number {
     const value = this.#object[field];
     return isCount(value, max) ? value : this.#wrong(field, 0);
   }
 
-  /** A whole number from 0 to `max`, or 0 where absent. */
+  /** Like `count`, but returns 0 if the field is absent. */
   optionalCount(field: string, max: number): number {
     return this.#isAbsent(field, 0) ? 0 : this.count(field, max);
   }
 
-  /** `true`, or `false` where absent. */
+  /** Returns false if the field is absent. */
   flag(field: string): boolean {
     const value = this.#object[field] ?? false;
     return typeof value === 'boolean' ? value : this.#wrong(field, false);
   }
 
   /**
-   * At most `maxBytes` bytes, which share memory with nothing else: in base64, or as they are where the object was
-   * decoded from CBOR. Empty where absent.
+   * Reads up to `maxBytes` bytes, which are base64 in JSON and raw in CBOR. The result doesn't share memory with the
+   * message, and is empty if the field is absent.
    */
   value(field: string, maxBytes: number = MAX_VALUE_BYTES): Uint8Array {
     const value = this.#isAbsent(field, '') ? '' : this.#object[field];
@@ -238,29 +238,29 @@ export class FieldReader {
     return bytes ?? this.#wrong(field, new Uint8Array(0));
   }
 
-  /** An array, whose items are the sender's: read each through a validator. Empty where absent. */
+  /** Returns an empty array if the field is absent. The items are untrusted, so read each one through a validator. */
   list(field: string): readonly unknown[] {
     const value = this.#object[field] ?? [];
     return Array.isArray(value) ? value : this.#wrong(field, []);
   }
 
-  /** What `parse` makes of a value, or `undefined` where it is absent. */
+  /** Reads an optional field with `parse`. */
   parsed<T>(field: string, parse: (value: unknown) => T | undefined): T | undefined {
     return this.has(field) ? this.certain(field, parse) : undefined;
   }
 
-  /** What `parse` makes of a value that must be there; `undefined` only where it is wrong. */
+  /** Reads a required field with `parse`. Returns `undefined` only if the field is invalid. */
   certain<T>(field: string, parse: (value: unknown) => T | undefined): T | undefined {
     return parse(this.#object[field]) ?? this.#wrong(field, undefined);
   }
 
-  /** What `read` makes of a nested object, or `undefined` where it is absent. */
+  /** Reads an optional nested object with `read`. */
   optional<T>(field: string, read: (fields: FieldReader) => T): T | undefined {
     const value = this.#object[field];
     return value === undefined || value === null ? undefined : this.#nested(field, value, read);
   }
 
-  /** What `read` makes of a nested object that must be there; `undefined` only where it is wrong. */
+  /** Reads a required nested object with `read`. Returns `undefined` only if the object is invalid. */
   required<T>(field: string, read: (fields: FieldReader) => T): T | undefined {
     return this.#nested(field, this.#object[field], read);
   }
@@ -286,8 +286,8 @@ export class FieldReader {
 }
 
 /**
- * The same text in memory of its own. In V8, a part of a string keeps the whole string alive, and names and keys are often parts of a
- * message or of a request.
+ * Copies a string. In V8 a substring keeps its parent string alive, and names and keys are often substrings of a
+ * message or request.
  */
 export function ownedText(text: string): string {
   const copy = Buffer.from(text).toString();

@@ -54,8 +54,8 @@ import {
 } from './write-codec.js';
 
 /**
- * Encodes a gossip message, wire v1, byte for byte as TypeScript nodes in the field do: fields in their order, and
- * empty ones left out.
+ * Encodes a gossip message in wire v1. The output matches the older TypeScript nodes byte for byte: fields are in the
+ * same order, and empty fields are omitted.
  */
 export function encodeMessage(message: Message): Uint8Array {
   if (message.type === 'PUT') return Buffer.from(JSON.stringify(putJson(message)));
@@ -63,8 +63,8 @@ export function encodeMessage(message: Message): Uint8Array {
 }
 
 /**
- * The fields of a message by their names and in their order on the wire; `undefined` stands for one that is left out.
- * The value of a write is bytes here: how these travel is up to the encoding.
+ * Returns the fields of a message with their wire names, in wire order. Fields to omit are `undefined`. The value of a
+ * write is left as raw bytes for the caller to encode.
  */
 export function messageFields(message: Exclude<Message, PutsMessage>): Readonly<Record<string, unknown>> {
   if (message.type === 'PUT') return putFields(message);
@@ -130,7 +130,7 @@ function syncJson(message: SyncMessage): Readonly<Record<string, unknown>> {
   return { ...wishJson(message), digest: digest && encodeViewDigest(digest), tasks };
 }
 
-/** The fields of `x` and the membership updates; `undefined` where there are none. */
+/** Builds `x` from the given fields and the membership updates. Returns `undefined` if it would be empty. */
 function extensionJson(
   fields: Readonly<Record<string, unknown>> | undefined,
   { updates = [] }: { readonly updates?: readonly MembershipUpdate[] },
@@ -139,7 +139,7 @@ function extensionJson(
   return Object.values(all).some((value) => value !== undefined) ? all : undefined;
 }
 
-/** Why a body is no message. It names the field at fault and never quotes it. */
+/** Why a message was rejected. Names the invalid field but never includes its content. */
 export type MessageError = 'Invalid JSON' | `Invalid message: ${string}`;
 
 export type MessageResult =
@@ -151,7 +151,7 @@ const PUTS_BOUNDS = { maxBytes: MAX_MESSAGE_BYTES, maxValues: MAX_PUTS_VALUES };
 const PUTS_OPENING: Uint8Array = Buffer.from('{"type":"PUTS"');
 const UNKNOWN: UnknownMessage = { type: 'UNKNOWN' };
 
-/** Decodes and validates a gossip message, wire v1. Total: any bytes give a result, nothing throws. */
+/** Decodes and validates a wire v1 gossip message. Never throws. */
 export function decodeMessage(bytes: Uint8Array): MessageResult {
   const isPuts = PUTS_OPENING.every((byte, at) => bytes[at] === byte);
   const object = parseJsonObject(bytes, isPuts ? PUTS_BOUNDS : BOUNDS);
@@ -159,7 +159,8 @@ export function decodeMessage(bytes: Uint8Array): MessageResult {
 }
 
 /**
- * A type unknown here makes the message UNKNOWN whatever else it holds: a newer node may give its fields other forms.
+ * A message of an unknown type decodes as UNKNOWN without further validation, because a newer node may use different
+ * field formats.
  */
 export function messageOf(object: JsonObject): MessageResult {
   const type = object['type'];
@@ -175,7 +176,7 @@ export function messageOf(object: JsonObject): MessageResult {
 
 type ProbeFields = Omit<PongMessage, 'type' | 'known' | 'knownIsGone' | 'capacity' | 'updates'>;
 
-/** `undefined` only where a field is wrong. */
+/** Returns `undefined` only if a field is invalid. */
 type Reader = (fields: FieldReader) => Message | undefined;
 
 const READERS = {
@@ -269,7 +270,6 @@ function readPongExtension(x: FieldReader): Omit<PongMessage, keyof ProbeFields 
   };
 }
 
-/** Absent where the sender does not say. */
 function readCapacity(x: FieldReader): { readonly capacity?: number } {
   return x.has('room') ? { capacity: x.count('room', MAX_CAPACITY) } : {};
 }
@@ -292,12 +292,12 @@ interface WishAndUpdates {
   readonly updates?: readonly MembershipUpdate[];
 }
 
-/** Whether the sender takes the reply in the answer to its request, and what it tells besides. */
+/** Reads the piggybacked updates, and whether the sender expects the reply in the HTTP response. */
 function readWishAndUpdates(x: FieldReader): WishAndUpdates {
   return { ...(x.flag('reply') && { wantsReply: true }), ...readUpdatesOf(x) };
 }
 
-/** Absent where there is no item that can be read. */
+/** Omits `updates` if the message has no valid update. */
 function readUpdatesOf(x: FieldReader): { readonly updates?: readonly MembershipUpdate[] } {
   const updates = readUpdates(x.list('news'));
   return updates.length === 0 ? {} : { updates };
@@ -313,12 +313,14 @@ function readProbe<Type extends 'PING' | 'PONG'>(
   return nodeInfo === undefined ? { type, ...base, to } : { type, ...base, to, nodeInfo };
 }
 
-/** Longest answer that is read to a write, a probe or membership updates, in bytes. */
+/** Maximum size of the response to a write, a probe or membership updates, in bytes. */
 export const MAX_ANSWER_BYTES: number = 32 * 1024;
 
 const ANSWER_BOUNDS = { maxBytes: MAX_ANSWER_BYTES, maxValues: MAX_MESSAGE_VALUES };
 
-/** The answer to a message that was taken: what every node says, and the reply where the message asked for one. */
+/**
+ * Encodes the response to an accepted message: the standard success body, plus the reply if the sender requested one.
+ */
 export function encodeAnswer(reply?: ReplyMessage): Uint8Array {
   if (reply === undefined) return TAKEN;
   return Buffer.concat([HEAD, encodeMessage(reply), TAIL]);
@@ -330,10 +332,10 @@ const NODES_HEAD = '{"success":true,"x":{"nodes":';
 const TAIL: Uint8Array = Buffer.from('}}');
 
 /**
- * The answer to a SYNC that asked for one: the known nodes, the answerer first, and the removed ones. What does not
- * fit into `MAX_BOOTSTRAP_ANSWER_BYTES` is left out from the end of the list.
+ * Encodes the response to a SYNC that requested a reply. It lists the known nodes, starting with this one, and the
+ * removed nodes. The node list is truncated to fit `MAX_BOOTSTRAP_ANSWER_BYTES`.
  *
- * @param sentMs the time of the cluster, where the answer is signed: it bounds how long the answer counts
+ * @param sentMs the cluster time, if the response is signed. It limits how long the response is valid.
  */
 export function encodeNodesAnswer(
   nodes: readonly NodeInfo[],
@@ -346,7 +348,7 @@ export function encodeNodesAnswer(
   return Buffer.from(`${NODES_HEAD}${nodeListText(nodes, frameBytes)}${rest}}}`);
 }
 
-/** The reply in an answer; `undefined` where there is none, or none that is well formed. Total. */
+/** Extracts the reply from a response. Returns `undefined` if it is missing or malformed. Never throws. */
 export function decodeAnswer(bytes: Uint8Array): Message | undefined {
   if (bytes.byteLength <= HEAD.byteLength) return undefined;
   const extension = parseJsonObject(bytes, ANSWER_BOUNDS)?.['x'];
@@ -356,7 +358,7 @@ export function decodeAnswer(bytes: Uint8Array): Message | undefined {
   return result.ok && result.message.type !== 'UNKNOWN' ? result.message : undefined;
 }
 
-/** The nodes in an answer; `undefined` where it lists none, as the answers of older nodes do not. Total. */
+/** Extracts the node list from a response. Returns `undefined` if there is none, as with older nodes. Never throws. */
 export function decodeNodesAnswer(bytes: Uint8Array): NodeList | undefined {
   if (bytes.byteLength <= NODES_HEAD.length) return undefined;
   const extension = parseJsonObject(bytes, NODE_LIST_BOUNDS)?.['x'];

@@ -1,123 +1,134 @@
 /**
- * Gossip messages, wire v1, as core code sees them: decoded, validated and independent of the wire they came by.
- * What nodes of this implementation add for each other travels under one key, `x`, which older nodes ignore.
+ * The wire v1 gossip messages as the core code sees them: decoded, validated and independent of the transport. All
+ * repram-node extensions are sent under the key `x`, which older nodes ignore.
  */
 
 import type { WriteId } from '../version.js';
 
-/** What a node says about itself, or about another. */
+/** A node's description of itself or of another node. */
 export interface NodeInfo {
   readonly id: string;
-  /** Host name or IP address, IPv6 without brackets; '' where it names none that can be dialled. */
+  /** Host name or IP address (IPv6 without brackets), or '' if the node has no usable address. */
   readonly address: string;
-  /** The gossip port: carried for older nodes, never dialled. 0 where unknown. */
+  /** The gossip port, or 0 if unknown. It is only passed on for older nodes, and repram-node never connects to it. */
   readonly port: number;
-  /** 0 where nobody can dial the node, as older ones say that run inside another program: see `isDialable`. */
+  /** 0 if the node accepts no inbound connections, like an older node embedded in another program. See `isDialable`. */
   readonly httpPort: number;
   readonly enclave: string;
-  /** Absent where the information comes from, or came through, a node that does not know the extension. */
+  /** Absent if an older node sent or forwarded the description. */
   readonly extension?: NodeExtension;
 }
 
-/** The part of a node's description that only nodes of this implementation understand (`node_info.x`). */
+/** The part of a node's description that only repram-node understands (`node_info.x`). */
 export interface NodeExtension {
-  /** Rises only by its owner; starts at wall-clock milliseconds, so that a restart beats the former self. */
+  /**
+   * Only the node itself increases this. It starts at the wall clock time in milliseconds, so that a restarted node
+   * outranks its previous process.
+   */
   readonly incarnation: number;
-  /** Random per process start. */
+  /** A random name, generated each time the process starts. */
   readonly instance: string;
-  /** The name of its cluster; absent where it has none, or is spoken of by a node that does not know names. */
+  /**
+   * The cluster name. Absent if the node has none, or if the node that forwarded this doesn't support cluster names.
+   */
   readonly cluster?: string;
-  /** Absent for earlier releases, and in what they pass on. */
+  /** Absent if an earlier release sent or forwarded the description. */
   readonly identity?: ClusterIdentity;
-  /** It takes several writes in one message, and passes them on (`spreads`); absent for former versions. */
+  /** The node accepts batches of writes and forwards them (`spreads`). Absent for earlier releases. */
   readonly spreads?: true;
-  /** It reads remarks in an ACK (`remarks`). Earlier releases would reject such an ACK in CBOR. */
+  /** The node understands remarks in an ACK (`remarks`). Earlier releases would reject such an ACK in CBOR. */
   readonly remarks?: true;
-  /** Its place in a group of managers, where it has taken one. */
+  /** The node's slot in a manager group, if it has one. */
   readonly seat?: Seat;
-  /** It gets every write, and counts for no quorum: it is about to take the place of another node, or has lost its own. */
+  /**
+   * The node receives every write but doesn't count towards quorums. It is about to replace another node, or has been
+   * replaced.
+   */
   readonly learner?: true;
-  /** It can take part in a move: it remembers one over a restart. */
+  /** The node supports migration, which requires keeping the migration state across restarts. */
   readonly moves?: true;
-  /** It does not know yet whether there is a cluster for it. Nobody has found one by meeting it. */
+  /** The node is still looking for a cluster. Other nodes that meet it must not conclude that they have found one. */
   readonly seeking?: true;
-  /** It is seeking, and waits for the members that its data directory remembers. */
+  /** The node is seeking, and is waiting for the members recorded in its data directory. */
   readonly returning?: true;
 }
 
-/** What tells one cluster from another (`x.cluster_id`, `x.epoch`). */
+/** Distinguishes one cluster from another (`x.cluster_id`, `x.epoch`). */
 export interface ClusterIdentity {
   /** Random. Empty while the node has no cluster. */
   readonly id: string;
-  /** Rises when clusters merge, so that the identity of the merged cluster outranks the old ones. */
+  /** Increases when clusters merge, so that the identity of the merged cluster outranks the old ones. */
   readonly epoch: number;
 }
 
-/** A place in a group of managers, and who holds it since when. */
+/** A node's slot in a manager group. */
 export interface Seat {
   readonly group: string;
-  /** How many places the group has. */
+  /** The number of slots in the group. */
   readonly size: number;
-  /** From 1 to `size`; 0 for a node that has given up its place. */
+  /** From 1 to `size`, or 0 if the node has given up its slot. */
   readonly place: number;
-  /** When the node took it, by the time of the cluster in milliseconds. Of two that hold it, the earlier one keeps it. */
+  /**
+   * When the node took the slot, in milliseconds of cluster time. If two nodes hold the same slot, the earlier one
+   * keeps it.
+   */
   readonly since: number;
-  /** The task that had the node started, where a provisioner did: letters, digits and hyphens. */
+  /** Id of the task for which a provisioner started the node, if any. Contains only letters, digits and hyphens. */
   readonly start?: string;
 }
 
-/** That a node was removed on purpose. Times are wall-clock milliseconds. */
+/** Records that a node was deliberately removed. Times are wall clock milliseconds. */
 export interface Tombstone {
   readonly id: string;
-  /** The highest incarnation it bars; 0 for a node that does not know the extension. */
+  /** The highest banned incarnation, or 0 for an older node. */
   readonly incarnation: number;
-  /** The process that was removed, where it is known: barred in whatever incarnation. */
+  /** The removed process, if known. It is banned regardless of its incarnation. */
   readonly instance?: string;
   readonly removedAtMs: number;
   readonly expiresAtMs: number;
-  /** Id of the node that the removal was asked of. */
+  /** Id of the node that received the removal request. */
   readonly by: string;
 }
 
-/** How a task stands, or one of its steps. */
+/** The state of a task or of one of its steps. */
 export type TaskState = 'running' | 'done' | 'failed';
 
 export interface TaskStep {
   readonly name: string;
   readonly state: TaskState | 'skipped';
-  /** What it found or did, in words. */
+  /** A human-readable summary of what the step found or did. */
   readonly detail: string;
 }
 
-/** Something that an operator asked of the cluster, or that a node does by itself. Every node knows of it. */
+/** An operation that an operator requested or a node started on its own. Tasks are gossiped to every node. */
 export interface Task {
   readonly id: string;
-  /** What is done, such as `remove`. Later versions know more kinds. */
+  /** The operation, such as `remove`. Later releases may add more kinds. */
   readonly kind: string;
-  /** Id of the node that it is done to. */
+  /** Id of the node that the task acts on. */
   readonly target: string;
-  /** Id of the node that carries it out. */
+  /** Id of the node that runs the task. */
   readonly by: string;
   readonly state: TaskState;
   readonly steps: readonly TaskStep[];
-  /** Rises with each change. */
+  /** Increases with each change. */
   readonly revision: number;
-  /** Times are those of the cluster, in milliseconds. */
+  /** Both times are cluster time, in milliseconds. */
   readonly beganMs: number;
   readonly changedMs: number;
 }
 
 /**
- * A membership update: what members tell each other of members (`x.news`). An incarnation of 0 stands for a node that
- * does not know the extension. `silentMs` is the time since the last sign of life, when the update was sent.
+ * An update that members gossip to each other (`x.news`). Older nodes have incarnation 0. `silentMs` is how long the
+ * node had been unresponsive when the update was sent.
  *
- * - `alive`: the node lives in this incarnation: it has refuted or returned.
- * - `suspect`, `dead`: `by` got no answer to a probe, or has marked the node dead.
- * - `heard`: the latest sign of life of a suspect that is known.
- * - `left`: it said that it leaves.
- * - `removed`: an operator removed it.
- * - `restored`: that removal is undone, because two halves of the cluster had removed each other.
- * - `task`: how a task of the cluster stands.
+ * - `alive`: the node is alive in this incarnation. It has refuted a suspicion or come back.
+ * - `suspect`, `dead`: the node `by` got no answer to a probe, or has marked the node dead.
+ * - `heard`: the last known sign of life from a suspect.
+ * - `left`: the node announced that it is leaving.
+ * - `removed`: an operator removed the node.
+ * - `restored`: a removal was undone because two halves of the cluster had removed each other.
+ * - `task`: the current state of a task.
  */
 export type MembershipUpdate =
   | { readonly kind: 'alive'; readonly info: NodeInfo }
@@ -134,161 +145,173 @@ export type MembershipUpdate =
   | { readonly kind: 'task'; readonly task: Task };
 
 /**
- * A digest of what a node knows of the cluster: one unsigned number of 32 bits for each bucket. The number of buckets
- * is a power of two, `MAX_DIGEST_BUCKETS` at most.
+ * A digest of a node's view of the cluster, with one unsigned 32-bit number per bucket. The number of buckets is a
+ * power of two, up to `MAX_DIGEST_BUCKETS`.
  */
 export type ViewDigest = readonly number[];
 
 interface MessageBase {
-  /** Id of the sending node, or of the node a write entered the cluster by. */
+  /** Id of the sender. For a write, this is the node through which the write entered the cluster. */
   readonly from: string;
-  /** Whole Unix seconds, as the cluster counts them; older nodes go by their own clocks. 0 where absent. */
+  /** Cluster time in whole Unix seconds, or 0 if absent. Older nodes use their own clocks. */
   readonly timestampS: number;
-  /** Opaque; the identity of a write. May be empty in messages other than PUT and ACK. */
+  /** An opaque id that identifies a write. May be empty in messages other than PUT and ACK. */
   readonly messageId: string;
 }
 
-/** A write. Nobody writes over `data`, which may be part of something longer: who keeps it for long copies it. */
+/** A write. Never modify `data`. It may be a slice of a larger buffer, so copy it before keeping it for long. */
 export interface PutMessage extends MessageBase {
   readonly type: 'PUT';
-  /** The parts of `messageId`, where they are known without reading it. */
+  /** The parsed form of `messageId`, if already available. */
   readonly writeId?: WriteId;
   readonly key: string;
   readonly data: Uint8Array;
-  /** Seconds, as sent: not clamped yet. 0 where absent. */
+  /** The TTL as sent, before clamping. 0 if absent. */
   readonly ttlSeconds: number;
-  /** When it was sent, by the time of the cluster (`x.at`); absent where an older node wrote it, or passed it on. */
+  /** When the write was sent, in cluster time (`x.at`). Absent if an older node created or forwarded it. */
   readonly sentMs?: number;
-  /** How long it had waited by then, in milliseconds (`x.age`). */
+  /** How long the write had been waiting when it was sent, in milliseconds (`x.age`). */
   readonly ageMs?: number;
-  /** Where the value belongs (`x.enclave`); absent where the write comes from, or came through, an older node. */
+  /** The enclave that the value belongs to (`x.enclave`). Absent if an older node created or forwarded the write. */
   readonly enclave?: string;
-  /** The cluster it was made in, where that has a name (`x.cluster`). */
+  /** The name of the cluster in which the write was made, if it has one (`x.cluster`). */
   readonly cluster?: string;
-  /** The sender takes the ACK in the answer to its request (`x.reply`); absent = by a request of its own, as of old. */
+  /**
+   * The sender expects the ACK in the HTTP response (`x.reply`). Otherwise the ACK is sent as a separate request, as in
+   * wire v1.
+   */
   readonly wantsReply?: true;
 }
 
 /**
- * A part of an enclave: all ids from `from` on, up to `until`, which is left out. After the last id comes the first
- * again. Where both are the same, it is the whole enclave.
+ * A range of node ids in an enclave, from `from` (inclusive) to `until` (exclusive). The range wraps around after the
+ * last id. If both ids are equal, it covers the whole enclave.
  */
 export interface Part {
   readonly from: string;
   readonly until: string;
 }
 
-/** Several writes, for a node of this implementation. Each keeps its own author and id. */
+/** A batch of writes, each with its own author and id. Older nodes don't support this message. */
 export interface PutsMessage extends MessageBase {
   readonly type: 'PUTS';
   readonly puts: readonly PutMessage[];
-  /** When it was sent, by the time of the cluster (`x.at`). */
+  /** When the batch was sent, in cluster time (`x.at`). */
   readonly sentMs: number;
-  /** The receiver passes the writes on to this part of the enclave (`x.part`); absent = to nobody. */
+  /** If set, the receiver forwards the writes to this part of the enclave (`x.part`). */
   readonly part?: Part;
   readonly wantsReply: true;
 }
 
-/** "I hold the write `messageId`", or those of the message of that id. */
+/** Confirms that the sender has stored the write or batch `messageId`. */
 export interface AckMessage extends MessageBase {
   readonly type: 'ACK';
   readonly to: string;
   readonly key: string;
-  /** The positions of writes that the sender does not hold (`x.lacking`). */
+  /** The positions of the writes that the sender did not store (`x.lacking`). */
   readonly lacking?: readonly number[];
-  /** The positions of writes that a conditional write may have passed (`x.overtaken`): see `Remark`. */
+  /** The positions of the writes that a conditional write may have overtaken (`x.overtaken`). See `Remark`. */
   readonly overtaken?: readonly number[];
-  /** The sender's cluster time, if it holds a higher version than one of the writes (`x.at`). */
+  /** The sender's cluster time, if it has a higher version than one of the writes (`x.at`). */
   readonly clusterMs?: number;
 }
 
-/** What an ACK says of single writes. */
+/** The ACK fields that report on individual writes. */
 export type AckNotes = Pick<AckMessage, 'lacking' | 'overtaken' | 'clusterMs'>;
 
-/** "Are you there?" `nodeInfo`, which older nodes leave out, lets a stranger introduce itself by asking. */
+/** A liveness probe. An unknown node can introduce itself with `nodeInfo`, which older nodes omit. */
 export interface PingMessage extends MessageBase {
   readonly type: 'PING';
   readonly to: string;
   readonly nodeInfo?: NodeInfo;
   /**
-   * The sender takes the PONG in the answer to its request (`x.reply`); absent = by a request of its own, as of old.
+   * The sender expects the PONG in the HTTP response (`x.reply`). Otherwise the PONG is sent as a separate request, as
+   * in wire v1.
    */
   readonly wantsReply?: true;
-  /** The receiver is suspected by the sender, in this incarnation (`x.accused`): a later one refutes. */
+  /**
+   * The sender suspects this incarnation of the receiver (`x.accused`). The receiver refutes that with a higher
+   * incarnation.
+   */
   readonly accused?: number;
   /** How many more nodes may attach to the sender (`x.room`). */
   readonly capacity?: number;
   readonly updates?: readonly MembershipUpdate[];
 }
 
-/** "I am here." `nodeInfo` is the answerer's own. */
+/** The answer to a PING. `nodeInfo` describes the responder. */
 export interface PongMessage extends MessageBase {
   readonly type: 'PONG';
   readonly to: string;
   readonly nodeInfo?: NodeInfo;
-  /** What the answerer knows of the asker, where that is later than what the asker says of itself (`x.known`). */
+  /** The responder's record of the pinger, if it is newer than the pinger's own description (`x.known`). */
   readonly known?: NodeExtension;
-  /** The process that is `known` is dead or has left, so that its place is free (`x.gone`). */
+  /** The process in `known` is dead or has left, so its id is free (`x.gone`). */
   readonly knownIsGone?: true;
-  /** How many more nodes may attach to the answerer (`x.room`). */
+  /** How many more nodes may attach to the responder (`x.room`). */
   readonly capacity?: number;
   readonly updates?: readonly MembershipUpdate[];
 }
 
-/** Topology: `from === nodeInfo.id` means "this is me", anything else is hearsay. */
+/**
+ * Announces a node. If `from === nodeInfo.id`, the sender is describing itself. Otherwise the information is
+ * second-hand.
+ */
 export interface SyncMessage extends MessageBase {
   readonly type: 'SYNC';
   readonly nodeInfo: NodeInfo;
   /**
-   * The sender takes the nodes that the receiver knows in the answer to its request (`x.reply`); absent = by requests
-   * of their own, as of old.
+   * The sender expects the receiver's node list in the HTTP response (`x.reply`). Otherwise the nodes are sent as
+   * separate requests, as in wire v1.
    */
   readonly wantsReply?: true;
-  /** The digest of what the sender knows (`x.digest`): the answer leaves out what is the same. */
+  /** A digest of the sender's view (`x.digest`). The response omits the buckets that match. */
   readonly digest?: ViewDigest;
-  /** A hash of the tasks that the sender knows (`x.tasks`): the answer has tasks where it differs. */
+  /**
+   * A hash of the tasks that the sender knows (`x.tasks`). The response includes tasks if the receiver's hash differs.
+   */
   readonly tasks?: number;
   readonly updates?: readonly MembershipUpdate[];
 }
 
-/** "I am leaving for good", said on shutdown, only to nodes that know the extension. */
+/** Announces on shutdown that the sender is leaving for good. Not sent to older nodes. */
 export interface LeaveMessage extends MessageBase {
   readonly type: 'LEAVE';
   readonly incarnation: number;
-  /** How the tasks stand that the sender was carrying out. */
+  /** The final state of the tasks that the sender was running. */
   readonly updates?: readonly MembershipUpdate[];
 }
 
-/** Membership updates that do not wait for another message to go along with. Only to nodes that know the extension. */
+/** Membership updates that can't wait to be piggybacked on another message. Not sent to older nodes. */
 export interface UpdatesMessage extends MessageBase {
   readonly type: 'NEWS';
   readonly updates: readonly MembershipUpdate[];
 }
 
-/** "Ask this member for me whether it is there." Only to nodes that know the extension. */
+/** Asks the receiver to probe a member on the sender's behalf. Not sent to older nodes. */
 export interface PingReqMessage extends MessageBase {
   readonly type: 'PINGREQ';
-  /** Id of the target, not of the node that is asked to help. */
+  /** Id of the node to probe, not of the receiver. */
   readonly to: string;
-  /** How long the target has for its answer. */
+  /** How long to wait for the target to answer. */
   readonly timeoutMs: number;
   readonly updates?: readonly MembershipUpdate[];
 }
 
 /**
- * The result of an indirect probe, under the message id of the PINGREQ. It travels by a request of its own: a slow
- * answer to the PINGREQ would hold up the probes of the helper, which use the same connections.
+ * The result of an indirect probe, with the message id of the PINGREQ. It is sent as a separate request, because a slow
+ * response to the PINGREQ would delay probes of the helper, which share the same connections.
  */
 export interface PingAckMessage extends MessageBase {
   readonly type: 'PINGACK';
   readonly to: string;
-  /** Whether the target answered. `false` still says that the helper is there (Lifeguard's nack). */
+  /** Whether the target answered. `false` still proves that the helper is alive (the nack in Lifeguard). */
   readonly acked: boolean;
 }
 
 /**
- * "May I have a new manager started for this place?" Only to managers of the group. One that gives its word takes the
- * message; otherwise it declines.
+ * Requests permission to start a new manager for a slot. Sent only to the managers of the group. A manager consents by
+ * accepting the message, and otherwise declines it.
  */
 export interface ConsentMessage extends MessageBase {
   readonly type: 'CONSENT';
@@ -297,31 +320,31 @@ export interface ConsentMessage extends MessageBase {
 }
 
 /**
- * What the nodes of a move ask each other. Who does it takes the message; otherwise it declines.
+ * A request between the two nodes of a migration. The receiver accepts the message if it complies, and otherwise
+ * declines it.
  *
- * - `begin`: the receiver is to take the place of `source`.
- * - `cancel`: it is to give that up.
- * - `give-seat`: the receiver, which is the source, gives up its place in a group of managers.
- * - `cut-over`: it counts no more, sends clients to the sender, and leaves.
+ * - `begin`: the receiver starts replacing `source`.
+ * - `cancel`: the receiver abandons the migration.
+ * - `give-seat`: the source gives up its slot in a manager group.
+ * - `cut-over`: the source stops counting towards quorums, redirects clients to the sender, and leaves.
  */
 export interface MoveMessage extends MessageBase {
   readonly type: 'MOVE';
   readonly ask: MoveAsk;
-  /** Id of the move. */
+  /** Id of the migration. */
   readonly move: string;
-  /** Id of the node whose place is taken. */
+  /** Id of the node being replaced. */
   readonly source: string;
 }
 
 export const MOVE_ASKS = ['begin', 'cancel', 'give-seat', 'cut-over'] as const;
 export type MoveAsk = (typeof MOVE_ASKS)[number];
 
-/** A type this node does not know, or one that is reserved (GET): answered politely and ignored. */
+/** A message of an unknown or reserved (GET) type. It gets a success response and is otherwise ignored. */
 export interface UnknownMessage {
   readonly type: 'UNKNOWN';
 }
 
-/** Every message that can be sent. */
 export type Message =
   | PutMessage
   | PutsMessage
@@ -336,17 +359,17 @@ export type Message =
   | ConsentMessage
   | MoveMessage;
 
-/** What may come in the answer to a message. */
+/** The messages that an HTTP response can carry. */
 export type ReplyMessage = AckMessage | PongMessage;
 
 /**
- * What became of a message that came in.
+ * The result of handling an incoming message.
  *
- * - `ok`: taken. Where the message wants an answer at once, `reply` is that to a write or a probe, and `nodes` that
- *   to a SYNC: whom this node knows, itself first, with the `updates` that go along.
- * - `full`: the store has no capacity for a write.
- * - `misdirected`: a PING meant for another node came here.
- * - `declined`: this node does not give the word that it was asked for.
+ * - `ok`: the message was accepted. If the sender requested an immediate reply, `reply` answers a write or a probe. For
+ *   a SYNC, `nodes` lists the known nodes, starting with this one, and `updates` are sent with them.
+ * - `full`: the store has no room for the write.
+ * - `misdirected`: the PING was addressed to another node.
+ * - `declined`: this node refused a CONSENT or MOVE request.
  */
 export type Receipt =
   | {
@@ -357,62 +380,69 @@ export type Receipt =
     }
   | { readonly kind: 'full' | 'misdirected' | 'declined' };
 
-/** Everything the decoder can yield. */
 export type DecodedMessage = Message | UnknownMessage;
 
-/** The enclave a node is in when it names none. */
+/** The enclave of a node that doesn't specify one. */
 export const DEFAULT_ENCLAVE = 'default';
 
-/** What a joiner asks a seed with (`POST /v1/bootstrap`). */
+/** The request that a joining node sends to a seed (`POST /v1/bootstrap`). */
 export interface BootstrapRequest {
   readonly nodeId: string;
-  /** Like `httpPort`, as in `NodeInfo`: it need not be one that can be dialled. */
+  /** As in `NodeInfo`, `address` and `httpPort` may be '' and 0 if the node accepts no inbound connections. */
   readonly address: string;
-  /** 0 where absent. */
+  /** 0 if absent. */
   readonly gossipPort: number;
   readonly httpPort: number;
   readonly enclave: string;
   readonly extension?: NodeExtension;
-  /** The seed is asked to find out whether the joiner can be dialled at the address it names (`x.reach`). */
+  /** Asks the seed to check whether the joining node is reachable at its advertised address (`x.reach`). */
   readonly wantsReach?: true;
-  /** What the joiner's wall clock shows, in milliseconds (`x.clock`). */
+  /** The joining node's wall clock, in milliseconds (`x.clock`). */
   readonly clockMs?: number;
-  /** The join token that the joiner was given (`x.token`). */
+  /** The join token (`x.token`). */
   readonly token?: string;
   /** Absent for earlier releases. */
   readonly links?: JoinerLinks;
 }
 
-/** Why a node asks at this address. It matters only if the two nodes have different identities. */
+/** Why the joining node contacted this address. Only matters if the two nodes have different cluster identities. */
 export interface JoinerLinks {
   /** The address is one of the joiner's configured seeds (`x.seed`). */
   readonly isSeed: boolean;
-  /** The id of the member that the joiner last knew at this address (`x.expects`). */
+  /** Id of the member that the joiner last saw at this address (`x.expects`). */
   readonly expects?: string | undefined;
   /** Hashes of the joiner's seed lists (`x.seeds`). */
   readonly seedDigests: readonly number[];
 }
 
-/** What a seed tells a joiner that has another identity (`x.other`). */
+/** A seed's response to a joining node that has a different cluster identity (`x.other`). */
 export interface OtherCluster {
   readonly identity: ClusterIdentity;
   /** The seed started this cluster because it found no other. */
   readonly isProvisional: boolean;
   /** The joiner was a member at the same address, or that address is one of the seed's own seeds. */
   readonly knowsYou: boolean;
-  /** The seed is configured for the joiner's cluster: one of its seeds is there, or both have the same seeds. */
+  /**
+   * The seed is configured for the joiner's cluster: one of its own seeds is in that cluster, or both nodes have the
+   * same seeds.
+   */
   readonly wantsYou: boolean;
 }
 
-/** The nodes a seed knows, itself and the joiner included. Malformed entries have been left out. */
+/** The nodes that a seed knows, including itself and the joining node. Malformed entries have been dropped. */
 export interface BootstrapAnswer {
   readonly peers: readonly NodeInfo[];
-  /** Set if the joiner was not admitted because it has another identity. `peers` is only a sample then. */
+  /**
+   * Set if the joining node was rejected because its cluster identity differs. In that case `peers` is only a sample.
+   */
   readonly other?: OtherCluster;
-  /** Whether the seed could dial the joiner, where it was asked (`x.reachable`). If not, it has not taken it in. */
+  /**
+   * The result of the reachability check, if one was requested (`x.reachable`). If false, the seed did not admit the
+   * node.
+   */
   readonly reachable?: boolean;
-  /** The time of the cluster, above that of every write that the seed knows of (`x.at`). */
+  /** The cluster time, which is later than every write that the seed has seen (`x.at`). */
   readonly atMs?: number;
-  /** What the seed's wall clock shows, in milliseconds (`x.clock`). */
+  /** The seed's wall clock, in milliseconds (`x.clock`). */
   readonly clockMs?: number;
 }

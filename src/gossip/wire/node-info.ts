@@ -35,7 +35,7 @@ import type {
   ViewDigest,
 } from './message.js';
 
-/** `node_info` as JSON prints it. */
+/** The JSON form of `node_info`. */
 export interface NodeInfoJson {
   readonly id: string;
   readonly address: string;
@@ -58,16 +58,17 @@ export function readNodeInfo(fields: FieldReader): NodeInfo {
 }
 
 /**
- * Whether a node names an address at which it could be dialled. A node without one is no member: it attaches to one.
+ * Returns true if the node advertises an address to connect to. A node without one can't be a member and has to attach
+ * to a member instead.
  */
 export function isDialable({ address, httpPort }: Pick<NodeInfo, 'address' | 'httpPort'>): boolean {
   return address !== '' && httpPort !== 0;
 }
 
-/** What starts managers may make file names of it. */
+/** Restricted so that provisioners can safely use the id in file names. */
 export const START_ID: RegExp = /^[a-z0-9-]{1,64}$/;
 
-/** Only nodes of this implementation write `x`: a malformed one is a fault and spoils the whole message. */
+/** Only repram-node writes `x`, so a malformed `x` indicates a bug and invalidates the whole message. */
 export function readNodeExtension(fields: FieldReader): NodeExtension {
   return {
     incarnation: fields.count('incarnation', Number.MAX_SAFE_INTEGER),
@@ -96,7 +97,7 @@ function identityJson({ id, epoch }: ClusterIdentity): JsonObject {
   return { cluster_id: id, ...(epoch > 0 && { epoch }) };
 }
 
-/** What stands there may be of a later version: then it is as if nothing did. */
+/** A seat that can't be parsed is ignored, because it may come from a later release. */
 function readSeatOf(fields: FieldReader): { readonly seat?: Seat } {
   const seat = fields.parsed('seat', (value) =>
     isJsonObject(value) ? { seat: readSeat(new FieldReader(value)) } : {},
@@ -116,7 +117,6 @@ export function readSeat(fields: FieldReader): Seat | undefined {
   return fields.wrongField !== undefined || seat.place > seat.size ? undefined : seat;
 }
 
-/** The name of a cluster, where there is one. */
 export function readCluster(fields: FieldReader): { readonly cluster?: string } {
   const cluster = fields.optionalId('cluster');
   return cluster === '' ? {} : { cluster };
@@ -153,13 +153,14 @@ export function nodeExtensionJson(extension: NodeExtension | undefined): JsonObj
 }
 
 /**
- * Nodes in the field dial `http://{address}:{http_port}` as it stands, so an IPv6 address has to bring its brackets.
+ * Older nodes build `http://{address}:{http_port}` without adding brackets, so IPv6 addresses must be sent with
+ * brackets.
  */
 export function hostOnTheWire(host: string): string {
   return host.includes(':') ? `[${host}]` : host;
 }
 
-/** Bounds on an answer that lists nodes: to a request to join, or to a SYNC. */
+/** Limits for responses that list nodes, which are the responses to join requests and SYNCs. */
 export const NODE_LIST_BOUNDS: { readonly maxBytes: number; readonly maxValues: number } = {
   maxBytes: MAX_BOOTSTRAP_ANSWER_BYTES,
   maxValues: MAX_BOOTSTRAP_ANSWER_VALUES,
@@ -167,27 +168,33 @@ export const NODE_LIST_BOUNDS: { readonly maxBytes: number; readonly maxValues: 
 
 export interface NodeList {
   readonly nodes: readonly NodeInfo[];
-  /** Entries left out: malformed, not to be dialled, or beyond MAX_BOOTSTRAP_PEERS. */
+  /**
+   * The number of entries dropped because they were malformed, had no usable address, or exceeded
+   * `MAX_BOOTSTRAP_PEERS`.
+   */
   readonly skipped: number;
-  /** What a member tells besides, in answer to a SYNC. */
+  /** Membership updates piggybacked on the response to a SYNC. */
   readonly updates?: readonly MembershipUpdate[];
-  /** Wall clock of the answerer, where it signs what it says. */
+  /** The responder's cluster time, if the response is signed. */
   readonly sentMs?: number;
 }
 
-/** Reads a list of nodes, each for itself: what is malformed, or cannot be dialled, costs itself and not the list. */
+/**
+ * Reads a list of nodes. Entries that are malformed or have no usable address are skipped without invalidating the
+ * list.
+ */
 export function readNodeList(entries: readonly unknown[]): NodeList {
   const nodes = entries.slice(0, MAX_BOOTSTRAP_PEERS).map(nodeOf).filter(isPresent);
   return { nodes, skipped: entries.length - nodes.length };
 }
 
-/** The list as JSON, with as many nodes from its front as an answer of `MAX_BOOTSTRAP_ANSWER_BYTES` has room for. */
+/** Encodes the list as JSON, truncated so that the response fits in `MAX_BOOTSTRAP_ANSWER_BYTES`. */
 export function nodeListText(nodes: readonly NodeInfo[], frameBytes: number): string {
   const texts = textsWithin(nodes.slice(0, MAX_BOOTSTRAP_PEERS), MAX_BOOTSTRAP_ANSWER_BYTES - frameBytes);
   return `[${texts.join(',')}]`;
 }
 
-/** As many nodes from the front of a list as its JSON has room for in `maxBytes`. */
+/** Returns the longest prefix of the list whose JSON fits in `maxBytes`. */
 export function nodesWithin(nodes: readonly NodeInfo[], maxBytes: number): readonly NodeInfo[] {
   return nodes.slice(0, textsWithin(nodes, maxBytes).length);
 }
@@ -223,14 +230,14 @@ export type BootstrapAnswerResult =
   | {
       readonly ok: true;
       readonly answer: BootstrapAnswer;
-      /** Entries left out because they were malformed or beyond MAX_BOOTSTRAP_PEERS. */
+      /** The number of entries that `readNodeList` dropped. */
       readonly skipped: number;
     }
   | { readonly ok: false; readonly error: 'Invalid JSON' | `Invalid answer: ${string}` };
 
 const REQUEST_BOUNDS = { maxBytes: MAX_BOOTSTRAP_REQUEST_BYTES, maxValues: MAX_MESSAGE_VALUES };
 
-/** Decodes and validates what a joiner sends. Total. */
+/** Decodes and validates a join request. Never throws. */
 export function decodeBootstrapRequest(bytes: Uint8Array): BootstrapRequestResult {
   const object = parseJsonObject(bytes, REQUEST_BOUNDS);
   if (object === undefined) return { ok: false, error: 'Invalid JSON' };
@@ -291,14 +298,14 @@ export function encodeBootstrapRequest(request: BootstrapRequest): Uint8Array {
 }
 
 /**
- * Decodes what a seed answers. A node in the field that was once sent rubbish repeats it to every joiner (recorded:
- * `{"enclave":"default"}`), so malformed entries cost themselves and not the answer. Total.
+ * Decodes a seed's response. Never throws. Malformed entries are skipped, because an older node that once received
+ * garbage repeats it to every joining node (for example `{"enclave":"default"}`).
  */
 export function decodeBootstrapAnswer(bytes: Uint8Array): BootstrapAnswerResult {
   const object = parseJsonObject(bytes, NODE_LIST_BOUNDS);
   if (object === undefined) return { ok: false, error: 'Invalid JSON' };
   if (object['success'] !== true) return { ok: false, error: 'Invalid answer: success' };
-  // Go prints a list that was never filled as null.
+  // Go encodes a nil slice as null.
   const entries: unknown = object['peers'] ?? [];
   if (!Array.isArray(entries)) return { ok: false, error: 'Invalid answer: peers' };
   const { nodes, skipped } = readNodeList(entries);
@@ -315,7 +322,7 @@ function otherClusterJson({ identity, isProvisional, knowsYou, wantsYou }: Other
   return { ...identityJson(identity), provisional: isProvisional, knows: knowsYou, wants: wantsYou };
 }
 
-/** A malformed description still says that the joiner was not admitted. */
+/** Even a malformed `other` means that the joining node was not admitted. */
 function readOtherCluster(json: unknown): OtherCluster {
   const fields = new FieldReader(isJsonObject(json) ? json : {});
   return {
@@ -326,7 +333,7 @@ function readOtherCluster(json: unknown): OtherCluster {
   };
 }
 
-/** Whatever else stands there is as if nothing did: the answer says who is there all the same. */
+/** Invalid or unknown fields are ignored, because the peer list is still useful without them. */
 function readAnswerExtension(x: unknown): Omit<BootstrapAnswer, 'peers'> {
   if (!isJsonObject(x)) return {};
   const { reachable, at, clock, other } = x;
@@ -338,19 +345,18 @@ function readAnswerExtension(x: unknown): Omit<BootstrapAnswer, 'peers'> {
   };
 }
 
-/** Most buckets of a digest. */
 export const MAX_DIGEST_BUCKETS = 128;
 
 const BUCKET_BYTES = 4;
 
-/** The numbers in network byte order, as base64. */
+/** Encodes the digest as base64, in network byte order. */
 export function encodeViewDigest(digest: ViewDigest): string {
   const bytes = Buffer.alloc(BUCKET_BYTES * digest.length);
   for (const [at, bucket] of digest.entries()) bytes.writeUInt32BE(bucket, BUCKET_BYTES * at);
   return encodeBase64(bytes);
 }
 
-/** `undefined` where `value` is no digest. Total. */
+/** Returns `undefined` if `value` is not a valid digest. Never throws. */
 export function decodeViewDigest(value: unknown): ViewDigest | undefined {
   const decoded = typeof value === 'string' ? decodeBase64(value, BUCKET_BYTES * MAX_DIGEST_BUCKETS) : undefined;
   if (decoded === undefined || !isPowerOfTwo(decoded.byteLength / BUCKET_BYTES)) return undefined;

@@ -14,21 +14,21 @@ import {
 import type { AckMessage, AckNotes, Part, PutMessage, PutsMessage } from './message.js';
 
 /**
- * Writes and their acknowledgement as CBOR, between nodes that have told each other that they read it. Lists in place of
- * maps, and values as they are:
+ * The CBOR encoding of write batches and their ACKs, used between nodes that have both announced support for it. It
+ * uses lists instead of maps, and raw bytes for values:
  *
  *     PUTS = [from, id, at, part, authors, puts]
  *     part = [] or [from, until]
  *     author = [from, enclave, cluster, origin, instance]
  *     put = [author's position, ms, logical, at, age, ttl, key, value]
- *     ACK = [from, ranges], where each range is two positions: the first put that is held, and the first after it that is not
+ *     ACK = [from, ranges], with two positions per range of stored puts: start (inclusive) and end (exclusive)
  *     ACK with remarks = [from, ranges, overtaken positions, at or 0]
  *
- * A write is known by its author, `ms` and `logical`, which make its id; one that an older node made has an id of another
- * form, and goes as JSON.
+ * A write's id is rebuilt from its author, `ms` and `logical`. Writes from older nodes have a different id format and
+ * are sent as JSON.
  */
 
-/** What all writes of one author have in common. */
+/** The fields that all writes by one author share. */
 interface Author {
   readonly from: string;
   readonly enclave: string;
@@ -37,13 +37,13 @@ interface Author {
   readonly instance: string;
 }
 
-/** Most bytes of a write besides its key and value: its heads, and the numbers in it. */
+/** Maximum encoded size of a write without its key and value, in bytes. */
 const MAX_PUT_HEADS = 8 * HEAD_BYTES;
-/** Most bytes of a text for each of its UTF-16 units. */
+/** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const MAX_UNIT_BYTES = 3;
 const FIELDS = { message: 6, part: 2, author: 5, put: 8, ack: 2, remarkedAck: 4 } as const;
 
-/** `undefined` where one of the writes cannot be said in this form. */
+/** Returns `undefined` if any of the writes can't be represented in this format. */
 export function encodePutsCbor(message: PutsMessage): Uint8Array | undefined {
   const { from, messageId, sentMs, part, puts } = message;
   const authors: Author[] = [];
@@ -80,8 +80,8 @@ function textBytes(...texts: readonly string[]): number {
 }
 
 /**
- * The position of the author of a write, who is added where it is a new one. Writes of one mostly come together, so the last
- * one is looked at first.
+ * Returns the index of the write's author, and appends the author if it is new. Searches from the end, because an
+ * author's writes are usually adjacent.
  */
 function positionOf(put: PutMessage, { instance, version: { origin } }: WriteId, authors: Author[]): number {
   const { from, enclave = '', cluster = '' } = put;
@@ -122,12 +122,12 @@ function writePut(out: CborOutput, put: PutMessage, authors: Author[]): void {
   out.bytes(put.data);
 }
 
-/** Whether a body is CBOR. JSON begins with a brace. */
+/** Distinguishes CBOR from JSON, which starts with a brace. */
 export function isPutsCbor(body: Uint8Array): boolean {
   return body[0] === 0x80 + FIELDS.message;
 }
 
-/** `undefined` where the bytes are anything but what `encodePutsCbor` writes. Total. */
+/** Returns `undefined` for any input that `encodePutsCbor` can't produce. Never throws. */
 export function decodePutsCbor(bytes: Uint8Array): PutsMessage | undefined {
   const input = new CborInput(bytes);
   expect(input, FIELDS.message);
@@ -179,7 +179,7 @@ function readAuthor(input: CborInput): Author {
   };
 }
 
-/** Only hexadecimal ones can be told from the rest of an id. */
+/** The instance must be hexadecimal, or the message id built from it couldn't be parsed. */
 function instanceName(input: CborInput): string {
   const text = input.text(MAX_INSTANCE_BYTES);
   if (!/^[\da-f]+$/.test(text)) input.fault();
@@ -222,7 +222,7 @@ function readPut(input: CborInput, authors: readonly Author[]): PutMessage {
   return put;
 }
 
-/** @param count how many writes the message had */
+/** @param count the number of writes in the acknowledged batch */
 export function encodeAckCbor(ack: AckMessage, count: number): Uint8Array {
   const { from, lacking = [], overtaken = [], clusterMs = 0 } = ack;
   const hasRemarks = overtaken.length > 0 || clusterMs > 0;
@@ -245,7 +245,10 @@ export function encodeAckCbor(ack: AckMessage, count: number): Uint8Array {
   return out.take();
 }
 
-/** The acknowledgement of a message; `undefined` where the bytes are none. What it does not name is not held. Total. */
+/**
+ * Decodes the ACK for a batch. Writes outside the ACK's ranges count as not stored. Returns `undefined` if the input is
+ * invalid. Never throws.
+ */
 export function decodeAckCbor(bytes: Uint8Array, { messageId, from: to, puts }: PutsMessage): AckMessage | undefined {
   const input = new CborInput(bytes);
   const fields = input.list(FIELDS.remarkedAck);

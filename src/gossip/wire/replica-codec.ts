@@ -40,7 +40,7 @@ import {
 } from './replica-fields.js';
 import { decidedByOwnTime, VOTE_CODECS } from './vote-codec.js';
 
-/** Why a body is no question or no answer. It names the field at fault and never quotes it. */
+/** Why a request or response was rejected. Names the invalid field but never includes its content. */
 export type ReplicaError = 'Invalid CBOR' | `Invalid request: ${string}` | `Invalid answer: ${string}`;
 
 export type ReplicaRequestResult =
@@ -49,7 +49,7 @@ export type ReplicaRequestResult =
 
 const BOUNDS = { maxBytes: MAX_REPLICA_BYTES, maxValues: MAX_REPLICA_VALUES };
 
-/** The fields that hold bytes; `branches` and `leaves` may be lists of numbers, too. */
+/** The fields that contain bytes. `branches` and `leaves` can also be lists of numbers. */
 const BYTE_FIELDS: readonly string[] = ['data', 'root', 'branches', 'leaves'];
 
 const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
@@ -158,9 +158,9 @@ export function encodeReplicaRequest<Op extends ReplicaOp>(request: ReplicaReque
 }
 
 /**
- * Decodes and validates a question. Total: any bytes give a result, nothing throws.
+ * Decodes and validates a request. Never throws.
  *
- * @param clock this node's, by which the moments count that the question names
+ * @param clock used to convert the times in the request to local time
  */
 export function decodeReplicaRequest(bytes: Uint8Array, clock: OwnTime): ReplicaRequestResult {
   const map = decodeCbor(bytes, BOUNDS);
@@ -188,8 +188,9 @@ export function encodeReplicaAnswer<Op extends ReplicaOp>(answer: ReplicaAnswer<
 }
 
 /**
- * Decodes and validates the answer to a question of `op`; `undefined` where it is none. Total. As to `clock`, see
- * above.
+ * Decodes and validates the response to an `op` request. Returns `undefined` if it is invalid. Never throws.
+ *
+ * @param clock used to convert the times in the response to local time
  */
 export function decodeReplicaAnswer<Op extends ReplicaOp>(
   bytes: Uint8Array,
@@ -226,7 +227,7 @@ function readSent(fields: FieldReader): Sent {
 
 type OwnTime = Pick<ClusterClock, 'nowMs' | 'sinceMs'>;
 
-/** What may name moments in a question or an answer. */
+/** The fields of a request or response that can contain times. */
 interface Moments {
   readonly entry?: Entry;
   readonly entries?: readonly Entry[];
@@ -235,8 +236,8 @@ interface Moments {
 }
 
 /**
- * The same with every moment by the time of this node: what lives for a minute there does so here, whatever the two
- * clocks show. What a node of a former version says is taken as said just now.
+ * Converts all times in a message to local time. An entry with a minute left on the sender also has a minute left here,
+ * regardless of clock skew. Messages from earlier releases carry no cluster time and are treated as just sent.
  */
 function byOwnTime<Message extends object>(message: Message, { sentMs, clusterMs }: Sent, clock: OwnTime): Message {
   const byMs = clock.nowMs() - (clusterMs === undefined ? 0 : clock.sinceMs(clusterMs)) - sentMs;
@@ -252,7 +253,7 @@ function byOwnTime<Message extends object>(message: Message, { sentMs, clusterMs
 
 const NO_BYTES = new Uint8Array(0);
 
-/** The digests of so many parts. */
+/** Returns a parser for a byte string of `min` to `max` concatenated digests. */
 function digestsOf(min: number, max: number): (value: unknown) => Uint8Array | undefined {
   return (value) => {
     const parts = value instanceof Uint8Array ? value.byteLength / DIGEST_BYTES : -1;
@@ -260,7 +261,7 @@ function digestsOf(min: number, max: number): (value: unknown) => Uint8Array | u
   };
 }
 
-/** Which of `count` parts are meant. */
+/** Reads a list of indices below `count`. */
 function readIndices(fields: FieldReader, field: string, count: number): readonly number[] {
   return fields.certain(field, listOf(count, upTo(count - 1))) ?? [];
 }

@@ -5,7 +5,7 @@ import type { Fields } from './cbor.js';
 import { FieldReader, isCount, isJsonObject, isName } from './fields.js';
 import { MAX_EXPIRY_MS, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from './limits.js';
 
-/** How a question between replicas and its answer are written and read. Absent fields are left out of a message. */
+/** Encodes and decodes the request and response of one replica operation. Absent fields are omitted. */
 export interface OpCodec<Op extends ReplicaOp> {
   readonly question: (question: QuestionOf<Op>) => Fields;
   readonly readQuestion: (fields: FieldReader) => QuestionOf<Op>;
@@ -15,17 +15,20 @@ export interface OpCodec<Op extends ReplicaOp> {
 
 type Present<T> = { readonly [Field in keyof T]?: Exclude<T[Field], undefined> };
 
-/** Leaves out what is absent. */
+/** Drops the fields that are `undefined`. */
 export function present<T extends object>(fields: T): Present<T> {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as Present<T>;
 }
 
-/** A whole number from 0 to `max`. */
+/** Returns a parser for an integer from 0 to `max`. */
 export function upTo(max: number): (value: unknown) => number | undefined {
   return (value) => (isCount(value, max) ? value : undefined);
 }
 
-/** At most `max` items, each of which `read` takes; `read` gives `undefined` for one that is wrong. */
+/**
+ * Returns a parser for a list of at most `max` items. The whole list is invalid if `read` returns `undefined` for any
+ * item.
+ */
 export function listOf<T>(
   max: number,
   read: (item: unknown) => T | undefined,
@@ -56,7 +59,7 @@ export function readVersion(value: unknown): Version | undefined {
   return isWhole ? { ms, logical, origin } : undefined;
 }
 
-/** What `read` makes of a map in a list; `undefined` where it is no map, or a field is wrong. */
+/** Reads a map with `read`. Returns `undefined` if the value is not a map or has an invalid field. */
 export function readMap<T>(value: unknown, read: (fields: FieldReader) => T): T | undefined {
   if (!isJsonObject(value)) return undefined;
   const fields = new FieldReader(value);
@@ -69,7 +72,7 @@ export function entryFields({ key, bytes, ttlSeconds, expiresAtMs, version, kept
   return keptUntilMs === undefined ? fields : { ...fields, until: keptUntilMs };
 }
 
-/** An entry says how long it was to live and when that ends; when it began follows. */
+/** The creation time is not sent, because it follows from the TTL and the expiry time. */
 export function readEntry(value: unknown): Entry | undefined {
   const entry = readMap(value, (fields) => {
     const ttlSeconds = fields.count('ttl', MAX_WIRE_TTL_S);
@@ -82,7 +85,7 @@ export function readEntry(value: unknown): Entry | undefined {
   return entry && entry.ttlSeconds > 0 && isCount(entry.createdMs, MAX_TIMESTAMP_MS) ? entry : undefined;
 }
 
-/** The same entry with its moments later by so much. */
+/** Returns a copy of the entry with all its times shifted by `byMs`. */
 export function movedEntry(entry: Entry, byMs: number): Entry {
   const { key, bytes, createdMs, ttlSeconds, expiresAtMs, version, keptUntilMs } = entry;
   const moved = { key, bytes, createdMs: createdMs + byMs, ttlSeconds, expiresAtMs: expiresAtMs + byMs, version };

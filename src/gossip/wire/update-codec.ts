@@ -10,7 +10,7 @@ import {
 import type { MembershipUpdate, Task, TaskState, TaskStep, Tombstone } from './message.js';
 import { nodeInfoJson, readNodeInfo } from './node-info.js';
 
-/** Reads the membership updates of a message. One that is malformed, or unknown here, is skipped alone. Total. */
+/** Reads the membership updates of a message, skipping any that are malformed or unknown. Never throws. */
 export function readUpdates(entries: readonly unknown[]): readonly MembershipUpdate[] {
   return entries
     .slice(0, MAX_UPDATES)
@@ -18,7 +18,7 @@ export function readUpdates(entries: readonly unknown[]): readonly MembershipUpd
     .filter((update) => update !== undefined);
 }
 
-/** `undefined` where the entry is malformed, or of a kind that only later versions know. Total. */
+/** Returns `undefined` if the update is malformed or its kind is unknown to this release. Never throws. */
 export function readUpdate(entry: unknown): MembershipUpdate | undefined {
   if (!isJsonObject(entry)) return undefined;
   const kind = entry['k'];
@@ -28,7 +28,6 @@ export function readUpdate(entry: unknown): MembershipUpdate | undefined {
   return fields.wrongField === undefined ? update : undefined;
 }
 
-/** An update as JSON prints it. */
 export function updateJson(update: MembershipUpdate): Readonly<Record<string, unknown>> {
   switch (update.kind) {
     case 'alive':
@@ -48,7 +47,10 @@ export function updateJson(update: MembershipUpdate): Readonly<Record<string, un
   }
 }
 
-/** The member that an update is about, or the task: no node can have such an id. */
+/**
+ * Returns the member or task that an update is about. Task ids get a newline prefix so that they can't collide with
+ * node ids.
+ */
 export function subjectOf(update: MembershipUpdate): { readonly id: string; readonly incarnation: number } {
   if ('tombstone' in update) return update.tombstone;
   if (update.kind === 'task') return { id: `\n${update.task.id}`, incarnation: update.task.revision };
@@ -57,7 +59,7 @@ export function subjectOf(update: MembershipUpdate): { readonly id: string; read
     : update;
 }
 
-/** What an update takes in a message, in bytes. */
+/** Returns the encoded size of an update, in bytes. */
 export function updateBytes(update: MembershipUpdate): number {
   return Buffer.byteLength(JSON.stringify(updateJson(update)));
 }

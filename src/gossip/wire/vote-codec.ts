@@ -19,12 +19,12 @@ import {
 } from './replica-fields.js';
 import { decodeRecords, decodeResults, decodeSteps, encodeRecords, encodeResults, encodeSteps } from './vote-rows.js';
 
-/** Most voters of a list. */
+/** Maximum number of voters in a list. */
 const MAX_VOTERS = 15;
-/** The longest host name, a colon and a port. */
+/** Fits the longest host name, a colon and a port. */
 const MAX_ADDRESS_BYTES = 262;
 
-/** What voters, and those who ask them, say to each other. What there may be much of is in `data`: see `vote-rows.ts`. */
+/** Codecs for requests to and between voters. Bulk data goes in the `data` field (see `vote-rows.ts`). */
 export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succeed' | 'learn']: OpCodec<Op> } = {
   vote: {
     question: ({ steps, ...list }) => ({ ...listFields(list), data: encodeSteps(steps) }),
@@ -172,7 +172,7 @@ function readPresent(fields: FieldReader): PresentValue {
   };
 }
 
-/** What `decode` makes of a byte string. */
+/** Returns a parser that applies `decode` to a byte string. */
 function rowsOf<Rows>(decode: (bytes: Uint8Array) => Rows | undefined): (value: unknown) => Rows | undefined {
   return (value) => (value instanceof Uint8Array ? decode(value) : undefined);
 }
@@ -182,8 +182,8 @@ const NO_ERA: Era = { losses: 0, sinceMs: 0, by: '' };
 const NO_LIST: VoterList = { era: NO_ERA, number: 0, voters: [], former: [], longestSeconds: 0 };
 
 /**
- * The same with its moments by the time of this node. A lifetime counts from when it is heard of, however long that took: a claim never ends
- * earlier at a voter than for whoever holds it.
+ * Converts the times in a voting message to local time. Lifetimes count from when the message arrives, however long it
+ * was in transit. That way a claim never expires on a voter before it expires for its holder.
  */
 export function decidedByOwnTime<Message extends object>(message: Message, byMs: number): Message {
   const {
@@ -227,7 +227,7 @@ function movedOutcome(outcome: ChangeOutcome, byMs: number): ChangeOutcome {
   return { kind: 'unmet', present: { ...present, createdMs: createdMs + byMs, expiresAtMs: expiresAtMs + byMs } };
 }
 
-/** A ballot; the lowest one has no origin. */
+/** Reads a ballot. Unlike a version, the lowest ballot has an empty origin. */
 function readBallot(value: unknown): Ballot | undefined {
   if (Array.isArray(value) && value[0] === 0 && value[1] === 0 && value[2] === '') return NO_BALLOT;
   return readVersion(value);
@@ -268,7 +268,7 @@ function readVoterList(value: unknown): VoterList | undefined {
   return isWhole ? { era, number, voters, former, longestSeconds } : undefined;
 }
 
-/** Instances of voters, of a list and of the one before. */
+/** Reads the instances of departed voters, which can come from the current voter list and the previous one. */
 function readGone(fields: FieldReader): readonly string[] {
   const readInstance = (value: unknown): string | undefined => (isName(value, MAX_INSTANCE_BYTES) ? value : undefined);
   return fields.parsed('gone', listOf(2 * MAX_VOTERS, readInstance)) ?? [];

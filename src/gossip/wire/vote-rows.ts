@@ -13,8 +13,8 @@ import {
 } from './limits.js';
 
 /**
- * What voters say of keys, of which there may be thousands in a message: CBOR items without names, in one byte string. Where something may be
- * absent, a list of it has no item.
+ * The encoding of per-key voting data. A message can contain thousands of rows, so they are packed into one byte string
+ * as CBOR items without field names. An optional field is a list of zero or one items.
  *
  *     step = kind, key, ballot, with value, [decided]
  *     result = kind, and for `told` [ballot], [decided], [held], is decided; for `refused` the ballot
@@ -25,9 +25,9 @@ import {
 const KINDS: readonly Step['kind'][] = ['look', 'prepare', 'accept'];
 const RESULTS: readonly StepResult['kind'][] = ['told', 'refused', 'accepted', 'full'];
 
-/** Most bytes of a text for each of its UTF-16 units. */
+/** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const MAX_UNIT_BYTES = 3;
-/** Most heads of a row, besides those of versions. */
+/** Maximum number of CBOR heads in a row, not counting its versions. */
 const ROW_HEADS = 16;
 
 export function encodeSteps(steps: readonly Step[]): Uint8Array {
@@ -117,7 +117,7 @@ export function decodeRecords(bytes: Uint8Array): readonly RegisterRecord[] | un
   });
 }
 
-/** `undefined` where the bytes are anything but such rows. Total. */
+/** Returns `undefined` unless the input is exactly a list of valid rows. Never throws. */
 function rowsIn<Row>(bytes: Uint8Array, read: (input: CborInput) => Row): readonly Row[] | undefined {
   const input = new CborInput(bytes);
   const rows: Row[] = [];
@@ -125,7 +125,7 @@ function rowsIn<Row>(bytes: Uint8Array, read: (input: CborInput) => Row): readon
   return input.isWhole ? rows : undefined;
 }
 
-/** At most so many bytes. */
+/** Returns an upper bound on the encoded size of a row, in bytes. */
 function sizeOf(
   key: string,
   versions: readonly (Version | undefined)[],

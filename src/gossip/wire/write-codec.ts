@@ -31,7 +31,7 @@ export function ackFields(message: AckMessage): Readonly<Record<string, unknown>
   };
 }
 
-/** A write in JSON: its value is base64, and what is empty is left out. */
+/** Returns the JSON form of a write. The value is base64, and empty fields are omitted. */
 export function putJson(message: PutMessage): Readonly<Record<string, unknown>> {
   const { data, ttlSeconds } = message;
   return { ...putFields(message), data: encodeBase64(data) || undefined, ttl: ttlSeconds || undefined };
@@ -70,7 +70,7 @@ export function readPutsExtension(x: FieldReader): Pick<PutsMessage, 'puts' | 's
   };
 }
 
-/** `undefined` where any of the writes is malformed. */
+/** Returns `undefined` if any of the writes is malformed. */
 function readPuts(entries: unknown): readonly PutMessage[] | undefined {
   if (!Array.isArray(entries)) return undefined;
   const puts: PutMessage[] = [];
