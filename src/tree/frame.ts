@@ -7,50 +7,51 @@ import type {
   SyncMessage,
 } from '../gossip/wire/message.js';
 
-/** Most alternatives in a goodbye: older nodes read no more. */
+/** Maximum number of alternatives in a goodbye. Older nodes ignore any beyond this. */
 export const MAX_ALTERNATIVES = 5;
-/** Most members in a view. */
 export const MAX_VIEW_MEMBERS = 64;
 
 /** A child stops sending writes while more than this is buffered for its parent, in bytes. */
 export const MAX_QUEUED_UP_BYTES: number = 1024 * 1024;
 
-/** The reason of a goodbye that redirects a child to a less loaded substrate, its only alternative. */
+/**
+ * The goodbye reason that redirects a child to a less loaded substrate, which is the only alternative listed. Children
+ * match this text, so don't change it.
+ */
 export const MORE_ROOM_ELSEWHERE = 'more room elsewhere';
 
-/** Longest reason of a goodbye, in UTF-16 units. */
+/** Maximum length of a goodbye reason, in UTF-16 code units. */
 export const MAX_REASON_CHARACTERS = 128;
 
-/** Most members read from a welcome. */
+/** Maximum number of members read from a welcome. */
 export const MAX_WELCOME_MEMBERS = 10_000;
 
-/** The extension (`x`) of hello and welcome, which only nodes of this implementation send. */
+/** The extension (`x`) of the hello and welcome frames. Only repram-node sends it. */
 export interface FrameExtension {
   readonly incarnation: number;
-  /** Random per process start. */
+  /** A random name, generated each time the process starts. */
   readonly instance: string;
   /** The name of the sender's cluster, if it has one. */
   readonly cluster?: string;
-  /** The time of the cluster as the sender knows it, in milliseconds. */
+  /** The sender's cluster time, in milliseconds. */
   readonly sentMs: number;
-  /** The sender's wall clock, in milliseconds. Earlier versions do not send it. */
+  /** The sender's wall clock, in milliseconds. Earlier releases don't send it. */
   readonly clockMs?: number;
-  /** In a hello: another substrate has redirected the child for the sake of balance. It is not redirected again. */
+  /** Set in a hello if another substrate redirected the child to balance load. The child won't be redirected again. */
   readonly isRedirected?: true;
 }
 
-/** A node that can be attached to. */
+/** A potential parent. */
 export interface Candidate {
   readonly id: string;
   /** Host name or IP address, IPv6 without brackets. */
   readonly address: string;
   readonly httpPort: number;
   readonly enclave: string;
-  /** How many more children it accepts, if that is known. `room` on the wire. */
+  /** How many more children the node accepts, if known. Called `room` on the wire. */
   readonly capacity?: number;
 }
 
-/** A member as a node to attach to. */
 export function candidateOf({ id, address, httpPort, enclave }: NodeInfo, capacity?: number): Candidate {
   return { id, address, httpPort, enclave, ...(capacity !== undefined && { capacity }) };
 }
@@ -59,11 +60,11 @@ export interface HelloFrame {
   readonly type: 'hello';
   readonly nodeId: string;
   readonly enclave: string;
-  /** Empty if the child names no valid host. */
+  /** Empty if the child sent no valid host. */
   readonly address: string;
-  /** 0 where absent. */
+  /** 0 if absent. */
   readonly httpPort: number;
-  /** Whether the child says that it can be dialled. */
+  /** Whether the child claims to accept inbound connections. */
   readonly inbound: boolean;
   readonly extension?: FrameExtension;
 }
@@ -71,7 +72,7 @@ export interface HelloFrame {
 export interface WelcomeFrame {
   readonly type: 'welcome';
   readonly parentId: string;
-  /** The parent and its members. On the wire, each is a SYNC without a message id. */
+  /** The parent and the members it knows. On the wire, each node is a SYNC without a message id. */
   readonly topology: readonly NodeInfo[];
   readonly depth: number;
   readonly extension?: FrameExtension;
@@ -79,7 +80,7 @@ export interface WelcomeFrame {
 
 export interface GoodbyeFrame {
   readonly type: 'goodbye';
-  /** Text for people, at most 128 characters. */
+  /** Human-readable text of at most 128 characters. */
   readonly reason: string;
   readonly alternatives: readonly Candidate[];
 }
@@ -89,10 +90,10 @@ export interface PutFrame {
   readonly message: PutMessage;
 }
 
-/** Memory that a write takes besides its key, its id and its value, in bytes. */
+/** The memory overhead of a write on top of its key, id and value, in bytes. */
 const WRITE_OVERHEAD_BYTES = 512;
 
-/** What it costs to keep a write until it can be sent, in bytes. */
+/** Estimates the memory used by a queued write, in bytes. */
 export function costOf({ key, messageId, data }: PutMessage): number {
   return WRITE_OVERHEAD_BYTES + 2 * (key.length + messageId.length) + data.byteLength;
 }
@@ -117,12 +118,12 @@ export interface TopologySyncFrame {
   readonly message: SyncMessage;
 }
 
-/** The cluster as the parent knows it. */
+/** The parent's view of the cluster. */
 export interface ViewFrame {
   readonly type: 'view';
-  /** The number of substrates in the child's enclave that a quorum is taken over. */
+  /** The number of substrates in the child's enclave, from which the quorum size is computed. */
   readonly replicas: number;
-  /** The parent, then members of the child's enclave, then others. At most `MAX_VIEW_MEMBERS`. */
+  /** The parent first, then members of the child's enclave, then other members. At most `MAX_VIEW_MEMBERS`. */
   readonly members: readonly Candidate[];
 }
 
@@ -133,7 +134,7 @@ export interface AskFrame {
   readonly type: 'ask';
   readonly id: number;
   readonly kind: AskKind;
-  /** A question as on `POST /v1/replica`, in CBOR. */
+  /** A CBOR request, as for `POST /v1/replica`. */
   readonly body: Uint8Array;
 }
 
@@ -144,16 +145,15 @@ export interface AnswerFrame {
   readonly type: 'answer';
   readonly id: number;
   readonly status: AnswerStatus;
-  /** An answer as on `POST /v1/replica`, in CBOR; empty unless the status is `ok`. */
+  /** A CBOR response, as for `POST /v1/replica`. Empty unless the status is `ok`. */
   readonly body: Uint8Array;
 }
 
-/** A frame of a type that this node does not know. It is ignored. */
+/** Frames of unknown types are ignored. */
 export interface UnknownFrame {
   readonly type: 'unknown';
 }
 
-/** The frames that this node sends. */
 export type Frame =
   | HelloFrame
   | WelcomeFrame
@@ -169,5 +169,4 @@ export type Frame =
 
 export type FrameType = Frame['type'];
 
-/** The frames that a codec decodes. */
 export type DecodedFrame = Frame | UnknownFrame;

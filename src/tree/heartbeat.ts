@@ -7,8 +7,9 @@ const PING_TICKS = PING_PERIOD_MS / TICK_MS;
 const SILENT_TICKS = SILENCE_MS / TICK_MS;
 
 /**
- * Pings the other end of a link, and reports when no byte has arrived for too long: those of an incomplete frame count, too.
- * Silence is counted in ticks, not in time: after a pause of this process, what came meanwhile is read before the next tick.
+ * Pings the other end of a link, and reports when no bytes have arrived for too long. Bytes of an incomplete frame
+ * count too. Silence is measured in ticks rather than elapsed time, so that a process that was paused reads its pending
+ * input before it gives up on the link.
  */
 export class Heartbeat {
   readonly #link: Pick<Link, 'bytesReceived' | 'ping'>;

@@ -4,13 +4,13 @@ import type { Ports } from '../gossip/ports/ports.js';
 import type { Store } from '../gossip/ports/store.js';
 import type { FrameCodec } from './wire/payloads.js';
 
-/** The WebSocket subprotocol of two nodes of this implementation: CBOR frames. */
+/** The WebSocket subprotocol for CBOR frames, used between two repram-node processes. */
 export const CBOR_SUBPROTOCOL = 'repram.tree.1';
 
-/** How the frames of a link are encoded: JSON text as older nodes do, or CBOR if both ends know it. */
+/** The frame encoding of a link: CBOR if both ends support it, otherwise the JSON that older nodes use. */
 export type LinkCodec = 'json' | 'cbor';
 
-/** Close codes that are in use (RFC 6455 section 7.4.1, and 1013 of the IANA registry). */
+/** WebSocket close codes (RFC 6455 section 7.4.1; 1013 is from the IANA registry). */
 export const CLOSE = {
   normal: 1000,
   goingAway: 1001,
@@ -21,85 +21,89 @@ export const CLOSE = {
 
 export type CloseCode = (typeof CLOSE)[keyof typeof CLOSE];
 
-/** One socket of the tree, open until `onClose`. Its methods neither throw nor call the handlers. */
+/**
+ * A WebSocket between a parent and a child, open until `onClose`. Its methods never throw or call the handlers
+ * synchronously.
+ */
 export interface Link {
   readonly codec: LinkCodec;
   /** The network address of the other end, for logs only. */
   readonly remote: string;
-  /** Bytes received so far, those of incomplete frames included: any of them proves that the other end is alive. */
+  /** Bytes received so far. Includes incomplete frames, because any byte proves that the other end is alive. */
   readonly bytesReceived: number;
-  /** Bytes that were sent and are still buffered here. */
+  /** Bytes still in the send buffer. */
   readonly bytesQueued: number;
   /** Called for each message: text on a JSON link, bytes on a CBOR link. */
   onMessage: ((data: string | Uint8Array) => void) | undefined;
-  /** Called for each answer to `ping`. */
   onPong: (() => void) | undefined;
-  /** Called once, when the link has ended. `code` is 1006 if no close frame came. */
+  /** Called once, when the link has closed. `code` is 1006 if no close frame arrived. */
   onClose: ((code: number) => void) | undefined;
   /** Sends one message. Does nothing once the link is closing. */
   send(data: string | Uint8Array): void;
-  /** Sends a WebSocket ping, which the other end's library answers. */
+  /** Sends a WebSocket ping, which the peer's WebSocket library answers automatically. */
   ping(): void;
-  /** Sends what is buffered, then closes. The link is terminated if that takes over a second. */
+  /** Flushes the send buffer and closes the link. Terminates the link if that takes more than a second. */
   close(code: CloseCode, reason: string): void;
-  /** Ends it at once. */
+  /** Closes the link immediately, without flushing. */
   terminate(): void;
 }
 
-/** A link that another node has opened. */
+/** An inbound link from a child. */
 export interface ChildLink extends Link {
-  /** Sends several messages as one piece, which links that are given the same array share. */
+  /** Sends several messages in one write. Links that are passed the same array share one buffer. */
   sendAll(messages: readonly (string | Uint8Array)[]): void;
 }
 
-/** The result of dialling: a link, or why there is none. `tls`: both ends cannot agree on whether to speak it, or how. */
+/**
+ * An open link, or the reason why dialling failed. `tls` means that the TLS settings of the two ends are incompatible.
+ */
 export type DialOutcome =
   | { readonly kind: 'open'; readonly link: Link }
   | { readonly kind: 'refused' | 'timeout' | 'rejected' | 'tls' | 'aborted' };
 
-/** Opens links to substrates. It offers CBOR, and falls back to JSON. Never rejects. */
+/** Opens links to substrates, offering CBOR and falling back to JSON. `dial` never rejects. */
 export interface LinkDialer {
   dial(address: HostPort, timeoutMs: number, signal: AbortSignal): Promise<DialOutcome>;
 }
 
 /** Signs and verifies frames with the cluster's secrets. */
 export interface Signer {
-  /** Whether the cluster has a secret: frames are signed, and verified. */
+  /** True if the cluster has a secret, in which case frames are signed and verified. */
   readonly areGiven: boolean;
-  /** HMAC-SHA256 in hexadecimal; `undefined` if the cluster has no secret. */
+  /** Returns the HMAC-SHA256 in hexadecimal, or `undefined` if the cluster has no secret. */
   sign(bytes: Uint8Array): string | undefined;
-  /** Tries every secret, in constant time. What has no signature may be accepted as well. */
+  /** Checks the signature against every secret in constant time. May also accept unsigned data, if configured to. */
   verify(bytes: Uint8Array, signature: string | undefined): 'ok' | 'missing' | 'invalid';
 }
 
-/** Checks the time that a frame names. A time that is ahead moves the cluster's clock forward. */
+/** Checks the timestamps of frames. A timestamp in the future advances the cluster clock. */
 export interface FrameAge {
-  /** Whether the frame is recent enough. */
+  /** Returns true if the frame is recent enough. */
   admitsFrom(sender: string, sentMs: number): boolean;
-  /** Whether a write of so many bytes is recent enough: writes have a stricter limit. */
+  /** Returns true if a write of this size is recent enough. The limit is stricter than for other frames. */
   admitsData(sender: string, sentMs: number, bytes: number): boolean;
-  /** Compares another node's wall clock with the one here, and warns if they differ. */
+  /** Compares a peer's wall clock with the local one, and logs a warning if they differ. */
   met(peer: string, wallMs: number | undefined): void;
 }
 
-/** The addresses at which this node was told to find the cluster. */
+/** The seed addresses that this node uses to find its cluster. */
 export interface SeedList {
   current(): readonly HostPort[];
-  /** Looks for newer seeds: no known node accepts this one. */
+  /** Looks for new seeds. Called when no known node accepts this one. */
   refresh(): void;
 }
 
-/** What the tree needs from the node that runs it. */
+/** The dependencies that the node provides to the tree. */
 export interface TreePorts extends Ports {
   readonly clock: ClusterClock;
   readonly store: Store;
   readonly dialer: LinkDialer;
   readonly age: FrameAge;
-  /** All links share these two, so that a frame for many of them is encoded once. */
+  /** All links share these codecs, so that a frame sent on many links is encoded only once. */
   readonly codecs: Readonly<Record<LinkCodec, FrameCodec>>;
 }
 
-/** Either end of a socket pings the other at this interval, in milliseconds. */
+/** How often each end of a socket pings the other, in milliseconds. */
 export const PING_PERIOD_MS = 5000;
-/** A socket on which no byte arrives for this long is dead, in milliseconds. */
+/** A socket is considered dead if nothing arrives for this many milliseconds. */
 export const SILENCE_MS = 10_000;

@@ -4,15 +4,21 @@ import { type ChildLink, CLOSE, type SeedList, type TreePorts } from './ports.js
 import { Substrate, type SubstrateOptions } from './substrate/substrate.js';
 import { Transient, type TransientOptions } from './transient/transient.js';
 
-/** A substrate can be dialled, and accepts children. A transient cannot, and is the child of a substrate. */
+/**
+ * A substrate accepts inbound connections and can have children. A transient is not reachable, and attaches to a
+ * substrate.
+ */
 export type Role = 'substrate' | 'transient';
 
 export type TreeOptions = SubstrateOptions & TransientOptions;
 
-/** How long the children have to move when this node becomes a transient or is removed, in milliseconds. */
+/** How long children have to find another parent when this node becomes a transient or is removed, in milliseconds. */
 const MOVE_MS = 10_000;
 
-/** This node's place in the tree. It starts as a substrate. Once it has become a transient, it stays one. */
+/**
+ * Manages this node's role in the tree, and connects `Substrate` and `Transient` to gossip. Every node starts as a
+ * substrate. Once it becomes a transient, it stays one.
+ */
 export class TreeManager {
   readonly substrate: Substrate;
   readonly transient: Transient;
@@ -38,8 +44,8 @@ export class TreeManager {
   }
 
   /**
-   * This node cannot be dialled, so it attaches to one that can be. The children and members that it has found meanwhile
-   * are told to do without it. Only the first call counts.
+   * Switches to the transient role because this node is unreachable. Asks any children to leave, and announces its
+   * departure to the members it has met. Only the first call has an effect.
    */
   becomeTransient(): void {
     if (this.role === 'transient') return;
@@ -49,7 +55,9 @@ export class TreeManager {
     void this.#gossip.resign(this.transient);
   }
 
-  /** This node was removed from the cluster. It gets no more writes, so its children have to leave. */
+  /**
+   * Called when this node is removed from the cluster. It will receive no more writes, so its children have to leave.
+   */
   removed(): void {
     void this.#releaseChildren(MOVE_MS);
   }
@@ -58,28 +66,29 @@ export class TreeManager {
     if (this.role === 'transient') this.transient.seedsChanged();
   }
 
-  /** Resolves when this node is attached for the first time. */
+  /** Resolves when this node first attaches to a parent. */
   get attached(): Promise<void> {
     return new Promise((resolve) => this.transient.subscribe(({ kind }) => kind === 'attached' && resolve()));
   }
 
   /**
-   * Whether another link can be accepted. None is until this node has searched for other members: before that, its own copy
-   * alone would make a quorum for its children.
+   * True if another link can be accepted. False until this node has searched for other members, because until then its
+   * own copy alone would count as a quorum for its children.
    */
   get mayAccept(): boolean {
     return this.role === 'substrate' && !this.#gossip.belonging.isHolding && this.substrate.mayAccept;
   }
 
-  /** Takes over a link that somebody has opened. */
+  /** Takes ownership of an inbound link. */
   accept(link: ChildLink): void {
     if (this.role === 'substrate') this.substrate.accept(link);
-    else link.close(CLOSE.tryAgainLater, 'this node carries nobody');
+    else link.close(CLOSE.tryAgainLater, 'this node accepts no children');
   }
 
   /**
-   * Prepares for shutdown. A substrate waits until its children have left. A transient waits for `written`, and until other
-   * nodes hold its writes; then it leaves its parent. Resolves after `timeoutMs` at the latest, `written` apart.
+   * Prepares for shutdown. A substrate waits for its children to leave. A transient waits for `written`, then for other
+   * nodes to acknowledge its writes, and then leaves its parent. `timeoutMs` limits all waiting except the wait for
+   * `written`.
    */
   async leave(timeoutMs: number, written: Promise<unknown>): Promise<void> {
     if (this.role === 'substrate') return this.#releaseChildren(timeoutMs);
@@ -88,7 +97,7 @@ export class TreeManager {
     await this.transient.stop();
   }
 
-  /** Closes every link. */
+  /** Closes all links. */
   stop(): void {
     this.substrate.stop();
     void this.transient.stop();

@@ -3,17 +3,17 @@ import { type Member, memberInfo } from '../../gossip/membership/member.js';
 import { type Rng, shuffledByWeight } from '../../gossip/ports/ports.js';
 import { type Candidate, candidateOf, MAX_ALTERNATIVES } from '../frame.js';
 
-/** The capacity that is assumed of a member that has not announced any. */
+/** The capacity assumed for a member that hasn't announced its own. */
 const UNKNOWN_CAPACITY = 10;
 
-/** The live members as nodes to attach to. */
+/** Returns the live members as candidate parents. */
 export function memberCandidates({ members, capacities }: Gossip): readonly Candidate[] {
   return members.live().map((member) => candidateOf(memberInfo(member), capacities.of(member.id)));
 }
 
 /**
- * Where a child may go instead: members of its enclave, then others. Within each group the order is random, weighted by
- * capacity, so that the children of one parent spread out. Full members are named only if all are full.
+ * Chooses alternative parents for a child, starting with members of its enclave. Each group is shuffled, weighted by
+ * capacity, so that the children of one parent spread out. Full members are listed only if all members are full.
  */
 export function chooseAlternatives(
   rng: Rng,
@@ -32,43 +32,47 @@ function byCapacity(rng: Rng, candidates: readonly Candidate[]): Candidate[] {
   return shuffledByWeight(rng, candidates, ({ capacity }) => Math.max(1, capacity ?? UNKNOWN_CAPACITY));
 }
 
-/** A substrate with fewer children than this redirects none for the sake of balance. */
+/** A substrate with fewer children than this doesn't redirect new ones to balance load. */
 export const MIN_CHILDREN = 16;
-/** A child is redirected if another member has more than this much capacity beyond this node's; or, if that is more: */
+/**
+ * A new child is redirected if another member's free capacity exceeds this node's by more than the slack. This is the
+ * minimum slack.
+ */
 export const MIN_SLACK = 4;
-/** this share of the children here. */
+/** The slack as a fraction of this node's child count, used if the result exceeds `MIN_SLACK`. */
 export const SLACK_SHARE = 0.1;
 
 interface Redirected {
-  /** The capacity that the member had announced. */
+  /** The capacity that the member last announced. */
   readonly capacity: number;
-  /** Children redirected to it since. */
+  /** Children redirected to the member since that announcement. */
   readonly children: number;
 }
 
 /**
- * Balances the children of an enclave between its substrates. A child attaches to the first substrate that answers, so a
- * slow one would stay empty: a substrate with far more children than another redirects newcomers to that one.
+ * Balances the children of an enclave across its substrates. A child attaches to the first substrate that answers, so a
+ * slow substrate would otherwise stay empty. A substrate that has far more children than another redirects new children
+ * there.
  *
- * Announced capacities are some seconds old, so the children redirected since are subtracted.
+ * Announced capacities are a few seconds old, so children redirected since the announcement are subtracted.
  */
 export class LoadBalancer {
   readonly #gossip: Gossip;
-  /** By member id. Bounded by the live members: the others are removed with each choice. */
+  /** Keyed by member id. Bounded because `choose` removes members that are no longer live. */
   readonly #redirected = new Map<string, Redirected>();
 
   constructor(gossip: Gossip) {
     this.#gossip = gossip;
   }
 
-  /** Whether another member of the enclave has much more capacity than this node. */
+  /** Returns true if another member of the enclave has much more free capacity than this node. */
   isUneven(enclave: string, own: { readonly capacity: number; readonly size: number }): boolean {
     if (own.size < MIN_CHILDREN) return false;
     const slack = Math.max(MIN_SLACK, own.size * SLACK_SHARE);
     return (this.#leastLoaded(enclave)?.capacity ?? 0) > own.capacity + slack;
   }
 
-  /** Chooses the member with the most capacity for one more child. */
+  /** Picks the member with the most free capacity, and counts one child against it. */
   choose(enclave: string): Candidate | undefined {
     const chosen = this.#leastLoaded(enclave);
     if (chosen === undefined) return undefined;
@@ -80,7 +84,7 @@ export class LoadBalancer {
     return candidateOf(memberInfo(chosen.member), chosen.capacity);
   }
 
-  /** Called for every hello, so it allocates little. */
+  /** Runs for every hello, so it avoids allocations. */
   #leastLoaded(enclave: string): { readonly member: Member; readonly capacity: number } | undefined {
     const { members, capacities } = this.#gossip;
     let best: { readonly member: Member; readonly capacity: number } | undefined;
@@ -93,7 +97,7 @@ export class LoadBalancer {
     return best;
   }
 
-  /** A new announcement includes the children that were redirected before it. */
+  /** A new announcement resets the count, because it already reflects the children redirected earlier. */
   #redirectedTo(id: string, announced: number): number {
     const redirected = this.#redirected.get(id);
     return redirected?.capacity === announced ? redirected.children : 0;

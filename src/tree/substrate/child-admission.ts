@@ -8,25 +8,26 @@ import type { ChildSocket } from './child-socket.js';
 import type { Verdict } from './child-state.js';
 import type { Children } from './children.js';
 
-/** How long the old socket of a child has to answer when a new one claims its id, in milliseconds. */
+/** How long a child's existing socket has to answer a ping when a new socket claims the same id, in milliseconds. */
 const CONTEST_MS = 2000;
 
 interface Contest {
   readonly incumbent: ChildSocket;
-  /** What the incumbent had sent when it was pinged. */
+  /** Bytes received from the incumbent before it was pinged. */
   readonly bytesBefore: number;
   readonly timer: Timer;
   challenger: ChildSocket;
 }
 
 /**
- * Decides between two sockets that claim the same node id. The old one is pinged, and keeps the id if it answers. This is
- * carried through even if the new one has gone: it will come back. If both are of one process, the old one is dead.
+ * Decides between two sockets that claim the same node id. The old socket is pinged and keeps the id if it answers. The
+ * check continues even if the new socket closes, because that child will reconnect. If both sockets belong to the same
+ * process, the old one is considered dead without a ping.
  */
 export class IdContests {
   readonly #clock: Clock;
   readonly #children: Children;
-  /** By node id. Bounded by the children. */
+  /** Keyed by node id. At most one per child. */
   readonly #open = new Map<string, Contest>();
 
   constructor(clock: Clock, children: Children) {
@@ -34,7 +35,7 @@ export class IdContests {
     this.#children = children;
   }
 
-  /** Whether no other socket that is still open has claimed this id. */
+  /** Returns true unless another open socket is already challenging for this id. */
   isFree(id: string): boolean {
     const contest = this.#open.get(id);
     return contest === undefined || contest.challenger.state === 'closed';
@@ -55,12 +56,12 @@ export class IdContests {
     incumbent.ping();
   }
 
-  /** A socket has answered a ping. */
+  /** Called when a socket answers a ping. */
   answered(socket: ChildSocket): void {
     if (this.#open.get(socket.id)?.incumbent === socket) this.#end(socket.id)?.challenger.feed('rival-alive');
   }
 
-  /** A child has been detached. */
+  /** Called when a child detaches. */
   detached(socket: ChildSocket): void {
     if (this.#open.get(socket.id)?.incumbent === socket) this.#end(socket.id)?.challenger.feed('rival-gone');
   }
@@ -70,7 +71,7 @@ export class IdContests {
     this.#open.clear();
   }
 
-  /** The pong may be stuck behind a large frame, whose bytes prove as much. */
+  /** The pong may be stuck behind a large frame, so any received bytes prove that the incumbent is alive. */
   #timeOut(id: string): void {
     const contest = this.#end(id);
     if (contest === undefined) return;
@@ -92,10 +93,9 @@ function isSameProcess({ instance }: ChildSocket, challenger: ChildSocket): bool
   return instance !== undefined && instance === challenger.instance;
 }
 
-/** The answer to a hello. */
 export interface Decision {
   readonly verdict: Verdict;
-  /** Where a child that is turned away may go instead. */
+  /** Other parents that a rejected child can try. */
   readonly alternatives: readonly Candidate[];
 }
 
@@ -135,14 +135,15 @@ export class ChildAdmission {
     return { verdict, alternatives: chosen === undefined ? [] : [chosen] };
   }
 
-  /** Where a child may go when this node is full, or drains. */
+  /** Returns other parents for a child to try when this node is full or draining. */
   alternatives(child: { readonly id: string; readonly enclave: string }): readonly Candidate[] {
     return chooseAlternatives(this.#rng, memberCandidates(this.#gossip), child);
   }
 
   /**
-   * A socket that claims the id of a child is to replace it, so it needs no capacity. Only nodes of this implementation are
-   * redirected for the sake of balance, and only once: others take a goodbye as final.
+   * A socket that claims an existing child's id would replace that child, so it needs no free capacity. Only
+   * repram-node children are redirected to balance load, because older nodes treat a goodbye as final. A child is
+   * redirected at most once.
    */
   #verdictOn({ nodeId: id, address, httpPort, enclave, extension }: HelloFrame): Verdict {
     const children = this.#children;
@@ -161,7 +162,7 @@ export class ChildAdmission {
   }
 }
 
-/** Whether a verified member of this id is alive. */
+/** Returns true if the id belongs to a member that is alive and verified. */
 export function isAliveMember({ members }: Gossip, id: string): boolean {
   const member = members.get(id);
   return member?.state === 'alive' && member.verified;

@@ -12,65 +12,69 @@ import {
   type GoodbyeReason,
 } from './child-state.js';
 
-/** Frames that a child may send a second, and at once after a pause. */
+/** The rate limit for frames from one child. */
 export const FRAMES_PER_SECOND = 10_000;
 export const FRAME_BURST = 20_000;
 
 const FRAME_LIMIT = { perSecond: FRAMES_PER_SECOND, burst: FRAME_BURST } as const;
 
-/** How long a socket has to say hello, in milliseconds. */
+/** How long a new socket has to send its hello, in milliseconds. */
 const HELLO_TIMEOUT_MS = 5000;
 
-/** Longest hello, in bytes or characters. Longer ones are not parsed. */
+/**
+ * Maximum length of a hello, in bytes for CBOR and characters for JSON. A longer hello is rejected without being
+ * parsed.
+ */
 export const MAX_HELLO_LENGTH: number = 64 * 1024;
 
-/** A refused child of another implementation gets this long to read the goodbye before its socket closes, in milliseconds. */
+/** How long a rejected older node gets to read the goodbye before its socket is closed, in milliseconds. */
 export const REFUSAL_LINGER_MS = 500;
 
-/** A child is too slow if more than this is buffered for it when the next frame is sent, in bytes. */
+/** A child is dropped as too slow if more than this many bytes are still buffered when its next frame is sent. */
 export const MAX_QUEUED_BYTES: number = 16 * 1024 * 1024;
 
-/** What other rooms know of a child. */
+/** A description of a child for code outside the tree. */
 export interface ChildInfo {
   readonly id: string;
   readonly enclave: string;
   readonly codec: LinkCodec;
-  /** Whether it runs this implementation. */
+  /** True for repram-node, false for an older node. */
   readonly ours: boolean;
-  /** When it attached, in monotonic milliseconds. */
+  /** When the child attached, in monotonic milliseconds. */
   readonly sinceMs: number;
-  /** Its network address. */
+  /** The child's network address. */
   readonly remote: string;
 }
 
-/** Told synchronously what happens to a socket. */
+/** Receives the events of a socket synchronously. */
 export interface ChildListener {
-  /** The first hello. The listener feeds the verdict. */
+  /** The first hello arrived. The listener must pass its verdict to `feed`. */
   greeted(socket: ChildSocket, hello: HelloFrame): void;
-  /** The socket claims the id of a child. The listener feeds `rival-alive` or `rival-gone`. */
+  /** The socket claims an existing child's id. The listener must pass `rival-alive` or `rival-gone` to `feed`. */
   contested(socket: ChildSocket): void;
-  /** The listener sends the welcome before anything else. */
+  /** The child was admitted. The listener must send the welcome before any other frame. */
   attached(socket: ChildSocket, cause: ChildEvent): void;
   /** The socket was closed after it had been attached. */
   detached(socket: ChildSocket, cause: ChildEvent): void;
   /** The socket was closed before it was attached. */
   turnedAway(socket: ChildSocket, cause: ChildEvent): void;
-  /** The network connection has ended. */
+  /** The underlying connection has closed. */
   ended(socket: ChildSocket): void;
-  /** A frame arrived that the state of the socket allows. */
+  /** A frame arrived that is allowed in the socket's current state. */
   received(socket: ChildSocket, frame: DecodedFrame): void;
   answeredPing(socket: ChildSocket): void;
 }
 
-/** What goes with some events. */
 interface EventDetail {
-  /** The frame that arrived. */
   readonly frame?: DecodedFrame;
-  /** Where a child that is turned away may go instead. */
+  /** Other parents that a rejected child can try. */
   readonly alternatives?: readonly Candidate[];
 }
 
-/** One socket that a child has opened, from its first byte to its last. It follows the table in `child-state.ts`. */
+/**
+ * Manages a socket opened by a child for its whole lifetime. It decodes and rate-limits incoming frames, runs the state
+ * machine in `child-state.ts`, and reports the results to a `ChildListener`.
+ */
 export class ChildSocket {
   readonly #clock: Clock;
   readonly #link: ChildLink;
@@ -80,11 +84,11 @@ export class ChildSocket {
   #state: ChildState = 'waiting';
   #hello: HelloFrame | undefined;
   #sinceMs: number;
-  /** Beats while this is a child. */
+  /** Runs only while the child is attached. */
   readonly #heartbeat: Heartbeat;
-  /** The wait for the hello, or the pause between a refusal and the close. */
+  /** Either the hello timeout, or the delay between rejecting a child and closing its socket. */
   #timer: Timer | undefined;
-  /** Unanswered questions of this child, counted by the question handler. */
+  /** The number of this child's requests in flight. Maintained by `QuestionHandler`. */
   questionsUnderWay = 0;
 
   constructor(clock: Clock, link: ChildLink, codec: FrameCodec, listener: ChildListener) {
@@ -105,7 +109,7 @@ export class ChildSocket {
     return this.#state;
   }
 
-  /** Empty before the hello, like the enclave. */
+  /** Empty until the hello arrives, as is `enclave`. */
   get id(): string {
     return this.#hello?.nodeId ?? '';
   }
@@ -114,12 +118,12 @@ export class ChildSocket {
     return this.#hello?.enclave ?? '';
   }
 
-  /** Whether the child runs this implementation. */
+  /** True for repram-node, false for an older node. */
   get isOurs(): boolean {
     return this.#hello?.extension !== undefined;
   }
 
-  /** Identifies the child's process, if it runs this implementation. */
+  /** Identifies the child's process. Older nodes have no instance. */
   get instance(): string | undefined {
     return this.#hello?.extension?.instance;
   }
@@ -146,7 +150,9 @@ export class ChildSocket {
     if (this.#maySend()) this.#transmit(frame);
   }
 
-  /** The same with several frames, as one piece. Children that are given the same array share what it takes to encode them. */
+  /**
+   * Like `send`, but for several frames in one write. An array that is sent to several children is encoded only once.
+   */
   sendAll(frames: readonly Frame[]): void {
     if (this.#maySend()) this.#link.sendAll(this.#codec.encodeAll(frames));
   }
@@ -156,7 +162,7 @@ export class ChildSocket {
     return this.#state !== 'closed';
   }
 
-  /** Takes the socket to the state that follows `event`, and does what the table says. */
+  /** Applies an event to the state machine and performs the resulting actions. */
   feed(event: ChildEvent, detail: EventDetail = {}): void {
     const from = this.#state;
     const { to, actions } = childTransition(from, event);
@@ -169,7 +175,7 @@ export class ChildSocket {
     else this.#listener.turnedAway(this, event);
   }
 
-  /** Closes the socket without telling the listener. */
+  /** Closes the socket without notifying the listener. */
   abandon(): void {
     this.#cancelTimer();
     this.#heartbeat.stop();

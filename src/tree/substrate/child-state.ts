@@ -4,25 +4,25 @@ import { CLOSE, type CloseCode } from '../ports.js';
 /**
  * The states of a child's socket.
  *
- * - `waiting`: it has not said hello.
+ * - `waiting`: no hello has arrived yet.
  * - `contesting`: it claims the id of an attached child, which is being pinged.
- * - `attached`: it was welcomed.
- * - `leaving`: it was told to leave, and has time to move.
- * - `closed`: its frames are ignored, though the connection may take a while to end.
+ * - `attached`: the child was admitted.
+ * - `leaving`: the child was asked to leave, and has some time to find another parent.
+ * - `closed`: its frames are ignored, though the connection may take a while to close.
  */
 export const CHILD_STATES = ['waiting', 'contesting', 'attached', 'leaving', 'closed'] as const;
 export type ChildState = (typeof CHILD_STATES)[number];
 
 /**
- * The answer to a first hello.
+ * The decision on a socket's first hello.
  *
  * - `admitted`: the child is accepted.
  * - `contested`: an attached child has the same id.
- * - `id-taken`: this node, or a live member, has the same id.
+ * - `id-taken`: this node or a live member has the same id.
  * - `foreign`: the child belongs to another cluster.
  * - `at-capacity`: this node has no capacity left.
  * - `elsewhere`: another member has much more capacity.
- * - `draining`: this node shuts down.
+ * - `draining`: this node is shutting down.
  * - `outdated`: the hello is too old.
  */
 export type Verdict =
@@ -36,19 +36,23 @@ export type Verdict =
   | 'outdated';
 
 /**
- * What happens to a socket: the verdict on its hello, or
+ * The events of a socket. Besides the verdict on its hello, these are:
  *
- * - `hello-again`: a second hello.
- * - `work`: a write or a question. `talk`: any other frame, of unknown types too.
- * - `unreadable`: a frame that is malformed or wrongly signed.
- * - `no-hello`: the hello did not come in time.
- * - `rival-alive`, `rival-gone`: the other socket that claims the id is alive, or is silent or closed.
- * - `ousted`: this socket was the silent one.
- * - `goodbye`: the child leaves.
- * - `silent`: no byte arrived for too long.
- * - `overfull`: too much is buffered for the child. `flooded`: it sent too many frames.
- * - `drain`, `drain-over`: this node shuts down; the time for leaving is over.
- * - `ended`: the connection has ended.
+ * - `hello-again`: a second hello arrived.
+ * - `work`: a write or a request arrived.
+ * - `talk`: any other frame arrived, including one of an unknown type.
+ * - `unreadable`: a frame is malformed or has a bad signature.
+ * - `no-hello`: the hello didn't arrive in time.
+ * - `rival-alive`: the existing socket with the same id is alive.
+ * - `rival-gone`: the existing socket with the same id is unresponsive or closed.
+ * - `ousted`: this socket was unresponsive and lost its id to a new one.
+ * - `goodbye`: the child is leaving.
+ * - `silent`: nothing has arrived for too long.
+ * - `overfull`: too much is buffered for the child.
+ * - `flooded`: the child sent too many frames.
+ * - `drain`: this node is shutting down.
+ * - `drain-over`: the child's time to leave has run out.
+ * - `ended`: the connection has closed.
  */
 export type ChildEvent =
   | Verdict
@@ -68,6 +72,7 @@ export type ChildEvent =
   | 'drain-over'
   | 'ended';
 
+/** Children match some of these texts (see `OBJECTIONS` in parent-search.ts), so don't change them. */
 export type GoodbyeReason =
   | 'id taken'
   | 'of another cluster'
@@ -78,10 +83,10 @@ export type GoodbyeReason =
   | 'too many frames';
 
 /**
- * What the socket does about an event.
+ * The actions that an event can trigger.
  *
- * - `refuse`: it says goodbye and closes, after a moment if the child runs another implementation.
- * - `handle`: it passes the frame on.
+ * - `refuse`: send a goodbye and close the socket, after a short delay if the child is an older node.
+ * - `handle`: pass the frame to the listener.
  */
 export type ChildAction =
   | { readonly kind: 'welcome' | 'contest' | 'handle' | 'terminate' }
@@ -94,7 +99,7 @@ export interface ChildTransition {
   readonly actions: readonly ChildAction[];
 }
 
-/** The events that matter in a state. All others change nothing. */
+/** The transitions from one state. Events that aren't listed are ignored. */
 type Row = Readonly<Partial<Record<ChildEvent, ChildTransition>>>;
 
 const TERMINATED: ChildTransition = { to: 'closed', actions: [{ kind: 'terminate' }] };
@@ -147,7 +152,7 @@ const ATTACHED: Row = {
 };
 
 const LEAVING: Row = {
-  // The child may have sent it before it read the goodbye.
+  // The child may have sent this frame before it read the goodbye.
   work: { to: 'leaving', actions: [{ kind: 'handle' }] },
   unreadable: VIOLATION,
   ousted: TERMINATED,
@@ -174,7 +179,7 @@ export const CHILD_EVENTS: readonly ChildEvent[] = Object.keys({
   ...LEAVING,
 }) as ChildEvent[];
 
-/** What an event does to the socket of a child: see `docs/protocol.md`, "The tree". */
+/** Returns the next state and the actions for an event. See "The tree" in `docs/protocol.md`. */
 export function childTransition(state: ChildState, event: ChildEvent): ChildTransition {
   return TABLE[state][event] ?? { to: state, actions: [] };
 }

@@ -14,14 +14,14 @@ import type { ClusterView } from './cluster-view.js';
 import { WriteRounds } from './write-rounds.js';
 
 /**
- * - `held`: this node holds the write, or a newer one of the key.
- * - `passed`: it was sent on, but is not held here: it is of another enclave, or the store is full.
- * - `dropped`: it has expired, or is too old to be accepted.
- * - `misplaced`: it names another enclave than the child's, and is dropped too.
+ * - `held`: this node has stored the write, or has a newer version of the key.
+ * - `passed`: the write was forwarded but not stored, because it belongs to another enclave or the store is full.
+ * - `dropped`: the write has expired or is too old to accept.
+ * - `misplaced`: the write was dropped because its enclave differs from the child's.
  */
 type Outcome = 'held' | 'passed' | 'dropped' | 'misplaced';
 
-/** Sends the writes of children to the cluster, and those of the cluster to the children. */
+/** Forwards children's writes to the cluster, and the cluster's writes to the children. */
 export class ChildWrites {
   readonly #self: Self;
   readonly #age: FrameAge;
@@ -29,7 +29,10 @@ export class ChildWrites {
   readonly #children: Children;
   readonly #view: ClusterView;
   readonly #composer: Composer;
-  /** A child that reconnects repeats the writes that were not acknowledged, which its siblings may have. */
+  /**
+   * Prevents duplicates. A child that reconnects resends its unacknowledged writes, which its siblings may already
+   * have.
+   */
   readonly #sent: Dedup;
   readonly #rounds: WriteRounds;
   readonly #outcomes: Readonly<Record<Outcome, Counter>>;
@@ -53,15 +56,15 @@ export class ChildWrites {
     this.#outcomes = outcomeCounters(ports.metrics);
   }
 
-  /** A child has written. */
+  /** Handles a write from a child. */
   receive(child: ChildSocket, put: PutMessage): void {
     this.#outcomes[this.#proxy(child, put)].inc();
   }
 
   /**
-   * Has a write sent to the children of its enclave, once. It skips the children that have it already: `origin`, from which it
-   * came; the one that wrote it, through another parent; and those that are members too. Children that are told to leave
-   * still get it: they have no other source until they have moved.
+   * Queues a write for the children in its enclave, unless it was sent before. Skips children that already have it: the
+   * sender (`origin`), the author if it wrote through another parent, and children that are also members. Children that
+   * were asked to leave still get the write, because they have no other source until they find a new parent.
    */
   sendDown(put: PutMessage, origin?: string): void {
     if (this.#children.size === 0 || !this.#sent.add(put.messageId)) return;
@@ -75,14 +78,14 @@ export class ChildWrites {
   }
 
   /**
-   * The write goes on in this node's name, under the child's message id. All nodes have to see the same sender: they derive
-   * the version from it if the id has the older form.
+   * Forwards the write with this node as the sender, keeping the child's message id. All nodes must see the same
+   * sender, because they derive the version from it if the id is in an older node's format.
    */
   #proxy(child: ChildSocket, put: PutMessage): Outcome {
     const { id, enclave } = child;
     if (put.enclave !== undefined && put.enclave !== enclave) return 'misplaced';
     if (put.sentMs !== undefined && !this.#age.admitsData(id, put.sentMs, MAX_QUEUED_UP_BYTES + put.data.byteLength)) {
-      // The pong tells the child the time of the cluster. It then repeats the write.
+      // The pong carries the cluster time, so the child can correct its clock before it resends the write.
       child.send({ type: 'pong', message: this.#composer.pong(id) });
       return 'dropped';
     }
@@ -95,7 +98,7 @@ export class ChildWrites {
     return 'held';
   }
 
-  /** The child may have reconnected since it wrote. If it is not attached now, it repeats the write when it is. */
+  /** The child may have reconnected since the write. If it is detached, it will resend the write when it reattaches. */
   #acknowledge(id: string, ack: AckMessage): void {
     const child = this.#children.get(id);
     if (child === undefined) return;
@@ -104,7 +107,7 @@ export class ChildWrites {
   }
 }
 
-/** Over a socket, an ACK comes as a frame of its own, not as a reply. */
+/** Clears `wantsReply`, because on a WebSocket the ACK is always a separate frame. */
 function withoutReply(put: PutMessage): PutMessage {
   const { wantsReply: _, ...message } = put;
   return message;
@@ -112,6 +115,6 @@ function withoutReply(put: PutMessage): PutMessage {
 
 function outcomeCounters(metrics: Metrics): Readonly<Record<Outcome, Counter>> {
   const of = (outcome: Outcome): Counter =>
-    metrics.counter('repram_tree_child_writes_total', 'Writes that came up from children, by outcome.', { outcome });
+    metrics.counter('repram_tree_child_writes_total', 'Writes received from children, by outcome.', { outcome });
   return { held: of('held'), passed: of('passed'), dropped: of('dropped'), misplaced: of('misplaced') };
 }

@@ -1,12 +1,12 @@
 import type { Clock, Counter, Metrics, Timer } from '../../gossip/ports/ports.js';
 import type { ChildSocket } from './child-socket.js';
 
-/** The send buffers of all children together may hold this much, in bytes. */
+/** Maximum total size of all children's send buffers, in bytes. */
 export const MAX_QUEUED_BYTES_OF_ALL: number = 256 * 1024 * 1024;
 
-/** The attached children, those that were told to leave included. */
+/** The attached children, including those that were asked to leave. */
 export class Children {
-  /** By node id. Bounded by `#max`, which admission checks; a child that reconnects replaces its old socket. */
+  /** Keyed by node id. Admission limits the size to `#max`, and a child that reconnects replaces its old socket. */
   readonly #byId = new Map<string, ChildSocket>();
   readonly #max: number;
   readonly #dropped: Counter;
@@ -16,10 +16,10 @@ export class Children {
     this.#max = max;
     this.#dropped = metrics.counter(
       'repram_tree_queues_relieved_total',
-      'Children ended because too much was queued for all of them, and most for these.',
+      'Slowest children disconnected because the total queued for all children exceeded the limit.',
     );
     metrics.gauge('repram_tree_queued_bytes', 'Bytes queued for children.', () => this.#bytesQueued);
-    metrics.gauge('repram_tree_children', 'Children that are attached.', () => this.size);
+    metrics.gauge('repram_tree_children', 'Attached children.', () => this.size);
   }
 
   get size(): number {
@@ -31,12 +31,12 @@ export class Children {
     return this.#isClosed ? 0 : Math.max(0, this.#max - this.size);
   }
 
-  /** Whether this node is draining, or has stopped. */
+  /** True if this node is draining or has stopped. */
   get isClosed(): boolean {
     return this.#isClosed;
   }
 
-  /** Accepts no more children. */
+  /** Stops accepting children. */
   close(): void {
     this.#isClosed = true;
   }
@@ -53,7 +53,7 @@ export class Children {
     this.#byId.delete(socket.id);
   }
 
-  /** A copy: the caller may add and remove children while it iterates. */
+  /** Returns a copy, so the caller can add and remove children while iterating. */
   all(): readonly ChildSocket[] {
     return [...this.#byId.values()];
   }
@@ -66,7 +66,7 @@ export class Children {
     this.#byId.clear();
   }
 
-  /** Drops the slowest children until the buffers of the others are within `MAX_QUEUED_BYTES_OF_ALL`. */
+  /** Drops the slowest children until the remaining send buffers fit in `MAX_QUEUED_BYTES_OF_ALL`. */
   dropSlowest(): void {
     let total = this.#bytesQueued;
     if (total <= MAX_QUEUED_BYTES_OF_ALL) return;
@@ -79,7 +79,7 @@ export class Children {
     }
   }
 
-  /** Read after every frame sent, so it allocates nothing. */
+  /** This is on the send path, so it avoids allocations. */
   get #bytesQueued(): number {
     let bytes = 0;
     for (const socket of this.#byId.values()) bytes += socket.bytesQueued;
@@ -87,10 +87,13 @@ export class Children {
   }
 }
 
-/** Children of other implementations do not say when they have moved: they get this long after the goodbye, in milliseconds. */
+/**
+ * Older nodes don't report when they have found a new parent, so they are disconnected this many milliseconds after the
+ * goodbye.
+ */
 const FOREIGN_LEAVE_MS = 500;
 
-/** Waits until all children have left, and closes those that take too long. */
+/** Waits for all children to leave, and disconnects any that take too long. */
 export class ChildrenRelease {
   /** Resolves when no child is left. */
   readonly over: Promise<void>;
@@ -108,7 +111,7 @@ export class ChildrenRelease {
     });
   }
 
-  /** All children have been told to leave. */
+  /** Call this after all children have been asked to leave. */
   start(timeoutMs: number): void {
     this.#after(FOREIGN_LEAVE_MS, () => this.#close(this.#children.all().filter((child) => !child.isOurs)));
     this.#after(timeoutMs, () => {

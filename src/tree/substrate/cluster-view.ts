@@ -12,16 +12,22 @@ import type { Children } from './children.js';
 
 /** How long membership updates are collected before they are sent, in milliseconds. */
 const BATCH_MS = 200;
-/** A view is sent at least this often, in milliseconds: capacities change without a membership update. */
+/**
+ * The maximum interval between views, in milliseconds. Views must be sent periodically because capacities change
+ * without a membership update.
+ */
 const VIEW_PERIOD_MS = 10_000;
-/** Children that are sent a view without a pause: a millisecond or two of work. */
+/** How many children are sent a view in one turn of the event loop. This takes 1 to 2 ms. */
 const CHILDREN_A_TURN = 64;
 
-/** Updates after which a member can be attached to, or at another address. */
+/** Events that make a member available as a parent, or change its address. */
 const ARRIVALS: ReadonlySet<MemberEventKind> = new Set(['joined', 'returned', 'restarted', 'moved']);
 const DEPARTURES: ReadonlySet<MemberEventKind> = new Set(['evicted', 'left', 'removed']);
 
-/** Tells the children who is in the cluster: those of this implementation by a complete view, others member by member. */
+/**
+ * Keeps children informed of the cluster's members. repram-node children get a complete view, and older nodes get one
+ * frame per new member.
+ */
 export class ClusterView {
   readonly #clock: Clock;
   readonly #rng: Rng;
@@ -31,9 +37,9 @@ export class ClusterView {
   readonly #composer: Composer;
   readonly #ticker: Ticker;
   readonly #turns: Turns;
-  /** New members that the children were not told of yet, by id. Bounded by the members. */
+  /** New members that haven't been announced to the children yet, by id. Bounded by the number of members. */
   readonly #arrived = new Map<string, NodeInfo>();
-  /** How many replicas each child was told last. */
+  /** The replica count last sent to each child. */
   readonly #toldReplicas = new WeakMap<ChildSocket, number>();
   #timer: Timer | undefined;
 
@@ -70,8 +76,8 @@ export class ClusterView {
   }
 
   /**
-   * Call it before each ACK that goes to a child. A member counts as a replica once it is verified, which is no
-   * membership update: the child has to know the new count before it counts that member's ACK.
+   * Call this before sending an ACK to a child. A member becomes a replica when it is verified, which raises no
+   * membership event. The child needs the new replica count before it counts that member's ACK.
    */
   updateReplicas(child: ChildSocket): void {
     if (this.#toldReplicas.get(child) !== this.#gossip.members.replicaCount(child.enclave)) this.sendTo(child);
@@ -105,7 +111,7 @@ export class ClusterView {
     }
   }
 
-  /** The children of an enclave share one frame, so that it is encoded once. */
+  /** Children in the same enclave share one frame, so that it is encoded only once. */
   #sendViewsTo(children: readonly ChildSocket[]): void {
     const views = new Map<string, ViewFrame>();
     for (const child of children) {
@@ -127,7 +133,9 @@ export class ClusterView {
   }
 }
 
-/** The members that fit into a view beside this node: those of the enclave first, in random order. */
+/**
+ * Picks the members for a view in random order, starting with those in the given enclave. Leaves room for this node.
+ */
 function chooseMembers(rng: Rng, members: readonly Candidate[], enclave: string): readonly Candidate[] {
   const near = members.filter((member) => member.enclave === enclave);
   const far = members.filter((member) => member.enclave !== enclave);

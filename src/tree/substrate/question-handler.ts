@@ -11,7 +11,7 @@ import type { FrameAge, TreePorts } from '../ports.js';
 import type { ChildSocket } from './child-socket.js';
 import type { Children } from './children.js';
 
-/** Most unanswered questions of one child. */
+/** Maximum number of requests in flight per child. */
 export const MAX_QUESTIONS_UNDER_WAY = 64;
 
 interface QuestionAnswer {
@@ -22,7 +22,10 @@ interface QuestionAnswer {
 const EMPTY = new Uint8Array();
 const REFUSED: QuestionAnswer = { status: 'refused', body: EMPTY };
 
-/** Answers the children's questions: what this replica holds, and reads on quorum. Each question gets one answer. */
+/**
+ * Handles children's requests: replica queries, quorum reads and conditional writes. Every request gets exactly one
+ * response.
+ */
 export class QuestionHandler {
   readonly #clock: ClusterClock;
   readonly #age: FrameAge;
@@ -42,14 +45,14 @@ export class QuestionHandler {
     this.#turns = new Turns(ports);
     const answered = (status: AnswerStatus): [AnswerStatus, Counter] => [
       status,
-      ports.metrics.counter('repram_tree_questions_total', 'Questions of children, by the status of the answer.', {
+      ports.metrics.counter('repram_tree_questions_total', 'Requests from children, by response status.', {
         status,
       }),
     ];
     this.#answered = Object.fromEntries(ANSWER_STATUSES.map(answered)) as Record<AnswerStatus, Counter>;
     this.#excessive = ports.metrics.counter(
       'repram_tree_questions_excessive_total',
-      'Questions refused because as many of the child were under way as may be.',
+      'Requests rejected because the child had too many in flight.',
     );
   }
 
@@ -67,7 +70,7 @@ export class QuestionHandler {
     else this.#reply(child, ask.id, REFUSED);
   }
 
-  /** A child may ask only in its own name and about its own enclave. Only children of this implementation ask at all. */
+  /** A child may only send requests under its own id and for its own enclave. Older nodes never send requests. */
   #requestIn(child: ChildSocket, { body }: AskFrame): ReplicaRequest | undefined {
     if (!child.isOurs || child.enclave !== this.#self.enclave) return undefined;
     const result = decodeReplicaRequest(body, this.#clock);
@@ -77,12 +80,15 @@ export class QuestionHandler {
     return isItsOwn && this.#isRecent(request, body) ? request : undefined;
   }
 
-  /** Entries from a child whose cluster clock is behind would expire too early. The answers to its other questions set that clock. */
+  /**
+   * If a child's cluster clock is behind, the entries it sends would expire too early. The responses to its other
+   * requests correct its clock.
+   */
   #isRecent({ op, from, clusterMs }: ReplicaRequest, body: Uint8Array): boolean {
     return op !== 'give' || clusterMs === undefined || this.#age.admitsData(from, clusterMs, body.byteLength);
   }
 
-  /** An answer may take some milliseconds to compute, so each waits for a turn of the event loop of its own. */
+  /** A response can take several milliseconds to compute, so each gets its own turn of the event loop. */
   #answerInTurn(child: ChildSocket, id: number, request: ReplicaRequest): void {
     child.questionsUnderWay++;
     this.#turns.take(() => {
@@ -129,7 +135,7 @@ export class QuestionHandler {
   #reply(child: ChildSocket, id: number, { status, body }: QuestionAnswer): void {
     this.#answered[status].inc();
     child.send({ type: 'answer', id, status, body });
-    // To look at all children for each answer takes longer than to answer. Nothing is queued for one that reads.
+    // Scanning all children costs more than the response itself. Skip the scan if this child is keeping up.
     if (child.bytesQueued > 0) this.#children.dropSlowest();
   }
 }

@@ -14,31 +14,34 @@ import { Children, ChildrenRelease } from './children.js';
 import { ClusterView } from './cluster-view.js';
 import { QuestionHandler } from './question-handler.js';
 
-/** Most sockets that are not attached: those before their hello, and closed ones whose connection has not ended. */
+/** Maximum number of unattached sockets, which are either waiting for a hello or still closing. */
 export const MAX_WAITING_SOCKETS = 256;
 
 export interface SubstrateOptions {
-  /** Most children; 0 = none are accepted. */
+  /** Maximum number of children. 0 accepts none. */
   readonly maxChildren: number;
 }
 
-/** A child has attached or left. `cause` is the event of its socket that led to it. */
+/** A child has attached or detached. `cause` is the socket event that triggered the change. */
 export interface SubstrateEvent {
   readonly kind: 'attached' | 'detached';
   readonly child: ChildInfo;
   readonly cause: ChildEvent;
 }
 
-/** What the substrate needs of `TreePorts`. */
 export type SubstratePorts = Omit<TreePorts, 'store' | 'dialer'>;
 
-/** Accepts children, and connects them to the cluster. */
+/**
+ * The parent side of the tree: accepts children and connects them to the cluster. It owns a `ChildSocket` for each
+ * connection, and delegates to `ChildAdmission` for hellos, `ChildWrites` for writes, `QuestionHandler` for requests
+ * and `ClusterView` for membership.
+ */
 export class Substrate implements ChildListener {
   readonly #ports: SubstratePorts;
   readonly #log: Log;
   readonly #self: Self;
   readonly #gossip: Gossip;
-  /** Every socket whose connection has not ended. Bounded by the children and `MAX_WAITING_SOCKETS`. */
+  /** All sockets that are still connected. Bounded by the number of children plus `MAX_WAITING_SOCKETS`. */
   readonly #sockets = new Set<ChildSocket>();
   readonly #children: Children;
   readonly #contests: IdContests;
@@ -48,7 +51,7 @@ export class Substrate implements ChildListener {
   readonly #view: ClusterView;
   readonly #writes: ChildWrites;
   readonly #questions: QuestionHandler;
-  /** Bounded by the wiring of the node, which subscribes before the start. */
+  /** Bounded because components only subscribe while the node is being set up. */
   readonly #listeners: ((event: SubstrateEvent) => void)[] = [];
   readonly #counters: SubstrateCounters;
   #isStopped = false;
@@ -69,10 +72,13 @@ export class Substrate implements ChildListener {
     this.#writes = new ChildWrites(ports, self, gossip, children, this.#view, this.#composer);
     this.#questions = new QuestionHandler(ports, self, gossip, children);
     this.#counters = countersOf(metrics);
-    metrics.gauge('repram_tree_sockets_waiting', 'Sockets of the tree that belong to no child.', () => this.#waiting);
+    metrics.gauge(
+      'repram_tree_sockets_waiting',
+      'Tree sockets that are waiting to attach or are closing.',
+      () => this.#waiting,
+    );
   }
 
-  /** Whether another socket can be accepted. */
   get mayAccept(): boolean {
     return !this.#isStopped && this.#waiting < MAX_WAITING_SOCKETS;
   }
@@ -82,7 +88,7 @@ export class Substrate implements ChildListener {
     return this.#children.capacity;
   }
 
-  /** The attached children, those that were told to leave included. */
+  /** The attached children, including those that were asked to leave. */
   get children(): readonly ChildInfo[] {
     return this.#children.all().map((child) => child.info);
   }
@@ -92,7 +98,7 @@ export class Substrate implements ChildListener {
     this.#listeners.push(listener);
   }
 
-  /** Takes over a link that somebody has opened. */
+  /** Takes ownership of an inbound link. */
   accept(link: ChildLink): void {
     if (this.#isStopped) return link.close(CLOSE.goingAway, '');
     if (!this.mayAccept) {
@@ -113,8 +119,8 @@ export class Substrate implements ChildListener {
   }
 
   /**
-   * Tells all children to leave, and accepts no more. Resolves when they have left; after `timeoutMs` the others are
-   * closed.
+   * Asks all children to leave and stops accepting new ones. Resolves when they have all left. Any that remain after
+   * `timeoutMs` are disconnected.
    */
   releaseChildren(timeoutMs: number): Promise<void> {
     if (this.#children.isClosed) return this.#release.over;
@@ -127,7 +133,7 @@ export class Substrate implements ChildListener {
     return this.#release.over;
   }
 
-  /** Closes every socket. No event follows. */
+  /** Closes all sockets without emitting events. */
   stop(): void {
     this.#isStopped = true;
     this.#contests.stop();
@@ -181,7 +187,7 @@ export class Substrate implements ChildListener {
   turnedAway(socket: ChildSocket, cause: ChildEvent): void {
     this.#counters.turnedAway.get(cause)?.inc();
     const { id, remote } = socket.info;
-    this.#log.debug('child turned away', { child: id, remote, cause });
+    this.#log.debug('child rejected', { child: id, remote, cause });
   }
 
   ended(socket: ChildSocket): void {
@@ -228,9 +234,9 @@ function countersOf(metrics: Metrics): SubstrateCounters {
     attached: metrics.counter('repram_tree_attached_total', 'Children attached.'),
     crowded: metrics.counter(
       'repram_tree_sockets_crowded_out_total',
-      'Sockets closed at once because too many were waiting.',
+      'Sockets closed immediately because too many were waiting.',
     ),
-    detached: byCause('repram_tree_detached_total', 'Children that went, by cause.', ['attached', 'leaving']),
+    detached: byCause('repram_tree_detached_total', 'Children detached, by cause.', ['attached', 'leaving']),
     turnedAway: byCause('repram_tree_turned_away_total', turnedAway, ['waiting', 'contesting']),
   };
 }

@@ -5,35 +5,35 @@ import { isAliveMember } from './child-admission.js';
 import type { ChildSocket } from './child-socket.js';
 import type { Children } from './children.js';
 
-/** How long writes are sent before other work has its turn, and how long that turn is at least, in milliseconds. */
+/** Sending runs for `TURN_MS`, then yields to other work for at least `PAUSE_MS`. */
 const TURN_MS = 1;
 const PAUSE_MS = 1;
 
 /**
- * Once more writes wait than this, or take more memory, they are sent without a pause. So nobody can write for long at a rate at which
- * they cannot be sent.
+ * If the queue exceeds either limit, it is sent without yielding. This backpressure stops clients from writing faster
+ * than the writes can be sent.
  */
 export const MAX_WAITING_WRITES = 64;
 export const MAX_WAITING_BYTES: number = 16 * 1024 * 1024;
 
-/** A write that goes down to the children of an enclave. */
+/** A write to send to the children of an enclave. */
 export interface WriteDown {
   readonly frame: PutFrame;
   readonly enclave: string;
-  /** The nodes that have it already. */
+  /** The nodes that already have the write. */
   readonly holders: readonly (string | undefined)[];
 }
 
 /**
- * Sends writes to the children in rounds. A round goes through all of them, and each gets in one piece what has come since the last
- * round: that takes hardly longer than a single write. So the more writes there are, the less each of them costs.
+ * Sends writes to the children in rounds. Each round sends every child one batch with the writes queued since the
+ * previous round. A batch costs little more than a single write, so the cost per write falls as the load rises.
  */
 export class WriteRounds {
   readonly #clock: Clock;
   readonly #gossip: Gossip;
   readonly #children: Children;
   readonly #copies: Counter;
-  /** For the next round. Bounded by both maxima, and what comes in one turn of the event loop. */
+  /** The writes for the next round. Exceeds the two limits only by what arrives in one turn of the event loop. */
   #waiting: WriteDown[] = [];
   #waitingBytes = 0;
   #sending: Iterator<void> | undefined;
@@ -43,7 +43,7 @@ export class WriteRounds {
     this.#clock = clock;
     this.#gossip = gossip;
     this.#children = children;
-    this.#copies = metrics.counter('repram_tree_writes_down_total', 'Copies of writes sent down to children.');
+    this.#copies = metrics.counter('repram_tree_writes_down_total', 'Copies of writes sent to children.');
   }
 
   add(write: WriteDown): void {
@@ -68,7 +68,7 @@ export class WriteRounds {
     this.#timer = isDone ? undefined : this.#clock.setTimer(PAUSE_MS, this.#takeTurn);
   };
 
-  /** Yields after each child, until nothing waits any more. */
+  /** Runs rounds until the queue is empty, yielding after each child. */
   *#rounds(): Generator<void, void, undefined> {
     while (this.#waiting.length > 0) {
       const round = new Round(this.#waiting);
@@ -85,11 +85,14 @@ export class WriteRounds {
   }
 }
 
-/** The writes of one round. All children of an enclave but the holders of some write share their frames, which are so encoded once. */
+/**
+ * The writes of one round. Children in the same enclave share one array of frames, so it is encoded only once. A child
+ * that already has some of the writes gets its own array.
+ */
 class Round {
   readonly #writes: readonly WriteDown[];
   readonly #holders: ReadonlySet<string | undefined>;
-  /** By enclave. Bounded by the enclaves of the children. */
+  /** Keyed by enclave. Bounded by the number of enclaves that the children belong to. */
   readonly #shared = new Map<string, readonly PutFrame[]>();
 
   constructor(writes: readonly WriteDown[]) {

@@ -8,36 +8,42 @@ import { Candidates, type Scope } from './candidates.js';
 import { type LossCause, Parent, type ParentListener, type UpstreamLink } from './parent.js';
 import { ParentSearch, type SearchListener } from './parent-search.js';
 
-/** Pauses with full jitter: between searches that fail, and before a search if one parent after another is lost at once. */
+/** Full-jitter backoff, used after a failed search and after repeatedly losing a parent right after attaching. */
 export const BACKOFF = { baseMs: 250, capMs: 60_000 } as const;
-/** A node without a parent dials at least this many candidates a second on average: see `longestPauseMs`. */
+/** The minimum average rate at which a node without a parent dials candidates. See `longestPauseMs`. */
 const DIALS_PER_SECOND = 4;
-/** The longest pause is never below this, in milliseconds. */
+/** The lower limit for the backoff cap, in milliseconds. */
 export const LEAST_CAP_MS = 1000;
-/** An attachment that ends sooner than this has failed, in milliseconds. */
+/** An attachment that lasts less than this many milliseconds counts as failed. */
 export const BRIEF_MS = 1000;
-/** After more such attachments in a row than this, the next search is delayed. */
+/** The next search is delayed after more than this many brief attachments in a row. */
 export const MAX_BRIEF = 2;
 
 /**
- * Why a parent was left. `start`: there was none yet. `goodbye`: it told this node to leave. `homeward`: it is of another
- * enclave, and one of the own enclave was found.
+ * Why this node left its parent.
+ *
+ * - `start`: it had no parent yet.
+ * - `goodbye`: the parent asked it to leave.
+ * - `homeward`: the parent is in another enclave, and a node in this node's enclave was found.
  */
 export type Departure = LossCause | 'start' | 'goodbye' | 'homeward' | 'stopped';
 
-/** Told synchronously. */
+/** Receives attachment events synchronously. */
 export interface AttachmentListener {
-  /** `durationMs`: the time since the former parent was lost, or said goodbye. */
+  /** @param durationMs the time since the previous parent was lost or sent a goodbye */
   attached(parent: Parent, welcome: WelcomeFrame, cause: Departure, durationMs: number): void;
   detached(parent: Parent, cause: Departure): void;
-  /** A frame of the parent, or a write or an ACK of a former one. */
+  /** Called for frames from the current parent, and for writes and ACKs from a previous one. */
   heard(parent: Parent, frame: Frame): void;
 }
 
-/** As `/v1/status` reports it. `moving`: attached, while another parent is searched for. */
+/** The state reported by `/v1/status`. `moving` means attached but searching for another parent. */
 export type TransientState = 'detached' | 'dialling' | 'greeting' | 'attached' | 'moving' | 'stopped';
 
-/** Keeps a transient attached: searches for a parent whenever there is none, or the present one is to be left. */
+/**
+ * Keeps a transient attached. Starts a `ParentSearch` whenever the node has no parent or needs to leave its current
+ * one, and backs off between failed searches. The old parent is kept until a new one accepts the node.
+ */
 export class Attachment implements ParentListener, SearchListener {
   readonly #ports: TreePorts;
   readonly #self: Self;
@@ -48,13 +54,13 @@ export class Attachment implements ParentListener, SearchListener {
   #parent: Parent | undefined;
   #attachedMs = Number.NEGATIVE_INFINITY;
   #hasSaidGoodbye = false;
-  /** Former parents whose links have not ended. Each ends within a second. */
+  /** Previous parents whose links are still closing, which takes at most a second. */
   readonly #former = new Set<Parent>();
-  /** Why another parent is needed, and since when, in monotonic time; `undefined` while none is. */
+  /** Why and since when (in monotonic time) a new parent is needed. `undefined` if none is needed. */
   #departure: { readonly cause: Departure; readonly sinceMs: number } | undefined;
-  /** The pause between two searches. */
+  /** The backoff timer between searches. */
   #pause: Timer | undefined;
-  /** In a row: searches that failed, and attachments that were too brief. */
+  /** Both counters count consecutive occurrences. */
   #failedSearches = 0;
   #briefAttachments = 0;
   #isStopped = false;
@@ -75,7 +81,7 @@ export class Attachment implements ParentListener, SearchListener {
     return state === 'idle' ? 'detached' : state;
   }
 
-  /** Why a candidate refused this node last, since it was attached. */
+  /** The most recent reason why a candidate rejected this node. Cleared on attachment. */
   get objection(): string | undefined {
     return this.#search.objection;
   }
@@ -84,17 +90,17 @@ export class Attachment implements ParentListener, SearchListener {
     return this.#parent;
   }
 
-  /** The members that the parent has named. */
+  /** The members that the parent has reported. */
   get members(): readonly Candidate[] {
     return this.#candidates.members;
   }
 
-  /** How many addresses there are to attach to. */
+  /** The number of addresses that this node could attach to. */
   get candidates(): number {
     return this.#candidates.count;
   }
 
-  /** @param remembered the members in the data directory */
+  /** @param remembered the members recorded in the data directory */
   start(remembered: readonly RosterEntry[] = []): void {
     this.#candidates.setMembers(
       remembered.map(({ id, address: { host, port }, enclave }) => ({ id, address: host, httpPort: port, enclave })),
@@ -103,7 +109,7 @@ export class Attachment implements ParentListener, SearchListener {
     this.#startSearch();
   }
 
-  /** Adds the new seeds to the search that is under way, or ends the pause before the next one. */
+  /** Adds the new seeds to the running search, or starts the next search immediately. */
   seedsChanged(): void {
     if (this.#departure === undefined) return;
     this.#failedSearches = 0;
@@ -111,7 +117,7 @@ export class Attachment implements ParentListener, SearchListener {
     else this.#search.extend(this.#scope, this.#parent?.info.address);
   }
 
-  /** Leaves the parent for good. Resolves when the links to all parents have ended. Never rejects. */
+  /** Leaves the parent for good. Resolves when the links to all parents have closed. Never rejects. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#pause?.cancel();
@@ -125,7 +131,7 @@ export class Attachment implements ParentListener, SearchListener {
     await Promise.all([...this.#former].map(({ closed }) => closed));
   }
 
-  /** The search has found a parent. The former one is left only now. */
+  /** Switches to the parent that the search found. The previous parent is kept until this point. */
   found(link: UpstreamLink, welcome: WelcomeFrame): void {
     const former = this.#parent;
     const nowMs = this.#ports.clock.monotonicMs();
@@ -144,10 +150,10 @@ export class Attachment implements ParentListener, SearchListener {
     this.#moveHome();
   }
 
-  /** The search has failed. The next one follows after a pause. */
+  /** Schedules the next search after a failed one. */
   exhausted(): void {
     const { clock, rng, log } = this.#ports;
-    if (this.#failedSearches === 0) log.info('no node to attach to yet; trying again');
+    if (this.#failedSearches === 0) log.info('no node to attach to yet; retrying');
     this.#seeds.refresh();
     const capMs = longestPauseMs(this.#candidates.count);
     const pauseMs = Math.round(fullJitterMs(rng, this.#failedSearches++, { ...BACKOFF, capMs }));
@@ -175,7 +181,7 @@ export class Attachment implements ParentListener, SearchListener {
     if (frame.type === 'view' || frame.type === 'topology_sync') this.#moveHome();
   }
 
-  /** The parent has said goodbye. It is kept until another is found. */
+  /** Handles a goodbye from the parent. The link stays in use until another parent is found. */
   #leave({ info }: Parent, { alternatives }: GoodbyeFrame): void {
     this.#hasSaidGoodbye = true;
     this.#depart('goodbye');
@@ -184,7 +190,7 @@ export class Attachment implements ParentListener, SearchListener {
     else this.#search.extend('any', info.address, named);
   }
 
-  /** Leaves a parent of another enclave as soon as a node of the own one is known. */
+  /** Leaves a parent in another enclave as soon as a node in this node's enclave is known. */
   #moveHome(): void {
     const info = this.#parent?.info;
     if (info?.enclave === undefined || info.enclave === this.#self.enclave) return;
@@ -193,7 +199,7 @@ export class Attachment implements ParentListener, SearchListener {
     this.#startSearch();
   }
 
-  /** Searches at once, unless one parent after another was lost soon after it had accepted this node. */
+  /** Searches immediately, or after a backoff if several parents in a row were lost soon after attaching. */
   #searchAnew(): void {
     this.#failedSearches = 0;
     const excess = this.#briefAttachments - MAX_BRIEF;
@@ -209,7 +215,7 @@ export class Attachment implements ParentListener, SearchListener {
     return this.#departure?.cause === 'homeward' ? 'home' : 'any';
   }
 
-  /** Remembers the first cause until the next parent is found. `homeward` gives way to any other. */
+  /** Keeps the first cause until the next parent is found, except that any other cause overrides `homeward`. */
   #depart(cause: Departure): void {
     const { clock } = this.#ports;
     if (this.#departure !== undefined && this.#departure.cause !== 'homeward') return;
@@ -226,8 +232,9 @@ export class Attachment implements ParentListener, SearchListener {
 }
 
 /**
- * The longest pause between two searches, in milliseconds. When all parents are gone, the first to return is found within
- * this time. It grows with the number of candidates, which a search has to dial, not with the length of the outage.
+ * Returns the maximum backoff between searches, in milliseconds. If all parents are down, the first one to come back is
+ * found within this time. The backoff grows with the number of candidates that each search has to dial, not with the
+ * length of the outage.
  */
 export function longestPauseMs(candidates: number): number {
   return Math.min(BACKOFF.capMs, Math.max(LEAST_CAP_MS, (candidates * 1000) / DIALS_PER_SECOND));

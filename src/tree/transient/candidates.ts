@@ -5,27 +5,27 @@ import { type Candidate, MAX_ALTERNATIVES, MAX_VIEW_MEMBERS } from '../frame.js'
 import type { SeedList } from '../ports.js';
 import type { Target } from './parent.js';
 
-/** Most addresses that are remembered as this node's own. */
+/** Maximum number of addresses remembered as leading to this node itself. */
 export const MAX_OWN_ADDRESSES = 1024;
 
-/** The capacity that is assumed of a candidate that has not announced any. */
+/** The capacity assumed for a candidate that hasn't announced its own. */
 const UNKNOWN_CAPACITY = 1;
 
-/** Which candidates count: any, or only those known to be of this node's own enclave. */
+/** Which candidates to consider: all of them, or only those known to be in this node's enclave. */
 export type Scope = 'any' | 'home';
 
-/** The nodes that this one may attach to. */
+/** Tracks the nodes that this node could attach to, and the order in which to try them. */
 export class Candidates {
   readonly #rng: Rng;
   readonly #self: Self;
   readonly #seeds: SeedList;
-  /** Named in the last goodbye. Bounded by `MAX_ALTERNATIVES`. */
+  /** The alternatives from the last goodbye. Bounded by `MAX_ALTERNATIVES`. */
   #alternatives: readonly Target[] = [];
-  /** Named in the last view, the own enclave first. Bounded by `MAX_VIEW_MEMBERS`. */
+  /** The members from the last view, starting with this node's enclave. Bounded by `MAX_VIEW_MEMBERS`. */
   #members: readonly Target[] = [];
   /** Addresses that lead to this node itself. Bounded by `MAX_OWN_ADDRESSES`. */
   readonly #ownAddresses = new Set<string>();
-  /** The parent that was lost last. */
+  /** The most recently lost parent. */
   #lost: Target | undefined;
   readonly #dropped: Counter;
 
@@ -35,7 +35,7 @@ export class Candidates {
     this.#seeds = seeds;
     this.#dropped = ports.metrics.counter(
       'repram_tree_candidates_dropped_total',
-      'Nodes to attach to that were not remembered, because there were too many.',
+      'Candidate parents dropped because too many were known.',
     );
   }
 
@@ -48,18 +48,18 @@ export class Candidates {
     return this.#seeds.current();
   }
 
-  /** How many addresses can be tried. */
+  /** The number of usable addresses. */
   get count(): number {
     return this.#usable(this.#groups().flat()).length;
   }
 
-  /** Remembers the alternatives in a goodbye, and returns them in the order in which to try them. */
+  /** Stores the alternatives from a goodbye, and returns them in the order in which to try them. */
   setAlternatives(alternatives: readonly Candidate[], scope: Scope): readonly Target[] {
     this.#alternatives = alternatives.slice(0, MAX_ALTERNATIVES).map(targetOf);
     return this.#select(scope, this.#shuffled(this.#alternatives), undefined);
   }
 
-  /** Replaces the known members by those that the parent has named. */
+  /** Replaces the known members with those that the parent has reported. */
   setMembers(members: readonly Candidate[]): void {
     const [own, others] = this.#byEnclave(members.map(targetOf).filter((target) => this.#isUsable(target)));
     const known = [...own, ...others];
@@ -67,40 +67,42 @@ export class Candidates {
     this.#dropped.inc(known.length - this.#members.length);
   }
 
-  /** Adds a member that the parent has named. */
+  /** Adds a member that the parent has reported. */
   addMember(member: Candidate): void {
     const others = this.#members.filter(({ address }) => !sameHostPort(address, targetOf(member).address));
     this.setMembers([...others.map(candidateOf), member]);
   }
 
-  /** This node is attached again. */
+  /** Called when this node attaches to a parent. */
   attached(): void {
     this.#alternatives = [];
     this.#lost = undefined;
   }
 
-  /** The lost parent stays a candidate, the last one: if it is an older node, it may be named nowhere else. */
+  /**
+   * A lost parent remains a candidate and is tried last. If it is an older node, it may not be listed anywhere else.
+   */
   lost(parent: Target): void {
     this.#lost = parent;
   }
 
-  /** The node at this address is this one, or has its id. It is not tried again. */
+  /** Excludes an address that leads to this node itself, or to a node with the same id. */
   exclude(address: HostPort): void {
     if (this.#ownAddresses.size < MAX_OWN_ADDRESSES) this.#ownAddresses.add(formatSeed(address));
     else this.#dropped.inc();
   }
 
-  /** Whether a node of the own enclave is known, other than the one at `parent`. */
+  /** Returns true if a node in this node's enclave is known, other than the one at `parent`. */
   knowsHome(parent: HostPort): boolean {
     return this.#select('home', [...this.#alternatives, ...this.#members], parent).length > 0;
   }
 
   /**
-   * The candidates of one search, each address once, in the order in which to try them: the alternatives in the last
-   * goodbye, members of the own enclave, other members, seeds, and the lost parent. Within a group the order is random,
-   * weighted by capacity, so that the children of one parent spread out.
+   * Returns the candidates for one search, without duplicates, in this order: alternatives from the last goodbye,
+   * members of this node's enclave, other members, seeds, and the lost parent. Each group is shuffled, weighted by
+   * capacity, so that the children of one parent spread out.
    *
-   * @param except the address of the present parent
+   * @param except the address of the current parent
    */
   round(scope: Scope, except?: HostPort): readonly Target[] {
     const ordered = this.#groups().flatMap((group) => this.#shuffled(group));
@@ -141,7 +143,7 @@ export class Candidates {
     return !isSelf && !this.#ownAddresses.has(formatSeed(address));
   }
 
-  /** Full candidates come last. */
+  /** Candidates without free capacity come last. */
   #shuffled(targets: readonly Target[]): readonly Target[] {
     return shuffledByWeight(this.#rng, targets, ({ capacity }) => capacity ?? UNKNOWN_CAPACITY);
   }

@@ -6,26 +6,27 @@ import type { WelcomeFrame } from '../frame.js';
 import type { Candidates } from './candidates.js';
 import type { Target } from './parent.js';
 
-/** `undefined` for a parent of an earlier release. */
+/** Returns `undefined` if the parent runs an earlier release. */
 export function identityOf({ parentId, topology }: WelcomeFrame): ClusterIdentity | undefined {
   return topology.find(({ id }) => id === parentId)?.extension?.identity;
 }
 
 /**
- * Keeps a transient in its cluster. A former member's address may belong to a stranger now, and attaching there would
- * carry values from one cluster to the other.
+ * Stops a transient from drifting into another cluster. A former member's address may have been reused by another
+ * cluster, and attaching there would leak values between the two.
  *
- * A parent with another identity is accepted at once if its cluster runs at most of the known addresses, as it does after
- * a full restart. Otherwise it must be a seed, and a whole round must have found nobody else. A seed that had already left
- * the old cluster is suspect, and counts only together with most other seeds.
+ * A parent with a different identity is accepted immediately if its cluster occupies a majority of the known addresses,
+ * as after a full restart. Otherwise the parent must be a seed, and a whole search round must have found no other
+ * parent. A seed that had already left the old cluster is less trusted, and is accepted only if its cluster includes a
+ * majority of the seeds.
  */
 export class ClusterCheck {
   readonly #self: Self;
   readonly #candidates: Pick<Candidates, 'members' | 'seeds'>;
-  /** The ids of the clusters that were passed over in this round, and in the one before. Bounded by the dials of a round. */
+  /** Ids of the clusters skipped in this round and in the previous one. Bounded by the number of dials per round. */
   #passed = new Set<string>();
   #passedBefore = new Set<string>();
-  /** The seeds when the last parent was accepted. */
+  /** The seeds at the time when the last parent was accepted. */
   #formerSeeds: readonly Seed[] = [];
 
   constructor(self: Self, candidates: Pick<Candidates, 'members' | 'seeds'>) {
@@ -63,7 +64,7 @@ export class ClusterCheck {
     return this.#candidates.members.map(({ address, httpPort }) => ({ host: address, port: httpPort }));
   }
 
-  /** A former member that has kept both its id and its address is as good as a seed. */
+  /** A former member that still has the same id and address is treated like a seed. */
   #isFallback(theirs: string, { id, address }: Target, { parentId, topology }: WelcomeFrame): boolean {
     if (!this.#passedBefore.has(theirs)) return false;
     const { seeds } = this.#candidates;

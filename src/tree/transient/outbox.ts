@@ -9,15 +9,15 @@ import { costOf, MAX_QUEUED_UP_BYTES, MAX_WELCOME_MEMBERS, type ViewFrame, type 
 import type { TreePorts } from '../ports.js';
 import type { Parent, ParentInfo } from './parent.js';
 
-/** Which substrates make a quorum under the present parent. */
+/** Tracks which substrates count towards a quorum under the current parent. */
 export class QuorumView {
   readonly #self: Self;
   /**
-   * Under a parent of another implementation: the nodes of the own enclave that it has named, itself included. Bounded by
-   * `MAX_WELCOME_MEMBERS` and the parent. The ACKs of other nodes do not count.
+   * Set if the parent is an older node: the nodes that it has reported in this node's enclave, including itself. Only
+   * their ACKs count. Holds at most `MAX_WELCOME_MEMBERS` plus the parent.
    */
   #named: Set<string> | undefined;
-  /** Under a parent of this implementation: what its last view said. */
+  /** Set if the parent runs repram-node: the replica count from its last view. */
   #told: number | undefined;
   readonly #uncounted: Counter;
 
@@ -25,11 +25,11 @@ export class QuorumView {
     this.#self = self;
     this.#uncounted = ports.metrics.counter(
       'repram_tree_members_uncounted_total',
-      'Nodes that a parent of another implementation named, and that are not counted: too many.',
+      'Nodes that an older parent reported beyond the limit, and that do not count towards a quorum.',
     );
   }
 
-  /** The number of substrates that a quorum is taken over; `undefined` until the parent has named it. */
+  /** The number of substrates from which the quorum size is computed. `undefined` until the parent reports it. */
   get replicas(): number | undefined {
     return this.#named?.size ?? this.#told;
   }
@@ -38,7 +38,7 @@ export class QuorumView {
     this.#told = undefined;
     this.#named = undefined;
     if (parent.isOurs) return;
-    // An older parent holds what its child writes, and often does not name its enclave.
+    // An older parent stores its children's writes, and often doesn't report its enclave.
     const isOwn = parent.enclave === undefined || parent.enclave === this.#self.enclave;
     this.#named = new Set(isOwn ? [parent.id] : []);
     for (const info of welcome.topology) this.named(info);
@@ -54,52 +54,55 @@ export class QuorumView {
     else if (!this.#named.has(id)) this.#uncounted.inc();
   }
 
-  /** Whether an ACK of this node counts. A parent of this implementation forwards only those that do; others forward all. */
+  /**
+   * Returns true if an ACK from node `id` counts. A repram-node parent forwards only ACKs that count, but an older
+   * parent forwards all of them.
+   */
   counts(id: string): boolean {
     return id !== this.#self.id && (this.#named?.has(id) ?? true);
   }
 }
 
-/** The outbox is full when it holds this many writes, or this many bytes. */
+/** The outbox is full when it reaches either limit. */
 export const MAX_OUTBOX_WRITES = 16_384;
 export const MAX_OUTBOX_BYTES: number = 64 * 1024 * 1024;
 
-/** A full outbox searches for expired writes no more often than this, in milliseconds. */
+/** The minimum interval between scans of a full outbox for expired writes, in milliseconds. */
 const SWEEP_PERIOD_MS = 1000;
 
 export interface OutboxOptions {
-  /** Copies wanted of every value. */
+  /** The replication factor. */
   readonly replication: number;
   /** How long a write waits for its quorum, in milliseconds. */
   readonly writeTimeoutMs: number;
 }
 
-/** A write without a quorum. */
+/** A write that hasn't reached a quorum yet. */
 interface Pending {
   readonly message: PutMessage;
   readonly expiresAtMs: number;
   /** Monotonic time. */
   readonly addedMs: number;
-  /** Substrates that acknowledged it. Bounded by the largest quorum. */
+  /** The substrates that acknowledged the write. Bounded by the largest quorum. */
   readonly acked: Set<string>;
   wasSent: boolean;
   readonly onRemark: ((remark: Remark) => void) | undefined;
-  /** Answers the client, if it still waits. */
+  /** Responds to the client. `undefined` once the client has its response. */
   answer: ((outcome: UplinkWrite) => void) | undefined;
 }
 
 /**
- * Keeps this node's writes until a quorum of substrates has acknowledged them. Each new parent is sent all of them, oldest
- * first, under their first message ids and with their age.
+ * Keeps this node's writes until a quorum of substrates has acknowledged them. After a change of parent, all pending
+ * writes are resent, oldest first, with their original message ids and current age.
  */
 export class Outbox {
   readonly #clock: ClusterClock;
   readonly #options: OutboxOptions;
-  /** By message id, oldest first. Bounded by `MAX_OUTBOX_WRITES` and `MAX_OUTBOX_BYTES`. */
+  /** Keyed by message id, oldest first. Bounded by `MAX_OUTBOX_WRITES` and `MAX_OUTBOX_BYTES`. */
   readonly #writes = new Map<string, Pending>();
-  /** Ids of writes that at least one substrate holds, in the order of their first ACKs. Bounded by `#writes`. */
+  /** Ids of the writes that at least one substrate has stored, ordered by first ACK. A subset of `#writes`. */
   readonly #held = new Set<string>();
-  /** The ids to send to the present parent. Those before `#sent` have been sent. */
+  /** The ids to send to the current parent. Those before index `#sent` have been sent. */
   #queue: string[] = [];
   #sent = 0;
   #bytes = 0;
@@ -115,12 +118,18 @@ export class Outbox {
     this.#clock = ports.clock;
     this.#options = options;
     const dropped = (reason: string): Counter =>
-      metrics.counter('repram_tree_outbox_dropped_total', 'Writes that left the outbox without a quorum.', { reason });
+      metrics.counter('repram_tree_outbox_dropped_total', 'Writes dropped from the outbox before reaching a quorum.', {
+        reason,
+      });
     this.#expired = dropped('expired');
     this.#evicted = dropped('full');
-    this.#resent = metrics.counter('repram_tree_writes_resent_total', 'Writes sent again to another parent.');
-    metrics.gauge('repram_tree_outbox_writes', 'Writes that no quorum is known to hold.', () => this.#writes.size);
-    metrics.gauge('repram_tree_outbox_bytes', 'Bytes of the writes in the outbox.', () => this.#bytes);
+    this.#resent = metrics.counter('repram_tree_writes_resent_total', 'Writes resent to a parent.');
+    metrics.gauge(
+      'repram_tree_outbox_writes',
+      'Writes in the outbox that are waiting for a quorum.',
+      () => this.#writes.size,
+    );
+    metrics.gauge('repram_tree_outbox_bytes', 'Size of the writes in the outbox, in bytes.', () => this.#bytes);
   }
 
   get size(): number {
@@ -136,27 +145,32 @@ export class Outbox {
     return this.#writes.size - this.#held.size;
   }
 
-  /** The age of the oldest write that no substrate has acknowledged, in milliseconds; 0 if there is none. */
+  /** The age of the oldest unacknowledged write in milliseconds, or 0 if there is none. */
   get oldestUnacknowledgedMs(): number {
     for (const [id, { addedMs }] of this.#writes) if (!this.#held.has(id)) return this.#clock.monotonicMs() - addedMs;
     return 0;
   }
 
-  /** Whether another write can be added. If the outbox is full, it replaces one that a substrate holds. */
+  /**
+   * True if another write can be added. A full outbox can make room by evicting a write that a substrate has stored.
+   */
   get hasCapacity(): boolean {
     if (!this.#isFull || this.#held.size > 0) return true;
     if (this.#clock.monotonicMs() - this.#sweptMs >= SWEEP_PERIOD_MS) this.sweep();
     return !this.#isFull;
   }
 
-  /** The number of substrates that a quorum is taken over; `undefined` = not known. A change may complete quorums. */
+  /**
+   * Sets the number of substrates from which the quorum size is computed (`undefined` if unknown). A change may
+   * complete pending writes.
+   */
   set replicas(replicas: number | undefined) {
     if (replicas === this.#replicas) return;
     this.#replicas = replicas;
     for (const [id, write] of this.#writes) this.#settleIfReached(id, write);
   }
 
-  /** Adds a write. Resolves when the client is to be answered, and never rejects. */
+  /** Adds a write, and resolves with the outcome to report to the client. Never rejects. */
   add(message: PutMessage, expiresAtMs: number, onRemark?: Pending['onRemark']): Promise<UplinkWrite> {
     if (this.#isOver) return Promise.resolve('pending');
     if (!this.hasCapacity) return Promise.resolve('overloaded');
@@ -179,7 +193,7 @@ export class Outbox {
     });
   }
 
-  /** A substrate has acknowledged a write. Returns whether the write was still pending. */
+  /** Records an ACK from a substrate. Returns true if the write was still pending. */
   acked(messageId: string, by: string, remark?: Remark): boolean {
     const write = this.#writes.get(messageId);
     if (write === undefined) return false;
@@ -190,7 +204,7 @@ export class Outbox {
     return true;
   }
 
-  /** Withdraws all ACKs of a substrate. */
+  /** Discards all ACKs from a substrate. */
   revoke(by: string): void {
     for (const [id, { acked }] of this.#writes) if (acked.delete(by) && acked.size === 0) this.#held.delete(id);
   }
@@ -201,7 +215,7 @@ export class Outbox {
     this.#sent = 0;
   }
 
-  /** The next write to send, with its present age. */
+  /** Returns the next write to send, with its current age. */
   next(): PutMessage | undefined {
     while (this.#sent < this.#queue.length) {
       const id = this.#queue[this.#sent++] ?? '';
@@ -221,13 +235,13 @@ export class Outbox {
     return undefined;
   }
 
-  /** Drops expired writes. Takes time in proportion to all writes. */
+  /** Drops expired writes. Scans the whole outbox. */
   sweep(): void {
     this.#sweptMs = this.#clock.monotonicMs();
     for (const [id, write] of this.#writes) if (this.#isExpired(write)) this.#expire(id, write);
   }
 
-  /** Accepts no more writes, and answers `pending` to all clients. `next` still works. */
+  /** Stops accepting writes, and responds `pending` to all waiting clients. `next` still works. */
   end(): void {
     this.#isOver = true;
     for (const write of this.#writes.values()) this.#answer(write, 'pending');
@@ -237,7 +251,7 @@ export class Outbox {
     return this.#writes.size >= MAX_OUTBOX_WRITES || this.#bytes >= MAX_OUTBOX_BYTES;
   }
 
-  /** One ACK more than this is kept, since one may be revoked. */
+  /** Each write keeps one ACK more than this, because an ACK may be revoked. */
   get #largestQuorum(): number {
     return quorumSize(Number.POSITIVE_INFINITY, this.#options.replication);
   }
@@ -281,14 +295,14 @@ export class Outbox {
   }
 }
 
-/** Writes sent a second: fewer than the frames that a parent accepts. */
+/** The send rate limit. It must stay below the parent's limit on frames per second. */
 export const WRITES_PER_SECOND = 8000;
-/** Backoff before all writes are sent to the same parent again, in milliseconds. */
+/** The backoff before all writes are resent to the same parent, in milliseconds. */
 const RESEND = { firstMs: 10_000, capMs: 300_000 } as const;
-/** How long to wait before the next attempt, if the parent or the rate limit allows no more writes, in milliseconds. */
+/** The retry delay if the send buffer is full or the rate limit is reached, in milliseconds. */
 const RETRY_MS = 20;
 
-/** Sends the writes in the outbox to the parent, no faster than it accepts them. */
+/** Sends the writes in the outbox to the parent, at a rate that the parent can accept. */
 export class OutboxSender {
   readonly #clock: Clock;
   readonly #outbox: Outbox;
@@ -304,7 +318,7 @@ export class OutboxSender {
     this.#rate = new Bandwidth(clock, WRITES_PER_SECOND);
   }
 
-  /** Sends all writes to a new parent, or stops if there is none. */
+  /** Resends all writes to a new parent, or stops sending if there is none. */
   setParent(parent: Parent | undefined): void {
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -315,7 +329,10 @@ export class OutboxSender {
     this.#sendAll();
   }
 
-  /** Sends all writes again if one has had no ACK for long: the parent's store may have been full, and have space now. */
+  /**
+   * Resends all writes if one has been unacknowledged for too long. The parent's store may have been full and have room
+   * again.
+   */
   resend(): void {
     if (this.#parent === undefined || this.#clock.monotonicMs() < this.#resendMs) return;
     if (this.#outbox.oldestUnacknowledgedMs < RESEND.firstMs) return;
@@ -323,7 +340,7 @@ export class OutboxSender {
     this.#sendAll();
   }
 
-  /** Sends what the parent accepts now, and the rest later. */
+  /** Sends as many writes as the limits allow, and schedules the rest. */
   send(): void {
     const parent = this.#parent;
     if (parent === undefined || this.#timer !== undefined) return;
@@ -336,7 +353,7 @@ export class OutboxSender {
     });
   }
 
-  /** Sends everything that is left, whatever the limits: the link is about to be closed. */
+  /** Sends all remaining writes regardless of the limits. Called just before the link closes. */
   flush(): void {
     const parent = this.#parent;
     if (parent !== undefined) while (this.#sendNext(parent));

@@ -7,36 +7,43 @@ import type { Candidates, Scope } from './candidates.js';
 import { ClusterCheck } from './cluster-check.js';
 import { type Target, UpstreamLink } from './parent.js';
 
-/** Why candidates refuse this node, as far as its operator can do something about it. */
+/**
+ * The reasons for rejection that an operator can act on. Some keys must match the goodbye reasons that parents send.
+ */
 const OBJECTIONS = {
-  'id taken': { level: 'warn', means: `another node bears the id of this one; ${UNIQUE_IDS}` },
+  'id taken': { level: 'warn', means: `another node has the same id as this one; ${UNIQUE_IDS}` },
   'of another cluster': {
     level: 'warn',
-    means: 'a candidate is of another cluster: it has another --cluster than this node',
+    means: "a candidate parent belongs to another cluster; its --cluster differs from this node's",
   },
   'another identity': {
     level: 'warn',
-    means: 'a candidate belongs to another cluster than the one this node was attached to',
+    means: 'a candidate parent is not in the cluster that this node was last attached to',
   },
-  'at capacity': { level: 'info', means: 'a candidate has no room for this node' },
+  'at capacity': { level: 'info', means: 'a candidate parent has no room for this node' },
   'no WebSocket': {
     level: 'info',
-    means: 'a candidate answers and takes no WebSocket: it is attached itself, too busy, or no node at all',
+    means:
+      'a candidate parent rejected the WebSocket connection; it may be an attached node, too busy, or not a REPRAM node',
   },
   TLS: {
     level: 'warn',
     means:
-      'a candidate and this node cannot speak: only one of them speaks TLS, or a certificate does not count (--tls-mode)',
+      'TLS with a candidate parent failed; only one side uses TLS, or a certificate was rejected (check --tls-mode)',
   },
   'hello refused': {
     level: 'warn',
-    means: 'a candidate and this node do not accept each other: their cluster secrets differ, or their clocks',
+    means:
+      'the handshake with a candidate parent failed; check that the cluster secrets match and the clocks are in sync',
   },
 } as const;
 
 type Objection = keyof typeof OBJECTIONS;
 
-/** Logs why candidates refuse this node: each reason once, until it is attached, since the search never ends. */
+/**
+ * Logs why candidates reject this node. The search retries forever, so each reason is logged only once until the node
+ * attaches.
+ */
 class Objections {
   readonly #log: Log;
   /** Bounded by `OBJECTIONS`. */
@@ -51,7 +58,7 @@ class Objections {
     return this.#latest && OBJECTIONS[this.#latest].means;
   }
 
-  /** @param reason may be any text, if it comes from a goodbye */
+  /** @param reason arbitrary text if it comes from a goodbye. Unknown reasons are ignored. */
   add(reason: string, { address }: Target): void {
     if (!isObjection(reason)) return;
     this.#latest = reason;
@@ -71,42 +78,44 @@ function isObjection(reason: string): reason is Objection {
   return Object.hasOwn(OBJECTIONS, reason);
 }
 
-/** The next candidate is dialled if the one before takes longer than this, in milliseconds. Both stay in the race. */
+/** If a dial takes longer than this many milliseconds, the next candidate is dialled in parallel. */
 export const NEXT_CANDIDATE_MS = 250;
-/** How long a dial may take, in milliseconds. */
 export const DIAL_TIMEOUT_MS = 5000;
 /**
- * How long a candidate may take to answer a hello, in milliseconds: more than the 2 s that it may need to find out whether
- * an old socket of this node is dead.
+ * How long to wait for the response to a hello, in milliseconds. This must exceed the 2 s that the candidate may need
+ * to check whether this node's old socket is dead.
  */
 export const WELCOME_TIMEOUT_MS = 3000;
-/** Most dials in one round: each goodbye can name new candidates. */
+/** Maximum number of dials per round. The limit is needed because every goodbye can add new candidates. */
 export const MAX_DIALS = 256;
 
 /** One pass through the candidates. */
 interface Round {
   scope: Scope;
   readonly abort: AbortController;
-  /** To be dialled, in this order. Bounded by the candidates, and five more for each goodbye. */
+  /** The candidates still to dial, in order. Bounded by the known candidates plus five per goodbye. */
   waiting: Target[];
   /** Addresses that were dialled. Bounded by `MAX_DIALS`. */
   readonly tried: Set<string>;
-  /** Links that opened while another candidate was being greeted. Bounded by `MAX_DIALS`. */
+  /** Links that opened during the handshake with another candidate. Bounded by `MAX_DIALS`. */
   readonly reserves: UpstreamLink[];
   dialling: number;
-  /** Whether the first dial is delayed. */
+  /** True while the round is waiting to make its first dial. */
   isDelayed: boolean;
 }
 
-/** Told synchronously how a search has ended. */
+/** Receives the result of a search synchronously. */
 export interface SearchListener {
   /** A candidate has accepted this node. */
   found(link: UpstreamLink, welcome: WelcomeFrame): void;
-  /** No candidate has. */
+  /** No candidate accepted this node. */
   exhausted(): void;
 }
 
-/** Searches for a parent: dials the candidates, each once, and says hello to one at a time. */
+/**
+ * Searches for a parent. Dials each candidate once, with staggered starts, but sends a hello to only one at a time.
+ * `Candidates` supplies the addresses, and `Attachment` decides when to search.
+ */
 export class ParentSearch {
   readonly #ports: TreePorts;
   readonly #self: Self;
@@ -117,7 +126,10 @@ export class ParentSearch {
   readonly #cut: Counter;
   #round: Round | undefined;
   #greeted: UpstreamLink | undefined;
-  /** Whether a candidate has redirected this node since it was attached. A second one might send it back to the first. */
+  /**
+   * True if a candidate has redirected this node since it was last attached. A second redirect could send it back to
+   * the first candidate.
+   */
   #isRedirected = false;
   #nextTimer: Timer | undefined;
   #welcomeTimer: Timer | undefined;
@@ -131,25 +143,25 @@ export class ParentSearch {
     this.#clusters = new ClusterCheck(self, candidates);
     this.#cut = ports.metrics.counter(
       'repram_tree_rounds_cut_total',
-      'Searches for a parent that ended because too many candidates had been dialled.',
+      'Parent searches cut short because they reached the dial limit.',
     );
   }
 
-  /** `greeting`: a candidate was reached and has not answered the hello. */
+  /** `greeting` means that a hello was sent and the candidate hasn't answered yet. */
   get state(): 'idle' | 'dialling' | 'greeting' {
     if (this.#round === undefined) return 'idle';
     return this.#greeted === undefined ? 'dialling' : 'greeting';
   }
 
-  /** Why a candidate refused this node last, since it was attached. */
+  /** The most recent reason why a candidate rejected this node. Cleared on attachment. */
   get objection(): string | undefined {
     return this.#objections.latest;
   }
 
   /**
-   * Starts a search. One that is under way ends.
+   * Starts a search, cancelling any running one.
    *
-   * @param parent the address of the present parent, which is left out
+   * @param parent the address of the current parent, which is skipped
    * @param delayMs how long to wait before the first dial
    */
   start(scope: Scope, parent: HostPort | undefined, delayMs: number): void {
@@ -167,7 +179,7 @@ export class ParentSearch {
     else this.#dialNext();
   }
 
-  /** Adds the candidates that are known by now to the search under way, those in `preferred` first of all. */
+  /** Adds newly known candidates to the running search. Those in `preferred` go to the front. */
   extend(scope: Scope, parent: HostPort | undefined, preferred: readonly Target[] = []): void {
     const round = this.#round;
     if (round === undefined) return;
@@ -176,7 +188,7 @@ export class ParentSearch {
     if (!round.isDelayed) this.#dialNext();
   }
 
-  /** Ends the search, and closes its links. */
+  /** Cancels the search and closes its links. */
   stop(): void {
     this.#nextTimer?.cancel();
     this.#endGreeting()?.drop(CLOSE.normal, '');
@@ -185,7 +197,10 @@ export class ParentSearch {
     this.#round = undefined;
   }
 
-  /** Dials the next candidate, unless one is being greeted. The search is over if none is left and none can still answer. */
+  /**
+   * Dials the next candidate, unless a handshake is in progress. The search fails when no candidates or pending
+   * connections remain.
+   */
   #dialNext(): void {
     const round = this.#round;
     if (round === undefined || this.#greeted !== undefined) return;
@@ -233,7 +248,6 @@ export class ParentSearch {
     else this.#reserve(round, link);
   }
 
-  /** Says hello. */
   #greet(link: UpstreamLink): void {
     this.#greeted = link;
     this.#welcomeTimer = this.#ports.clock.setTimer(WELCOME_TIMEOUT_MS, () => this.#failed(link));
@@ -245,7 +259,7 @@ export class ParentSearch {
     link.send(this.#hello());
   }
 
-  /** Keeps a link that opened while another candidate is being greeted. */
+  /** Keeps a link in reserve while the handshake with another candidate is in progress. */
   #reserve({ reserves }: Round, link: UpstreamLink): void {
     const drop = (): void => {
       const at = reserves.indexOf(link);
@@ -278,7 +292,10 @@ export class ParentSearch {
     this.#listener.found(link, welcome);
   }
 
-  /** The candidate is full, shuts down or has less capacity than others: those that it names are tried next. */
+  /**
+   * Handles a rejection, such as from a candidate that is full, shutting down or balancing load. Its alternatives are
+   * tried next.
+   */
   #refused(link: UpstreamLink, { reason, alternatives }: GoodbyeFrame): void {
     const { target } = link;
     this.#endGreeting();
@@ -288,7 +305,7 @@ export class ParentSearch {
     if (round === undefined) return;
     if (reason === MORE_ROOM_ELSEWHERE && !this.#isRedirected) {
       this.#isRedirected = true;
-      // It has capacity too, and the one that it names may be out of reach from here: it is tried again, last of all.
+      // This candidate has capacity too, and its alternative may be unreachable from here, so retry it last.
       round.tried.delete(formatSeed(target.address));
       round.waiting.push(target);
     }
@@ -301,7 +318,10 @@ export class ParentSearch {
     const { address } = link.target;
     this.#endGreeting();
     link.drop(CLOSE.normal, '');
-    this.#ports.log.info('a candidate is this node itself', { host: address.host, port: address.port });
+    this.#ports.log.info('skipping a candidate parent that is this node itself', {
+      host: address.host,
+      port: address.port,
+    });
     this.#candidates.exclude(address);
     this.#proceed();
   }
@@ -313,7 +333,10 @@ export class ParentSearch {
     this.#proceed();
   }
 
-  /** Greets a link in reserve, if there is one: preferably to a candidate in `preferred`. Dials the next candidate otherwise. */
+  /**
+   * Sends a hello on a reserve link, favouring candidates in `preferred`. Dials the next candidate if no link is in
+   * reserve.
+   */
   #proceed(preferred: readonly Target[] = []): void {
     const reserves = this.#round?.reserves ?? [];
     const isPreferred = ({ target }: UpstreamLink): boolean =>

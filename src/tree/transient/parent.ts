@@ -7,12 +7,12 @@ import { Heartbeat } from '../heartbeat.js';
 import { CLOSE, type CloseCode, type Link } from '../ports.js';
 import type { FrameCodec, FrameFault } from '../wire/payloads.js';
 
-/** An address to attach to, and what is known of the node there. */
+/** An address to attach to, with any known details of the node there. */
 export interface Target {
   readonly address: Seed;
   readonly id?: string;
   readonly enclave?: string;
-  /** How many more children it accepts, if that is known. */
+  /** How many more children the node accepts, if known. */
   readonly capacity?: number;
 }
 
@@ -24,7 +24,7 @@ export interface UpstreamListener {
 
 const NO_LISTENER: UpstreamListener = { frame: () => undefined, fault: () => undefined, closed: () => undefined };
 
-/** Carries frames to and from a candidate, which may become the parent. It has one listener at a time. */
+/** A link to a candidate or parent that encodes and decodes frames. It has one listener at a time. */
 export class UpstreamLink {
   readonly target: Target;
   readonly #link: Link;
@@ -60,18 +60,18 @@ export class UpstreamLink {
     this.#link.ping();
   }
 
-  /** Closes the link. The listener still gets what arrives before the end. */
+  /** Closes the link. The listener still receives frames until the link has closed. */
   close(code: CloseCode, reason: string): void {
     this.#link.close(code, reason);
   }
 
-  /** Closes the link, and removes the listener. */
+  /** Closes the link and removes the listener. */
   drop(code: CloseCode, reason: string): void {
     this.#listener = NO_LISTENER;
     this.#link.close(code, reason);
   }
 
-  /** Ends the link at once, and removes the listener. */
+  /** Terminates the link immediately and removes the listener. */
   terminate(): void {
     this.#listener = NO_LISTENER;
     this.#link.terminate();
@@ -84,7 +84,7 @@ export class UpstreamLink {
   }
 }
 
-/** Most unanswered questions: a parent accepts no more of one child. */
+/** Maximum number of requests in flight. Matches the parent's limit per child. */
 export const MAX_QUESTIONS = 64;
 
 export type ParentAnswer = Pick<AnswerFrame, 'status' | 'body'>;
@@ -98,12 +98,12 @@ const NOTHING = new Uint8Array(0);
 const UNREACHED: ParentAnswer = { status: 'unreached', body: NOTHING };
 const OVERLOADED: ParentAnswer = { status: 'overloaded', body: NOTHING };
 
-/** Asks the parent questions, and matches the answers to them. */
+/** Sends requests to the parent and matches responses to them. */
 export class Questions {
   readonly #clock: Clock;
   readonly #link: UpstreamLink;
   readonly #refused: Counter;
-  /** By question id. Bounded by `MAX_QUESTIONS`. */
+  /** Keyed by request id. Bounded by `MAX_QUESTIONS`. */
   readonly #waiting = new Map<number, Waiting>();
   #lastId = 0;
   #isOver = false;
@@ -113,11 +113,11 @@ export class Questions {
     this.#link = link;
     this.#refused = ports.metrics.counter(
       'repram_tree_questions_refused_total',
-      'Questions that were not asked of the parent, because too many were under way.',
+      'Requests not sent to the parent because too many were in flight.',
     );
   }
 
-  /** Resolves with `unreached` if no answer comes in time, and with `overloaded` if too many are unanswered. */
+  /** Resolves with `unreached` on timeout, and with `overloaded` if too many requests are in flight. */
   ask(kind: AskKind, body: Uint8Array, timeoutMs: number): Promise<ParentAnswer> {
     if (this.#isOver) return Promise.resolve(UNREACHED);
     if (this.#waiting.size >= MAX_QUESTIONS) {
@@ -137,7 +137,7 @@ export class Questions {
     this.#settle(id, { status, body });
   }
 
-  /** Settles every question: the link has ended. */
+  /** Fails all pending requests. Called when the link closes. */
   end(): void {
     this.#isOver = true;
     for (const id of [...this.#waiting.keys()]) this.#settle(id, UNREACHED);
@@ -156,26 +156,32 @@ export interface ParentInfo {
   readonly id: string;
   /** The address that was dialled. */
   readonly address: HostPort;
-  /** Whether it runs this implementation. */
+  /** True for repram-node, false for an older node. */
   readonly isOurs: boolean;
-  /** `undefined` if it is an older node that does not list itself. */
+  /** May be `undefined` for an older node that doesn't list itself in its welcome. */
   readonly enclave: string | undefined;
 }
 
-/** How a parent was lost without a goodbye: its link closed, fell silent, or brought a frame that cannot be decoded. */
+/**
+ * How a parent was lost without a goodbye: its link closed, it stopped responding, or it sent a frame that can't be
+ * decoded.
+ */
 export type LossCause = 'closed' | 'silent' | 'unreadable';
 
 export interface ParentListener {
-  /** A frame arrived that is neither an answer nor a ping. After `leave`, only writes and ACKs are reported. */
+  /** Called for every frame except responses and pings. After `leave`, only writes and ACKs are reported. */
   heard(parent: Parent, frame: Frame): void;
-  /** The parent was lost. Not reported after `leave`. */
+  /** Not called after `leave`. */
   lost(parent: Parent, cause: LossCause): void;
 }
 
-/** The node that this one is attached to, from its welcome to the end of the link. */
+/**
+ * The connection to this node's parent, from the welcome until the link closes. Runs the heartbeat, answers pings and
+ * tracks requests, and passes all other frames to its listener.
+ */
 export class Parent {
   readonly info: ParentInfo;
-  /** Resolves when the link has ended. */
+  /** Resolves when the link has closed. */
   readonly closed: Promise<void>;
   readonly #clock: Clock;
   readonly #self: Self;
@@ -224,12 +230,12 @@ export class Parent {
     this.#link.send(frame);
   }
 
-  /** Resolves with `unreached` if no answer comes within `timeoutMs`. Never rejects. */
+  /** Resolves with `unreached` if no response arrives within `timeoutMs`. Never rejects. */
   ask(kind: AskKind, body: Uint8Array, timeoutMs: number): Promise<ParentAnswer> {
     return this.#questions.ask(kind, body, timeoutMs);
   }
 
-  /** Says goodbye and closes. Frames on their way still arrive, in both directions. */
+  /** Sends a goodbye and closes the link. Frames in flight are still delivered in both directions. */
   leave(): void {
     if (this.#isLeft) return;
     this.#isLeft = true;
@@ -246,7 +252,7 @@ export class Parent {
     else this.#listener.heard(this, frame);
   }
 
-  /** After `leave`, only the end of the link matters. */
+  /** After `leave`, unreadable frames are ignored and the loss isn't reported. */
   #end(cause: LossCause): void {
     if (this.#isLeft && cause === 'unreadable') return;
     this.#heartbeat.stop();
@@ -265,7 +271,7 @@ export class Parent {
   }
 }
 
-/** An older parent does not list itself: its enclave is then the one that others have named. */
+/** An older parent doesn't list itself in its welcome, so fall back to the enclave that other nodes reported for it. */
 function infoOf(target: Target, { parentId, topology, extension }: WelcomeFrame): ParentInfo {
   const listed = topology.find(({ id }) => id === parentId);
   const known = target.id === parentId ? target.enclave : undefined;

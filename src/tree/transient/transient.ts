@@ -27,12 +27,12 @@ export interface TransientStatus {
     readonly id: string;
     readonly address: string;
     readonly httpPort: number;
-    /** Whether it runs this implementation. */
+    /** True for repram-node, false for an older node. */
     readonly ours: boolean;
   };
-  /** Why a candidate refused this node last, since it was attached. */
+  /** The most recent reason why a candidate rejected this node. Cleared on attachment. */
   readonly objection?: string;
-  /** How many addresses there are to attach to. */
+  /** The number of addresses that this node could attach to. */
   readonly candidates: number;
   readonly reattachments: ReattachmentStatus;
   readonly outbox: { readonly writes: number; readonly bytes: number };
@@ -52,7 +52,11 @@ const SWEEP_PERIOD_MS = 10_000;
 /** How often `settled` checks the outbox, in milliseconds. */
 const CHECK_PERIOD_MS = 20;
 
-/** A node that nobody can dial: it writes and reads through its parent. */
+/**
+ * The child side of the tree. A transient accepts no inbound connections, so it reads and writes through a parent.
+ * `Attachment` finds the parent, `Outbox` keeps writes until they reach a quorum, and `UpstreamRepair` keeps the local
+ * store in sync with the parent.
+ */
 export class Transient implements Uplink, AttachmentListener {
   readonly #ports: TreePorts;
   readonly #self: Self;
@@ -65,7 +69,7 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #repair: UpstreamRepair;
   readonly #reattachments: Reattachments;
   readonly #sweeper: Ticker;
-  /** Bounded by the wiring of the node, which subscribes before the start. */
+  /** Bounded because components only subscribe while the node is being set up. */
   readonly #listeners: ((change: TransientChange) => void)[] = [];
   readonly #ignoredAcks: Counter;
   #isUsed = false;
@@ -90,14 +94,14 @@ export class Transient implements Uplink, AttachmentListener {
     this.#attachment = new Attachment(ports, self, seeds, this);
     this.#ignoredAcks = ports.metrics.counter(
       'repram_tree_acks_ignored_total',
-      'Acknowledgements of nodes whose copies make no quorum.',
+      'ACKs ignored because their sender does not count towards a quorum.',
     );
     ports.metrics.gauge('repram_tree_attached', 'Whether this node is attached to a parent: 0 or 1.', () =>
       this.#attachment.parent === undefined ? 0 : 1,
     );
   }
 
-  /** Whether this node has become a transient. */
+  /** True once this node has become a transient. */
   get isUsed(): boolean {
     return this.#isUsed;
   }
@@ -106,7 +110,9 @@ export class Transient implements Uplink, AttachmentListener {
     return this.#outbox.hasCapacity;
   }
 
-  /** Whether this node has caught up with its parent, or with one that cannot be asked. Stays true from then on. */
+  /**
+   * True once this node has caught up with its parent, or has attached to a parent that can't be queried. Never resets.
+   */
   get hasCaughtUp(): boolean {
     const parent = this.#attachment.parent?.info;
     this.#hasCaughtUp ||= this.#repair.hasCaughtUp || (parent !== undefined && !this.#isAskable(parent));
@@ -128,7 +134,7 @@ export class Transient implements Uplink, AttachmentListener {
     };
   }
 
-  /** The members that the parent has named. */
+  /** The members that the parent has reported. */
   get members(): readonly Candidate[] {
     return this.#attachment.members;
   }
@@ -138,7 +144,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#listeners.push(listener);
   }
 
-  /** Starts to search for a parent. */
+  /** Starts searching for a parent. */
   start(): void {
     if (this.#isUsed) return;
     this.#isUsed = true;
@@ -150,7 +156,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#attachment.seedsChanged();
   }
 
-  /** Resolves when other nodes hold all writes of this one, or after `withinMs`. */
+  /** Resolves when every write has been acknowledged by another node, or after `withinMs`. */
   async settled(withinMs: number): Promise<void> {
     const { clock } = this.#ports;
     const deadlineMs = clock.monotonicMs() + withinMs;
@@ -163,8 +169,8 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   /**
-   * Sends the writes that are left, leaves the parent, and resolves when the link has ended. Clients that wait are answered
-   * `pending`. Never rejects.
+   * Sends the remaining writes and leaves the parent. Waiting clients get `pending`. Resolves when the link has closed,
+   * and never rejects.
    */
   async stop(): Promise<void> {
     this.#sweeper.stop();
@@ -192,7 +198,7 @@ export class Transient implements Uplink, AttachmentListener {
     return answer?.status === 'ok' ? decodeReplicaAnswer(answer.body, 'read', this.#ports.clock)?.lineage : undefined;
   }
 
-  /** `undefined` if there is no parent that can be asked. */
+  /** Returns `undefined` if there is no parent that can answer requests. */
   #askToRead(question: QuestionOf<'read'>): Promise<ParentAnswer> | undefined {
     const parent = this.#attachment.parent;
     if (parent === undefined || !this.#isAskable(parent.info)) return undefined;
@@ -201,18 +207,18 @@ export class Transient implements Uplink, AttachmentListener {
     return parent.ask('read', body, this.#options.writeTimeoutMs || SEND_TIMEOUT_MS);
   }
 
-  /** A parent that is lost meanwhile may have had the change made. */
+  /** If the parent is lost during the request, the change may still have been applied. */
   async change(change: Change): Promise<ChangeOutcome> {
     const parent = this.#attachment.parent;
     if (parent === undefined || !this.#isAskable(parent.info)) {
-      return { kind: 'undecided', why: 'this node is attached to none that can ask the voters' };
+      return { kind: 'undecided', why: 'this node has no parent that supports conditional writes' };
     }
     const { id: from, enclave } = this.#self;
     const request = encodeReplicaRequest({ op: 'change', ...change, from, enclave, ...this.#ports.clock.sent() });
     const answer = await parent.ask('read', request, 2 * (this.#options.writeTimeoutMs || SEND_TIMEOUT_MS));
     if (answer.status === 'overloaded') return { kind: 'overloaded' };
     if (answer.status === 'refused')
-      return { kind: 'undecided', why: 'the node that this one is attached to does not ask the voters' };
+      return { kind: 'undecided', why: "this node's parent refused to forward the conditional write" };
     return decodeReplicaAnswer(answer.body, 'change', this.#ports.clock)?.outcome ?? { kind: 'unknown' };
   }
 
@@ -244,8 +250,8 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   /**
-   * The ACKs of the parent are withdrawn: its copies may be lost. If it lives, it gets the writes again through the next
-   * parent, and acknowledges them again.
+   * Discards the parent's ACKs, because its copies may be lost. If it is still alive, it receives the writes again
+   * through the next parent and acknowledges them again.
    */
   detached(parent: Parent, cause: Departure): void {
     const { info } = parent;
@@ -258,7 +264,7 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   heard(parent: Parent, frame: Frame): void {
-    // The parent refuses writes of a child whose cluster clock is behind, and answers with the time.
+    // If this node's cluster clock is behind, the parent rejects its writes and sends the current time in a pong.
     if (frame.type === 'pong' && parent.info.isOurs)
       this.#ports.clock.follow({ ms: frame.message.timestampS * 1000, logical: 0 });
     switch (frame.type) {
@@ -288,7 +294,10 @@ export class Transient implements Uplink, AttachmentListener {
     );
   }
 
-  /** A former parent may still forward ACKs. If it runs this implementation, those of other nodes count. */
+  /**
+   * A previous parent may still forward ACKs. If it runs repram-node, the ACKs that it forwards from other nodes still
+   * count.
+   */
   #acked(parent: Parent, ack: AckMessage): void {
     const { from, messageId } = ack;
     const { info } = parent;
@@ -297,7 +306,7 @@ export class Transient implements Uplink, AttachmentListener {
     else this.#outbox.acked(messageId, from, remarkIn(ack));
   }
 
-  /** Only a parent that runs this implementation and is of the own enclave answers questions. */
+  /** Only a repram-node parent in the same enclave answers requests. */
   #isAskable({ isOurs, enclave }: ParentInfo): boolean {
     return isOurs && enclave === this.#self.enclave;
   }
@@ -307,10 +316,10 @@ export class Transient implements Uplink, AttachmentListener {
   }
 }
 
-/** No other node could be asked. */
+/** The result of a read that reached no other node. */
 const UNREACHED: UplinkRead = { kind: 'unreached', answered: 0, needed: 1 };
 
-/** Why a transient had to search for another parent: see `Departure`. */
+/** Why a transient had to search for another parent. See `Departure`. */
 export type ReattachmentCause = LossCause | 'goodbye' | 'homeward';
 
 const CAUSES: readonly ReattachmentCause[] = ['closed', 'silent', 'unreadable', 'goodbye', 'homeward'];
@@ -327,7 +336,7 @@ export interface ReattachmentStatus {
   };
 }
 
-/** Counts how often this node found another parent, why, and how fast. */
+/** Records how often this node changed parents, why, and how long it took. */
 class Reattachments {
   readonly #clock: Clock;
   readonly #seconds: Readonly<Record<ReattachmentCause, Histogram>>;
@@ -344,7 +353,7 @@ class Reattachments {
     const seconds = (cause: ReattachmentCause): Histogram =>
       ports.metrics.histogram(
         'repram_tree_reattach_seconds',
-        'Time from the loss of a parent, or from its goodbye, to the welcome of the next one, by what became of the former.',
+        'Time from losing a parent or receiving its goodbye to attaching to the next one, by cause.',
         BUCKETS_S,
         { cause },
       );
@@ -362,7 +371,7 @@ class Reattachments {
     return { counts: { ...this.#counts }, ...(this.#last && { last: this.#last }) };
   }
 
-  /** Ignores the first attachment after the start. */
+  /** Ignores the initial attachment at startup. */
   add(cause: string, durationMs: number): void {
     const counted = CAUSES.find((each) => each === cause);
     if (counted === undefined) return;

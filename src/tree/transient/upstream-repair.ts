@@ -11,18 +11,18 @@ import type { TreePorts } from '../ports.js';
 import type { Parent } from './parent.js';
 
 /**
- * How long this node compares more often after an attachment, in milliseconds. Writes made while it was detached do not come
- * by themselves, and the parent may be missing some of them too.
+ * How long this node syncs more frequently after attaching, in milliseconds. Writes made while it was detached aren't
+ * pushed to it, and the parent may still be missing some of them too.
  */
 export const CATCHING_UP_MS = 5000;
 const CATCH_UP = { periodMs: 250 } as const;
 
 export interface UpstreamRepairOptions extends LocalReplicaOptions {
-  /** How long the parent may take to answer, in milliseconds; longer if the question carries entries. */
+  /** The timeout for requests to the parent, in milliseconds. It is extended for requests that carry entries. */
   readonly answerTimeoutMs: number;
 }
 
-/** Keeps this node's data equal to its parent's. */
+/** Keeps this node's data in sync with its parent by running anti-entropy over the tree link. */
 export class UpstreamRepair {
   readonly #ports: TreePorts;
   readonly #self: Self;
@@ -44,7 +44,7 @@ export class UpstreamRepair {
     );
   }
 
-  /** Whether this node has compared all data with a parent, or has waited in vain for long enough. */
+  /** True once this node has completed a sync with a parent, or has given up waiting for one. */
   get hasCaughtUp(): boolean {
     return this.#antiEntropy.catchUp.kind === 'over';
   }
@@ -53,7 +53,7 @@ export class UpstreamRepair {
     return this.#antiEntropy.status;
   }
 
-  /** Compares with a new parent from now on, or stops if there is none. */
+  /** Starts syncing with a new parent, or stops if there is none. */
   setParent(parent: Parent | undefined): void {
     void this.#antiEntropy.stop();
     this.#partner.set(
@@ -66,7 +66,7 @@ export class UpstreamRepair {
     if (parent !== undefined) this.#antiEntropy.start();
   }
 
-  /** Resolves when the session under way has ended. */
+  /** Resolves when the current session has finished. */
   stop(): Promise<void> {
     return this.#antiEntropy.stop();
   }
@@ -82,7 +82,7 @@ export class UpstreamRepair {
     const timeoutMs = askTimeoutMs(this.#answerTimeoutMs, bytes);
     const { status, body } = await parent.ask('replica', encodeReplicaRequest<Op>(request), timeoutMs);
     if (status !== 'ok') {
-      tellWhy(`the node that this one is attached to did not answer: ${status}`);
+      tellWhy(`the request to the parent failed: ${status}`);
       return undefined;
     }
     const answer = decodeReplicaAnswer<Op>(body, question.op, this.#ports.clock);
@@ -113,10 +113,10 @@ class ParentPartner implements Partners {
     this.#attachedMs = this.#clock.monotonicMs();
   }
 
-  /** An older parent cannot say what it holds. */
+  /** Catch-up must be able to time out, because an older parent can't report what it stores. */
   readonly mustTell = false;
 
-  /** Before the first session, this node waits for a parent, whichever it will be. */
+  /** Until the first session completes, this node waits for a parent, even if it doesn't have one yet. */
   awaited(): readonly string[] {
     return this.#hasCompared ? [] : [this.#parent?.id ?? 'no parent'];
   }

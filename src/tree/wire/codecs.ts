@@ -21,7 +21,10 @@ export function createFrameCodec(kind: LinkCodec, signer: Signer): FrameCodec {
 
 const NO_BYTES = new Uint8Array(0);
 
-/** Encodes frames as older nodes do: `{"type":…,"payload":…,"signature":…}`. The signature covers the text of the payload. */
+/**
+ * Encodes frames in the format of older nodes: `{"type":…,"payload":…,"signature":…}`. The signature covers the payload
+ * text.
+ */
 export class JsonCodec implements FrameCodec {
   readonly #signer: Signer;
   readonly #encoded = new EncodedOnce((frame: Frame) => this.#encode(frame));
@@ -57,8 +60,8 @@ export class JsonCodec implements FrameCodec {
   }
 
   /**
-   * Go nodes sign the bytes of the payload as they send them. TypeScript nodes sign what `JSON.stringify` returns for it,
-   * which is also valid after a proxy has serialised the frame again.
+   * Go nodes sign the payload exactly as sent. TypeScript nodes sign the output of `JSON.stringify`, which can still be
+   * verified after a proxy has re-serialised the frame.
    */
   #isSigned(text: string, payload: unknown, signature: unknown): boolean {
     if (signature === undefined) return this.#signer.verify(NO_BYTES, undefined) === 'ok';
@@ -83,7 +86,7 @@ function payloadBytes(frame: Frame): Buffer {
 }
 
 function maxValuesIn(text: string): number {
-  // A short text cannot hold more values than it has characters.
+  // A text can't contain more values than characters, so the type of a short frame doesn't matter.
   if (text.length <= MAX_MESSAGE_VALUES) return MAX_MESSAGE_VALUES;
   return maxValuesOf(memberText(text, 'type')?.slice(1, -1));
 }
@@ -105,8 +108,8 @@ const SPACE = /[^ \t\n\r]/g;
 const AFTER_SCALAR = /[,}\]\s]/g;
 
 /**
- * The text of a member's value in a JSON object, unchanged, or `undefined` if there is no such member. If a name occurs
- * twice, the last one counts, as for `JSON.parse`. `text` has to be valid JSON; for other text, the result has no meaning.
+ * Returns the raw text of a member's value in a JSON object, or `undefined` if the member is missing. If a name occurs
+ * twice, the last one wins, as in `JSON.parse`. `text` must be valid JSON, or the result is meaningless.
  */
 export function memberText(text: string, name: string): string | undefined {
   let found: string | undefined;
@@ -123,7 +126,7 @@ export function memberText(text: string, name: string): string | undefined {
   return found;
 }
 
-/** Whether a JSON string literal equals the name. */
+/** Compares a JSON string literal, which may contain escapes, with `name`. */
 function isName(literal: string, name: string): boolean {
   if (!literal.includes('\\')) return literal === `"${name}"`;
   try {
@@ -156,7 +159,10 @@ function endOfStructure(text: string, from: number): number {
   return Math.min(at, text.length);
 }
 
-/** The end of the string that starts at `from`. A quotation mark after an odd number of backslashes is escaped. */
+/**
+ * Returns the index after the string that starts at `from`. A quotation mark after an odd number of backslashes is
+ * escaped.
+ */
 function endOfString(text: string, from: number): number {
   for (let end = text.indexOf('"', from + 1); end !== -1; end = text.indexOf('"', end + 1)) {
     let before = end - 1;
@@ -166,7 +172,7 @@ function endOfString(text: string, from: number): number {
   return text.length;
 }
 
-/** The next match of the pattern, or the end of the text. */
+/** Returns the index of the next match, or the length of the text if there is none. */
 function indexOf(pattern: RegExp, text: string, from: number): number {
   pattern.lastIndex = from;
   return pattern.test(text) ? pattern.lastIndex - 1 : text.length;
@@ -174,13 +180,19 @@ function indexOf(pattern: RegExp, text: string, from: number): number {
 
 const SIGNATURE_BYTES = 32;
 
-/** The fields of a payload that hold bytes. */
+/** The payload fields that contain bytes rather than text. */
 const BYTE_FIELDS: readonly string[] = ['data', 'body'];
 
-/** A frame has three fields, and names count as values too. The rest is for fields that later versions add. */
+/**
+ * A frame has three fields, and their keys count as values too. The rest is headroom for fields that later releases
+ * add.
+ */
 const FRAME_BOUNDS = { maxBytes: MAX_FRAME_BYTES, maxValues: 32 };
 
-/** Encodes frames between two nodes of this implementation as `{ t, p, s? }`, where `s` is the HMAC of the bytes in `p`. */
+/**
+ * Encodes frames between two repram-node processes as `{ t, p, s? }`: the type, the payload bytes, and the HMAC of the
+ * payload.
+ */
 export class CborCodec implements FrameCodec {
   readonly #signer: Signer;
   readonly #encoded = new EncodedOnce((frame: Frame) => this.#encode(frame));

@@ -29,11 +29,11 @@ import {
   type WelcomeFrame,
 } from '../frame.js';
 
-/** Largest frame, in bytes. The largest write as JSON fits, and so does the largest answer about a replica. */
+/** Maximum size of a frame, in bytes. Fits the largest write and the largest replica response, even as JSON. */
 export const MAX_FRAME_BYTES: number = 24 * 1024 * 1024;
 
 /**
- * - `malformed`: the data is no frame, or its payload is invalid.
+ * - `malformed`: the data is not a frame, or its payload is invalid.
  * - `unsigned`: the cluster has a secret, and the signature is missing or wrong.
  */
 export type FrameFault = 'malformed' | 'unsigned';
@@ -44,25 +44,25 @@ export type FrameResult =
 
 /** Encodes and decodes frames. Signs and verifies them if the cluster has a secret. */
 export interface FrameCodec {
-  /** Encodes each frame object once, however many links it is sent on. */
+  /** Encodes each frame object only once, no matter how many links it is sent on. */
   encode(frame: Frame): string | Uint8Array;
-  /** The same for several. The result for one array is one array. */
+  /** Like `encode`, but for several frames. The same input array always returns the same output array. */
   encodeAll(frames: readonly Frame[]): readonly (string | Uint8Array)[];
   /** Never throws. */
   decode(data: string | Uint8Array): FrameResult;
 }
 
-/** Most values in a welcome, names in CBOR maps included. A member takes up to 27. */
+/** Maximum number of values in a welcome, including CBOR map keys. Each member takes up to 27. */
 const MAX_WELCOME_VALUES: number = 32 * MAX_WELCOME_MEMBERS;
 
 const UNKNOWN: UnknownFrame = { type: 'unknown' };
 
-/** Most values in the payload of a frame of this type. */
+/** Returns the maximum number of values in the payload of a frame of this type. */
 export function maxValuesOf(type: unknown): number {
   return type === 'welcome' ? MAX_WELCOME_VALUES : MAX_MESSAGE_VALUES;
 }
 
-/** The payload of a frame, the same for every codec. */
+/** Returns the payload of a frame, independent of the codec. */
 export function payloadFields(frame: Frame): Fields {
   switch (frame.type) {
     case 'hello':
@@ -82,7 +82,10 @@ export function payloadFields(frame: Frame): Fields {
   }
 }
 
-/** Reads a frame whose signature is valid. The payload of an unknown type is not checked: a later version may define it. */
+/**
+ * Reads a frame whose signature has been verified. Payloads of unknown types aren't validated, because a later release
+ * may define them.
+ */
 export function frameOf(type: unknown, payload: unknown): FrameResult {
   if (typeof type !== 'string') return faultOf('malformed');
   if (!isKnown(type)) return { ok: true, frame: UNKNOWN };
@@ -124,12 +127,11 @@ function withMessage<Type extends FrameType, Message>(
 }
 
 /**
- * The fields of an object by their names on the wire, which are the same in every encoding. A field that is `undefined` is
- * left out.
+ * The fields of an object by wire name, which is the same in every encoding. Fields that are `undefined` are omitted.
  */
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** Reads an object. Returns `undefined` if it is none, or a field is invalid. */
+/** Returns `undefined` if the value is not an object or has an invalid field. */
 function readFields<T>(object: unknown, read: (fields: FieldReader) => T | undefined): T | undefined {
   if (!isJsonObject(object)) return undefined;
   const fields = new FieldReader(object);
@@ -137,7 +139,7 @@ function readFields<T>(object: unknown, read: (fields: FieldReader) => T | undef
   return fields.wrongField === undefined ? result : undefined;
 }
 
-/** The first `max` valid entries. Malformed ones are skipped. */
+/** Returns the first `max` valid entries, skipping malformed ones. */
 function readEntries<T>(
   entries: readonly unknown[],
   max: number,
@@ -168,7 +170,7 @@ function readHello(payload: JsonObject): HelloFrame | undefined {
     type: 'hello',
     nodeId: fields.id('node_id'),
     enclave: fields.enclave('enclave'),
-    // Nobody dials a child, so its address may be invalid.
+    // A child is never dialled, so its address may be invalid.
     address: fields.anyHost('address'),
     httpPort: fields.anyPort('http_port'),
     inbound: readInbound(fields),
@@ -176,7 +178,7 @@ function readHello(payload: JsonObject): HelloFrame | undefined {
   }));
 }
 
-/** Older nodes write all capabilities as text. */
+/** Older nodes send all capabilities as strings. */
 function readInbound(fields: FieldReader): boolean {
   return fields.parsed('capabilities', saysInbound) ?? false;
 }
@@ -208,14 +210,14 @@ function readWelcome(payload: JsonObject): WelcomeFrame | undefined {
   });
 }
 
-/** Older parents also list nodes that cannot be dialled. Those are no members, so they are skipped. */
+/** Older parents also list nodes without a usable address. Those aren't members, so they are skipped. */
 function nodeOf(entry: unknown): NodeInfo | undefined {
   const result = isJsonObject(entry) ? messageOf(entry) : undefined;
   const info = result?.ok && result.message.type === 'SYNC' ? result.message.nodeInfo : undefined;
   return info && isDialable(info) ? info : undefined;
 }
 
-/** The field `x` of a hello or a welcome. */
+/** Builds the `x` field of a hello or welcome. */
 function extensionFields(extension: FrameExtension | undefined): Fields | undefined {
   return (
     extension && {
@@ -229,7 +231,7 @@ function extensionFields(extension: FrameExtension | undefined): Fields | undefi
   );
 }
 
-/** Only nodes of this implementation write `x`, so a malformed one makes the whole frame invalid. */
+/** Only repram-node writes `x`, so a malformed `x` invalidates the whole frame. */
 function readExtension(fields: FieldReader): { readonly extension?: FrameExtension } {
   const extension = fields.optional('x', (x) => ({
     incarnation: x.count('incarnation', Number.MAX_SAFE_INTEGER),
@@ -255,8 +257,8 @@ function goodbyeFields(goodbye: GoodbyeFrame): Fields {
 }
 
 /**
- * At least one of the two fields is required. Otherwise the payload of any frame could be replayed as a goodbye: the
- * signature does not cover the type.
+ * Requires at least one of the two fields. The signature doesn't cover the frame type, so otherwise any signed payload
+ * could be replayed as a goodbye.
  */
 function readGoodbye(payload: JsonObject): GoodbyeFrame | undefined {
   if ((payload['reason'] ?? payload['alternative_parents'] ?? undefined) === undefined) return undefined;
@@ -269,7 +271,7 @@ function readGoodbye(payload: JsonObject): GoodbyeFrame | undefined {
   }));
 }
 
-/** Shortens the text, and removes what could control a terminal. */
+/** Truncates the text and removes characters that could control a terminal. */
 function reasonOf(text: string): string {
   return text.slice(0, MAX_REASON_CHARACTERS).replace(UNPRINTABLE, '');
 }
@@ -287,7 +289,10 @@ function readView(payload: JsonObject): ViewFrame | undefined {
   }));
 }
 
-/** Where a candidate's `room` is on the wire: under `x` in an alternative, which older nodes read, but not in a view. */
+/**
+ * The location of a candidate's `room` on the wire. It is nested under `x` in a goodbye, which older nodes also read,
+ * and is a plain field in a view.
+ */
 type RoomPlace = 'extension' | 'plain';
 
 function candidateFields(candidate: Candidate, place: RoomPlace): Fields {
@@ -301,7 +306,7 @@ function candidateFields(candidate: Candidate, place: RoomPlace): Fields {
   };
 }
 
-/** Returns `undefined` if the entry is malformed: some older nodes send `{"enclave":"default"}` (recorded). */
+/** Returns `undefined` if the entry is malformed. Older nodes have been seen sending just `{"enclave":"default"}`. */
 function readCandidate(entry: unknown, place: RoomPlace): Candidate | undefined {
   return readFields(entry, (fields) => ({
     id: fields.id('id'),
@@ -347,7 +352,7 @@ function readBody(fields: FieldReader): Uint8Array {
   return fields.value('body', MAX_REPLICA_BYTES);
 }
 
-/** Returns `undefined` if the field is absent, or not one of `words`. */
+/** Returns `undefined` if the field is absent or not one of `words`. */
 function readWord<Word extends string>(fields: FieldReader, field: string, words: readonly Word[]): Word | undefined {
   return fields.parsed(field, (value) => words.find((word) => word === value));
 }
@@ -355,7 +360,7 @@ function readWord<Word extends string>(fields: FieldReader, field: string, words
 type MessageType = Message['type'];
 type MessageOf<Type extends MessageType> = Extract<Message, { type: Type }>;
 
-/** Reads a gossip message. Returns `undefined` if it is malformed, or of another type. */
+/** Reads a gossip message. Returns `undefined` if it is malformed or has a different type. */
 export function readMessage<Type extends MessageType>(payload: JsonObject, type: Type): MessageOf<Type> | undefined {
   const result = messageOf(payload);
   return result.ok && isOfType(result.message, type) ? result.message : undefined;
