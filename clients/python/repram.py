@@ -1,4 +1,4 @@
-"""Notes on a REPRAM cluster, for Python 3.9 and later: this file alone, with nothing but the standard library.
+"""Client for a REPRAM cluster. This single file needs only Python 3.9 or later and its standard library.
 
     from repram import connect
 
@@ -6,9 +6,9 @@
     repram.put("note", "for ten minutes", ttl="10m")
     print(repram.get("note"))
     with repram.claim("report") as held:
-        print("nobody else has this name now, and my number is", held.fence)
+        print("this client holds the claim, with fencing number", held.fence)
 
-A client may be used by many threads. Times are written '300s', '10m' or '1h', as a number of seconds, or as a
+A client is thread-safe. A duration can be a string such as '300s', '10m' or '1h', a number of seconds, or a
 `timedelta`.
 """
 
@@ -68,67 +68,67 @@ MAX_TTL = 2**31 - 1
 
 
 class ClientError(Exception):
-    """What all errors of this client have in common."""
+    """Base class of all errors that this client raises."""
 
 
 class BadUsage(ClientError, ValueError):
-    """An argument that no node would take. Nothing was sent."""
+    """An argument is invalid. No request was sent."""
 
 
 class NotReadable(ClientError, ValueError):
-    """The value is not what it was read as."""
+    """The value cannot be decoded as text or JSON."""
 
 
 class NotReachable(ClientError):
-    """No node has answered in time. The message says of each URL why, also where something else answers there."""
+    """No REPRAM node responded in time. The message gives the reason for each URL."""
 
     _may_have_happened = False
 
 
 class OutcomeUnknown(ClientError):
     """
-    It is not known whether a conditional write or a deletion has happened: there was no answer, or no majority of the
-    nodes gave one. Read the key with `quorum=True` to find out.
+    A conditional write or a delete may or may not have been applied, because the node or a majority of its peers did
+    not respond. Read the key with `quorum=True` to find out.
     """
 
 
 class ClaimLost(ClientError):
-    """Somebody else may have the name by now."""
+    """The claim was lost, and another client may hold it."""
 
 
 class Refused(ClientError):
-    """A node, or a proxy before it, has answered, and does not do what it was asked."""
+    """A node, or a proxy in front of it, rejected the request."""
 
     def __init__(self, message: str, status: int, words: str = "", is_from_node: bool = True, retry_after: float = inf):
         super().__init__(message)
         self.status = status
-        """The status of the answer."""
+        """HTTP status code."""
         self.words = words
-        """What the answer said; empty for a page."""
+        """The response text. Empty if the response was HTML."""
         self.is_from_node = is_from_node
-        """Whether a node said so, and not a proxy."""
+        """False if the response came from a proxy or another server."""
         self.retry_after = retry_after
-        """When to ask again, in seconds; `inf` where the answer does not say so."""
+        """How long to wait before retrying, in seconds. `inf` if the node did not say."""
 
 
 class TooLarge(Refused):
-    """The value is larger than nodes take."""
+    """The value exceeds the size limit."""
 
 
 class Full(Refused):
-    """The storage of every node that was asked is full."""
+    """Every node that the client tried is out of storage."""
 
 
 class Busy(Refused):
-    """The nodes have too much to do, or too many requests come from here."""
+    """The nodes are overloaded, or this client is being rate limited."""
 
 
 class _TimeUp(Exception):
-    """An answer has not come in time."""
+    """A request timed out."""
 
 
 class _Ended(ClientError):
-    """The caller has given the call up, or has no more time for it."""
+    """The caller cancelled the call, or the caller's deadline passed."""
 
 
 def _unreachable(url: str, error: BaseException, is_sent: bool) -> NotReachable:
@@ -136,42 +136,42 @@ def _unreachable(url: str, error: BaseException, is_sent: bool) -> NotReachable:
     if isinstance(error, ConnectionRefusedError):
         reason = "connection refused; is a node running there?"
     elif isinstance(error, (http.client.RemoteDisconnected, http.client.IncompleteRead)):
-        reason = "the connection broke before the answer was complete"
+        reason = "connection closed before the response was complete"
     elif isinstance(error, ssl.SSLCertVerificationError):
-        reason = f"{error.verify_message} (REPRAM_CA_FILE names the CAs that vouch for it)"
+        reason = f"{error.verify_message} (set REPRAM_CA_FILE to the CA that signed the certificate)"
     fault = NotReachable(f"cannot reach {url}: {reason}")
     fault._may_have_happened = is_sent
     return fault
 
 
 def _refusal(url: str, answer: _Answer) -> ClientError:
-    """What an answer says that was not expected."""
+    """Converts an unexpected response to an error."""
     status, headers = answer.status, answer.headers
     is_from_node = "X-REPRAM-Node" in headers
-    who = url if is_from_node else f"{url} is no REPRAM node, and"
+    who = url if is_from_node else f"{url} is not a REPRAM node: it"
     words = answer.body[:600].decode(errors="replace").strip()
     if words.startswith("<") or (status < 400 and not is_from_node):
         words = ""
-    message = f"{who} answered {status}" + (f": {words}" if words else "")
+    message = f"{who} returned {status}" + (f": {words}" if words else "")
     if status < 400 and not is_from_node:
         return NotReachable(message)
     if status in (401, 403):
-        message += " (REPRAM_CLIENT_TOKEN gives the token)"
+        message += " (set REPRAM_CLIENT_TOKEN to a valid token)"
     kinds = {413: TooLarge, 429: Busy, 503: Busy, 507: Full}
-    # Who asks too often may ask again soon; older nodes do not say when.
+    # Rate limits pass quickly, so default to 1 s. Older nodes don't send `Retry-After`.
     retry_after = float(answer.whole("Retry-After", 1 if status == 429 else -1))
     return kinds.get(status, Refused)(message, status, words, is_from_node, inf if retry_after < 0 else retry_after)
 
 
 def _is_passing(error: BaseException) -> bool:
-    """Whether another node may do what one did not, or the same one later."""
+    """Whether the call is worth retrying, on another node or later."""
     if isinstance(error, Refused):
         return not error.is_from_node or error.status >= 500 or error.status in (405, 408, 429)
     return isinstance(error, (NotReachable, OutcomeUnknown))
 
 
 def _may_have_happened(error: ClientError) -> bool:
-    """Whether a node may have done what it was asked although the call failed."""
+    """Whether the node may have applied the request despite this error."""
     if isinstance(error, Refused):
         return error.status >= 500 and not (error.is_from_node and error.status in (501, 503, 507))
     return isinstance(error, NotReachable) and error._may_have_happened
@@ -181,11 +181,11 @@ def _may_have_happened(error: ClientError) -> bool:
 
 
 def _now() -> float:
-    """Seconds of a clock that nobody sets, and that goes on while the machine sleeps."""
+    """Returns seconds on a monotonic clock that keeps running while the machine is suspended."""
     return time.monotonic() if sys.platform == "win32" else time.clock_gettime(_CLOCK)
 
 
-# The plain monotonic clock stands still in the sleep of Linux and macOS.
+# `time.monotonic()` stops during suspend on Linux and macOS.
 _CLOCK: int = getattr(time, "CLOCK_BOOTTIME", getattr(time, "CLOCK_MONOTONIC", 0))
 
 _DURATION = re.compile(r"(\d+(?:\.\d+)?)(ms|s|m|h)?", re.ASCII)
@@ -193,7 +193,7 @@ _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
 _TAGS = re.compile(r'\*|"[!#-~]*"(, *"[!#-~]*")*')
 _TOKEN = re.compile(r"[\w.~+/-]+=*", re.ASCII)
 _NODE = re.compile(r"(?:(https?)://)?(\[[\da-f:.]+\]|[^\s/:@?#\[\]%]+)(?::(\d{1,5}))?(/[!\"$->@-~]*)?", re.ASCII | re.I)
-# The path of what a node answers, in a URL that was copied from there.
+# Matches an API path at the end of a pasted URL, which must be stripped from the node URL.
 _OWN_PATH = re.compile(r"/v1/(?:cluster|data|events|health|keys|metrics|status|topology|watch)(?:/.*)?$", re.S)
 
 
@@ -203,15 +203,17 @@ def _seconds(name: str, duration: object, least: float = 0.001) -> float:
     seconds = float(found[1]) * _UNITS[found[2] or "s"] if found else -1
     if seconds >= least:
         return seconds
-    raise BadUsage(f"{name} {duration!r} is no time: it takes '30s', '10m', '1h' or a number of seconds")
+    raise BadUsage(
+        f"option '{name}' must be a duration such as '30s', '10m' or '1h', or a number of seconds; got {duration!r}"
+    )
 
 
 def _lifetime(ttl: Optional[Duration]) -> Optional[int]:
-    """In whole seconds, as nodes take it."""
+    """Converts a TTL to whole seconds."""
     seconds = None if ttl is None else round(_seconds("ttl", ttl), 3)
     if seconds is None or seconds == int(seconds):
         return None if seconds is None else min(int(seconds), MAX_TTL)
-    raise BadUsage(f"ttl {ttl!r} is not a whole number of seconds")
+    raise BadUsage(f"option 'ttl' must be a whole number of seconds; got {ttl!r}")
 
 
 def _end_after(name: str, duration: Optional[Duration]) -> float:
@@ -219,52 +221,54 @@ def _end_after(name: str, duration: Optional[Duration]) -> float:
 
 
 def _tag_of(etag: object) -> str:
-    """The version that is named, as `If-Match` takes it."""
+    """Returns the `If-Match` value for the `etag` option."""
     tag = getattr(etag, "version", etag)
     if isinstance(tag, str) and _TAGS.fullmatch(tag):
         return tag
-    raise BadUsage(f"etag {tag!r} is no version: it takes that of an entry, or what a write gave")
+    raise BadUsage(
+        f"option 'etag' must be an entry, the result of a write, or a version including its double quotes; got {tag!r}"
+    )
 
 
 def _utf8(name: str, text: object) -> bytes:
     if not isinstance(text, str):
-        raise BadUsage(f"{name} is text, not {text!r:.100}")
+        raise BadUsage(f"{name} must be a string; got {text!r:.100}")
     try:
         return text.encode()
     except UnicodeEncodeError:
-        raise BadUsage(f"{name} is valid Unicode, and this one has half a surrogate pair") from None
+        raise BadUsage(f"{name} must be valid Unicode, but contains an unpaired surrogate") from None
 
 
 def _path_of(key: str) -> str:
-    encoded = _utf8("a key", key)
+    encoded = _utf8("key", key)
     if not 0 < len(encoded) <= MAX_KEY_BYTES:
-        raise BadUsage(f"a key has 1 to {MAX_KEY_BYTES} bytes of UTF-8, and this one {len(encoded)}")
+        raise BadUsage(f"key must be 1 to {MAX_KEY_BYTES} bytes of UTF-8; got {len(encoded)}")
     return "/v1/data/" + urllib.parse.quote(encoded, safe="")
 
 
 def _body_of(value: object) -> bytes:
-    """Text and bytes are sent as they are, all else as JSON."""
+    """Strings and bytes are sent unchanged. Everything else is encoded as JSON."""
     if isinstance(value, str):
-        body = _utf8("a value", value)
+        body = _utf8("value", value)
     elif isinstance(value, (bytes, bytearray, memoryview)):
         body = bytes(value)
     else:
         try:
             body = json.dumps(value, allow_nan=False).encode()
         except (TypeError, ValueError) as error:
-            raise BadUsage(f"a value is text, bytes or JSON: {error}") from None
+            raise BadUsage(f"value must be a string, bytes or JSON-serializable: {error}") from None
     if len(body) > MAX_VALUE_BYTES:
-        raise TooLarge(f"a value has at most {MAX_VALUE_BYTES} bytes, and this one {len(body)}", 413)
+        raise TooLarge(f"value must be at most {MAX_VALUE_BYTES} bytes; got {len(body)}", 413)
     return body
 
 
 def _base_url(node: object) -> str:
-    """The beginning of the URLs of a node, always with its port."""
+    """Returns a node's base URL, always with an explicit port."""
     text = node.strip() if isinstance(node, str) else ""
-    # Where no port follows, an IPv6 address needs no brackets.
+    # An IPv6 address without a port may omit the brackets.
     found = _NODE.fullmatch(f"[{text}]" if re.fullmatch(r"[\da-fA-F.]*:[\da-fA-F.]*:[\da-fA-F:.]*", text) else text)
     if found is None or int(found[3] or 1) not in range(1, 65536):
-        raise BadUsage(f"a node is a URL such as 'http://localhost:8080', not {node!r}")
+        raise BadUsage(f"invalid node URL {node!r}: expected a URL such as 'http://localhost:8080'")
     scheme = (found[1] or "http").lower()
     port = found[3] or (
         8080 if found[1] is None else http.client.HTTPS_PORT if scheme == "https" else http.client.HTTP_PORT
@@ -278,46 +282,46 @@ def _base_url(node: object) -> str:
 
 @dataclass(frozen=True)
 class Written:
-    """What became of a write."""
+    """The result of a write."""
 
     key: str
     ttl: int
-    """The lifetime that the node gave, in seconds."""
+    """The TTL that the node applied, in seconds."""
     adjusted: Optional[str]
-    """'raised' or 'cut' where this is not what was asked for."""
+    """'raised' or 'cut' if the node made the TTL longer or shorter than requested."""
     quorum: bool
-    """Whether a majority of the nodes holds the value. Else one does, and the others are still being sent it."""
+    """True if a majority of the nodes stored the value. If false, at least one has it and replication continues."""
     version: str
-    """Another one for each write."""
+    """Changes with every write."""
 
 
 @dataclass(frozen=True)
 class Decided:
-    """A conditional write that has happened."""
+    """The result of a successful conditional write."""
 
     key: str
     ttl: int
-    """The lifetime that the node gave, in seconds."""
+    """The TTL that the node applied, in seconds."""
     adjusted: Optional[str]
-    """'cut' where this is shorter than what was asked for."""
+    """'cut' if the node made the TTL shorter than requested."""
     version: str
-    """Another one for each write."""
+    """Changes with every write."""
     fence: int
-    """Higher with each conditional write of the key."""
+    """Fencing number. Increases with every conditional write to the key."""
 
 
 @dataclass(frozen=True)
 class Entry:
-    """A value and what is known of it."""
+    """A value and its metadata."""
 
     key: str
     value: bytes = field(repr=False)
     ttl: int
-    """The lifetime that it was written with, in seconds."""
+    """The original TTL, in seconds."""
     expires_in: int
-    """What is left of it, in seconds."""
+    """The remaining TTL, in seconds."""
     version: str
-    """Another one for each write."""
+    """Changes with every write."""
     _created: str = field(repr=False)
 
     @property
@@ -328,21 +332,21 @@ class Entry:
         try:
             return self.value.decode()
         except UnicodeDecodeError:
-            raise NotReadable(f"the value of {self.key!r} is not text: read its bytes") from None
+            raise NotReadable(f"the value of {self.key!r} is not valid UTF-8; read it as bytes") from None
 
     def json(self) -> Any:
         try:
             return json.loads(self.text().removeprefix("\ufeff"))
         except json.JSONDecodeError as error:
-            raise NotReadable(f"the value of {self.key!r} is not JSON: {error}") from error
+            raise NotReadable(f"the value of {self.key!r} is not valid JSON: {error}") from error
 
 
 @dataclass(frozen=True)
 class Change:
-    """Something that `watch` reports."""
+    """A change reported by `watch`."""
 
     kind: str
-    """'written', 'expired' or 'deleted'. What follows the key is told of a value that was written."""
+    """'written', 'expired' or 'deleted'. The fields after `key` are set only for 'written'."""
     key: str
     size: int = 0
     """In bytes."""
@@ -353,7 +357,7 @@ class Change:
 
 @dataclass(frozen=True)
 class _Answer:
-    """What a node answered."""
+    """A node's response."""
 
     status: int
     headers: http.client.HTTPMessage
@@ -365,7 +369,7 @@ class _Answer:
 
     @property
     def version(self) -> str:
-        """Older nodes have no tags. There, the time of a write tells it from others."""
+        """Older nodes send no ETag, so the write time serves as the version."""
         return self.headers.get("ETag") or self.headers.get("X-Created-At", "")
 
     def entry(self, key: str) -> Entry:
@@ -374,25 +378,25 @@ class _Answer:
         return Entry(key, self.body, ttl, expires_in, self.version, created)
 
 
-# A version of a value, or what was given with it.
+# A version, or an object that has one, such as an entry or the result of a write.
 Tag = Union[str, Written, Decided, Entry, Change]
 
 
 # --- Connections
 
-# Longest time without a look at whether a call was given up, in seconds.
+# Maximum interval between checks for cancellation, in seconds.
 _TICK = 0.5
 
-# An idle connection is left this much sooner than the node ends it, in seconds.
+# Stop reusing an idle connection this many seconds before the node would close it.
 _KEPT_LESS = 2
 
-# Idle connections to a node.
+# Maximum number of idle connections per node.
 _MAX_IDLE = 16
 
 
 @dataclass(frozen=True)
 class _Limits:
-    """When the caller of a call gives it up."""
+    """The caller's cancellation event and deadline."""
 
     stop: threading.Event = field(default_factory=threading.Event)
     until: float = inf
@@ -415,31 +419,31 @@ class _Limits:
 class _Call:
     method: str
     path: str
-    """With the query."""
+    """Includes the query string."""
     limits: _Limits
     headers: Mapping[str, str] = field(default_factory=dict)
     body: Optional[bytes] = None
     waits: float = 0
-    """How long the node may wait before it answers, in seconds. This does not count for the time limit."""
+    """How long the node may hold a long poll, in seconds. This time doesn't count toward the timeout."""
     changes: str = ""
     """
-    The key, where this is a conditional write or a deletion. Such a call must not happen twice: another node is asked
-    only where it has surely not happened.
+    The key, if this is a conditional write or a delete. These calls must not be applied twice, so they fail over to
+    another node only if the first attempt certainly had no effect.
     """
 
     def is_expected(self, answer: _Answer) -> bool:
-        """Whether the caller tells this answer apart from others."""
+        """Whether the response is returned to the caller instead of being treated as an error."""
         if self.method == "PUT":
             return answer.status in ((200, 201, 412) if self.changes else (201, 202))
         if self.method == "DELETE":
             return answer.status in (200, 404, 412)
-        # A 404 with words is about the path, and not about a value.
+        # A 404 with a body means an unknown path rather than a missing key.
         has_words = answer.body != b"" or answer.whole("Content-Length") > 0
         return answer.status in (200, 304) or (answer.status == 404 and not has_words)
 
 
 class _Attempt:
-    """How long a call may take at one node: until `end`, and while this says within `patience` that it is well."""
+    """Timeouts for one attempt on one node. It fails at `end`, or if the node is unresponsive for `patience`."""
 
     def __init__(
         self, call: _Call, end: float, patience: float = inf, is_well: Callable[[float], bool] = lambda since: True
@@ -454,20 +458,20 @@ class _Attempt:
         self.call.limits.check()
         left = self.end - _now()
         if left <= 0:
-            raise _TimeUp(f"no answer within {self._seconds:.1f} s")
+            raise _TimeUp(f"no response within {self._seconds:.1f} s")
         return max(0.001, min(left, self.call.limits.until - _now()))
 
     def silent(self, since: float) -> float:
-        """Gives since when the node has said nothing at all."""
+        """Checks whether a quiet node has hung, and raises if so. Returns when the node was last known to be alive."""
         if _now() - since < self.patience / 2:
             return since
         if self._is_well(since):
             return _now()
-        raise _TimeUp(f"it hangs, and has answered nothing for {self.patience:g} s")
+        raise _TimeUp(f"the node has been unresponsive for {self.patience:g} s")
 
 
 class _Wire(io.RawIOBase):
-    """The socket of a connection as `http.client` takes it, which keeps to the limit of each call."""
+    """Wraps a socket for `http.client` and enforces the timeouts of the current attempt."""
 
     def __init__(self, sock: socket.socket, attempt: _Attempt):
         self.attempt = attempt
@@ -488,7 +492,7 @@ class _Wire(io.RawIOBase):
             while rest:
                 rest = rest[self._in_time(self._sock.send, rest) :]
         except ConnectionError:
-            # The node may have refused the call before it had read all. Its answer tells more.
+            # The node may have rejected the request before reading all of it. Its response will say why.
             pass
 
     def readable(self) -> bool:
@@ -501,13 +505,13 @@ class _Wire(io.RawIOBase):
         return io.BufferedReader(self)
 
     def close(self) -> None:
-        """Does nothing: `http.client` closes too early, where the answer is still to be read, and too often."""
+        """Does nothing, because `http.client` calls it repeatedly, even before the response has been read."""
 
     def end(self) -> None:
         self._sock.close()
 
     def is_quiet(self) -> bool:
-        """Whether the node has not ended the connection."""
+        """Whether an idle connection is still open. It becomes readable when the node closes it."""
         with selectors.DefaultSelector() as selector:
             selector.register(self._sock, selectors.EVENT_READ)
             return not selector.select(0)
@@ -519,7 +523,7 @@ class _Connection:
     wire: _Wire
     client: http.client.HTTPConnection
     start: str
-    """What stands before the path in a request."""
+    """Prepended to the path of each request."""
     headers: Mapping[str, str]
     idle_until: float = 0
 
@@ -529,7 +533,7 @@ class _Connection:
 
 
 def _proxy_for(url: urllib.parse.SplitResult) -> Optional[urllib.parse.SplitResult]:
-    """The proxy that the environment names, but for this machine itself."""
+    """Returns the proxy configured in the environment. Loopback hosts never use a proxy."""
     host = url.hostname or ""
     try:
         is_local = ipaddress.ip_address(host).is_loopback
@@ -545,7 +549,7 @@ def _dial(url: str, tls: Callable[[], ssl.SSLContext], attempt: _Attempt) -> _Co
     place = urllib.parse.urlsplit(url)
     proxy = _proxy_for(place)
     host, port = (proxy or place).hostname or "", (proxy or place).port or 80
-    # Each address is tried, and has its share of the time.
+    # `connect` tries each address in turn, so split the time between them.
     addresses = len(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
     timeout = min(attempt.left(), attempt.patience - attempt.call.waits) / addresses
     start, headers = place.path, {}
@@ -568,12 +572,13 @@ def _dial(url: str, tls: Callable[[], ssl.SSLContext], attempt: _Attempt) -> _Co
 
 
 class _Connections:
-    """Opens connections to nodes, and keeps those that are idle."""
+    """A pool of keep-alive connections to the nodes."""
 
     def __init__(self, ca_file: Optional[str]):
         self._ca_file = ca_file
         self._context = None if ca_file is None else self._load_cas()
-        # By process, since a fork must not speak on the same ones, and URL. Each list is bounded by `_MAX_IDLE`.
+        # Keyed by process id and URL, because a forked child must not share its parent's connections. Each list has at
+        # most `_MAX_IDLE` entries.
         self._idle: Dict[Tuple[int, str], List[_Connection]] = {}
         self.end = weakref.finalize(self, _end_all, self._idle)
 
@@ -581,7 +586,7 @@ class _Connections:
         try:
             return ssl.create_default_context(cafile=self._ca_file)
         except OSError as error:
-            raise BadUsage(f"cannot read CAs from {self._ca_file!r}: {error}") from error
+            raise BadUsage(f"cannot read CA file {self._ca_file!r}: {error}") from error
 
     def _tls(self) -> ssl.SSLContext:
         self._context = self._context or self._load_cas()
@@ -590,7 +595,7 @@ class _Connections:
     def send(
         self, url: str, call: _Call, headers: Mapping[str, str], attempt: _Attempt
     ) -> Tuple[_Connection, http.client.HTTPResponse]:
-        """Gives the answer as it begins. Raises `NotReachable` where there is none."""
+        """Returns the response as soon as its headers arrive. Raises `NotReachable` if there is no response."""
         while True:
             idle = self._take(url, attempt)
             try:
@@ -601,7 +606,7 @@ class _Connections:
                 return connection, connection.send(call, headers)
             except (OSError, http.client.HTTPException, _TimeUp) as error:
                 connection.wire.end()
-                # A node may end an idle connection at this very moment. A new one shows whether it is there.
+                # The node may have just closed this idle connection, so retry on another if that is safe.
                 if idle is None or call.changes or isinstance(error, _TimeUp):
                     raise _unreachable(url, error, True) from error
             except BaseException:
@@ -622,14 +627,14 @@ class _Connections:
         return None
 
     def keep(self, connection: _Connection, response: http.client.HTTPResponse) -> None:
-        """Takes a connection back whose answer was read."""
+        """Returns a connection to the pool after its response has been read."""
         found = re.search("timeout=([0-9]+)", response.headers.get("Keep-Alive", ""))
         connection.idle_until = _now() + (int(found[1]) if found else 5) - _KEPT_LESS
         idle = self._idle.setdefault((os.getpid(), connection.url), [])
         if connection.client.sock is None or len(idle) >= _MAX_IDLE or not self.end.alive:
             connection.wire.end()
         else:
-            # It would keep the value that was sent.
+            # The attempt would keep the request body in memory.
             del connection.wire.attempt
             idle.append(connection)
 
@@ -642,36 +647,39 @@ def _end_all(idle: Mapping[Tuple[int, str], List[_Connection]]) -> None:
 
 # --- Nodes
 
-# A node that answers nothing at all for so long hangs, in seconds: where others can be asked, and where it is the last
-# one, which may be busy.
+# A node counts as hung if it responds to nothing for this many seconds. The last node left to try gets longer, since it
+# may just be busy.
 _HANGS = 1
 _LAST_HANGS = 10
 
-# What must not happen twice is asked of a node that has answered within this time, in seconds. Any other is asked first
-# whether it is well: of a call that it does not answer, nobody knows what became.
+# Before a call that must not be applied twice, the node gets a health check unless it has responded within this many
+# seconds. Sending the call to a dead node would leave its outcome unknown.
 _SURE = 5
 
-# Most nodes that a call is sent on to. The one that took a place may have given it on.
+# Maximum number of redirects to follow. A node's replacement may itself have been replaced.
 _MAX_MOVES = 3
 
 
 class _Nodes:
-    """The nodes of a cluster. A call goes to the one that answered last, and to the next where that fails."""
+    """
+    Sends calls to the nodes of a cluster. Each call goes to the node that last responded and fails over to the others.
+    A node that goes quiet gets a health check, so that failover doesn't have to wait for the timeout.
+    """
 
     def __init__(self, urls: Iterable[str], timeout: float, token: Optional[str], ca_file: Optional[str]):
         self.urls = tuple(dict.fromkeys(map(_base_url, urls)))
         if not self.urls:
-            raise BadUsage("connect takes at least one node, such as 'http://localhost:8080'")
+            raise BadUsage("connect needs at least one node URL, such as 'http://localhost:8080'")
         self.timeout = timeout
         self.connections = _Connections(ca_file)
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
-        # When each node answered last. Bounded by the nodes that were named.
+        # When each node last responded. Has at most one entry per configured node.
         self._heard: Dict[str, float] = {}
 
     def ask(self, call: _Call, urls: Optional[Iterable[str]] = None) -> _Answer:
         """
-        Asks one node after the other. One that says when to come back is asked again then, if there is time. A repeated
-        PUT writes the same value again, which harms nobody.
+        Tries each node in turn. A node that sends `Retry-After` is retried after that delay if the timeout allows.
+        Repeating a plain PUT is harmless, since it writes the same value again.
         """
         faults: Dict[str, ClientError] = {}
         queue = [(0.0, place, url) for place, url in enumerate(self.urls if urls is None else urls)]
@@ -680,10 +688,10 @@ class _Nodes:
             at, place, url = heapq.heappop(queue)
             call.limits.pause(at - _now())
             asked = _now()
-            # Where this process is busy itself, a pause takes longer.
+            # The pause can overrun the deadline if this process is busy.
             if asked >= end and faults:
                 break
-            # A node that is slow leaves the others their share of the time.
+            # Split the remaining time so that one slow node can't use all of it.
             share = (end - asked) / (len(queue) + 1) + call.waits
             patience = (_HANGS if queue else _LAST_HANGS) + call.waits
             try:
@@ -695,26 +703,27 @@ class _Nodes:
                 if isinstance(error, OutcomeUnknown) or not _is_passing(error):
                     raise
                 call.limits.check()
-                # That a node was busy says more than that it has not answered again.
+                # A node's `Busy` response explains more than a later timeout.
                 if not (isinstance(faults.get(url), Busy) and isinstance(error.__cause__, _TimeUp)):
                     faults[url] = error
                 if isinstance(error, Busy):
                     heapq.heappush(queue, (_now() + error.retry_after, place, url))
-            # No more than it did wait: one that refuses at once, again and again, would be asked for ever.
+            # Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing immediately
+            # would be retried forever.
             end += min(call.waits, _now() - asked)
-        # The words of a node say more than those of a connection that failed.
+        # Prefer a node's response to a connection error.
         said = [fault for fault in faults.values() if not isinstance(fault, NotReachable)]
         if not said:
             raise NotReachable("; ".join(map(str, faults.values())))
         if isinstance(said[0], Busy) and said[0].retry_after < inf:
-            said[0].args = (f"{said[0]}; it is busy for longer than the {self.timeout:g} s that were allowed",)
+            said[0].args = (f"{said[0]}; cannot retry within the {self.timeout:g} s timeout",)
         raise said[0]
 
     def _ask_one(self, url: str, call: _Call, end: float, patience: float) -> _Answer:
         def is_well(since: float) -> bool:
             """
-            A node may take long for a call, such as a write that waits for its quorum, but says at once whether it is
-            well.
+            A slow call alone proves nothing, since a write may be waiting for its quorum. A working node answers a
+            health check immediately.
             """
             if self._heard.get(url, -inf) < since:
                 try:
@@ -734,7 +743,7 @@ class _Nodes:
             if not _may_have_happened(error):
                 raise
             what = "written" if call.method == "PUT" else "deleted"
-            raise OutcomeUnknown(f"it is not known whether {call.changes!r} was {what}: {error}") from error
+            raise OutcomeUnknown(f"{call.changes!r} may or may not have been {what}: {error}") from error
 
     def _request(self, url: str, call: _Call, attempt: _Attempt) -> _Answer:
         connection, response = self.open(url, call, attempt)
@@ -753,7 +762,7 @@ class _Nodes:
         raise _refusal(url, answer)
 
     def open(self, url: str, call: _Call, attempt: _Attempt) -> Tuple[_Connection, http.client.HTTPResponse]:
-        """Gives the answer as it begins. A node whose place another one has taken sends the call on to that one."""
+        """Returns the response as soon as its headers arrive. Follows redirects from nodes that have been replaced."""
         moves = 0
         while True:
             connection, response = self.connections.send(url, call, self._headers, attempt)
@@ -767,11 +776,11 @@ class _Nodes:
 
 def _place_after(url: str, call: _Call, response: http.client.HTTPResponse) -> Optional[str]:
     """
-    Where the call is sent on to: the same path at another place. That learns nothing new, since this one has seen the
-    token.
+    Returns the base URL of the redirect target, if it is the same path on another node. Sending the token there leaks
+    nothing, because the server that chose the target has already seen the token.
     """
     place = response.headers.get("Location", "")
-    # What was encrypted stays so.
+    # Never downgrade from HTTPS to HTTP.
     scheme = "https://" if url.startswith("https:") else ("http://", "https://")
     if response.status not in (301, 302, 307, 308) or not place.endswith(call.path) or not place.startswith(scheme):
         return None
@@ -783,19 +792,19 @@ def _place_after(url: str, call: _Call, response: http.client.HTTPResponse) -> O
 
 # --- Watching
 
-# Shortest time from one attempt at a node to the next, in seconds.
+# Minimum interval between connection attempts to the same node, in seconds.
 _ROUND = 2
 
-# Lifetimes come in whole seconds, and the clocks of nodes differ a little.
+# Tolerance for estimating when a value was written. TTLs are whole seconds, and node clocks differ slightly.
 _ROUNDING = 2
 
-# A node sends something every 15 s. After this time without, in seconds, it has gone.
+# Nodes send a heartbeat every 15 s. A stream that is idle for this many seconds is considered dead.
 _MAX_SILENCE = 45
 
-# The same for the beginning of a stream, which may take a new connection first.
+# Timeout in seconds for opening a stream if there are other nodes to try. It allows time to set up a new connection.
 _OPENING = 2
 
-# Longest event, in bytes.
+# Maximum event size in bytes.
 _MAX_EVENT = 16 * 1024 * 1024
 
 _KEYS_A_PAGE = 1000
@@ -813,7 +822,7 @@ def _list_keys(
     urls: Optional[Iterable[str]] = None,
     **details: str,
 ) -> Iterator[Any]:
-    """Goes through the keys of a node, page by page."""
+    """Lists keys page by page."""
     cursor: Dict[str, str] = {}
     while True:
         path = _query("/v1/keys", prefix=prefix, limit=_KEYS_A_PAGE, **details, **cursor)
@@ -822,34 +831,37 @@ def _list_keys(
         if not page.get("next_cursor"):
             return
         if page["next_cursor"] == cursor.get("cursor"):
-            raise Refused("a node gave the same page of keys twice", 200)
+            raise Refused("the node returned the same page of keys twice", 200)
         cursor = {"cursor": page["next_cursor"]}
 
 
 class _Watch:
-    """Reports changes over any number of connections, each at least once."""
+    """
+    Reports each change under a prefix at least once, across reconnects. On the same node it resumes from the last event
+    id. After a gap or a switch to another node, it lists the keys and compares them with the versions it has seen.
+    """
 
     def __init__(self, nodes: _Nodes, prefix: str, existing: bool, limits: _Limits):
         self._nodes = nodes
         self._prefix = prefix
         self._limits = limits
-        # Values that were written before are no news.
+        # Values written before this time are not reported.
         self._since = -inf if existing else _now()
-        # What was reported, by key, with the version and when it expires. Bounded by the keys of the cluster that begin
-        # with the prefix.
+        # The version and expiry time of each key seen so far. Limited by the number of keys under the prefix.
         self._known: Dict[str, Tuple[str, float]] = {}
-        # All up to this event of this node is reported.
+        # The node that sent the last reported event, and that event's id.
         self._last: Optional[Tuple[str, int]] = None
-        # Whether there may be changes that a new connection does not tell of.
+        # Whether we may have missed changes that a new connection won't replay.
         self._is_behind = existing
         self._has_answer = False
 
     def changes(self) -> Iterator[Change]:
-        """Raises where no node answers at the beginning, or one refuses for good."""
-        # When each node may be asked again.
+        """Raises if no node responds at the start, or on an error that is not retryable."""
+        # The earliest time to retry each node.
         ready: Dict[str, float] = {}
         while True:
-            # The node of the last connection, which knows what was missed, before the others; but first who is ready.
+            # Pick the node that can be retried soonest. On a tie, prefer the previous node, which can replay missed
+            # events.
             urls = ([self._last[0]] if self._last else []) + list(self._nodes.urls)
             url = min(urls, key=lambda one: max(0, ready.get(one, 0) - _now()))
             self._limits.pause(ready.get(url, 0) - _now())
@@ -857,7 +869,7 @@ class _Watch:
             try:
                 yield from self._follow(url)
             except ClientError as error:
-                # Older nodes have no such path.
+                # Older nodes have no `/v1/watch` and return 404, so try the next node.
                 may_go_on = _is_passing(error) or (isinstance(error, Refused) and error.status == 404)
                 if not may_go_on or (not self._has_answer and all(one in ready for one in urls)):
                     raise
@@ -880,7 +892,7 @@ class _Watch:
             self._last = (url, event["id"])
 
     def _events(self, url: str, last: Optional[int]) -> Iterator[Any]:
-        """The events of one connection. Ends when the node ends it."""
+        """Yields the events from one connection until the node closes it."""
         headers = {} if last is None else {"Last-Event-ID": str(last)}
         call = _Call("GET", _query("/v1/watch", prefix=self._prefix), self._limits, headers)
         opening = min(self._nodes.timeout, _OPENING if len(self._nodes.urls) > 1 else _LAST_HANGS)
@@ -895,22 +907,23 @@ class _Watch:
                 added = response.read1(65536)
                 if added == b"":
                     return
-                # What grows is not searched again and again. Keys may hold other ends of lines than these.
+                # Split only after a newline arrives, to avoid rescanning a large event for every chunk. Split only on
+                # line feeds, because keys may contain other line separators.
                 *events, text = (text + added).split(b"\n\n") if b"\n" in added else (text + added,)
                 for event in events:
                     for line in event.split(b"\n"):
                         if line.startswith(b"data:"):
                             yield json.loads(line[5:])
                 if len(text) > _MAX_EVENT:
-                    raise NotReachable(f"{url} sent an event that is longer than {_MAX_EVENT} bytes")
+                    raise NotReachable(f"received an event longer than {_MAX_EVENT} bytes from {url}")
         except (OSError, http.client.HTTPException, _TimeUp) as error:
             raise _unreachable(url, error, False) from error
         finally:
-            # Also where the reader of these events has left its loop.
+            # Also closes the connection if the consumer breaks out of its loop.
             connection.wire.end()
 
     def _catch_up(self, url: str) -> Iterator[Change]:
-        """Compares what the node holds with what is known."""
+        """Lists the node's keys and reports how they differ from `_known`."""
         listed = set()
         for item in _list_keys(self._nodes, self._prefix, self._limits, [url], details="true"):
             listed.add(item["key"])
@@ -931,34 +944,34 @@ class _Watch:
 
 # --- Claims
 
-# Renewals within a lifetime, of which two may fail, and attempts within the time between two.
+# Renewals per TTL, and attempts per renewal interval. A claim survives two failed renewals.
 _RENEWALS = 3
 _ATTEMPTS = 4
 
-# Time from an attempt of which nobody knows what became to the next one, in seconds.
+# Delay before retrying a write whose outcome is unknown, in seconds.
 _AGAIN = 0.2
 
-# Attempts to tell the nodes that a name is free. Then it is left to its lifetime.
+# How many times to try releasing a claim before leaving it to expire.
 _RELEASES = 3
 
-# Many may wait for one name, and all hear at once that it is free. Each listens on for a random time, of so many
-# seconds at most, and tries unless it hears of another holder. Whoever tried in vain has many rivals, and lets more
-# time pass from then on.
+# All waiters learn at the same moment that a claim is free. To avoid a stampede, each waits a random time of up to
+# `_SPREAD` seconds and tries only if no new holder has appeared. The range doubles with each attempt, up to
+# `_MAX_SPREAD`.
 _SPREAD = 0.004
 _MAX_SPREAD = 0.08
 
-# Where a holder has gone, each waiter tries at another time within so many seconds after its lifetime.
+# If a holder dies, waiters spread their attempts randomly over this many seconds after its claim expires.
 _GONE = 0.7
 
-# How long a node is asked to wait, in seconds. Proxies end connections that are silent for longer.
+# Long-poll duration in seconds. Proxies may close connections that stay idle for longer.
 _WAIT = 20
 
-# Shortest time from one question without news to the next, in seconds.
+# Minimum interval between polls that find no change, in seconds.
 _PAUSE = 1
 
 
 class _Lost(threading.Event):
-    """Is set when a claim is lost. It looks at the clock itself: no thread may have had the time to set it."""
+    """An event that is set when a claim is lost. It also checks the clock, in case the renewal thread is late."""
 
     def __init__(self, claim: Claim):
         super().__init__()
@@ -968,18 +981,16 @@ class _Lost(threading.Event):
         return not self._claim.held and super().is_set()
 
     def wait(self, timeout: Optional[float] = None) -> bool:
-        """Gives `False` where the claim was released, or the time is over."""
+        """Returns `False` on timeout, or if the claim was released."""
         end = inf if timeout is None else _now() + timeout
         while self._claim.held and _now() < end:
-            # No longer, since the clock of waiting may stand still while the machine sleeps.
+            # Wait in short steps, because the clock behind `Event.wait` may stop while the machine is suspended.
             super().wait(max(0, min(end - _now(), self._claim.expires_in, _TICK)))
         return self.is_set()
 
 
 class _Queue:
-    """
-    Those threads of one client that wait for a name. One of them asks the nodes, and the others wait for their turn.
-    """
+    """Queues the threads of one client that want the same claim. Only the thread holding the lock polls the nodes."""
 
     def __init__(self) -> None:
         self.lock = threading.Lock()
@@ -987,22 +998,25 @@ class _Queue:
 
 class Claim:
     """
-    A name that nobody else holds, until it is released or lost. It is renewed by a thread, and released at the end of a
-    `with`.
+    Exclusive ownership of a key, which lasts until it is released or lost. A background thread renews the claim.
+    Leaving a `with` block releases it.
     """
 
     def __init__(self, client: Repram, key: str, text: bytes, written: Decided, start: float):
         self.key = key
         self.fence = written.fence
-        """Higher than that of every holder before. What is guarded refuses lower numbers than it has seen."""
+        """
+        Fencing number, higher than any previous holder's. The resource you protect should reject numbers below the
+        highest it has seen.
+        """
         self.lost: threading.Event = _Lost(self)
-        """Set when the claim is lost: somebody else may have it from then on."""
+        """Set if the claim is lost. From then on, another client may hold it."""
         self._client = client
         self._text = text
         self._ttl = written.ttl
         self._period = written.ttl / _RENEWALS
         self._version = written.version
-        # By the clock of this program from before it asked, so that the nodes end the claim no earlier.
+        # Counted from before the request was sent, so the claim cannot expire earlier on the nodes.
         self._end = start + written.ttl
         self._over = threading.Event()
         self._lock = threading.Lock()
@@ -1012,20 +1026,20 @@ class Claim:
 
     @property
     def held(self) -> bool:
-        """Whether nobody else can have the name, by the clock."""
+        """Whether this client still holds the claim. Checks the local clock and sends no request."""
         if _now() >= self._end:
             self._lose("it was not renewed in time")
         return not self._over.is_set()
 
     @property
     def expires_in(self) -> float:
-        """For how many seconds the name is held without a further renewal."""
+        """Seconds until the claim expires unless it is renewed."""
         return max(0.0, self._end - _now()) if self.held else 0.0
 
     def check(self) -> None:
-        """Raises `ClaimLost` where the claim is lost."""
+        """Raises `ClaimLost` if the claim was lost."""
         if self.lost.is_set():
-            raise ClaimLost(f"{self.key!r} may have another holder: {self._why}")
+            raise ClaimLost(f"lost the claim on {self.key!r}: {self._why}")
 
     def _lose(self, why: str) -> None:
         with self._lock:
@@ -1051,9 +1065,9 @@ class Claim:
             self._version = written.version
             self._end = began + written.ttl
             return True
-        # An attempt before may have changed the version, and its answer was lost.
+        # An earlier attempt may have changed the version even though its response was lost.
         if not self._may_be_there(_Limits(self._over, _now() + self._period)):
-            self._lose("somebody else has written it, or it was deleted")
+            self._lose("it was overwritten or deleted")
         return False
 
     def _is_deleted(self, limits: _Limits) -> bool:
@@ -1063,7 +1077,7 @@ class Claim:
             return False
 
     def _may_be_there(self, limits: _Limits) -> bool:
-        """Asks the nodes whether the name is still held by this claim, and by which version."""
+        """Checks with a quorum read that we still hold the claim, and updates the version. True if the read fails."""
         try:
             there = self._client._read(self.key, True, limits)
         except ClientError:
@@ -1074,14 +1088,14 @@ class Claim:
         return True
 
     def release(self) -> None:
-        """Leaves the name to the next one. Where no node answers, it is free when its lifetime ends."""
+        """Releases the claim. If no node responds, the claim becomes free when its TTL runs out."""
         with self._lock:
             self._over.set()
-        # It was given up, and may have written another version all the same.
+        # A cancelled renewal may still have written a new version.
         self._thread.join()
         limits = _Limits(until=self._end)
         for _ in range(_RELEASES):
-            # By its end, the name is free anyway.
+            # Stop trying once the claim has expired.
             if _now() >= self._end or self._is_deleted(limits) or not self._may_be_there(limits):
                 break
         self._end = 0
@@ -1091,7 +1105,7 @@ class Claim:
         return self
 
     def __exit__(self, kind: object, *_: object) -> None:
-        """Raises `ClaimLost` where the claim was lost meanwhile, unless there is another exception."""
+        """Releases the claim. Raises `ClaimLost` if it was lost, unless the block raised another exception."""
         is_lost = self.lost.is_set()
         self.release()
         if is_lost and kind is None:
@@ -1103,17 +1117,18 @@ class Claim:
 
 class Repram:
     """
-    Notes on a cluster. A call asks one node, and the next one where that fails.
+    A client for a REPRAM cluster. Each call goes to one node and fails over to the others.
 
-    Nothing has to be closed; `close`, or the end of a `with`, releases claims and ends what other threads wait for.
+    Closing the client is optional. Calling `close` or leaving a `with` block releases its claims and cancels calls that
+    are waiting in other threads.
     """
 
     def __init__(self, nodes: _Nodes):
         self._nodes = nodes
         self._open = _Limits()
-        # Those that are held. Bounded by the callers.
+        # The claims this client holds. Each is removed when it is released.
         self._claims: Set[Claim] = set()
-        # By the name that threads wait for.
+        # One queue for each key that threads are waiting to claim.
         self._queues: MutableMapping[str, _Queue] = weakref.WeakValueDictionary()
 
     def __enter__(self) -> Repram:
@@ -1129,37 +1144,44 @@ class Repram:
         self._nodes.connections.end()
 
     def put(self, key: str, value: object, ttl: Optional[Duration] = None) -> Written:
-        """Writes a value in the place of the one before. Text and bytes are written as they are, all else as JSON."""
+        """
+        Writes a value, replacing any existing one. Strings and bytes are stored unchanged, and everything else as JSON.
+        """
         asked = _lifetime(ttl)
         path = _path_of(key) + ("" if asked is None else f"?ttl={asked}")
         answer = told = self._nodes.ask(_Call("PUT", path, self._open, body=_body_of(value)))
         if "X-Original-TTL" not in answer.headers:
-            # Older nodes say it only to those who read the value.
+            # Older nodes report the TTL only on reads.
             told = self._nodes.ask(_Call("HEAD", _path_of(key), self._open))
         given = told.whole("X-Original-TTL", asked or 0)
         return Written(key, given, _adjusted(asked, given), answer.status == 201, told.version)
 
     def create(self, key: str, value: object, ttl: Optional[Duration] = None) -> Optional[Decided]:
         """
-        Writes a value only if there is none; else gives `None`. Of all that try, one succeeds. Raises `OutcomeUnknown`
-        where no node can say whether it did, as the next two do.
+        Writes a value only if the key doesn't exist, and returns `None` if it does. If several clients try at once,
+        only one succeeds. Like `replace` and `delete`, raises `OutcomeUnknown` if the client cannot tell whether the
+        change was applied.
         """
         return self._write(key, _body_of(value), _lifetime(ttl), {"If-None-Match": "*"})
 
     def replace(self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None) -> Optional[Decided]:
-        """Writes a value only in the place of the version that is named, or of any with '*'; else gives `None`."""
+        """
+        Writes a value only if the current version matches `etag`, and returns `None` if it doesn't. '*' matches any
+        existing value.
+        """
         return self._write(key, _body_of(value), _lifetime(ttl), {"If-Match": _tag_of(etag)})
 
     def delete(self, key: str, *, etag: Tag = "*") -> bool:
         """
-        Deletes a value, or one version of it only. Gives whether it was there: of all that delete it, one is told so.
+        Deletes a value, optionally only if its version matches `etag`. Returns `True` if this call deleted it. If
+        several clients delete the same value, only one gets `True`.
         """
         return self._delete(key, _tag_of(etag))
 
     def get(self, key: str, *, quorum: bool = False) -> Optional[str]:
         """
-        The text of a key, `None` where there is none. With `quorum`, enough nodes are asked to see every write that a
-        majority holds, instead of the copy of one node.
+        Returns the value as a string, or `None` if the key doesn't exist. By default it returns one node's copy. With
+        `quorum`, it reads from enough nodes to see every write that reached a quorum.
         """
         entry = self._read(key, quorum)
         return None if entry is None else entry.text()
@@ -1173,7 +1195,7 @@ class Repram:
         return None if entry is None else entry.value
 
     def get_entry(self, key: str, *, quorum: bool = False) -> Optional[Entry]:
-        """The value with its lifetime and version."""
+        """Returns the value with its TTL and version."""
         return self._read(key, quorum)
 
     @overload
@@ -1182,18 +1204,18 @@ class Repram:
     def wait(self, key: str, timeout: Duration, *, after: Optional[Tag] = None) -> Optional[Entry]: ...
     def wait(self, key: str, timeout: Optional[Duration] = None, *, after: Optional[Tag] = None) -> Optional[Entry]:
         """
-        Returns as soon as there is a value; with `after`, as soon as there is another version than that. Gives `None`
-        where nothing came within `timeout`.
+        Returns as soon as the key has a value. With `after`, waits for a different version. Returns `None` if `timeout`
+        passes first.
         """
         path, end = _path_of(key), _end_after("timeout", timeout)
         known = None if after is None else str(getattr(after, "version", after))
         headers = {"If-None-Match": _tag_of(known)} if known and known.endswith('"') else {}
-        # Without waiting, to find out at once where nobody answers. From then on, a failure is no reason to give up.
+        # The first request doesn't wait, so the call fails fast if no node is reachable. Later failures are retried.
         try:
             answer = self._nodes.ask(_Call("GET", path, self._open.before(max(end, _now() + _PAUSE)), headers))
         except _Ended:
             self._open.check()
-            raise NotReachable("no node has answered in time") from None
+            raise NotReachable("no node responded in time") from None
         fault: Optional[ClientError] = None
         while answer.status != 200 or answer.version == known:
             began = _now()
@@ -1201,7 +1223,7 @@ class Repram:
                 if fault is None:
                     return None
                 raise fault
-            # Whoever names a value that was deleted is told so at once, each time.
+            # Drop the ETag once the value is deleted, or the node would return 404 immediately instead of waiting.
             told = {} if answer.status == 404 else headers
             seconds = ceil(min(_WAIT, end - began))
             call = _Call("GET", f"{path}?wait={seconds}s", self._open.before(end), told, waits=seconds)
@@ -1219,18 +1241,19 @@ class Repram:
         return answer.entry(key)
 
     def keys(self, prefix: str = "") -> Iterator[str]:
-        """The keys that begin with `prefix`, sorted by their bytes."""
-        _utf8("a prefix", prefix)
+        """Lists the keys that start with `prefix`, in byte order."""
+        _utf8("prefix", prefix)
         return _list_keys(self._nodes, prefix, self._open)
 
     def watch(
         self, prefix: str = "", *, existing: bool = False, timeout: Optional[Duration] = None
     ) -> Iterator[Change]:
         """
-        What is written, expires and is deleted once the loop has begun, at least once; with `existing`, what is there
-        comes first. Goes on at another node where one fails, and ends after `timeout`.
+        Reports every write, expiry and delete under `prefix` at least once, starting when the loop starts. With
+        `existing`, reports the existing values first. Continues on another node if one fails, and stops after
+        `timeout`.
         """
-        _utf8("a prefix", prefix)
+        _utf8("prefix", prefix)
         watch = _Watch(self._nodes, prefix, existing, self._open.before(_end_after("timeout", timeout)))
         return self._until_end(watch.changes())
 
@@ -1248,16 +1271,16 @@ class Repram:
         self, key: str, ttl: Duration = 15, *, wait: Optional[Duration] = None, value: object = None
     ) -> Optional[Claim]:
         """
-        Takes a name that one holder has at a time, and keeps it until it is released, or lost. Gives `None` where
-        somebody else held it until `wait` was over; with 0, that is at once.
+        Acquires an exclusive claim on a key and renews it until it is released or lost. Returns `None` if another
+        client still holds the claim after `wait`. With `wait=0`, it doesn't wait.
 
-        `ttl` is how long the name stays taken where its holder has gone. Whoever reads the key gets `{ "holder",
-        "value" }`.
+        `ttl` is how long the claim stays held if its holder dies. Readers of the key get a JSON object with `holder`
+        and `value`.
         """
         end, seconds = _end_after("wait", wait), _lifetime(ttl) or 0
-        # Names the holder by a random id: so a write whose answer was lost is known by its value.
+        # The random holder id lets us recognize our own write if the response is lost.
         text = _body_of({"holder": secrets.token_hex(16), **({} if value is None else {"value": value})})
-        # To find out at once where nobody answers. From then on, a failure is no reason to give up.
+        # Try right away, so the call fails fast if no node is reachable. Later failures are retried.
         turn = self._take(key, text, seconds)
         if isinstance(turn, Claim):
             return turn
@@ -1273,7 +1296,8 @@ class Repram:
 
     def _await_turn(self, key: str, text: bytes, ttl: int, holder: Optional[Entry], end: float) -> Optional[Claim]:
         """
-        Tries to take a name whenever it seems to be free. Goes on over failures, and raises the last one at the end.
+        Tries to acquire the claim whenever it appears to be free. Retries after errors, but raises an error that occurs
+        once the deadline has passed.
         """
         turn: Union[Claim, Entry, None] = holder
         spread = _SPREAD
@@ -1295,7 +1319,7 @@ class Repram:
         return turn
 
     def _take(self, key: str, text: bytes, ttl: int) -> Union[Claim, Entry, None]:
-        """Takes the name, unless somebody else has it: then it gives the holder, if there is one by now."""
+        """Acquires the claim. If that fails, returns the current holder's entry, or `None` if there is no holder."""
         end = _now() + ttl
         condition = {"If-None-Match": "*"}
         while True:
@@ -1314,7 +1338,8 @@ class Repram:
                 if _now() >= end:
                     raise
                 fault = error
-            # Its answer may have been lost. Proxies may also have sent it twice, and then the second one is refused.
+            # The write may have succeeded after all. Its response may have been lost, or a proxy may have sent the
+            # request twice and shown us the rejection of the duplicate.
             there = self._read(key, True)
             is_own = there is not None and there.value == text
             if not is_own and (there is not None or fault is None):
@@ -1324,7 +1349,7 @@ class Repram:
                 self._open.pause(_AGAIN)
 
     def _listen(self, key: str, known: Optional[Entry], until: float) -> Tuple[bool, Optional[Entry]]:
-        """Whether there is news of a name: another value than the one that is known, or none any more."""
+        """Waits for the claim to be renewed, taken or released. Returns whether it changed, and the current holder."""
         headers = {} if known is None else {"If-None-Match": known.version}
         limits = self._open.before(until)
         call = _Call("GET", f"{_path_of(key)}?wait={_WAIT}s", limits, headers, waits=_WAIT)
@@ -1354,7 +1379,9 @@ class Repram:
         if answer.status == 412:
             return None
         if "X-Fencing-Number" not in answer.headers:
-            raise Refused(f"a node without conditional writes has written {key!r} whatever was there", answer.status)
+            raise Refused(
+                f"the node does not support conditional writes and wrote {key!r} unconditionally", answer.status
+            )
         given = answer.whole("X-Original-TTL", ttl or 0)
         return Decided(key, given, _adjusted(ttl, given), answer.version, answer.whole("X-Fencing-Number"))
 
@@ -1364,10 +1391,12 @@ class Repram:
 
     def _change(self, call: _Call) -> _Answer:
         """
-        Makes a conditional write or a deletion, once. Where nobody knows what became of it, it is made again only if it
-        named a version, and this is still there: then nothing has happened, and of two calls that name the same
-        version, one at most can succeed. Else it raises `OutcomeUnknown`. The value alone would not tell: others may
-        have written the same.
+        Performs a conditional write or a delete at most once.
+
+        If the outcome is unknown, it retries only when the call expects a specific version and the key still has that
+        version. That is safe because at most one of two calls that expect the same version can succeed. Otherwise it
+        raises `OutcomeUnknown`. Comparing values would not be enough, since another client may have written the same
+        value.
         """
         end = _now() + self._nodes.timeout
         try:
@@ -1381,13 +1410,13 @@ class Repram:
             except ClientError:
                 answer = None
             call.limits.check()
-            # Where the version is another one by now, the first attempt may be what has changed it.
+            # If the version has changed, our first attempt may have changed it, so the outcome is still unknown.
             if answer is None or answer.status >= 400:
                 raise
             return answer
 
     def _again(self, call: _Call, version: str) -> Optional[_Answer]:
-        """Makes the call for as long as nothing has changed; `None` where something has."""
+        """Retries while the key still has `version`. Returns `None` if it changes."""
         there = _Call("HEAD", call.path.split("?")[0] + "?consistency=quorum", call.limits)
         while self._nodes.ask(there).version == version:
             try:
@@ -1409,16 +1438,16 @@ def connect(
     ca_file: Optional[str] = None,
 ) -> Repram:
     """
-    Returns a client of one or several nodes of a cluster. Nothing is sent before the first call.
+    Creates a client for one or more nodes of a cluster. The client sends nothing until the first call.
 
-    - nodes: URLs, in a list or separated by commas; else those of `REPRAM_URL`, else `http://localhost:8080`
-    - timeout: the longest time of a call, over all nodes that it asks; waiting for a value does not count
-    - token: what the nodes ask clients for; else that of `REPRAM_CLIENT_TOKEN`, if there is one
-    - ca_file: the CAs that vouch for nodes with `https://`, in PEM; else those of `REPRAM_CA_FILE`, or of the system
+    - nodes: URLs as a list or a comma-separated string. Defaults to `REPRAM_URL`, then `http://localhost:8080`.
+    - timeout: timeout for a call, including retries on other nodes. Time spent waiting for a value doesn't count.
+    - token: the client token, if the nodes require one. Defaults to `REPRAM_CLIENT_TOKEN`.
+    - ca_file: PEM file with the CAs to trust for `https://`. Defaults to `REPRAM_CA_FILE`, then the system's CAs.
     """
     urls = nodes or os.environ.get("REPRAM_URL", "").strip() or "http://localhost:8080"
     shown = (os.environ.get("REPRAM_CLIENT_TOKEN", "") if token is None else token).strip()
     if shown and not _TOKEN.fullmatch(shown):
-        raise BadUsage("a token has letters, digits and - . _ ~ + /, with = at the end only, and this one has not")
+        raise BadUsage("invalid token: expected only letters, digits and - . _ ~ + /, with = allowed at the end")
     cas = ca_file or os.environ.get("REPRAM_CA_FILE", "").strip() or None
     return Repram(_Nodes(urls.split(",") if isinstance(urls, str) else urls, _seconds("timeout", timeout), shown, cas))

@@ -2,101 +2,108 @@ import { MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../gossip/wire/l
 import { BadUsage, TooLarge } from './errors.js';
 import { BEARER_TOKEN, parseDuration } from './http-api.js';
 
-/** A time in milliseconds. Throws `BadUsage` for anything else. */
+/** Converts a duration to milliseconds. Throws `BadUsage` if it is invalid or zero. */
 export function milliseconds(name: string, duration: unknown): number {
   const isTime = typeof duration === 'number' || typeof duration === 'string';
   const found = isTime ? parseDuration(String(duration)) : undefined;
   if (found) return found;
-  throw new BadUsage(`${name} ${shown(duration)} is no time: it takes '30s', '10m', '1h' or a number of seconds`);
+  throw new BadUsage(
+    `option '${name}' must be a duration such as '30s', '10m' or '1h', or a number of seconds; got ${shown(duration)}`,
+  );
 }
 
-/** How long to wait, in milliseconds: without a limit where nothing is given, and 0 for not at all. */
+/** Converts the `wait` option to milliseconds. `undefined` means wait forever, and 0 means don't wait. */
 export function waitingMs(duration: unknown): number {
   if (duration === undefined) return Number.POSITIVE_INFINITY;
   return parseDuration(String(duration)) === 0 ? 0 : milliseconds('wait', duration);
 }
 
-/** A lifetime in seconds, the only form that older nodes take. Throws `BadUsage` for anything else. */
+/** Converts a TTL to whole seconds, the only form older nodes accept. Throws `BadUsage` if it is invalid. */
 export function lifetime(ttl: unknown): number {
   const seconds = milliseconds('ttl', ttl) / 1000;
   if (Number.isInteger(seconds)) return Math.min(seconds, MAX_WIRE_TTL_S);
-  throw new BadUsage(`ttl ${shown(ttl)} is not a whole number of seconds`);
+  throw new BadUsage(`option 'ttl' must be a whole number of seconds; got ${shown(ttl)}`);
 }
 
-/** Entity tags as `If-Match` takes them: `*`, or some in their quotes. */
+/** A valid `If-Match` value: `*`, or a list of quoted ETags. */
 const TAGS = /^(\*|"[!#-~]*"(, *"[!#-~]*")*)$/;
 
-/** The version that is named, for `If-Match`. Throws `BadUsage` for anything else. */
+/** Returns the `If-Match` value for the `etag` option. Throws `BadUsage` if the option is invalid. */
 export function tagOf(etag: unknown): string {
   const tag = typeof etag === 'object' && etag !== null ? (etag as { version?: unknown }).version : etag;
   if (typeof tag === 'string' && TAGS.test(tag)) return tag;
   throw new BadUsage(
-    `etag ${shown(tag)} is no version: it takes that of an entry, with its quotes, or what a write gave`,
+    `option 'etag' must be an entry, the result of a write, or a version including its double quotes; got ${shown(tag)}`,
   );
 }
 
-/** A token that fits into a header. Throws `BadUsage` for anything else, and does not quote it. */
+/** Checks that the token is valid in a header. The `BadUsage` error never includes the token. */
 export function bearerToken(token: unknown): string {
   const text = typeof token === 'string' ? token.trim() : '';
   if (BEARER_TOKEN.test(text)) return text;
-  throw new BadUsage('a token has letters, digits and - . _ ~ + /, with = at the end only, and this one has not');
+  throw new BadUsage('invalid token: expected only letters, digits and - . _ ~ + /, with = allowed at the end');
 }
 
-/** Throws `BadUsage` for an option that is not in `allowed`, and for options that are no object. */
+/** Throws `BadUsage` if `options` is not an object or contains an option that is not in `allowed`. */
 export function checkOptions(method: string, options: unknown, allowed: readonly string[]): void {
   if (options === undefined) return;
-  const takes = `${method} takes ${allowed.join(', ')}`;
+  const takes = `valid options are ${allowed.join(', ')}`;
   if (typeof options !== 'object' || options === null) {
-    throw new BadUsage(`the options of ${method} are an object, not ${shown(options)}: ${takes}`);
+    throw new BadUsage(`options for ${method} must be an object, got ${shown(options)}; ${takes}`);
   }
   const unknown = Object.keys(options).find((name) => !allowed.includes(name));
-  if (unknown !== undefined) throw new BadUsage(`${method} has no option '${unknown}': ${takes}`);
+  if (unknown !== undefined) throw new BadUsage(`unknown option '${unknown}' for ${method}; ${takes}`);
 }
 
 export function checkPrefix(method: string, prefix: unknown): void {
   if (typeof prefix === 'string') return;
-  throw new BadUsage(`${method} takes a prefix as text first, such as ${method}('notes/'), not ${shown(prefix)}`);
+  throw new BadUsage(
+    `the first argument of ${method} must be a prefix string, as in ${method}('notes/'); got ${shown(prefix)}`,
+  );
 }
 
-/** `fetch` takes these keys for relative paths, however they are encoded, and would ask for something else. */
+/** `fetch` treats `.` and `..` as relative paths, even if percent-encoded, and would request a different URL. */
 export function isSendable(key: string): boolean {
   return key !== '.' && key !== '..';
 }
 
-/** The path of a key. Throws `BadUsage` for a key that cannot be sent. */
+/** Returns the URL path for a key. Throws `BadUsage` if the key cannot be sent. */
 export function dataPath(key: unknown): string {
-  if (typeof key !== 'string' || key === '') throw new BadUsage(`a key is text, not ${shown(key)}`);
-  if (!isSendable(key)) throw new BadUsage(`the key '${key}' cannot be sent by fetch`);
-  // A UTF-16 unit takes at most three bytes of UTF-8.
+  if (typeof key !== 'string' || key === '') throw new BadUsage(`key must be a non-empty string; got ${shown(key)}`);
+  if (!isSendable(key)) throw new BadUsage(`cannot use the key '${key}': fetch treats it as a relative path`);
+  // A UTF-16 code unit needs at most three bytes in UTF-8.
   if (3 * key.length > MAX_KEY_BYTES && new TextEncoder().encode(key).length > MAX_KEY_BYTES)
-    throw new BadUsage(`a key has at most ${MAX_KEY_BYTES} bytes of UTF-8`);
+    throw new BadUsage(`key must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`);
   try {
     return `/v1/data/${encodeURIComponent(key)}`;
   } catch {
-    throw new BadUsage('a key is valid Unicode, and this one has half a surrogate pair');
+    throw new BadUsage('key must be valid Unicode, but contains an unpaired surrogate');
   }
 }
 
-/** What is sent for a value. The caller cannot change it meanwhile. */
+/** A request body. Bytes are copied, so the caller cannot change them while the request is in flight. */
 export type Body = string | Uint8Array<ArrayBuffer>;
 
-/** Text and bytes are sent as they are, all else as JSON. */
+/** Strings and bytes are sent unchanged. Everything else is encoded as JSON. */
 export async function bodyOf(value: unknown): Promise<Body> {
   const bytes = isBlob(value) ? new Uint8Array(await readBlob(value)) : bytesOf(value);
   const body = bytes ?? (typeof value === 'string' ? value : jsonOf(value));
   const size = sizeOf(body);
   if (size <= MAX_VALUE_BYTES) return body;
-  throw new TooLarge(`a value has at most ${MAX_VALUE_BYTES} bytes, and this one ${size}`, 413);
+  throw new TooLarge(`value must be at most ${MAX_VALUE_BYTES} bytes; got ${size}`, 413);
 }
 
-/** A copy of what is bytes. */
+/** Copies a buffer or a view of one. Returns `undefined` for any other value. */
 function bytesOf(value: unknown): Uint8Array<ArrayBuffer> | undefined {
   if (isArrayBuffer(value)) return new Uint8Array(value.slice());
   if (!ArrayBuffer.isView(value)) return undefined;
   return new Uint8Array(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
 }
 
-/** By its name: test runners have classes of their own beside those of the platform, which `instanceof` takes for others. */
+/**
+ * Identifies a type by its tag. `instanceof` fails under test runners that have their own copies of the built-in
+ * classes.
+ */
 const nameOf = (value: unknown): string => Object.prototype.toString.call(value);
 
 export function isArrayBuffer(value: unknown): value is ArrayBuffer {
@@ -107,7 +114,7 @@ function isBlob(value: unknown): value is Blob {
   return ['[object Blob]', '[object File]'].includes(nameOf(value));
 }
 
-/** That of jsdom can be read in the older way alone. */
+/** Falls back to `FileReader` because jsdom's `Blob` has no `arrayBuffer()`. */
 function readBlob(blob: Blob): Promise<ArrayBuffer> {
   if ('arrayBuffer' in blob) return blob.arrayBuffer();
   return new Promise((resolve, reject) => {
@@ -126,21 +133,23 @@ interface FileReaderLike {
   readAsArrayBuffer(blob: Blob): void;
 }
 
-/** In bytes; less for a text that is short enough in any case. */
+/**
+ * Returns the size in bytes. Strings that are certainly within the limit aren't encoded, so their size may be too low.
+ */
 function sizeOf(body: Body): number {
   if (typeof body !== 'string' || 3 * body.length <= MAX_VALUE_BYTES) return body.length;
   return new TextEncoder().encode(body).length;
 }
 
-/** @param form says what is allowed, for the error */
-export function jsonOf(value: unknown, form = 'a value is text, bytes or JSON'): string {
+/** @param form describes the allowed values in the error message */
+export function jsonOf(value: unknown, form = 'value must be a string, bytes or JSON-serializable'): string {
   const json = JSON.stringify(value) as string | undefined;
-  // Of a promise or a Map, JSON would keep nothing, and of bytes no more than numbers.
+  // JSON would silently turn a promise or a Map into `{}`, and bytes into a map of numbers.
   const isEmptied = json === '{}' && !['Object', undefined].includes((value as object).constructor?.name);
   const isLost = isEmptied || ArrayBuffer.isView(value);
   if (json !== undefined && !isLost) return json;
-  const hint = value instanceof Promise ? ': await it first' : '';
-  throw new BadUsage(`${form}, not ${shown(value)}${hint}`);
+  const hint = value instanceof Promise ? ' (did you forget to await it?)' : '';
+  throw new BadUsage(`${form}; got ${shown(value)}${hint}`);
 }
 
 function shown(value: unknown): string {

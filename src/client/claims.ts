@@ -6,22 +6,25 @@ import { later, onAbort, pause, within } from './time.js';
 import { knownOf, type Turn, type Turns } from './turns.js';
 import type { Claim, ClaimOptions, Decided, Entry, Repram } from './types.js';
 
-/** Two renewals may fail, each of which has time enough to find another node. Whoever waits for a holder that has died waits no longer. */
+/**
+ * The default TTL is a trade-off. It lets two renewals fail, each with enough time to try another node. It is also how
+ * long waiters are blocked if the holder dies.
+ */
 const CLAIM_TTL = '15s';
 
-/** Attempts to tell the nodes that a name is free. Then it is left to its lifetime. */
+/** How many times to try releasing a claim before leaving it to expire. */
 const RELEASES = 3;
 
-/** How long a caller who gives up may have to wait until a name that was just taken is free again, in milliseconds. */
+/** Maximum time an aborted `claim()` call waits to release a claim it has just acquired, in milliseconds. */
 const LEAVING_MS = 1000;
 
-/** Who wants a name. */
+/** A caller that is trying to acquire a claim. */
 interface Claimant {
   readonly repram: Repram;
   readonly key: string;
   /** In seconds. */
   readonly ttl: number;
-  /** Names the holder by a random id: so a write whose answer was lost is known by its value. */
+  /** The value to write. It contains a random holder id, so we can recognize our own write if the response is lost. */
   readonly text: string;
 }
 
@@ -43,11 +46,14 @@ export async function claim(
 
 function textOf(value: unknown): string {
   const holder = Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0'));
-  const told = value === undefined ? '' : `,"value":${jsonOf(value, 'the value of a claim is text or JSON')}`;
+  const told =
+    value === undefined
+      ? ''
+      : `,"value":${jsonOf(value, 'the value of a claim must be a string or JSON-serializable')}`;
   return `{"holder":"${holder.join('')}"${told}}`;
 }
 
-/** Where the caller gives up, the name is not left taken. */
+/** Rejects when `signal` aborts, and releases the claim if the attempt in flight still acquires it. */
 function unlessAborted(
   taking: Promise<Claim | undefined>,
   signal: AbortSignal | undefined,
@@ -57,7 +63,7 @@ function unlessAborted(
     const forget = onAbort(signal, () => {
       isGivenUp = true;
       const giveUp = () => reject(signal?.reason);
-      // The program may end as soon as it hears of it.
+      // Release before rejecting, because the program may exit as soon as the call rejects.
       later(LEAVING_MS, giveUp);
       taking.then((taken) => taken?.release()).then(giveUp, giveUp);
     });
@@ -68,7 +74,7 @@ function unlessAborted(
   });
 }
 
-/** Takes the name, unless somebody else has it. */
+/** Acquires the claim. If another client holds it, returns that holder instead. */
 async function take(claimant: Claimant): Promise<Turn<Claim>> {
   const endMs = performance.now() + claimant.ttl * 1000;
   let own: Entry | undefined;
@@ -76,7 +82,8 @@ async function take(claimant: Claimant): Promise<Turn<Claim>> {
     const outcome = await write(claimant, own);
     if (outcome instanceof HeldName) return { taken: outcome };
     if (outcome !== undefined && performance.now() >= endMs) throw outcome;
-    // Its answer may have been lost. Browsers and proxies may also have sent it twice, and then the second one is refused.
+    // The write may have succeeded after all. Its response may have been lost, or a browser or proxy may have sent the
+    // request twice and shown us the rejection of the duplicate.
     const there = await claimant.repram.getEntry(claimant.key, { quorum: true });
     own = isOf(claimant, there) ? there : undefined;
     if (own === undefined && (there !== undefined || outcome === undefined)) return { holder: there && knownOf(there) };
@@ -84,7 +91,7 @@ async function take(claimant: Claimant): Promise<Turn<Claim>> {
   }
 }
 
-/** One attempt. Gives the error where it is not known what became of it. */
+/** Makes one attempt to write the claim. Returns `OutcomeUnknown` instead of throwing it. */
 async function write(claimant: Claimant, own: Entry | undefined): Promise<HeldName | OutcomeUnknown | undefined> {
   const { repram, key, ttl, text } = claimant;
   const startMs = performance.now();
@@ -104,7 +111,7 @@ function isOf({ text }: Claimant, entry: Entry | undefined): entry is Entry {
   return entry !== undefined && new TextDecoder().decode(entry.bytes()) === text;
 }
 
-/** When the lifetime has surely not ended yet, since it began after the request did. */
+/** The earliest time the claim can expire. The node starts the TTL only after we sent the request at `startMs`. */
 function endOf({ ttl }: Decided, startMs: number): number {
   return startMs + ttl * 1000;
 }
@@ -117,7 +124,7 @@ class HeldName implements Claim {
   readonly #over = new AbortController();
   #version = '';
   #endMs = 0;
-  /** From one renewal to the next. */
+  /** Interval between renewals. */
   #periodMs = 0;
   #cancelEnd = () => {};
   #cancelRenewal = () => {};
@@ -132,12 +139,12 @@ class HeldName implements Claim {
   }
 
   get signal(): AbortSignal {
-    // A program that was busy for long has not heard its timers yet.
+    // Check the clock too: the expiry timer is late if the event loop was blocked.
     if (performance.now() >= this.#endMs) this.#lose('it was not renewed in time');
     return this.#lost.signal;
   }
 
-  /** Each node may give another lifetime. */
+  /** Reschedules expiry and renewal after every write, since each node may grant a different TTL. */
   #hold(written: Decided, startMs: number): void {
     this.#version = written.version;
     this.#periodMs = (written.ttl * 1000) / RENEWALS;
@@ -149,7 +156,7 @@ class HeldName implements Claim {
     this.#endMs = endMs;
     this.#cancelEnd();
     if (this.#over.signal.aborted) return;
-    // A timer may come a moment too early.
+    // Timers can fire slightly early.
     this.#cancelEnd = later(endMs - performance.now(), () => {
       if (!this.signal.aborted) this.#holdUntil(this.#endMs);
     });
@@ -158,7 +165,7 @@ class HeldName implements Claim {
   #lose(why: string): void {
     if (this.#over.signal.aborted) return;
     this.#end();
-    this.#lost.abort(new ClaimLost(`'${this.key}' may have another holder: ${why}`));
+    this.#lost.abort(new ClaimLost(`lost the claim on '${this.key}': ${why}`));
   }
 
   #end(): void {
@@ -174,7 +181,7 @@ class HeldName implements Claim {
     });
   }
 
-  /** Rejects where it has to be tried again. */
+  /** Rejects if the renewal should be retried. */
   async #renew(): Promise<void> {
     const { repram, key, text, ttl } = this.#claimant;
     const startMs = performance.now();
@@ -182,14 +189,14 @@ class HeldName implements Claim {
       repram.replace(key, text, { ttl, etag: this.#version, signal }),
     ).catch(() => undefined);
     if (written === undefined) {
-      // An attempt before may have changed the version, and its answer was lost.
-      if (!(await this.#isThere())) return this.#lose('somebody else has written it, or it was deleted');
+      // An earlier attempt may have changed the version even though its response was lost.
+      if (!(await this.#isThere())) return this.#lose('it was overwritten or deleted');
       throw new Error('not renewed yet');
     }
     this.#hold(written, startMs);
   }
 
-  /** Asks the nodes whether the name is still held by this claim, and by which version. */
+  /** Checks with a quorum read that we still hold the claim, and updates the stored version. */
   async #isThere(): Promise<boolean> {
     const there = await within(this.#periodMs, undefined, (signal) =>
       this.#claimant.repram.getEntry(this.key, { quorum: true, signal }),
@@ -210,9 +217,9 @@ class HeldName implements Claim {
 
   async #leave(): Promise<void> {
     this.#end();
-    // It was given up, and may have written another version all the same.
+    // An aborted renewal may still have written a new version.
     await this.#renewal;
-    // By its end, the name is free anyway.
+    // Stop trying once the claim has expired.
     for (let attempts = 0; attempts < RELEASES && performance.now() < this.#endMs; attempts++) {
       const isDeleted = await within(this.#endMs - performance.now(), undefined, (signal) =>
         this.#claimant.repram.delete(this.key, { etag: this.#version, signal }),

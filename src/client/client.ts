@@ -28,9 +28,13 @@ import type {
 } from './types.js';
 import { Watch } from './watch.js';
 
-/** Lifetime of what `keep` writes: the shortest that nodes give by default. */
+/** Default TTL for `keep`. It matches the default minimum TTL of a node. */
 const PRESENCE_TTL = '5m';
 
+/**
+ * Implements the public `Repram` interface. It validates arguments and turns each method into calls to `Nodes`, which
+ * handles transport and failover. Claims, watches and conditional writes have their own modules.
+ */
 export class Client implements Repram {
   readonly #nodes: Nodes;
   readonly #turns: Turns;
@@ -68,7 +72,7 @@ export class Client implements Repram {
       value: { key, ttl: asked },
       body: await bodyOf(value),
     });
-    // Older nodes say it only to those who read the value.
+    // Older nodes report the TTL only on reads.
     const facts = told.ttl === undefined ? (await this.#nodes.ask({ ...limits, method: 'HEAD', path })).facts : told;
     const given = facts.ttl ?? asked ?? 0;
     return {
@@ -108,7 +112,7 @@ export class Client implements Repram {
 
   async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
     checkOptions('delete', options, ['etag', 'signal']);
-    // Whoever names a version, and has none, does not want to delete all.
+    // `{ etag: undefined }` is an error, so that a missing version can't turn into an unconditional delete.
     const condition = 'etag' in options ? tagOf(options.etag) : '';
     const { signal } = options;
     const { status } = await change(this.#nodes, { method: 'DELETE', key, path: dataPath(key), condition, signal });

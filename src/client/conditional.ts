@@ -6,16 +6,16 @@ import { IF_ABSENT } from './session-format.js';
 import { pause } from './time.js';
 import type { Decided } from './types.js';
 
-/** Time from an attempt of which nobody knows what became to the next one, in milliseconds. */
+/** Delay before retrying a write whose outcome is unknown, in milliseconds. */
 export const AGAIN_MS = 200;
 
-/** One version, and not a list of them, or `*`. */
+/** Matches a single ETag, but not a list or `*`. */
 const ONE_TAG = /^"[^"]*"$/;
 
 export interface ChangeCall extends Pick<Call, 'path' | 'signal'> {
   readonly method: 'PUT' | 'DELETE';
   readonly key: string;
-  /** `IF_ABSENT`, what `If-Match` holds, or nothing. */
+  /** `IF_ABSENT`, an `If-Match` value, or empty for no condition. */
   readonly condition: string;
   /** In seconds. */
   readonly ttl?: number | undefined;
@@ -23,9 +23,11 @@ export interface ChangeCall extends Pick<Call, 'path' | 'signal'> {
 }
 
 /**
- * Makes a conditional write or a deletion, once. Where nobody knows what became of it, it is made again only if it named a version, and
- * this is still there: then nothing has happened, and of two calls that name the same version, one at most can succeed. Else it rejects
- * with `OutcomeUnknown`. The value alone would not tell: others may have written the same.
+ * Performs a conditional write or a delete at most once.
+ *
+ * If the outcome is unknown, it retries only when the call expects a specific version and the key still has that
+ * version. That is safe because at most one of two calls that expect the same version can succeed. Otherwise it rejects
+ * with `OutcomeUnknown`. Comparing values would not be enough, since another client may have written the same value.
  */
 export async function change(nodes: Nodes, { method, key, path, ...given }: ChangeCall): Promise<ClientAnswer> {
   const { condition, ttl, body, signal } = given;
@@ -51,13 +53,13 @@ export async function change(nodes: Nodes, { method, key, path, ...given }: Chan
     const isUnchanged = () => nodes.ask(there).then(({ facts }) => facts.version === condition);
     const answer = await again(nodes, call, endMs, isUnchanged).catch(() => undefined);
     signal?.throwIfAborted();
-    // Where the version is another one by now, the first attempt may be what has changed it.
+    // If the version has changed, our first attempt may have changed it, so the outcome is still unknown.
     if (answer === undefined || answer.status >= 400) throw error;
     return answer;
   }
 }
 
-/** Makes the call for as long as nothing has changed; `undefined` where something has. */
+/** Retries while the key is unchanged. Returns `undefined` if the key changes or time runs out. */
 async function again(
   nodes: Nodes,
   call: Call,
@@ -80,13 +82,13 @@ function headersOf(condition: string): Readonly<Record<string, string>> {
   return condition === IF_ABSENT ? { 'if-none-match': '*' } : { 'if-match': condition };
 }
 
-/** What a conditional write gave; `undefined` where its condition did not hold. */
+/** Builds the result of a conditional write. Returns `undefined` if the condition failed. */
 export function decided(key: string, asked: number | undefined, answer: ClientAnswer): Decided | undefined {
   const { status, facts } = answer;
   if (status === 412) return undefined;
-  // The first versions of nodes know no conditions, and write in any case.
+  // Nodes that predate conditional writes ignore the condition and always write.
   if (facts.fence === undefined) {
-    throw new Refused(`a node without conditional writes has written '${key}' whatever was there`, status);
+    throw new Refused(`the node does not support conditional writes and wrote '${key}' unconditionally`, status);
   }
   const ttl = facts.ttl ?? asked ?? 0;
   const isCut = asked !== undefined && ttl < asked;

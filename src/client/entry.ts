@@ -1,10 +1,10 @@
 import { NotReadable } from './errors.js';
 import type { Entry } from './types.js';
 
-/** What a node answered. */
+/** A node's response, received over HTTP or a session. */
 export interface ClientAnswer {
   readonly status: number;
-  /** What it tells of a value. */
+  /** Metadata of the value. */
   readonly facts: Facts;
   readonly bytes: Uint8Array<ArrayBuffer>;
 }
@@ -12,18 +12,18 @@ export interface ClientAnswer {
 export interface Facts {
   /** In bytes. */
   readonly size: number;
-  /** In seconds. `undefined` where the node says nothing of a value. */
+  /** In seconds. `undefined` if the response has no value metadata. */
   readonly ttl: number | undefined;
   /** In seconds. */
   readonly expiresIn: number;
-  /** In milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly createdMs: number;
   readonly version: string;
-  /** Of a conditional write. */
+  /** Fencing number. Only conditional writes have one. */
   readonly fence?: number | undefined;
 }
 
-/** Older nodes have no ETag. There, the time of a write tells it from others. */
+/** Reads value metadata from the headers. Older nodes send no ETag, so the write time serves as the version. */
 export function factsIn(headers: Headers): Facts {
   const created = headers.get('x-created-at');
   return {
@@ -40,15 +40,14 @@ function wholeIn(headers: Headers, name: string): number | undefined {
   return whole(headers.get(name) ?? '');
 }
 
-/** A whole number; `undefined` for a text that is none. */
+/** Parses a non-negative integer. Returns `undefined` for any other text. */
 export function whole(text: string): number | undefined {
   return /^\d+$/.test(text) ? Number(text) : undefined;
 }
 
-/** Made late: some test runners bring one only after this module was loaded. */
+/** Created lazily because some test runners define `TextDecoder` only after this module has loaded. */
 let utf8: InstanceType<typeof TextDecoder> | undefined;
 
-/** What a node answered for a key. */
 export class ReadEntry implements Entry {
   readonly key: string;
   readonly size: number;
@@ -73,12 +72,12 @@ export class ReadEntry implements Entry {
   }
 
   text(): string {
-    // It keeps a byte order mark, which is part of what was written.
+    // `ignoreBOM` preserves a byte order mark, which is part of the stored value.
     utf8 ??= new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
     try {
       return utf8.decode(this.#bytes);
     } catch {
-      throw new NotReadable(`the value of '${this.key}' is not text: read its bytes`);
+      throw new NotReadable(`the value of '${this.key}' is not valid UTF-8; read it as bytes`);
     }
   }
 
@@ -87,7 +86,7 @@ export class ReadEntry implements Entry {
     try {
       return JSON.parse(text.replace(/^\ufeff/, '')) as T;
     } catch (cause) {
-      throw new NotReadable(`the value of '${this.key}' is not JSON: ${(cause as Error).message}`, { cause });
+      throw new NotReadable(`the value of '${this.key}' is not valid JSON: ${(cause as Error).message}`, { cause });
     }
   }
 

@@ -1,45 +1,45 @@
 import { FAILURES, NODE_HEADER, refusalText, retryAfterMs } from './http-api.js';
 import { secondsText, TimeUp } from './time.js';
 
-/** What all errors of this client have in common. */
+/** Base class of all errors that this client throws. */
 export class ClientError extends Error {
   override readonly name: string = 'ClientError';
 }
 
-/** An argument that no node would take. Nothing was sent. */
+/** An argument is invalid. No request was sent. */
 export class BadUsage extends ClientError {
   override readonly name = 'BadUsage';
 }
 
-/** The value is not what it was read as. */
+/** The value cannot be decoded as text or JSON. */
 export class NotReadable extends ClientError {
   override readonly name = 'NotReadable';
 }
 
-/** No node has answered in time. The message says of each URL why, also where something else answers there. */
+/** No REPRAM node responded in time. The message gives the reason for each URL. */
 export class NotReachable extends ClientError {
   override readonly name = 'NotReachable';
 }
 
 /**
- * It is not known whether a conditional write or a deletion has happened: there was no answer, or no majority of the nodes gave one. Read
- * the key with `quorum` to find out.
+ * A conditional write or a delete may or may not have been applied, because the node or a majority of its peers did not
+ * respond. Read the key with `quorum` to find out.
  */
 export class OutcomeUnknown extends ClientError {
   override readonly name = 'OutcomeUnknown';
 }
 
-/** The reason of the signal of a claim that somebody else may have by now. */
+/** The abort reason of `Claim.signal`. The claim was lost, and another client may hold it. */
 export class ClaimLost extends ClientError {
   override readonly name = 'ClaimLost';
 }
 
-/** A node, or a proxy before it, has answered, and does not do what it was asked. The message has its words. */
+/** A node, or a proxy in front of it, rejected the request. The message includes the response text. */
 export class Refused extends ClientError {
   override readonly name: string = 'Refused';
-  /** The status of the answer. */
+  /** HTTP status code. */
   readonly status: number;
-  /** Whether a node said so. Behind another URL than that of a proxy, there may be a node that does it. */
+  /** False if the response came from a proxy or another server. In that case a different URL may still work. */
   readonly isFromNode: boolean = true;
 
   constructor(message: string, status: number) {
@@ -48,20 +48,20 @@ export class Refused extends ClientError {
   }
 }
 
-/** The value is larger than nodes take. */
+/** The value exceeds the size limit. */
 export class TooLarge extends Refused {
   override readonly name = 'TooLarge';
 }
 
-/** The storage of every node that was asked is full. */
+/** Every node that the client tried is out of storage. */
 export class Full extends Refused {
   override readonly name = 'Full';
 }
 
-/** The nodes have too much to do, or too many requests come from here. */
+/** The nodes are overloaded, or this client is being rate limited. */
 export class Busy extends Refused {
   override readonly name = 'Busy';
-  /** When to ask again, in milliseconds. `Infinity` where the node has not said so. */
+  /** How long to wait before retrying, in milliseconds. `Infinity` if the node did not say. */
   readonly retryAfterMs: number;
 
   constructor(message: string, status: number, retryAfterMs: number) {
@@ -70,10 +70,10 @@ export class Busy extends Refused {
   }
 }
 
-/** What a call rejects with where nobody was less busy by the end of its time. */
+/** Builds the error for a call whose nodes stay busy for longer than its timeout. */
 export function stillBusy({ message, status, retryAfterMs, isFromNode }: Busy, timeoutMs: number): Busy {
   const words = Number.isFinite(retryAfterMs)
-    ? `${message}; it is busy for longer than the ${secondsText(timeoutMs)} that were allowed`
+    ? `${message}; cannot retry within the ${secondsText(timeoutMs)} timeout`
     : message;
   return Object.assign(new Busy(words, status, retryAfterMs), { isFromNode });
 }
@@ -82,13 +82,13 @@ export function isFromNode({ headers }: Response): boolean {
   return headers.has(NODE_HEADER);
 }
 
-/** What an answer says that was not expected. */
+/** Converts an unexpected response to an error. */
 export function refusal(url: string, response: Response, body: Uint8Array): ClientError {
   const { status, headers, redirected } = response;
   const againMs = retryAfterMs(status, headers.get('retry-after'));
   if (isFromNode(response)) return refusalOf(url, status, body, againMs);
-  const place = redirected ? `${url}, which leads to ${response.url.replace(/[?#].*/s, '')},` : url;
-  const who = `${place} is no REPRAM node, and`;
+  const place = redirected ? `${url} (redirected to ${response.url.replace(/[?#].*/s, '')})` : url;
+  const who = `${place} is not a REPRAM node: it`;
   const refused = refusalOf(who, status, status < 400 ? NOTHING : body, againMs);
   if (status < 400) return new NotReachable(refused.message);
   return Object.assign(refused, { isFromNode: false });
@@ -96,7 +96,7 @@ export function refusal(url: string, response: Response, body: Uint8Array): Clie
 
 const NOTHING = new Uint8Array(0);
 
-/** @param againMs when to ask again, in milliseconds; `Infinity` where the node has not said so */
+/** @param againMs delay before a retry, in milliseconds; `Infinity` if the node did not send one */
 export function refusalOf(who: string, status: number, body: Uint8Array, againMs: number): Refused {
   const message = refusalText(who, status, body) + helpFor(who, status);
   if (status === 413) return new TooLarge(message, status);
@@ -106,15 +106,15 @@ export function refusalOf(who: string, status: number, body: Uint8Array, againMs
 }
 
 function helpFor(who: string, status: number): string {
-  if (status === 401 || status === 403) return ' (REPRAM_CLIENT_TOKEN gives the token)';
-  return status === 404 && /\/v1\b/.test(who) ? ' (the URL of a node ends before /v1)' : '';
+  if (status === 401 || status === 403) return ' (set REPRAM_CLIENT_TOKEN to a valid token)';
+  return status === 404 && /\/v1\b/.test(who) ? ' (leave /v1 out of the node URL)' : '';
 }
 
 export function unreachable(url: string, error: unknown): NotReachable {
   return new NotReachable(`cannot reach ${url}: ${reasonOf(error)}`, { cause: error });
 }
 
-/** `fetch` says no more than that it failed. Node.js has the reason in the cause. */
+/** `fetch` errors only say that the fetch failed. Node.js puts the real reason in `cause`. */
 function reasonOf(error: unknown): string {
   if (error instanceof TimeUp) return error.message;
   const { cause, message } = error as Error;
@@ -122,19 +122,19 @@ function reasonOf(error: unknown): string {
   return FAILURES[code] ?? (detail || code || message);
 }
 
-/** Whether another node may do what one did not, or the same one later. */
+/** Whether the call is worth retrying, on another node or later. */
 export function isPassing(error: unknown): boolean {
   if (!(error instanceof Refused)) return error instanceof NotReachable || error instanceof OutcomeUnknown;
   return !error.isFromNode || error.status >= 500 || [405, 408, 429].includes(error.status);
 }
 
-/** What a node answers where it has surely changed nothing, although another one may do it. */
+/** Statuses that guarantee the node changed nothing, so it is safe to try another node. */
 const UNCHANGED: readonly number[] = [501, 503, 507];
 
-/** What the platforms say where a request was not even sent. */
+/** Error codes that mean the request was never sent. */
 const UNSENT = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused)$/;
 
-/** Whether a node may have done what it was asked although the call failed with this error of a node or of `fetch`. */
+/** Whether the node may have applied the request despite this error, which comes from a node or from `fetch`. */
 export function mayHaveHappened(error: unknown): boolean {
   if (error instanceof Refused) return error.status >= 500 && !(error.isFromNode && UNCHANGED.includes(error.status));
   if (error instanceof ClientError) return false;

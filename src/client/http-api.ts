@@ -1,17 +1,18 @@
 /**
- * Nodes name their version in this header, and nothing else does: so no other answer is taken for that of a node. Those in Go leave it out
- * where they do not know the path.
+ * Nodes send their version in this header, which distinguishes their responses from those sent by any other server. Go
+ * nodes omit it for unknown paths.
  */
 export const NODE_HEADER = 'x-repram-node';
 
-/** What can follow `Bearer` in a header (RFC 6750 section 2.1). */
+/** Syntax of a bearer token (RFC 6750 section 2.1). */
 export const BEARER_TOKEN: RegExp = /^[\w.~+/-]+=*$/;
 
 const DURATION = /^(\d+(?:\.\d+)?)(ms|s|m|h)?$/;
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 
 /**
- * Parses `500ms`, `1s`, `2m` or `1h` into milliseconds. A plain number counts seconds. `undefined` for anything else.
+ * Parses `500ms`, `1s`, `2m` or `1h` into milliseconds. A plain number means seconds. Returns `undefined` for invalid
+ * input.
  */
 export function parseDuration(text: string): number | undefined {
   const [, amount, unit = 's'] = DURATION.exec(text.trim()) ?? [];
@@ -19,8 +20,8 @@ export function parseDuration(text: string): number | undefined {
 }
 
 /**
- * The path of what a node answers, in a URL that was copied from there. It is no part of the URL of the node: below `/v1/data/`
- * every call would be about another key.
+ * Matches an API path at the end of a pasted URL. It must be stripped from the node URL: under a prefix such as
+ * `/v1/data/`, every call would address the wrong key.
  */
 const OWN_PATH = /\/v1\/(?:cluster|data|events|health|keys|metrics|status|topology|watch)(?:\/.*)?$/s;
 
@@ -28,19 +29,19 @@ const OWN_PATH = /\/v1\/(?:cluster|data|events|health|keys|metrics|status|topolo
 export interface NodeUrl {
   /** Scheme, host and port. */
   readonly origin: string;
-  /** The path before `/v1`, for a node behind a proxy. Empty, or begins with a slash. */
+  /** The path before `/v1` if the node is behind a proxy. Either empty or starts with a slash. */
   readonly prefix: string;
 }
 
 /**
- * Parses `http://host:port`, `https://…` or, without a scheme, `host`, `host:port` and `[ipv6]:port`. Without a
- * scheme, the port defaults to that of a node. The path of an answer of the node is left out. `undefined` for anything else.
+ * Parses `http://host:port`, `https://…`, `host`, `host:port` or `[ipv6]:port`. Without a scheme, the port defaults to
+ * 8080. A trailing API path is stripped. Returns `undefined` for invalid input.
  */
 export function parseNodeUrl(text: string): NodeUrl | undefined {
   const trimmed = text.trim();
   const hasScheme = /^[a-z][a-z\d+.-]*:\/\//i.test(trimmed);
   const [, name = '', path = ''] = /^([^/]*)(.*)$/s.exec(trimmed) ?? [];
-  // Where no port follows, an IPv6 address needs no brackets.
+  // An IPv6 address without a port may omit the brackets.
   const host = /^[^[]*:.*:/.test(name) ? `[${name}]` : name;
   const full = hasScheme ? trimmed : `http://${host}${path}`;
   if (!URL.canParse(full)) return undefined;
@@ -50,63 +51,66 @@ export function parseNodeUrl(text: string): NodeUrl | undefined {
   return { origin: url.origin, prefix: url.pathname.replace(OWN_PATH, '').replace(/\/+$/, '') };
 }
 
-/** What failures of the platform mean, by their codes. */
+/** Readable messages for network error codes. */
 export const FAILURES: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused; is a node running there?',
-  ECONNRESET: 'the connection was reset',
-  EHOSTUNREACH: 'the host cannot be reached',
-  ENETUNREACH: 'the network cannot be reached',
-  ENOTFOUND: 'there is no such host',
-  EAI_AGAIN: 'the name of the host cannot be looked up now',
-  EPIPE: 'the connection broke',
-  UND_ERR_CONNECT_TIMEOUT: 'no connection in time',
-  UND_ERR_BODY_TIMEOUT: 'nothing has come for too long',
-  UND_ERR_SOCKET: 'the connection broke before the answer was complete',
+  ECONNRESET: 'connection reset',
+  EHOSTUNREACH: 'host unreachable',
+  ENETUNREACH: 'network unreachable',
+  ENOTFOUND: 'no such host',
+  EAI_AGAIN: 'temporary DNS failure',
+  EPIPE: 'connection closed unexpectedly',
+  UND_ERR_CONNECT_TIMEOUT: 'connection timed out',
+  UND_ERR_BODY_TIMEOUT: 'timed out waiting for data',
+  UND_ERR_SOCKET: 'connection closed before the response was complete',
 };
 
-/** An answer that was not expected, in words: its own, unless it is a page. */
+/** Describes an unexpected response. Includes the start of the body unless it looks like HTML. */
 export function refusalText(who: string, status: number, body: Uint8Array): string {
   const words = new TextDecoder().decode(body.subarray(0, 600)).trim();
-  return `${who} answered ${status}${words === '' || words.startsWith('<') ? '' : `: ${words}`}`;
+  return `${who} returned ${status}${words === '' || words.startsWith('<') ? '' : `: ${words}`}`;
 }
 
-/** When to ask again, in milliseconds; `Infinity` where the answer does not say so. */
+/** Returns the delay before a retry in milliseconds, or `Infinity` if the response doesn't suggest one. */
 export function retryAfterMs(status: number, header: string | null | undefined): number {
-  // A date, the other form that HTTP allows, comes from proxies only.
+  // HTTP also allows a date here, but nodes never send one.
   if (/^\d+$/.test(header ?? '')) return 1000 * Number(header);
-  // Who asks too often may ask again soon; older nodes do not say when, and pages may not read it there.
+  // Rate limits pass quickly, so default to 1 s. Older nodes don't send `Retry-After` or expose it to browsers.
   return status === 429 ? 1000 : Number.POSITIVE_INFINITY;
 }
 
-/** Most nodes that a call is sent on to. The one that took a place may have given it on. */
+/** Maximum number of redirects to follow. A node's replacement may itself have been replaced. */
 export const MAX_MOVES = 3;
 
-/** Whether a call may be sent on from one place to the other: not from an encrypted connection to one that is not. */
+/** Whether a redirect is safe to follow. It must not downgrade from HTTPS to HTTP. */
 export function mayMove(from: string, to: string): boolean {
   return to.startsWith('https:') || !from.startsWith('https:');
 }
 
-/** Longest event, in characters: a snapshot of all members that a node lists. */
+/** Maximum event size in characters. Large enough for a snapshot of all members. */
 const MAX_EVENT_CHARS = 16 * 1024 * 1024;
 
-/** The data of an event of a stream, which nodes write on one line. `undefined` where it has none, as a heartbeat. */
+/**
+ * Returns an event's data, which nodes always write on one line. Returns `undefined` for heartbeats, which have no
+ * data.
+ */
 export function dataIn(event: string): string | undefined {
   return /^data: ?(.*)$/m.exec(event)?.[1];
 }
 
-/** Cuts a stream of server-sent events into these. What is unfinished at its end is dropped. */
+/** Splits a server-sent event stream into events. An incomplete event at the end is dropped. */
 export async function* eventsIn(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string, void, undefined> {
   const decoder = new TextDecoder();
   let text = '';
   for await (const chunk of chunks) {
     const added = decoder.decode(chunk, { stream: true });
     text += added;
-    // What grows is not searched again and again.
+    // Split only after a newline arrives, to avoid rescanning a large event for every chunk.
     if (added.includes('\n')) {
       const events = text.split('\n\n');
       text = events.pop() ?? '';
       yield* events;
     }
-    if (text.length > MAX_EVENT_CHARS) throw new Error(`an event is longer than ${MAX_EVENT_CHARS} characters`);
+    if (text.length > MAX_EVENT_CHARS) throw new Error(`received an event longer than ${MAX_EVENT_CHARS} characters`);
   }
 }

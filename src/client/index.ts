@@ -45,8 +45,8 @@ const DEFAULT_URL = 'http://localhost:8080';
 const DEFAULT_TIMEOUT = '30s';
 
 /**
- * Returns a client of one or several nodes of a cluster. Without nodes, `REPRAM_URL` names them, separated by commas, else it is
- * `http://localhost:8080`. Nothing is sent before the first call, and nothing has to be closed.
+ * Creates a client for one or more nodes of a cluster. `nodes` defaults to the comma-separated URLs in `REPRAM_URL`, or
+ * to `http://localhost:8080`. The client sends nothing until the first call and doesn't need to be closed.
  */
 export function connect(
   nodes: string | readonly string[] = ofEnvironment('REPRAM_URL') ?? DEFAULT_URL,
@@ -59,11 +59,11 @@ export function connect(
   return new Client(new Nodes(urls, milliseconds('timeout', timeout), shown, options.fetch, webSocketOf(options)));
 }
 
-/** That of the platform may not reach what a `fetch` of the caller's own does. */
+/** With a custom `fetch`, the built-in WebSocket is not used because it may be unable to reach the same nodes. */
 function webSocketOf({ fetch, WebSocket }: ConnectOptions): WebSocketClass | undefined {
   if (WebSocket !== undefined) return WebSocket || undefined;
   const platform = globalThis as { WebSocket?: WebSocketClass; navigator?: { userAgent?: string } };
-  // That of jsdom ends test runs, whose classes for events are others than its own.
+  // jsdom's WebSocket crashes test runners whose event classes differ from jsdom's.
   const isJsdom = platform.navigator?.userAgent?.includes('jsdom/');
   return fetch === undefined && !isJsdom ? platform.WebSocket : undefined;
 }
@@ -73,7 +73,7 @@ function ofEnvironment(name: string): string | undefined {
     const { process } = globalThis as { process?: { env?: Record<string, string | undefined> } };
     return process?.env?.[name]?.trim() || undefined;
   } catch {
-    // Deno without the permission to read the environment.
+    // Deno throws without permission to read the environment.
     return undefined;
   }
 }

@@ -11,11 +11,13 @@ export interface ListQuery {
   readonly prefix: string;
   readonly after?: string | undefined;
   readonly signal: AbortSignal | undefined;
-  /** Asks these nodes only. */
+  /** Restricts the query to these nodes. */
   readonly urls?: readonly string[];
 }
 
-/** Goes through the keys of a node, page by page: details where it knows them, else the plain key. */
+/**
+ * Lists keys page by page. Yields details if they were requested and the node supports them, and plain keys otherwise.
+ */
 export async function* listKeys(
   nodes: Nodes,
   { prefix, after, signal, urls }: ListQuery,
@@ -28,7 +30,7 @@ export async function* listKeys(
     const { keys, next_cursor: cursor } = pageOf(bytes);
     yield* keys;
     if (!cursor) return;
-    if (cursor === query.get('cursor')) throw new Refused('a node gave the same page of keys twice', 200);
+    if (cursor === query.get('cursor')) throw new Refused('the node returned the same page of keys twice', 200);
     query.set('cursor', cursor);
   }
 }
@@ -43,30 +45,32 @@ function pageOf(bytes: Uint8Array): Page {
     const page = JSON.parse(new TextDecoder().decode(bytes)) as Page;
     if (Array.isArray(page.keys)) return page;
   } catch {}
-  throw new Refused('what answers there is no REPRAM node: it gave no list of keys', 200);
+  throw new Refused('the server is not a REPRAM node: it did not return a list of keys', 200);
 }
 
-/** What a list or an event tells of a value. */
 export function infoOf({ key, size, original_ttl: ttl, remaining_ttl: expiresIn, etag: version }: Details): KeyInfo {
   return { key, size, ttl, expiresIn, version };
 }
 
-/** The same of an item in a list; older nodes are asked for each. `undefined` where the value has expired meanwhile. */
+/**
+ * Returns the metadata for a listed key. Older nodes list only names, so each key costs a HEAD request. Returns
+ * `undefined` if the value has expired since it was listed.
+ */
 export async function askInfo(nodes: Nodes, item: string | Details, query: ListQuery): Promise<KeyInfo | undefined> {
   if (typeof item !== 'string') return infoOf(item);
-  // It was written by other means. Nobody can ask for it, but it is there.
+  // Another kind of client wrote this key. `fetch` can't request it, but it still belongs in the list.
   if (!isSendable(item)) return { key: item, size: 0, ttl: 0, expiresIn: 0, version: '' };
   return headInfo(item, await nodes.ask({ method: 'HEAD', path: dataPath(item), signal: query.signal }, query.urls));
 }
 
-/** What the answer to a HEAD tells of a value; `undefined` where there is none. */
+/** Extracts the metadata from a HEAD response. Returns `undefined` if the key doesn't exist. */
 export function headInfo(key: string, { status, facts }: ClientAnswer): KeyInfo | undefined {
   if (status === 404) return undefined;
   const { size, ttl = 0, expiresIn, version } = facts;
   return { key, size, ttl, expiresIn, version };
 }
 
-/** A listing that asks for nothing until it is looped over or awaited. As a promise, it asks once. */
+/** Creates a lazy listing that sends no request until it is iterated or awaited. The awaited result is cached. */
 export function listing<T>(begin: () => AsyncGenerator<T, void, undefined>): Listing<T> {
   const collect = async () => {
     const found: T[] = [];
@@ -81,7 +85,7 @@ export function listing<T>(begin: () => AsyncGenerator<T, void, undefined>): Lis
   return {
     [Symbol.asyncIterator]: begin,
     [Symbol.toStringTag]: 'Listing',
-    // biome-ignore lint/suspicious/noThenProperty: `await` gives all.
+    // biome-ignore lint/suspicious/noThenProperty: awaiting a listing returns all of its items.
     then: (onDone, onError) => once().then(onDone, onError),
     catch: (onError) => once().catch(onError),
     finally: (onEnd) => once().finally(onEnd),

@@ -4,14 +4,14 @@ import type { Nodes } from './nodes.js';
 import { later, onAbort, pause } from './time.js';
 import type { Entry, Presence, Written } from './types.js';
 
-/** Renewals within a lifetime, and attempts within the time between two: several may fail. */
+/** Renewals per TTL, and attempts per renewal interval. Several can fail before the value expires. */
 export const RENEWALS = 3;
 export const ATTEMPTS = 4;
 
 /**
- * Writes a value, and writes it again until `signal` aborts or the presence is stopped.
+ * Writes a value and keeps renewing it until `signal` aborts or `stop()` is called.
  *
- * @param write gives up when its signal aborts, or after `timeoutMs`
+ * @param write must abort when its signal does, or after `timeoutMs`
  */
 export async function keep(
   write: (signal: AbortSignal, timeoutMs?: number) => Promise<Written>,
@@ -47,28 +47,28 @@ export async function keep(
   return { stop, [Symbol.dispose]: stop };
 }
 
-/** How long a node is asked to wait, in seconds. Proxies end connections that are silent for longer. */
+/** Long-poll duration in seconds. Proxies may close connections that stay idle for longer. */
 const WAIT_S = 20;
 
-/** Shortest time from one question to the next, in milliseconds. Older nodes answer at once. */
+/** Minimum interval between polls, in milliseconds. Needed because older nodes respond immediately. */
 const ROUND_MS = 1000;
 
 export interface Wait {
   readonly key: string;
   readonly path: string;
-  /** The version that is known. */
+  /** The version the caller already has. */
   readonly after: string | undefined;
   readonly forMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
-/** Asks until there is a value, and another one than is known; `undefined` when the time is over. */
+/** Polls until the key has a version other than `after`. Returns `undefined` on timeout. */
 export async function waitFor(nodes: Nodes, { key, path, after, forMs, signal }: Wait): Promise<Entry | undefined> {
   const endMs = performance.now() + forMs;
-  // Older nodes have no tags, and keep pages of other origins from sending this header.
+  // Older nodes have no ETags, and their CORS policy doesn't allow this header.
   const headers: Record<string, string> = after?.endsWith('"') ? { 'if-none-match': after } : {};
   const isNews = ({ status, facts }: ClientAnswer) => status === 200 && facts.version !== after;
-  // Without waiting, to find out at once where nobody answers. From then on, a drop is no reason to give up.
+  // The first request doesn't wait, so the call fails fast if no node is reachable. Later failures are retried.
   let answer: ClientAnswer | Error = await nodes.ask({
     method: 'GET',
     path,
@@ -80,7 +80,7 @@ export async function waitFor(nodes: Nodes, { key, path, after, forMs, signal }:
     if (!(answer instanceof Error) && isNews(answer)) return new ReadEntry(key, answer);
     const startMs = performance.now();
     if (startMs >= endMs) break;
-    // Whoever names a value that was deleted is told so at once, each time.
+    // Drop the ETag once the value is deleted, or the node would return 404 immediately instead of waiting.
     const told: Record<string, string> = !(answer instanceof Error) && answer.status === 404 ? {} : headers;
     const seconds = Math.min(WAIT_S, Math.ceil((endMs - startMs) / 1000));
     const value = { key, known: told['if-none-match'], waitS: seconds };

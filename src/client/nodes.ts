@@ -21,21 +21,21 @@ import { answerOf, Sessions } from './sessions.js';
 import { pause, TimeUp, within } from './time.js';
 import type { WebSocketClass } from './types.js';
 
-/** Every node answers there at once, also one that asks for a token. */
+/** Every node responds to this path immediately and without a token. */
 const HEALTH_PATH = '/v1/health';
 
 export interface Call {
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'DELETE';
-  /** With the query. */
+  /** Includes the query string. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Body;
-  /** For a call that reads or writes a value: the same in other words, for a session. */
+  /** The same call in the form that a session needs. Set only for calls that read or write a value. */
   readonly value?: ValueCall;
   readonly signal?: AbortSignal | undefined;
-  /** Replaces the time limit of the client, in milliseconds. */
+  /** Overrides the client's timeout. */
   readonly timeoutMs?: number | undefined;
-  /** How long the node may wait before it answers, in milliseconds. This does not count for the time limit. */
+  /** How long the node may hold a long poll. This time doesn't count toward the timeout. */
   readonly waitsMs?: number;
 }
 
@@ -44,53 +44,57 @@ interface ValueCall {
   /** In seconds. */
   readonly ttl?: number | undefined;
   readonly isQuorum?: boolean;
-  /** The version that the caller has. */
+  /** The version the caller already has. */
   readonly known?: string | undefined;
-  /** How long to wait for another one, in seconds. */
+  /** How long to wait for a new version, in seconds. */
   readonly waitS?: number;
   /**
-   * Of a conditional write or a deletion, in the form that sessions take. Such a call must not happen twice: another node is asked only where
-   * it has surely not happened.
+   * The condition of a conditional write or a delete, in session format. These calls must not be applied twice, so they
+   * fail over to another node only if the first attempt certainly had no effect.
    */
   readonly condition?: string;
 }
 
-/** How long a node may hold back changes before it says that there are none, in seconds. Proxies end what is silent for longer. */
+/** Long-poll duration for changes, in seconds. Proxies may close connections that stay idle for longer. */
 const WATCH_S = 20;
 
 const NONE = Promise.resolve(undefined);
 
-/** Frameworks and caches on the way keep answers of older nodes unless they are told not to. */
+/** Without this, frameworks and HTTP caches would cache responses from older nodes. */
 const UNCACHED = { cache: 'no-store' } as const;
 
-/** Statuses that are no error: the caller tells them apart. */
+/** Statuses that are returned to the caller instead of being treated as errors. */
 const EXPECTED = { GET: [200, 304, 404], HEAD: [200, 304, 404], PUT: [201, 202], DELETE: [200, 404, 412] } as const;
 const EXPECTED_OF_CHANGE: readonly number[] = [200, 201, 412];
 
 /**
- * A node that answers nothing at all for so long hangs, in milliseconds: where others can be asked, and where it is the last one, which
- * may be busy.
+ * A node counts as hung if it responds to nothing for this many milliseconds. The last node left to try gets longer,
+ * since it may just be busy.
  */
 const HANGS_MS = 1000;
 const LAST_HANGS_MS = 10_000;
 
 /**
- * What must not happen twice is asked of a node that has answered within this time, in milliseconds. Any other is asked first whether it is
- * well: of a call that it does not answer, nobody knows what became.
+ * Before a call that must not be applied twice, the node gets a health check unless it has responded within this many
+ * milliseconds. Sending the call to a dead node would leave its outcome unknown.
  */
 const SURE_MS = 5000;
 
-/** The same for the beginning of a stream, which may take a new connection first. */
+/** Timeout for opening a stream if there are other nodes to try. It allows time to set up a new connection. */
 const OPENING_MS = 2000;
 
-/** The nodes of a cluster. A call goes to the one that answered last, and to the next where that fails. */
+/**
+ * Sends the client's calls to the nodes of a cluster. Each call goes to the node that last responded and fails over to
+ * the others. It uses a WebSocket session if `Sessions` has one open, and HTTP otherwise. `Pulse` detects hung nodes so
+ * that failover doesn't have to wait for the timeout.
+ */
 export class Nodes {
   readonly timeoutMs: number;
   readonly #token: string | undefined;
   readonly #fetch: typeof fetch;
   readonly #sessions: Sessions | undefined;
   readonly #pulse: Pulse;
-  /** Beginnings of URLs, the one that answered last first. */
+  /** Base URLs, starting with the node that last responded. */
   #urls: readonly string[];
 
   constructor(
@@ -100,8 +104,9 @@ export class Nodes {
     send: typeof fetch | undefined = globalThis.fetch,
     Socket?: WebSocketClass | undefined,
   ) {
-    if (nodes.length === 0) throw new BadUsage("connect takes at least one node, such as 'http://localhost:8080'");
-    if (send === undefined) throw new BadUsage('this platform has no fetch: connect takes one as an option');
+    if (nodes.length === 0) throw new BadUsage("connect needs at least one node URL, such as 'http://localhost:8080'");
+    if (send === undefined)
+      throw new BadUsage("fetch is not available on this platform; pass it to connect as the 'fetch' option");
     this.#urls = [...new Set(nodes.map(baseUrl))];
     this.timeoutMs = timeoutMs;
     this.#token = token;
@@ -114,25 +119,29 @@ export class Nodes {
     return this.#urls;
   }
 
-  /** Time limit for an answer that nodes begin at once, in milliseconds. */
+  /** Timeout for a stream's response headers, which nodes send immediately. */
   get openingMs(): number {
     return Math.min(this.timeoutMs, this.#urls.length > 1 ? OPENING_MS : LAST_HANGS_MS);
   }
 
-  /** Asks the node at `url` for changes, by a session: see `OPERATIONS.WATCH`. `undefined` where there is none. */
+  /**
+   * Long-polls a node for changes over a session (see `OPERATIONS.WATCH`). Returns `undefined` if no session is
+   * available.
+   */
   askChanges(url: string, body: string, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
     return this.#sessions?.hold(url, { operation: OPERATIONS.WATCH, key: '', body, ttl: WATCH_S }, signal) ?? NONE;
   }
 
-  /** One request to the node at `url`. */
+  /** Sends a single request to one node, without failover. */
   fetch(url: string, path: string, init: RequestInit): Promise<Response> {
     return fetchWithToken(this.#fetch, this.#token, url, path, { ...init, ...UNCACHED });
   }
 
   /**
-   * Asks one of `urls` after the other. A node that says when to come back is asked again then, if there is time.
-   * A repeated PUT writes the same value again, which harms nobody. Where it has a condition, or deletes, the call rejects with
-   * `OutcomeUnknown` instead.
+   * Tries each of `urls` in turn. A node that sends `Retry-After` is retried after that delay if the timeout allows.
+   *
+   * Repeating a plain PUT is harmless, since it writes the same value again. A conditional write or a delete that may
+   * have been applied rejects with `OutcomeUnknown` instead.
    */
   async ask(call: Call, urls: readonly string[] = this.#urls): Promise<ClientAnswer> {
     const { signal, timeoutMs = this.timeoutMs, waitsMs = 0 } = call;
@@ -143,14 +152,15 @@ export class Nodes {
       const { url, atMs } = next;
       await pause(atMs - performance.now(), signal);
       const askedMs = performance.now();
-      // Where this process is busy itself, a pause takes longer.
+      // The pause can overrun the deadline if this process is busy.
       if (askedMs >= endMs && faults.size > 0) break;
-      // A node that is slow leaves the others their share of the time.
+      // Split the remaining time so that one slow node can't use all of it.
       const shareMs = (endMs - askedMs) / (queue.length + 1);
       const hangsMs = (queue.length > 0 ? HANGS_MS : LAST_HANGS_MS) + waitsMs;
       const ask = call.value?.condition === undefined ? this.#askOne : this.#askOnce;
       const outcome = await ask.call(this, url, call, shareMs + waitsMs, hangsMs);
-      // No more than it did wait: one that refuses at once, again and again, would be asked for ever.
+      // Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing immediately would be
+      // retried forever.
       endMs += Math.min(waitsMs, performance.now() - askedMs);
       if (!(outcome instanceof Error)) return outcome;
       if (!isPassing(outcome)) throw outcome;
@@ -161,7 +171,7 @@ export class Nodes {
     throw failure([...faults.values()], timeoutMs);
   }
 
-  /** Throws only where the caller gave up. */
+  /** Returns errors instead of throwing them. Throws only if the caller aborted. */
   async #askOne(url: string, call: Call, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
     const startMs = performance.now();
     const request = () => this.#askByHttp(url, call, startMs, ms, hangsMs);
@@ -175,7 +185,10 @@ export class Nodes {
     }
   }
 
-  /** The same for what must not happen twice. Throws `OutcomeUnknown` where it may have happened. */
+  /**
+   * Like `#askOne`, for calls that must not be applied twice. Throws `OutcomeUnknown` if the call may have been
+   * applied.
+   */
   async #askOnce(url: string, call: Call, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
     const startMs = performance.now();
     if (!this.#pulse.hasHeard(url, performance.now() - SURE_MS)) {
@@ -195,11 +208,11 @@ export class Nodes {
       if (!mayHaveHappened(error)) return fault as Error;
     }
     const what = call.method === 'PUT' ? 'written' : 'deleted';
-    const message = `it is not known whether '${call.value?.key}' was ${what}: ${(fault as Error).message}`;
+    const message = `'${call.value?.key}' may or may not have been ${what}: ${(fault as Error).message}`;
     throw new OutcomeUnknown(message, { cause: fault });
   }
 
-  /** Has the next calls go to the node, if it has given this answer. */
+  /** Moves the node to the front of the list if it responded successfully. */
   #preferred(url: string, answer: ClientAnswer | Error): ClientAnswer | Error {
     if (!(answer instanceof Error) && url !== this.#urls[0]) {
       this.#urls = [url, ...this.#urls.filter((other) => other !== url)];
@@ -207,13 +220,15 @@ export class Nodes {
     return answer;
   }
 
-  /** A connection of before may have ended with a node that was restarted since. That shows at the next request, and only there. */
+  /**
+   * Retries once, because a keep-alive connection goes stale when its node restarts and we only find out by using it.
+   */
   #again<T>(url: string, error: unknown, request: () => Promise<T>): Promise<T> {
     if (error instanceof TimeUp || !this.#pulse.hasHeard(url)) throw error;
     return request();
   }
 
-  /** `undefined` where the call is to be made by a request, also where a session broke without an answer. */
+  /** Returns `undefined` if the call should use HTTP instead, including when the session closed before the response. */
   async #askSession(url: string, call: Call, ms: number): Promise<ClientAnswer | Error | undefined> {
     const answer = await this.#sessions?.ask(url, call, ms);
     if (answer === undefined) return undefined;
@@ -223,7 +238,7 @@ export class Nodes {
       : refusalOf(url, answer.status, answer.body, 1000 * answer.ttl || Number.POSITIVE_INFINITY);
   }
 
-  /** @param startMs from when on `ms` counts: what asked before has taken some of it */
+  /** @param startMs when the timeout `ms` started; earlier attempts may have used part of it */
   async #askByHttp(
     url: string,
     call: Call,
@@ -245,16 +260,17 @@ export class Nodes {
     const { method, path, headers = {}, body, signal } = call;
     const ask = async (limited: AbortSignal, giveUp: (reason: Error) => void): Promise<ClientAnswer | Error> => {
       const endWatch = this.#pulse.watch(url, hangsMs, () =>
-        giveUp(new TimeUp(`it hangs, and has answered nothing for ${hangsMs / 1000} s`)),
+        giveUp(new TimeUp(`the node has been unresponsive for ${hangsMs / 1000} s`)),
       );
       try {
-        // `fetch` can send a blob again after a redirect, and bytes only once. It takes no `Blob` of jsdom, but its own.
+        // `fetch` can resend a blob after a redirect, but not raw bytes. It rejects jsdom's `Blob`, so `Response`
+        // creates the blob.
         const content = body === undefined || typeof body === 'string' ? body : await new Response(body).blob();
         const response = await this.fetch(url, path, { method, headers, body: content ?? null, signal: limited });
         const bytes = new Uint8Array(await response.arrayBuffer());
         this.#pulse.heard(url);
         const facts = factsIn(response.headers);
-        // A 404 with words is about the path, and not about a value, but for a deletion.
+        // A 404 with a body means an unknown path rather than a missing key, except for DELETE.
         const isAnswer =
           isFromNode(response) &&
           isExpected(call, response.status) &&
@@ -268,19 +284,19 @@ export class Nodes {
   }
 }
 
-/** Whom to ask next, by `performance.now()`. */
+/** The nodes to try next, each with its earliest start on the `performance.now()` clock. */
 type Queue = { readonly url: string; readonly atMs: number }[];
 
-/** Has a node that failed asked once more, where it may do better then. */
+/** Requeues a failed node if a later attempt may succeed. */
 function askAgain(queue: Queue, url: string, fault: Error, isFirst: boolean): void {
   const nowMs = performance.now();
   if (fault instanceof Busy) queue.push({ url, atMs: nowMs + fault.retryAfterMs });
-  // It may have stood still for a moment only, and the others may all be gone.
+  // Retry once after a timeout: the node may have stalled only briefly, and all the others may be down.
   if (fault.cause instanceof TimeUp && queue.length > 0 && isFirst) queue.push({ url, atMs: nowMs });
   queue.sort((a, b) => a.atMs - b.atMs);
 }
 
-/** That a node was busy says more than that it has not answered again. */
+/** Picks the more useful error. A node's `Busy` response explains more than a later timeout. */
 function moreTelling(former: Error | undefined, latter: Error): Error {
   return former instanceof Busy && latter.cause instanceof TimeUp ? former : latter;
 }
@@ -290,23 +306,22 @@ function isExpected({ method, value }: Call, status: number): boolean {
   return (isChange ? EXPECTED_OF_CHANGE : (EXPECTED[method] as readonly number[])).includes(status);
 }
 
-/** The words of a node say more than those of a connection that failed. */
+/** Picks the error to throw, preferring a node's response to a connection error. */
 function failure(faults: readonly Error[], timeoutMs: number): Error {
   const said = faults.find((fault) => !(fault instanceof NotReachable));
   if (said instanceof Busy) return stillBusy(said, timeoutMs);
   return said ?? new NotReachable(faults.map(({ message }) => message).join('; '));
 }
 
-/** The beginning of the URLs of a node. */
 function baseUrl(node: unknown): string {
   const url = typeof node === 'string' ? parseNodeUrl(node) : undefined;
   if (url !== undefined) return url.origin + url.prefix;
-  throw new BadUsage(`a node is a URL such as 'http://localhost:8080', not '${node}'`);
+  throw new BadUsage(`invalid node URL '${node}': expected a URL such as 'http://localhost:8080'`);
 }
 
 /**
- * Calls a node, and shows it the token. A node whose place another one has taken sends the call on to that one, and `fetch` takes
- * the token away on the way to another origin. So it is shown there anew.
+ * Sends a request with the token. A node that has been replaced redirects to its replacement, but `fetch` drops the
+ * token on cross-origin redirects. In that case the request is sent to the new URL again, with the token.
  */
 async function fetchWithToken(
   send: typeof fetch,
@@ -328,8 +343,8 @@ async function fetchWithToken(
 }
 
 /**
- * Whether a node has sent the call on, to the same path of another node.
- * Who sends it on has seen the token already, so that it learns nothing by naming another place.
+ * Whether the request was redirected to the same path on another node. Sending the token there leaks nothing, because
+ * the server that chose the target has already seen the token.
  */
 function isMove(from: string, path: string, { redirected, url }: Response): boolean {
   return redirected && url === new URL(path, url).href && mayMove(from, url);

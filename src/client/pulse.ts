@@ -1,17 +1,18 @@
 import { within } from './time.js';
 
 /**
- * Finds out that a node hangs: it takes connections, and answers none. A node may take long for a call, such as a write that waits
- * for its quorum, but says at once whether it is well.
+ * Detects hung nodes, which accept connections but never respond. A slow call alone proves nothing, since a write may
+ * be waiting for its quorum. So when a node goes quiet, `Pulse` sends it a health check, which a working node answers
+ * immediately.
  */
 export class Pulse {
   readonly #ask: (url: string, signal: AbortSignal) => Promise<unknown>;
-  /** When each node answered last. Bounded by the nodes of a client, like the next one. */
+  /** When each node last responded. This map and `#asked` have at most one entry per configured node. */
   readonly #heardMs = new Map<string, number>();
-  /** Nodes that are being asked, so that many calls ask once. */
+  /** Nodes with a health check in flight, so that concurrent calls share one check. */
   readonly #asked = new Set<string>();
 
-  /** @param ask asks a node whether it is well, and rejects where there is no answer */
+  /** @param ask sends a health check, and rejects if there is no response */
   constructor(ask: (url: string, signal: AbortSignal) => Promise<unknown>) {
     this.#ask = ask;
   }
@@ -24,7 +25,7 @@ export class Pulse {
     return (this.#heardMs.get(url) ?? Number.NEGATIVE_INFINITY) >= sinceMs;
   }
 
-  /** Calls `onHung` once the node has answered nothing for `ms`. Returns how to end that. */
+  /** Calls `onHung` if the node responds to nothing for `ms`. Returns a function that stops watching. */
   watch(url: string, ms: number, onHung: () => void): () => void {
     let sinceMs = performance.now();
     let isAsked = false;

@@ -1,20 +1,21 @@
 /**
- * The language of sessions: a WebSocket at `SESSION_PATH` whose messages are binary. A message of a client holds calls, one of a
- * node answers, one after the other. Numbers are little-endian. An answer has the id of its call, and comes once it is ready.
+ * The session protocol uses binary messages on a WebSocket at `SESSION_PATH`. A client message is a sequence of calls,
+ * and a node message is a sequence of answers. Numbers are little-endian. Each answer carries the id of its call and is
+ * sent as soon as it is ready.
  */
 export const SESSION_PATH = '/v1/session';
 
-/** Where the fields of a call begin. After the head come the key, and the body. */
+/** Byte offsets of the fields in a call's header. The key and the body follow the header. */
 export const CALL = {
   /** u32, chosen by the client. */
   id: 0,
   /** u8, one of `OPERATIONS`. */
   operation: 4,
-  /** u8, 1 for a read of a quorum, else 0. */
+  /** u8, 1 for a quorum read, otherwise 0. */
   quorum: 5,
   /** u16 */
   keyBytes: 6,
-  /** u32, the lifetime that a PUT or CHANGE asks for, in seconds; 0 = that of the node. Else how long the answer may be held back. */
+  /** u32, in seconds. For PUT and CHANGE, the TTL (0 = the node's default). For WAIT and WATCH, the maximum wait. */
   ttl: 8,
   /** u32 */
   bodyBytes: 12,
@@ -22,27 +23,29 @@ export const CALL = {
 } as const;
 
 /**
- * The body is the token, the ETag that a reader knows, if any, or the value. A token has no answer, and counts for later calls.
+ * The body of `TOKEN` is the token. It gets no answer and applies to all later calls. The body of a read is the ETag
+ * that the client already has, if any. The body of `PUT` is the value.
  *
- * `WAIT` and `WATCH` hold their answer back for at most `ttl` seconds. `WAIT` is a `GET` of what is not there yet, or is another value than the
- * one that is known. `WATCH` answers with changes, as events of `/v1/watch`. Its body is the id of the last one, or nothing, a line feed,
- * and the prefix.
+ * `WAIT` and `WATCH` are long polls that wait for at most `ttl` seconds. `WAIT` is a `GET` that waits until the key
+ * exists and has a different ETag. `WATCH` returns changes in the event format of `/v1/watch`. Its body is the last
+ * event id (or nothing), a line feed, and the prefix.
  *
- * `CHANGE` is a PUT under a condition. Its body is the condition, a line feed, and the value; that of `DELETE` is the condition, or
- * nothing. A condition is `IF_ABSENT`, or what `If-Match` would hold. The body of the answer is the fencing number in digits; nothing for
- * a deletion. A 412 describes what is there, with the size 0. Nodes of former versions answer 400 to both.
+ * `CHANGE` is a conditional PUT. Its body is the condition, a line feed, and the value. The body of `DELETE` is an
+ * optional condition. A condition is `IF_ABSENT` or an `If-Match` value. The answer's body is the fencing number in
+ * decimal for `CHANGE`, and empty for `DELETE`. A 412 answer describes the current value, with size 0. Earlier releases
+ * return 400 for both operations.
  */
 export const OPERATIONS = { TOKEN: 0, GET: 1, HEAD: 2, PUT: 3, WAIT: 4, WATCH: 5, CHANGE: 6, DELETE: 7 } as const;
 
-/** The condition that there is no value. */
+/** The condition that the key must not exist. */
 export const IF_ABSENT = '-';
 
-/** Most time that an answer is held back, in seconds. */
+/** Maximum duration of a long poll, in seconds. */
 export const MAX_HELD_S = 60;
 
 /**
- * Where the fields of an answer begin. After the head come the ETag, and the value or the words of a refusal. The statuses are those
- * of HTTP, but for `BY_HTTP`. What describes a value is 0 where none was read or written.
+ * Byte offsets of the fields in an answer's header. The ETag follows the header, then the value or the error text.
+ * Statuses have their HTTP meaning, except `BY_HTTP`. The metadata fields are 0 if no value was read or written.
  */
 export const ANSWER = {
   /** u32 */
@@ -53,25 +56,28 @@ export const ANSWER = {
   tagBytes: 6,
   /** u32 */
   bodyBytes: 8,
-  /** u32, the lifetime of the value, in seconds; of a refusal when to ask again, in seconds, or 0. */
+  /** u32, the value's TTL in seconds. In an error, the retry delay in seconds, or 0. */
   ttl: 12,
-  /** u32, what is left of the lifetime, in seconds. */
+  /** u32, the remaining TTL in seconds. */
   remaining: 16,
   /** u32, the size of the value, in bytes. */
   size: 20,
-  /** f64, when the value was written, in ms since 1970. */
+  /** f64, when the value was written, as Unix time in milliseconds. */
   created: 24,
   headBytes: 32,
 } as const;
 
-/** The call is to be made over HTTP: the value is too long for a session, or another node has taken the place of this one. */
+/**
+ * Tells the client to use HTTP for this call, because the value is too large for a session or this node has been
+ * replaced.
+ */
 export const BY_HTTP = 307;
 
-/** Longest body of a call or an answer, in bytes. A longer one would hold up others. */
+/** Maximum body size of a call or an answer. A larger body would delay the other calls on the session. */
 export const MAX_BODY_BYTES: number = 64 * 1024;
 
-/** A message is sent as soon as its calls reach this size, in bytes. The last of them may exceed it. */
+/** A batch is sent as soon as it reaches this size. Its last call may take it over the limit. */
 export const MAX_BATCH_BYTES: number = 64 * 1024;
 
-/** Longest message that a node reads, in bytes: a full batch, and its last call with the longest key. */
+/** Maximum message size that a node accepts: a full batch plus one call with the largest key and body. */
 export const MAX_MESSAGE_BYTES: number = MAX_BATCH_BYTES + CALL.headBytes + 1024 + MAX_BODY_BYTES;

@@ -1,20 +1,19 @@
 import type { Body } from './arguments.js';
 import { ANSWER, CALL } from './session-format.js';
 
-/** A call as a session takes it. */
 export interface SessionCall {
   /** One of `OPERATIONS`. */
   readonly operation: number;
   readonly key: string;
   readonly isQuorum?: boolean;
-  /** In seconds; 0 = that of the node. */
+  /** In seconds. 0 uses the node's default. */
   readonly ttl?: number;
   readonly body?: Body;
 }
 
 const FIRST_BYTES = 4096;
 
-/** Encodes calls one by one into one message. */
+/** Encodes a series of calls into one message. */
 export class CallBatch {
   readonly #encoder = new TextEncoder();
   #bytes = new Uint8Array(FIRST_BYTES);
@@ -26,7 +25,7 @@ export class CallBatch {
   }
 
   add(id: number, { operation, key, isQuorum = false, ttl = 0, body = '' }: SessionCall): void {
-    // A UTF-16 unit takes at most three bytes of UTF-8.
+    // A UTF-16 code unit needs at most three bytes in UTF-8.
     this.#makeRoom(CALL.headBytes + 3 * key.length + (typeof body === 'string' ? 3 : 1) * body.length);
     const at = this.#size;
     const keyAt = at + CALL.headBytes;
@@ -42,10 +41,10 @@ export class CallBatch {
     this.#size = end;
   }
 
-  /** Returns the message, in memory of its own, and empties the batch. */
+  /** Returns the message and empties the batch. The returned buffer is never reused. */
   take(): Uint8Array<ArrayBuffer> {
     const message = this.#bytes.subarray(0, this.#size);
-    // The next one is likely to be about as long.
+    // The next message is likely to be a similar size.
     this.#use(new Uint8Array(Math.max(FIRST_BYTES, this.#size)));
     this.#size = 0;
     return message;
@@ -70,23 +69,23 @@ export class CallBatch {
   }
 }
 
-/** An answer, with what it tells of a value: 0 and empty where there is none. */
+/** A decoded answer. The metadata fields are 0 or empty if there is no value. */
 export interface SessionAnswer {
   readonly status: number;
-  /** In seconds; of a refusal when to ask again. */
+  /** The TTL in seconds. In an error, the retry delay. */
   readonly ttl: number;
   readonly remaining: number;
   readonly size: number;
   readonly createdMs: number;
   readonly tag: string;
-  /** In memory of its own. */
+  /** A copy that shares no memory with the message. */
   readonly body: Uint8Array<ArrayBuffer>;
 }
 
-/** Made late: some test runners bring one only after this module was loaded. */
+/** Created lazily because some test runners define `TextDecoder` only after this module has loaded. */
 let decoder: InstanceType<typeof TextDecoder> | undefined;
 
-/** Passes on the answers of a message. Returns false if it is malformed. */
+/** Calls `take` for each answer in a message. Returns false if the message is malformed. */
 export function readAnswers(message: ArrayBuffer, take: (id: number, answer: SessionAnswer) => void): boolean {
   const view = new DataView(message);
   decoder ??= new TextDecoder();

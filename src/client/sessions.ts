@@ -6,63 +6,66 @@ import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from './
 import { noAnswerWithin, onAbort, pause } from './time.js';
 import type { WebSocketClass, WebSocketLike } from './types.js';
 
-/** Time between two looks at the calls under way, in milliseconds. */
+/** Interval between timeout checks. */
 const LOOK_MS = 100;
 
-/** A session without a call for this long is closed, in milliseconds: until then, it keeps a program of Node.js from ending. */
+/** An idle session is closed after this time. Keep it short, because an open session prevents Node.js from exiting. */
 const IDLE_MS = 300;
 
-/** Time limit for opening a session, in milliseconds. Calls do not wait for it. */
+/** Timeout for opening a session. Ordinary calls use HTTP in the meantime. */
 const OPENING_MS = 5000;
 
 interface Asked {
   readonly sinceMs: number;
   readonly endMs: number;
-  /** `undefined`: the session has ended without an answer. */
+  /** Receives `undefined` if the session closes before the answer arrives. */
   readonly resolve: (answer: SessionAnswer | undefined) => void;
   readonly reject: (reason: unknown) => void;
   readonly forget: () => void;
-  /** Whether the node is to hold its answer back. */
+  /** Whether the call is a long poll. */
   readonly isHeld: boolean;
 }
 
 interface SessionOwner {
-  /** Whether calls are under way that began without the session. The next ones may wait for them. */
+  /** Whether HTTP calls are in flight. If so, the session stays open, since more calls may follow when they finish. */
   isCalling(): boolean;
-  /** Calls `onHung` where the node turns out to hang. Returns how to end that. */
+  /** Calls `onHung` if the node hangs. Returns a function that stops watching. */
   watch(onHung: () => void): () => void;
-  /** Called once, or never. */
+  /** Called at most once. */
   opened(): void;
   /** Called once. */
   ended(end: SessionEnd): void;
 }
 
 /**
- * - `unused`: it was closed since nobody needed it.
- * - `lost`: the node, or the way to it, has ended it.
+ * - `unused`: we closed the session because it was idle.
+ * - `lost`: the node or the network closed it.
  * - `refused`: it never opened.
- * - `silent`: a call was not answered in time, and nothing else came meanwhile. Something on the way may swallow it all.
+ * - `silent`: a call timed out and nothing else arrived in that time. A proxy may be dropping all messages.
  */
 type SessionEnd = 'unused' | 'lost' | 'refused' | 'silent';
 
-/** Many calls to one node over one WebSocket. All that are made in one turn of the event loop travel as one message. */
+/**
+ * Multiplexes calls to one node over a WebSocket. Calls made in the same turn of the event loop are sent as one
+ * message.
+ */
 class Session {
   readonly #socket: WebSocketLike;
   readonly #owner: SessionOwner;
-  /** Calls without an answer, the oldest first. Bounded by the callers, who wait for them. */
+  /** Pending calls, oldest first. Needs no limit, since each entry has a caller waiting for it. */
   readonly #asked = new Map<number, Asked>();
   readonly #batch = new CallBatch();
   readonly #looking: ReturnType<typeof setInterval>;
   #isOpen = false;
   #isOver = false;
   #isFlushComing = false;
-  /** While calls are under way. */
+  /** Stops hang detection. Set only while calls are pending. */
   #endWatch: (() => void) | undefined;
   #nextId = 0;
   #usedMs: number = performance.now();
   #heardMs = 0;
 
-  /** Begins to open a session with the node at `url`. */
+  /** Starts connecting to the node at `url`. */
   constructor(Socket: WebSocketClass, url: string, token: string | undefined, owner: SessionOwner) {
     this.#socket = new Socket(url.replace(/^http/, 'ws') + SESSION_PATH);
     this.#socket.binaryType = 'arraybuffer';
@@ -84,8 +87,8 @@ class Session {
   }
 
   /**
-   * Resolves with the answer, or with `undefined` if the session has ended without one. Rejects with `TimeUp` after `ms`, and with
-   * the reason of `signal` when it aborts.
+   * Resolves with the answer, or with `undefined` if the session closes first. Rejects with `TimeUp` after `ms`, or
+   * with the abort reason if `signal` aborts.
    */
   ask(call: SessionCall, ms: number, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
     return new Promise((resolve, reject) => {
@@ -123,7 +126,7 @@ class Session {
     if (!isArrayBuffer(data) || !readAnswers(data, take)) this.#end();
   }
 
-  /** The call of this id, which is over. `undefined` for one that was given up. */
+  /** Removes and returns a pending call. Returns `undefined` if the call has already been aborted or timed out. */
   #settle(id: number): Asked | undefined {
     const asked = this.#asked.get(id);
     if (asked === undefined) return undefined;
@@ -169,37 +172,41 @@ class Session {
   }
 }
 
-/** Calls `task` after all that is ready to run now, so that what it makes travels together. */
+/** Runs `task` at the end of this turn of the event loop, so that all calls made during the turn share a batch. */
 const atEndOfTurn: (task: () => void) => void =
   (globalThis as { setImmediate?: (task: () => void) => void }).setImmediate ?? ((task) => setTimeout(task, 0));
 
-/** A session is opened with the last of so many calls within a second: it costs about as much as two requests. */
+/** A session is opened after this many calls within a second. Opening one costs about as much as two HTTP requests. */
 const BUSY_CALLS = 10;
 const BUSY_MS = 1000;
 
-/** How long a node is not asked for another session, by how the last one ended, in milliseconds. */
+/** Backoff before reopening a session, depending on how the previous one closed. */
 const REST_MS: Readonly<Record<SessionEnd, number>> = { unused: 0, lost: 1000, refused: 30_000, silent: 300_000 };
 
-/** What an older node says to a call that it does not know. */
+/** The status that earlier releases return for an unknown operation. */
 const UNKNOWN = 400;
 
-/** Most answers that a node is to hold back for a client, which has half of its session left for other calls. */
+/** Maximum number of concurrent long polls. This leaves half of a session's capacity for other calls. */
 const MAX_HELD = 512;
 
-/** Time for an answer beyond that for which the node may hold it back, in milliseconds. */
+/** Extra time allowed for an answer after a long poll's wait is over. */
 const ANSWER_MS = 10_000;
 
-/** Calls `onHung` where the node at `url` turns out to hang. Returns how to end that. */
+/** Calls `onHung` if the node at `url` hangs. Returns a function that stops watching. */
 type WatchPulse = (url: string, onHung: () => void) => () => void;
 
-/** Sessions with the nodes of a client. Each opens once many calls are made. Until then, and without one, calls go by HTTP. */
+/**
+ * Manages a client's WebSocket sessions, at most one per node. `Nodes` offers each call here first and falls back to
+ * HTTP if no session is open. A session opens when the client makes many calls or starts a long poll, and closes when
+ * it is idle.
+ */
 export class Sessions {
   readonly #Socket: WebSocketClass;
   readonly #token: string | undefined;
   readonly #watch: WatchPulse;
-  /** Calls of the client that are under way as requests. */
+  /** Number of HTTP calls that the client has in flight. */
   requests = 0;
-  /** By URL. Bounded by the nodes of the client. */
+  /** Keyed by URL, with at most one entry per configured node. */
   readonly #lines = new Map<string, Line>();
 
   constructor(Socket: WebSocketClass, token: string | undefined, watch: WatchPulse) {
@@ -209,8 +216,8 @@ export class Sessions {
   }
 
   /**
-   * Makes a call. `undefined` where it is to be made by HTTP. Rejects as `Session.ask` does, and where a conditional write went out and the
-   * session broke: it may have happened.
+   * Sends a call over a session. Returns `undefined` if the call should use HTTP instead. Rejects like `Session.ask`.
+   * Also rejects if the session closes after a conditional write was sent, since the write may have been applied.
    */
   async ask(url: string, call: Call, ms: number): Promise<SessionAnswer | undefined> {
     const told = toldOf(call);
@@ -219,13 +226,14 @@ export class Sessions {
     const session = this.#sessionWith(url);
     const answer = await session?.ask(told, ms, call.signal);
     if (call.value?.condition === undefined) return answer?.status === BY_HTTP ? undefined : answer;
-    if (session !== undefined && answer === undefined) throw new Error('the session broke before the answer');
+    if (session !== undefined && answer === undefined) throw new Error('session closed before the response arrived');
     return answer?.status === BY_HTTP || answer?.status === UNKNOWN ? undefined : answer;
   }
 
   /**
-   * Makes a call whose answer the node holds back. A session is opened for it, and once more where it breaks: browsers have six connections
-   * to a node for all their pages, and each such request would take one. `undefined` where there is no session, or an older node.
+   * Sends a long poll, opening a session if needed and reopening it once if it closes. Long polls avoid HTTP because
+   * browsers allow only six connections per node across all tabs, and each poll would occupy one. Returns `undefined`
+   * if no session is available or the node doesn't support long polls over sessions.
    */
   async hold(url: string, told: SessionCall, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
     const line = this.#lineOf(url);
@@ -279,7 +287,7 @@ export class Sessions {
     });
     const ended = (end: SessionEnd): void => {
       line.session = undefined;
-      // The node may be starting anew.
+      // If sessions worked before, the node is probably restarting, so use the short backoff.
       line.restsUntilMs = performance.now() + REST_MS[end === 'refused' && line.hasOpened ? 'lost' : end];
       opened();
     };
@@ -294,24 +302,24 @@ export class Sessions {
         ended,
       });
     } catch {
-      // Browsers let no page that came over TLS open a WebSocket without.
+      // Browsers throw if an HTTPS page opens an unencrypted WebSocket.
       ended('refused');
     }
   }
 }
 
 interface Line {
-  /** When the calls began to be counted. */
+  /** Start of the window in which `calls` is counted. */
   sinceMs: number;
   calls: number;
   restsUntilMs: number;
   session: Session | undefined;
-  /** Resolves when the session is open, or has ended. */
+  /** Resolves when the session opens or closes. */
   opening: Promise<void>;
   hasOpened: boolean;
-  /** Whether the node holds answers back, as far as is known. */
+  /** Whether the node supports long polls. Assumed true until it rejects one. */
   holds: boolean;
-  /** Calls under way whose answers it holds back. */
+  /** Number of long polls in flight. */
   held: number;
 }
 
@@ -320,7 +328,7 @@ const NEW_LINE: Line = {
   ...{ hasOpened: false, holds: true, held: 0 },
 };
 
-/** The call in the terms of a session, if it is one for it. */
+/** Converts a call to session format. Returns `undefined` if the call needs HTTP. */
 function toldOf({ method, value, body = '' }: Call): SessionCall | undefined {
   if (value === undefined) return undefined;
   const { key, ttl = 0, isQuorum = false, known = '', waitS, condition } = value;
@@ -344,13 +352,13 @@ function changeOf(key: string, ttl: number, condition: string, value: Body): Ses
 
 function shortBody(body: Body): SessionCall['body'] | undefined {
   if (body.length > MAX_BODY_BYTES) return undefined;
-  // A UTF-16 unit takes at most three bytes of UTF-8.
+  // A UTF-16 code unit needs at most three bytes in UTF-8.
   if (typeof body !== 'string' || 3 * body.length <= MAX_BODY_BYTES) return body;
   const bytes = new TextEncoder().encode(body);
   return bytes.length > MAX_BODY_BYTES ? undefined : bytes;
 }
 
-/** An answer in the terms of HTTP. */
+/** Converts a session answer to the form that HTTP calls return. */
 export function answerOf(
   { value }: Call,
   { status, size, ttl, remaining, createdMs, tag, body }: SessionAnswer,

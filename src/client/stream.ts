@@ -2,17 +2,17 @@ import { ClientError, isFromNode, refusal, unreachable } from './errors.js';
 import { dataIn, eventsIn } from './http-api.js';
 import { within } from './time.js';
 
-/** A node sends something every 15 s. After this time without, in milliseconds, it has gone. */
+/** Nodes send a heartbeat every 15 s. A stream that is idle for this long is considered dead. */
 const MAX_SILENCE_MS = 45_000;
 
-/** An event of `GET /v1/watch`, as on the wire. */
+/** An event from `GET /v1/watch`, in wire format. */
 export interface WatchEvent extends Details {
   readonly id: number;
-  /** `hello`, `written`, `expired`, `deleted`, `gap`, or one that this client does not know. */
+  /** `hello`, `written`, `expired`, `deleted` or `gap`. Later releases may add more kinds. */
   readonly kind: string;
 }
 
-/** What nodes tell of a value in events and lists. */
+/** Value metadata as it appears in events and key listings. */
 export interface Details {
   readonly key: string;
   readonly size: number;
@@ -21,15 +21,15 @@ export interface Details {
   readonly etag: string;
 }
 
-/** The event in a block of a stream, if it has one. */
+/** Parses one block of an event stream. Returns an empty array if the block has no data. */
 export function eventIn<T>(block: string): readonly T[] {
   const data = dataIn(block);
   return data === undefined ? [] : [JSON.parse(data) as T];
 }
 
 /**
- * Server-sent events of the connection that `open` makes to the node at `url`. Returns when the node ends it, and throws when it
- * breaks, is silent for too long, or is refused.
+ * Yields the server-sent events from the connection that `open` makes. Returns when the node closes the stream. Throws
+ * if the request is rejected, or if the connection fails or stays idle for too long.
  */
 export async function* streamEvents<T>(
   url: string,
@@ -56,12 +56,12 @@ export async function* streamEvents<T>(
     signal?.throwIfAborted();
     throw error instanceof ClientError ? error : unreachable(url, error);
   } finally {
-    // Also where the reader of these events has left its loop.
+    // Also closes the connection if the consumer breaks out of its loop.
     connection.abort();
   }
 }
 
-/** Not every browser can loop over the body itself. */
+/** Needed because response bodies aren't async iterable in every browser. */
 async function* chunksOf(
   read: () => Promise<{ readonly done: boolean; readonly value?: Uint8Array | undefined }>,
 ): AsyncGenerator<Uint8Array, void, undefined> {

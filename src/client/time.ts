@@ -1,23 +1,22 @@
-/** Timers of the platforms take no more than 31 bits of milliseconds. */
+/** Timer delays must fit in 31 bits. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** The reason of a signal that aborts because a time limit is over. */
+/** The abort reason for a timeout. */
 export class TimeUp extends Error {}
 
-/** @param ms the time that was allowed, however late its end was noticed */
+/** @param ms the configured timeout, not the time that actually passed */
 export function noAnswerWithin(ms: number): TimeUp {
-  return new TimeUp(`no answer within ${secondsText(ms)}`);
+  return new TimeUp(`no response within ${secondsText(ms)}`);
 }
 
-/** For people. */
 export function secondsText(ms: number): string {
   return `${Math.round(ms / 10) / 100} s`;
 }
 
-/** What waits for each signal. Node.js takes many listeners at one signal for a leak, so there is one for all. */
+/** Abort callbacks for each signal. They share one listener, because Node.js warns of a leak if a signal has many. */
 const waiting = new WeakMap<AbortSignal, Set<() => void>>();
 
-/** Calls `task` when `signal` aborts. Returns how to prevent it. */
+/** Calls `task` when `signal` aborts. Returns a function that unregisters it. */
 export function onAbort(signal: AbortSignal | undefined, task: () => void): () => void {
   if (signal === undefined) return () => {};
   const tasks = waiting.get(signal) ?? listen(signal);
@@ -35,10 +34,10 @@ function listen(signal: AbortSignal): Set<() => void> {
 }
 
 /**
- * Runs `task` with a signal that aborts when `signal` does, after `ms`, or when the task itself gives up. What it sets up ends with the
- * task, so that no timer outlives it.
+ * Runs `task` with a signal that aborts after `ms`, when `signal` aborts, or when the task calls `giveUp`. The timer
+ * and the listener are removed when the task finishes.
  *
- * @param sinceMs from when on the time counts, by `performance.now()`
+ * @param sinceMs when the timeout starts, on the `performance.now()` clock
  */
 export async function within<T>(
   ms: number,
@@ -49,7 +48,7 @@ export async function within<T>(
   signal?.throwIfAborted();
   const controller = new AbortController();
   const timeUp = () => controller.abort(noAnswerWithin(ms));
-  // Whoever waits without a limit is not to hear of one after some weeks.
+  // Treat a delay too long for a timer as unlimited. Clamping it would cause a timeout after a few weeks.
   const timer = ms > MAX_TIMER_MS ? undefined : setTimeout(timeUp, sinceMs + ms - performance.now());
   const forget = onAbort(signal, () => controller.abort(signal?.reason));
   try {
@@ -60,7 +59,7 @@ export async function within<T>(
   }
 }
 
-/** Resolves after `ms`. Rejects with the reason of `signal` as soon as it aborts. */
+/** Resolves after `ms`. Rejects with the abort reason as soon as `signal` aborts. */
 export async function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
   signal?.throwIfAborted();
   if (ms <= 0) return;
@@ -76,7 +75,7 @@ export async function pause(ms: number, signal: AbortSignal | undefined): Promis
   });
 }
 
-/** Calls `task` after `ms`, unless the program has ended by then. Returns how to prevent it. */
+/** Calls `task` after `ms` without keeping the process alive. Returns a function that cancels the timer. */
 export function later(ms: number, task: () => void): () => void {
   const timer: unknown = setTimeout(task, Math.min(ms, MAX_TIMER_MS));
   // Node.js and Bun return an object, Deno a number.

@@ -6,48 +6,51 @@ import { onAbort, pause, TimeUp, within } from './time.js';
 import type { KeyInfo } from './types.js';
 
 /**
- * Many may wait for one name, and all hear at once that it is free. Each listens on for a random time, of so many milliseconds at most, and
- * tries unless it hears of another holder. Whoever tried in vain has many rivals, and lets more time pass from then on.
+ * All waiters learn at the same moment that a claim is free. To avoid a stampede, each waits a random time of up to
+ * `SPREAD_MS` and tries only if no new holder has appeared. The range doubles with each attempt, up to `MAX_SPREAD_MS`.
  */
 const SPREAD_MS = 4;
 const MAX_SPREAD_MS = 80;
 
-/** Where a holder has gone, each waiter tries at another time within so many milliseconds after its lifetime. */
+/** If a holder dies, waiters spread their attempts randomly over this period after its claim expires. */
 const GONE_MS = 700;
 
-/** How long a node is asked to wait for news, in seconds. Proxies end connections that are silent for longer. */
+/** Long-poll duration in seconds. Proxies may close connections that stay idle for longer. */
 const WAIT_S = 20;
 
-/** Shortest time from one question without news to the next, and mean time after a failure, in milliseconds. */
+/** Minimum interval between polls that find no change. Also the average backoff after a failure. */
 const ROUND_MS = 1000;
 
-/** What is known of a value, and when it ends by the monotonic clock, in milliseconds. */
+/** The version of a claim's value, and its expiry time on the monotonic clock. */
 interface Known {
   readonly version: string;
   readonly endMs: number;
 }
 
-/** What was just heard of a value. */
+/** The metadata must be fresh, since `expiresIn` is counted from now. */
 export function knownOf({ version, expiresIn }: Pick<KeyInfo, 'version' | 'expiresIn'>): Known {
   return { version, endMs: performance.now() + 1000 * expiresIn };
 }
 
-/** What came of an attempt to take a name: it is taken, or it had that holder, if any. */
+/** The result of an attempt to acquire a claim: `taken` on success, and otherwise the current holder, if any. */
 export interface Turn<T> {
   readonly taken?: T;
   readonly holder?: Known | undefined;
 }
 
 export interface Patience {
-  /** By the monotonic clock. */
+  /** Deadline on the monotonic clock. */
   readonly endMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
-/** Those of one client who wait for names. Of all who want the same one, the first asks the nodes, and the others wait for their turn. */
+/**
+ * Queues the callers of one client that are waiting for claims. For each key, only the first caller in the queue polls
+ * the nodes. The others wait for their turn.
+ */
 export class Turns {
   readonly #nodes: Nodes;
-  /** Ends when the last one who waits for a name does, by key. Bounded by the callers, who wait for it. */
+  /** For each key, a promise that resolves when its last waiter is done. The entry is then removed. */
   readonly #last = new Map<string, Promise<void>>();
 
   constructor(nodes: Nodes) {
@@ -55,8 +58,8 @@ export class Turns {
   }
 
   /**
-   * Makes attempts to take a name, and gives what the last one took, or `undefined` where it is time to end. Whoever came before in vain is
-   * served first.
+   * Calls `attempt` until it acquires the claim. Returns `undefined` if the deadline passes first. If the first attempt
+   * fails, the caller queues behind earlier waiters.
    */
   async take<T>(key: string, attempt: () => Promise<Turn<T>>, patience: Patience): Promise<T | undefined> {
     const before = this.#last.get(key) ?? Promise.resolve();
@@ -67,7 +70,7 @@ export class Turns {
     const last = before.then(() => own);
     this.#last.set(key, last);
     try {
-      // To find out at once where nobody answers. From then on, a failure is no reason to give up.
+      // Try right away, so the call fails fast if no node is reachable. Later failures are retried.
       const first = await attempt();
       if (first.taken !== undefined) return first.taken;
       await ended(before, patience);
@@ -82,7 +85,7 @@ export class Turns {
   }
 }
 
-/** Throws `TimeUp` where that takes too long. */
+/** Waits for `before`. Throws `TimeUp` if the deadline passes first. */
 function ended(before: Promise<void>, { endMs, signal }: Patience): Promise<void> {
   return within(Math.max(0, endMs - performance.now()), signal, (limited) => {
     return new Promise((resolve, reject) => {
@@ -92,7 +95,10 @@ function ended(before: Promise<void>, { endMs, signal }: Patience): Promise<void
   });
 }
 
-/** Tries to take the name whenever it seems to be free. Goes on over failures, and throws the last one at the end. */
+/**
+ * Tries to acquire the claim whenever it appears to be free. Retries after errors, but throws if the last attempt
+ * before the deadline failed with one.
+ */
 async function awaitTurn<T>(
   nodes: Nodes,
   key: string,
@@ -102,7 +108,7 @@ async function awaitTurn<T>(
 ): Promise<T | undefined> {
   let spreadMs = SPREAD_MS;
   let turn = first;
-  // Failures do not put it off: what is between may let nobody wait.
+  // Errors don't postpone the next attempt, because a proxy may be rejecting every long poll.
   let tryMs = timeToTry(first.holder, spreadMs);
   let fault: unknown;
   while (turn.taken === undefined && performance.now() < endMs) {
@@ -130,7 +136,7 @@ function timeToTry(holder: Known | undefined, spreadMs: number): number {
   return holder === undefined ? performance.now() + Math.random() * spreadMs : holder.endMs + Math.random() * GONE_MS;
 }
 
-/** What is heard until `endMs`: another value than the one that is known, or that this has gone. */
+/** Waits for the claim to be renewed, taken or released. Returns `undefined` if nothing changes before `endMs`. */
 async function listen(
   nodes: Nodes,
   key: string,

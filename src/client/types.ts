@@ -1,23 +1,26 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-/** A time: `'10m'`, `'300s'`, `'1h'`, or a number of seconds. */
+/** A duration such as `'300s'`, `'10m'` or `'1h'`, or a number of seconds. */
 export type Duration = string | number;
 
 export interface ConnectOptions {
-  /** Longest time of a call, over all nodes that it asks: 30 s by default. Waiting for a value does not count. */
+  /**
+   * Timeout for a call, including retries on other nodes. Defaults to 30 s. Time spent waiting for a value doesn't
+   * count.
+   */
   readonly timeout?: Duration | undefined;
-  /** What the nodes ask clients for. By default, that of the variable `REPRAM_CLIENT_TOKEN`, if there is one. */
+  /** The client token, if the nodes require one. Defaults to the `REPRAM_CLIENT_TOKEN` environment variable. */
   readonly token?: string | undefined;
-  /** Takes the place of `fetch`, such as one that trusts a CA of your own. */
+  /** A custom `fetch`, for example to trust a private CA. */
   readonly fetch?: typeof fetch | undefined;
   /**
-   * Carries many calls at a time. By default that of the platform, unless there is a `fetch` of your own. Node.js 20 has none: that
-   * of the package `ws` fits. With `false`, all calls go by `fetch`.
+   * The WebSocket class used to multiplex calls. Defaults to the built-in class, unless you pass a custom `fetch`.
+   * Node.js 20 has no built-in WebSocket, but the `ws` package works. Pass `false` to send every call with `fetch`.
    */
   readonly WebSocket?: WebSocketClass | false | undefined;
 }
 
-/** What the client needs of a `WebSocket`. */
+/** The part of the `WebSocket` interface that the client uses. */
 export interface WebSocketLike {
   binaryType: string;
   onopen: unknown;
@@ -31,191 +34,203 @@ export interface WebSocketLike {
 export type WebSocketClass = new (url: string) => WebSocketLike;
 
 export interface CallOptions {
-  /** Gives the call up, which then rejects with the reason of the signal. */
+  /** Aborts the call, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface ReadOptions extends CallOptions {
   /**
-   * Asks enough nodes to see every write that a quorum holds, instead of the copy of one node. Older nodes do not know it, and
-   * give their copy.
+   * Reads from enough nodes to see every write that reached a quorum. By default, a read returns one node's copy. Older
+   * nodes ignore this option.
    */
   readonly quorum?: boolean | undefined;
 }
 
 export interface PutOptions extends CallOptions {
-  /** How long the value lives. */
+  /** How long until the value expires. */
   readonly ttl?: Duration | undefined;
 }
 
-/** A version of a value, or what was given with it. */
+/** A version, or an object that has one, such as an entry or the result of a write. */
 export type Tag = string | { readonly version: string };
 
 export interface ReplaceOptions extends PutOptions {
-  /** Of the value that is to be replaced. With `'*'`, that is whatever is there. */
+  /** The version to replace. `'*'` matches any existing value. */
   readonly etag: Tag;
 }
 
 export interface DeleteOptions extends CallOptions {
-  /** Deletes this version only. */
+  /** Deletes the value only if it has this version. */
   readonly etag?: Tag;
 }
 
 export interface ClaimOptions extends CallOptions {
-  /** How long the name stays taken where its holder has gone: 15 s by default. */
+  /** How long the claim stays held if its holder dies. Defaults to 15 s. */
   readonly ttl?: Duration | undefined;
-  /** How long to wait for the name where somebody else holds it, 0 for not at all. Without it, there is no limit. */
+  /** How long to wait if another client holds the claim. 0 means don't wait. By default there is no limit. */
   readonly wait?: Duration | undefined;
-  /** Text or JSON for whoever reads the key, which then holds `{ holder, value }`. */
+  /** A string or JSON value to store with the claim. Readers of the key get `{ holder, value }`. */
   readonly value?: unknown;
 }
 
 export interface WaitOptions extends CallOptions {
-  /** How long to wait. After that, the answer is `undefined`. Without it, there is no limit. */
+  /** How long to wait before returning `undefined`. By default there is no limit. */
   readonly for?: Duration | undefined;
-  /** Waits for another version than this one: what `put`, `getEntry` or `wait` gave, or the `version` of it. */
+  /** Waits for a version other than this one. Pass the result of `put`, `getEntry` or `wait`, or its `version`. */
   readonly after?: string | { readonly version: string } | undefined;
 }
 
 export interface KeysOptions extends CallOptions {
-  /** Begins after this key, such as the last one of a former listing. */
+  /** Starts after this key, for example to resume an earlier listing. */
   readonly after?: string | undefined;
 }
 
 export interface WatchOptions {
-  /** Begins with the values that are there already. */
+  /** Reports the existing values first. */
   readonly existing?: boolean | undefined;
-  /** Ends the loop. */
+  /** Stops the watch and exits the loop. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What became of a write. */
+/** The result of a write. */
 export interface Written {
   readonly key: string;
-  /** The lifetime that the node gave, in seconds. */
+  /** The TTL that the node applied, in seconds. */
   readonly ttl: number;
-  /** Set where this is longer or shorter than what was asked for. */
+  /** Set if the node made the TTL longer or shorter than requested. */
   readonly adjusted?: 'raised' | 'cut';
-  /** Whether a majority of the nodes holds the value. Else one does, and the others are still being sent it. */
+  /** True if a majority of the nodes stored the value. If false, at least one node has it and replication continues. */
   readonly quorum: boolean;
-  /** Another one for each write. */
+  /** Changes with every write. */
   readonly version: string;
 }
 
-/** A conditional write that has happened. */
+/** The result of a successful conditional write. */
 export interface Decided {
   readonly key: string;
-  /** The lifetime that the node gave, in seconds. */
+  /** The TTL that the node applied, in seconds. */
   readonly ttl: number;
-  /** Set where this is shorter than what was asked for. */
+  /** Set if the node made the TTL shorter than requested. */
   readonly adjusted?: 'cut';
-  /** Another one for each write. */
+  /** Changes with every write. */
   readonly version: string;
-  /** Higher with each conditional write of the key. */
+  /** Fencing number. Increases with every conditional write to the key. */
   readonly fence: number;
 }
 
-/** A name that nobody else holds, until it is released or lost. */
+/** Exclusive ownership of a key, which lasts until it is released or lost. */
 export interface Claim {
   readonly key: string;
-  /** Higher than that of every holder before. What is guarded refuses lower numbers than it has seen. */
+  /**
+   * Fencing number, higher than any previous holder's. The resource you protect should reject numbers below the highest
+   * it has seen.
+   */
   readonly fence: number;
-  /** Aborts when the claim is lost, with a `ClaimLost` as the reason: somebody else may have it from then on. */
+  /** Aborts with `ClaimLost` if the claim is lost. From then on, another client may hold it. */
   readonly signal: AbortSignal;
-  /** Leaves the name to the next one. Where no node answers, it is free when its lifetime ends. */
+  /** Releases the claim. If no node responds, the claim becomes free when its TTL runs out. */
   release(): Promise<void>;
-  /** For `await using`. */
+  /** Supports `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** What is known of a value without reading it. */
+/** Metadata of a value. */
 export interface KeyInfo {
   readonly key: string;
   /** In bytes. */
   readonly size: number;
-  /** The lifetime that it was written with, in seconds. */
+  /** The original TTL, in seconds. */
   readonly ttl: number;
-  /** What is left of it, in seconds. */
+  /** The remaining TTL, in seconds. */
   readonly expiresIn: number;
-  /** Another one for each write. */
+  /** Changes with every write. */
   readonly version: string;
 }
 
-/** A value and what is known of it. */
+/** A value and its metadata. */
 export interface Entry extends KeyInfo {
   readonly createdAt: Date;
   bytes(): Uint8Array<ArrayBuffer>;
-  /** Throws `NotReadable` for bytes that are no UTF-8. */
+  /** Throws `NotReadable` if the value is not valid UTF-8. */
   text(): string;
-  /** Throws `NotReadable` for what is no JSON. */
+  /** Throws `NotReadable` if the value is not valid JSON. */
   json<T = unknown>(): T;
-  /** The text. */
+  /** Same as `text()`. */
   toString(): string;
 }
 
-/** Something that `watch` reports. */
+/** A change reported by `watch`. */
 export type Change =
   | ({ readonly kind: 'written' } & KeyInfo)
   | { readonly kind: 'expired' | 'deleted'; readonly key: string };
 
-/** A value that is written again and again. */
+/** A value that `keep` renews in the background. */
 export interface Presence {
-  /** Lets the value expire. */
+  /** Stops renewing the value, so that it expires. */
   stop(): void;
-  /** For `using`. */
+  /** Supports `using`. */
   [Symbol.dispose](): void;
 }
 
-/** Many results: `for await` takes them one by one, and as a promise it gives all of them as an array. */
+/** A list of results. Iterate over it with `for await`, or await it to get an array. */
 export interface Listing<T> extends AsyncIterable<T>, Promise<T[]> {}
 
-/** Notes on a cluster. A call asks one node, and the next one where that fails. */
+/** A client for a REPRAM cluster. Each call goes to one node and fails over to the others. */
 export interface Repram {
-  /** Writes a value in the place of the one before. Text and bytes are written as they are, all else as JSON. */
+  /**
+   * Writes a value, replacing any existing one. Strings and bytes are stored unchanged, and everything else as JSON.
+   */
   put(key: string, value: unknown, options?: PutOptions): Promise<Written>;
 
   /**
-   * Writes a value only if there is none; else gives `undefined`. Of all that try, one succeeds. Throws `OutcomeUnknown` where no node can say
-   * whether it did, as the next two do.
+   * Writes a value only if the key doesn't exist, and returns `undefined` if it does. If several clients try at once,
+   * only one succeeds. Like `replace` and `delete`, throws `OutcomeUnknown` if the client cannot tell whether the
+   * change was applied.
    */
   create(key: string, value: unknown, options?: PutOptions): Promise<Decided | undefined>;
-  /** Writes a value only in the place of the version that is named; else gives `undefined`. */
+  /** Writes a value only if the current version matches `etag`. Returns `undefined` if it doesn't. */
   replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined>;
-  /** Deletes a value, or one version of it only. Gives whether it was there: of all that delete it, one is told so. */
+  /**
+   * Deletes a value, optionally only if its version matches `etag`. Returns true if this call deleted it. If several
+   * clients delete the same value, only one gets true.
+   */
   delete(key: string, options?: DeleteOptions): Promise<boolean>;
 
   /**
-   * Takes a name that one holder has at a time, and keeps it until it is released, or lost. Gives `undefined` where somebody else held it until
-   * `wait` was over.
+   * Acquires an exclusive claim on a key and renews it until it is released or lost. Returns `undefined` if another
+   * client still holds the claim after `wait`.
    */
   claim(key: string, options?: ClaimOptions & { readonly wait?: undefined }): Promise<Claim>;
   claim(key: string, options: ClaimOptions): Promise<Claim | undefined>;
 
-  /** The text of a key, `undefined` where there is none. */
+  /** Returns the value as a string, or `undefined` if the key doesn't exist. */
   get(key: string, options?: ReadOptions): Promise<string | undefined>;
   getJson<T = unknown>(key: string, options?: ReadOptions): Promise<T | undefined>;
   getBytes(key: string, options?: ReadOptions): Promise<Uint8Array<ArrayBuffer> | undefined>;
-  /** The value with its lifetime and version. */
+  /** Returns the value with its TTL and version. */
   getEntry(key: string, options?: ReadOptions): Promise<Entry | undefined>;
-  /** The same without the value. */
+  /** Returns the size, TTL and version without downloading the value. */
   getInfo(key: string, options?: ReadOptions): Promise<KeyInfo | undefined>;
   exists(key: string, options?: ReadOptions): Promise<boolean>;
 
-  /** Resolves as soon as there is a value; with `after`, as soon as it was written again. */
+  /** Resolves as soon as the key has a value. With `after`, waits for a different version. */
   wait(key: string, options?: WaitOptions & { readonly for?: undefined }): Promise<Entry>;
   wait(key: string, options: WaitOptions): Promise<Entry | undefined>;
 
   /**
-   * Writes a value, and writes it again before it expires, until it is stopped or the program ends. It does not keep the program
-   * running. A function is called for each write. The lifetime is 5 minutes by default.
+   * Writes a value and keeps renewing it until you call `stop()` or the program exits. Renewals don't keep the process
+   * alive. If `value` is a function, it is called for each write. The TTL defaults to 5 minutes.
    */
   keep(key: string, value: unknown, options?: PutOptions): Promise<Presence>;
 
-  /** The keys that begin with `prefix`, sorted. */
+  /** Lists the keys that start with `prefix`, in sorted order. */
   keys(prefix?: string, options?: KeysOptions): Listing<string>;
-  /** The same with size, lifetime and version. */
+  /** Like `keys`, but includes the size, TTL and version of each value. */
   list(prefix?: string, options?: KeysOptions): Listing<KeyInfo>;
 
-  /** What is written, expires and is deleted once the loop has begun, at least once. Goes on at another node where one fails. */
+  /**
+   * Reports every write, expiry and delete under `prefix` at least once, starting when the loop starts. Continues on
+   * another node if one fails.
+   */
   watch(prefix?: string, options?: WatchOptions): AsyncGenerator<Change, void, undefined>;
 }

@@ -5,30 +5,34 @@ import { eventIn, streamEvents, type WatchEvent } from './stream.js';
 import { pause, TimeUp } from './time.js';
 import type { Change, KeyInfo } from './types.js';
 
-/** Shortest time from one attempt at a node to the next, in milliseconds. */
+/** Minimum interval between connection attempts to the same node. */
 const ROUND_MS = 2000;
 
-/** Lifetimes come in whole seconds, and the clocks of nodes differ a little. */
+/** Tolerance for estimating when a value was written. TTLs are whole seconds, and node clocks differ slightly. */
 const ROUNDING_MS = 2000;
 
-/** Keys of an older node that are looked at in a round, to find out which of them were written again. */
+/** Number of known keys to check for rewrites each time an older node is polled. */
 const LOOKS_A_ROUND = 20;
 
-/** Reports changes over any number of connections, each at least once. */
+/**
+ * Reports each change under a prefix at least once, across reconnects. On the same node it resumes from the last event
+ * id. After a gap or a switch to another node, it lists the keys and compares them with the versions it has seen. Older
+ * nodes have no event stream, so it polls them with the same comparison.
+ */
 export class Watch {
   readonly #nodes: Nodes;
   readonly #prefix: string;
   readonly #signal: AbortSignal | undefined;
-  /** Values that were written before are no news. */
+  /** Values written before this time are not reported. */
   readonly #sinceMs: number;
   /**
-   * What was reported, or is no news, the longest unseen first. Bounded by the keys of the cluster that begin with the
-   * prefix.
+   * Keys that were reported or that predate the watch, least recently seen first. Limited by the number of keys under
+   * the prefix.
    */
   readonly #known = new Map<string, { readonly version?: string; readonly endMs: number }>();
-  /** All up to this event of this node is reported. */
+  /** The last event that was reported, and the node that sent it. */
   #last: { readonly url: string; readonly id: number } | undefined;
-  /** Whether there may be changes that a new connection does not tell of. */
+  /** Whether we may have missed changes that a new connection won't replay. */
   #isBehind: boolean;
   #hasAnswer = false;
 
@@ -40,9 +44,9 @@ export class Watch {
     this.#isBehind = existing;
   }
 
-  /** Ends when the signal aborts. Throws where no node answers at the beginning, or one refuses for good. */
+  /** Returns when the signal aborts. Throws if no node responds at the start, or on an error that is not retryable. */
   async *changes(): AsyncGenerator<Change, void, undefined> {
-    /** When each node may be asked again. */
+    /** The earliest time to retry each node. */
     const readyMs = new Map<string, number>();
     try {
       for (;;) {
@@ -62,7 +66,9 @@ export class Watch {
     }
   }
 
-  /** The node of the last connection, which knows what was missed, before the others; but first who is ready. */
+  /**
+   * Picks the node that can be retried soonest. On a tie, prefers the previous node, which can replay missed events.
+   */
   #nextNode(readyMs: ReadonlyMap<string, number>): string {
     const nowMs = performance.now();
     const { urls } = this.#nodes;
@@ -86,13 +92,13 @@ export class Watch {
       }
     } catch (error) {
       if (!isMissing(error)) throw error;
-      // An older node: its keys are compared again and again.
+      // Older nodes have no `/v1/watch`, so poll their keys instead.
       yield* this.#catchUp(url);
       this.#hasAnswer = true;
     }
   }
 
-  /** Compares what the node holds with what is known. */
+  /** Lists the node's keys and reports how they differ from `#known`. */
   async *#catchUp(url: string): AsyncGenerator<Change, void, undefined> {
     const query = { prefix: this.#prefix, signal: this.#signal, urls: [url] };
     const listed = new Set<string>();
@@ -108,7 +114,10 @@ export class Watch {
     }
   }
 
-  /** Whether a key of an older node can be looked at in a later round: few of those that were there before the watch are news. */
+  /**
+   * Whether checking a key on an older node can wait for a later poll. Keys that predate the watch rarely need
+   * reporting.
+   */
   #canBeLater(key: string, looks: ReadonlySet<string>): boolean {
     if (this.#known.has(key)) return !looks.has(key);
     if (this.#hasAnswer || this.#sinceMs < 0) return false;
@@ -137,7 +146,7 @@ function isMissing(error: unknown): boolean {
   return error instanceof Refused && error.status === 404;
 }
 
-/** How long a node that failed is left alone, in milliseconds. One that broke the connection may be back at once. */
+/** Backoff after a failure, in milliseconds. A dropped connection adds none, since the node may be back right away. */
 function restMs(error: unknown): number {
   if (error instanceof Busy && Number.isFinite(error.retryAfterMs)) return error.retryAfterMs;
   return (error as Error).cause instanceof TimeUp ? ROUND_MS : 0;
@@ -145,12 +154,15 @@ function restMs(error: unknown): number {
 
 interface Query {
   readonly prefix: string;
-  /** The event after which to go on. */
+  /** Resume after the event with this id. */
   readonly since: number | undefined;
   readonly signal: AbortSignal | undefined;
 }
 
-/** Changes below a prefix at one node. Returns when the node ends it, and throws as `streamEvents` does. */
+/**
+ * Streams the changes under a prefix from one node. Returns when the node closes the stream. Throws like
+ * `streamEvents`.
+ */
 async function* changesAt(nodes: Nodes, url: string, query: Query): AsyncGenerator<WatchEvent, void, undefined> {
   const hasSession = yield* changesBySession(nodes, url, query);
   if (hasSession) return;
@@ -161,7 +173,7 @@ async function* changesAt(nodes: Nodes, url: string, query: Query): AsyncGenerat
   yield* streamEvents<WatchEvent>(url, open, signal, nodes.openingMs);
 }
 
-/** Asks again and again. Returns false if there was no session to begin with. */
+/** Long-polls for changes over a session. Returns false if no session was available for the first poll. */
 async function* changesBySession(
   nodes: Nodes,
   url: string,
@@ -178,7 +190,7 @@ async function* changesBySession(
       .split('\n\n')
       .flatMap(eventIn<WatchEvent>)) {
       last = event.id;
-      // Each answer begins with one.
+      // Every answer starts with a `hello`. Pass on only the first.
       if (isFirst || event.kind !== 'hello') yield event;
     }
   }

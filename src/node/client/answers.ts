@@ -2,7 +2,7 @@ import { z } from 'zod';
 import type { EventParent } from '../events/node-event.js';
 import type { ClusterMigration } from '../migration.js';
 
-/** What a node holds; `max_bytes` is `null` where it has no limit. */
+/** A node's storage usage. `max_bytes` is `null` if there is no limit. */
 export interface Storage {
   readonly keys: number;
   readonly bytes: number;
@@ -18,30 +18,30 @@ export interface TopologyPeer {
   readonly [extra: string]: unknown;
 }
 
-/** `GET /v1/topology`, as on the wire. Nodes may add fields. */
+/** Response of `GET /v1/topology`. Nodes may add fields. */
 export interface Topology {
   readonly node_id: string;
   readonly enclave: string;
   readonly peers: readonly TopologyPeer[];
-  /** Nodes that died and still count for a quorum. This field and the next three are absent on older nodes. */
+  /** Dead nodes that still count toward the quorum. Older nodes omit this field and the next three. */
   readonly dead?: readonly TopologyPeer[] | undefined;
   readonly role?: string | undefined;
-  /** The node that this one is attached to, if it cannot be dialled. */
+  /** The node that this one is attached to, if this one doesn't accept inbound connections. */
   readonly parent?: TopologyPeer | null | undefined;
-  /** The nodes that are attached to this one. */
+  /** The nodes attached to this one. */
   readonly children?: readonly { readonly id: string; readonly enclave?: string | undefined }[] | undefined;
-  /** Absent on older nodes. */
+  /** Older nodes omit this field. */
   readonly storage?: Storage | undefined;
-  /** Why the node is not ready yet, for people. */
+  /** Human-readable reason why the node is not ready. */
   readonly waiting?: string | undefined;
-  /** The voters of conditional writes, as this node knows them. Absent on attached and older nodes. */
+  /** This node's view of the voters for conditional writes. Attached nodes and older nodes omit this field. */
   readonly voters?:
     | { readonly list: string; readonly seats: number; readonly running: readonly string[]; readonly can_vote: boolean }
     | undefined;
   readonly [extra: string]: unknown;
 }
 
-/** The root list in the status of a node, as on the wire. Nodes may add fields, states and codes. */
+/** The root list section of a node's status. Nodes may add fields, states and codes. */
 export interface RootListStatus {
   readonly state: string;
   readonly root: boolean;
@@ -54,7 +54,7 @@ export interface RootListStatus {
   readonly [extra: string]: unknown;
 }
 
-/** `GET /v1/status`, as on the wire. Nodes may add fields. */
+/** Response of `GET /v1/status`. Nodes may add fields. */
 export interface NodeStatus {
   readonly status: string;
   readonly node_id: string;
@@ -62,58 +62,56 @@ export interface NodeStatus {
   readonly enclave: string;
   readonly uptime?: string | undefined;
   readonly memory?: Readonly<Record<string, unknown>> | undefined;
-  /** Other nodes that the node knows. This field and the next two are absent on older nodes. */
+  /** Number of other nodes that this node knows. Older nodes omit this field and the next two. */
   readonly members?: { readonly up: number; readonly down: number } | undefined;
-  /** Copies that a write needs to be answered 201, and nodes that live and may hold one. Absent on transients too. */
+  /** The number of copies a write needs for a 201, and the number of live replicas. Transients also omit this field. */
   readonly quorum?: { readonly needed: number; readonly live: number } | undefined;
   readonly storage?: Storage | undefined;
-  /**
-   * Why the node has no other to share its data with. Absent if it has one, and on older nodes. Nodes may add causes.
-   */
+  /** Why the node has no peer to replicate to. Omitted if it has one, and by older nodes. Nodes may add causes. */
   readonly alone?: { readonly cause: string; readonly detail: string } | undefined;
-  /** The identity of its cluster; `null` until it has one. This field and the next two are absent on earlier releases. */
+  /** The cluster's identity, or `null` until the node has one. Earlier releases omit this field and the next two. */
   readonly cluster_id?: string | null | undefined;
   /** `seeking`, `returning`, `provisional`, `member`, `minority`, `unattached` or `transient`. */
   readonly belonging?: string | undefined;
-  /** Why the node is not ready. Absent if it is. */
+  /** Why the node is not ready. Omitted once it is ready. */
   readonly waiting?: string | undefined;
-  /** Absent if no signed root list is configured, and on older nodes. */
+  /** Omitted if no signed root list is configured, and by older nodes. */
   readonly omega?: RootListStatus | undefined;
-  /** `substrate` or `transient`. What follows is that of one or the other. */
+  /** `substrate` or `transient`. Each of the remaining fields applies to only one role. */
   readonly role?: string | undefined;
-  /** How many nodes are attached to this substrate, and how many more it takes. */
+  /** The number of nodes attached to this substrate, and how many more it accepts. */
   readonly children?: number | undefined;
   readonly room?: number | undefined;
-  /** Whether this transient is attached, and to whom. */
+  /** Whether this transient is attached, and to which parent. */
   readonly attachment?: string | undefined;
   readonly parent?: EventParent | null | undefined;
-  /** How often it found another parent, by cause, and how that was the `last` time. */
+  /** How often this transient has changed parents, by cause. `last` describes the most recent change. */
   readonly reattachments?: Readonly<Record<string, unknown>> | undefined;
-  /** Its writes that no quorum is known to hold yet. */
+  /** Number of this transient's writes that are not yet known to have reached a quorum. */
   readonly writes_waiting?: number | undefined;
   readonly [extra: string]: unknown;
 }
 
-/** `GET /v1/cluster/next`, as on the wire: whether one more node may be stopped for a change, and why. */
+/** Response of `GET /v1/cluster/next`: whether it is safe to stop another node, and why. */
 export interface Next {
   readonly ok: boolean;
   readonly detail: string;
-  /** Absent while the node has no cluster, and on earlier releases. */
+  /** Omitted until the node is in a cluster, and by earlier releases. */
   readonly cluster_id?: string | undefined;
 }
 
-/** `POST /v1/cluster/merge`, as on the wire: `merged` or `same_cluster`, and the identity of the resulting cluster. */
+/** Response of `POST /v1/cluster/merge`: `merged` or `same_cluster`, and the identity of the resulting cluster. */
 export interface Merged {
   readonly status: string;
   readonly cluster_id: string;
 }
 
-/** `POST /v1/cluster/begin`, as on the wire: `begun`, or `in_a_cluster` where there is nothing to begin. */
+/** Response of `POST /v1/cluster/begin`: `begun`, or `in_a_cluster` if the node already belongs to one. */
 export interface Begun {
   readonly status: string;
 }
 
-/** A node of the cluster as another one sees it, as on the wire. Nodes may add fields and states. */
+/** A cluster member as seen by the queried node. Nodes may add fields and states. */
 export interface ClusterNode {
   readonly id: string;
   readonly address: string;
@@ -121,22 +119,21 @@ export interface ClusterNode {
   readonly enclave: string;
   /** `alive`, `suspect`, `dead`, `left` or `removed`. */
   readonly state: string;
-  /** Absent for older implementations. */
+  /** Omitted for older nodes. */
   readonly incarnation?: number | undefined;
-  /** Time since its last sign of life, in milliseconds; absent if there was none. */
+  /** Milliseconds since the node was last heard from. Omitted if it never was. */
   readonly last_heard_ms?: number | undefined;
   readonly failed_probes: number;
-  /** `substrate` or `transient`. This field and the next two are absent if it does not answer. */
+  /** `substrate` or `transient`. This field and the next two are omitted if the node doesn't respond. */
   readonly role?: string | undefined;
-  /** Ids of the nodes that are attached to it. */
+  /** Ids of the nodes attached to this node. */
   readonly children?: readonly string[] | undefined;
   readonly version?: string | undefined;
-  /** Whether it is the node that was asked. */
+  /** Whether this is the queried node. */
   readonly self: boolean;
   readonly [extra: string]: unknown;
 }
 
-/** One step of a task. */
 export interface ClusterTaskStep {
   readonly name: string;
   /** `running`, `done`, `failed` or `skipped`. */
@@ -144,63 +141,63 @@ export interface ClusterTaskStep {
   readonly detail: string;
 }
 
-/** Something that the cluster does for an operator, as on the wire. Nodes may add fields and kinds. */
+/** An operation that an operator asked the cluster to perform. Nodes may add fields and kinds. */
 export interface ClusterTask {
   readonly id: string;
   readonly kind: string;
-  /** Id of the node that it is done to, or what else it is about: a group of managers, or a place in one. */
+  /** What the task acts on: a node id, a manager group, or a slot in a group. */
   readonly target: string;
   /** `running`, `done` or `failed`. */
   readonly state: string;
   readonly steps: readonly ClusterTaskStep[];
-  /** Id of the node that carries it out. */
+  /** Id of the node that runs the task. */
   readonly by: string;
-  /** ISO 8601, as the next one. */
+  /** Both timestamps are in ISO 8601 format. */
   readonly began_at: string;
   readonly changed_at: string;
   readonly [extra: string]: unknown;
 }
 
-/** A place in a group of managers. */
+/** A slot in a manager group. */
 export interface ClusterGroupMember {
   /** `L1`, `L2` and so on. */
   readonly logical_id: string;
-  /** Who holds the place, or held it last; `null` where nobody is known. */
+  /** The node that fills the slot, or last filled it. `null` if unknown. */
   readonly node_id: string | null;
-  /** The state of that node, or `starting`, or `missing`. */
+  /** That node's state, or `starting` or `missing`. */
   readonly state: string;
 }
 
-/** A group of managers, which start each other anew, as on the wire. Nodes may add fields and states. */
+/** A group of managers that restart each other. Nodes may add fields and states. */
 export interface ClusterGroup {
   readonly name: string;
   readonly size: number;
-  /** How many live managers are a majority. */
+  /** Number of live managers needed for a majority. */
   readonly quorum: number;
-  /** Logical id of the leader; `null` where there is no majority. */
+  /** The leader's logical id, or `null` if there is no majority. */
   readonly leader: string | null;
-  /** Whether nobody starts missing managers. */
+  /** If true, missing managers are not restarted. */
   readonly paused: boolean;
   readonly members: readonly ClusterGroupMember[];
   readonly [extra: string]: unknown;
 }
 
-/** A manager that is started next, if nothing changes. */
+/** A manager that will be started next if nothing changes. */
 export interface PlannedStart {
   readonly logical_id: string;
-  /** Node id and logical id of the manager that starts it. */
+  /** Node id and logical id of the manager that will start it. */
   readonly by: string;
   readonly by_logical_id: string;
-  /** Whether a majority has to agree first. */
+  /** Whether a majority must agree first. */
   readonly needs_consent: boolean;
-  /** How long from now, in milliseconds. */
+  /** Milliseconds until the start. */
   readonly in_ms: number;
 }
 
-/** What a group of managers does next, as on the wire. Nodes may add fields. */
+/** What a manager group will do next. Nodes may add fields. */
 export interface ClusterGroupPlan {
   readonly name: string;
-  /** How the group stands, and why nothing is started where that is so. */
+  /** Describes the group's state and, if no start is planned, the reason. */
   readonly detail: string;
   readonly starts: readonly PlannedStart[];
   readonly [extra: string]: unknown;
@@ -211,22 +208,22 @@ export interface KeysAnswer {
   readonly next_cursor?: string | undefined;
 }
 
-/** `GET /v1/cluster/join-token`, as on the wire. */
+/** Response of `GET /v1/cluster/join-token`. */
 export interface JoinToken {
-  /** One line. Who has it may join. */
+  /** A single line of text. Any node that presents it can join. */
   readonly token: string;
   readonly enclave: string;
   readonly expires_at: string;
   readonly once: boolean;
 }
 
-/** `POST /v1/cluster/join`, as on the wire: `joined`, or `attached` for a node that nobody can dial. */
+/** Response of `POST /v1/cluster/join`: `joined`, or `attached` if the node doesn't accept inbound connections. */
 export interface Joined {
   readonly status: string;
   readonly members?: number | undefined;
 }
 
-/** Fields that are texts. */
+/** Builds a schema shape with a string field for each name. */
 export function texts<Name extends string>(...names: readonly Name[]): Record<Name, z.ZodString> {
   return Object.fromEntries(names.map((name) => [name, z.string()])) as Record<Name, z.ZodString>;
 }
@@ -260,7 +257,7 @@ export const topologyPeer: z.ZodType<TopologyPeer> = z.looseObject({
 export const topology: z.ZodType<Topology> = z.looseObject({
   ...texts('node_id', 'enclave'),
   peers: listOf(topologyPeer),
-  dead: z.array(topologyPeer).optional().describe('Nodes that died and still count for a quorum.'),
+  dead: z.array(topologyPeer).optional().describe('Dead nodes that still count toward the quorum.'),
   role: z.string().optional(),
   parent: topologyPeer.nullish().describe('The node that this one is attached to.'),
   children: z.array(z.looseObject({ id: z.string(), enclave: z.string().optional() })).optional(),
@@ -269,7 +266,7 @@ export const topology: z.ZodType<Topology> = z.looseObject({
   voters: z
     .looseObject({ list: z.string(), seats: whole, running: z.array(z.string()), can_vote: z.boolean() })
     .optional()
-    .describe('The voters of conditional writes, as this node knows them.'),
+    .describe("This node's view of the voters for conditional writes."),
 });
 
 const rootListStatus: z.ZodType<RootListStatus> = z.looseObject({
@@ -294,24 +291,26 @@ export const nodeStatus: z.ZodType<NodeStatus> = z.looseObject({
   ...texts('status', 'node_id', 'network', 'enclave'),
   uptime: z.string().optional(),
   memory: z.record(z.string(), z.unknown()).optional(),
-  members: z.looseObject({ up: whole, down: whole }).optional().describe('The other nodes that it knows.'),
+  members: z.looseObject({ up: whole, down: whole }).optional().describe('Number of other nodes that this node knows.'),
   quorum: z
     .looseObject({ needed: whole, live: whole })
     .optional()
-    .describe('The copies that a write takes, and the nodes that live to hold them.'),
+    .describe('The number of copies a write needs, and the number of live replicas.'),
   storage: storage.optional(),
-  alone: z.looseObject(texts('cause', 'detail')).optional().describe('Why it has nobody to share its data with.'),
-  cluster_id: z.string().nullish().describe('The identity of its cluster.'),
-  belonging: z.string().optional().describe('Whether it has found its cluster, and reaches a majority of it.'),
-  waiting: z.string().optional().describe('Why it is not ready.'),
-  omega: rootListStatus.optional().describe('The signed root list that it knows.'),
+  alone: z.looseObject(texts('cause', 'detail')).optional().describe('Why the node has no peer to replicate to.'),
+  cluster_id: z.string().nullish().describe('The identity of the cluster that the node belongs to.'),
+  belonging: z.string().optional().describe('Whether the node has found its cluster and can reach a majority of it.'),
+  waiting: z.string().optional().describe('Why the node is not ready.'),
+  omega: rootListStatus.optional().describe('The signed root list that the node uses.'),
   role: z.string().optional().describe('`substrate` or `transient`.'),
-  children: whole.optional().describe('How many nodes are attached to it.'),
-  room: whole.optional().describe('How many more may attach.'),
+  children: whole.optional().describe('Number of nodes attached to this node.'),
+  room: whole.optional().describe('Number of additional nodes that can attach.'),
   attachment: z.string().optional(),
   parent: eventParent.nullish().describe('The node that this one is attached to.'),
   reattachments: z.record(z.string(), z.unknown()).optional(),
-  writes_waiting: whole.optional().describe('Its writes that no quorum is known to hold yet.'),
+  writes_waiting: whole
+    .optional()
+    .describe('Number of writes on this node that are not yet known to have reached a quorum.'),
 });
 
 export const next: z.ZodType<Next> = z.looseObject({
@@ -331,12 +330,12 @@ export const clusterNode: z.ZodType<ClusterNode> = z.looseObject({
   state: z.string().describe('`alive`, `suspect`, `dead`, `left` or `removed`.'),
   http_port: whole,
   incarnation: whole.optional(),
-  last_heard_ms: z.number().optional().describe('Time since its last sign of life.'),
+  last_heard_ms: z.number().optional().describe('Milliseconds since the node was last heard from.'),
   failed_probes: whole,
   role: z.string().optional(),
-  children: z.array(z.string()).optional().describe('Ids of the nodes that are attached to it.'),
+  children: z.array(z.string()).optional().describe('Ids of the nodes attached to this node.'),
   version: z.string().optional(),
-  self: z.boolean().describe('Whether it is the node that was asked.'),
+  self: z.boolean().describe('Whether this is the queried node.'),
 });
 export const clusterNodes: z.ZodType<{ readonly nodes: readonly ClusterNode[] }> = z.object({
   nodes: z.array(clusterNode),
@@ -348,9 +347,9 @@ export const alreadyRemoved: z.ZodType<{ readonly status: string }> = z.object({
 const steps: z.ZodType<readonly ClusterTaskStep[]> = z.array(z.looseObject(texts('name', 'state', 'detail')));
 export const clusterTask: z.ZodType<ClusterTask> = z.looseObject({
   ...texts('id', 'kind'),
-  target: z.string().describe('What it is about: the id of a node, or a group of managers.'),
+  target: z.string().describe('What the task acts on: a node id or a manager group.'),
   state: z.string().describe('`running`, `done` or `failed`.'),
-  by: z.string().describe('Id of the node that carries it out.'),
+  by: z.string().describe('Id of the node that runs the task.'),
   began_at: time,
   changed_at: time,
   steps,
@@ -364,7 +363,7 @@ export const clusterMigration: z.ZodType<ClusterMigration> = z.looseObject({
   state: z.string().describe('`running`, `done` or `failed`.'),
   began_at: time,
   changed_at: time,
-  progress: z.string().nullable().describe('For people.'),
+  progress: z.string().nullable().describe('Human-readable progress.'),
   steps,
 });
 export const clusterMigrations: z.ZodType<{ readonly migrations: readonly ClusterMigration[] }> = z.object({
@@ -379,9 +378,9 @@ export const possible: z.ZodType<{ readonly status: string }> = z.looseObject({
 export const clusterGroup: z.ZodType<ClusterGroup> = z.looseObject({
   name: z.string(),
   size: whole,
-  quorum: whole.describe('How many live managers are a majority.'),
-  leader: z.string().nullable().describe('`null` where there is no majority.'),
-  paused: z.boolean().describe('Whether nobody starts missing managers.'),
+  quorum: whole.describe('Number of live managers needed for a majority.'),
+  leader: z.string().nullable().describe('`null` if there is no majority.'),
+  paused: z.boolean().describe('If true, missing managers are not restarted.'),
   members: z.array(z.looseObject({ ...texts('logical_id', 'state'), node_id: z.string().nullable() })),
 });
 export const clusterGroups: z.ZodType<readonly ClusterGroup[]> = z.array(clusterGroup);

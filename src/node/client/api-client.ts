@@ -59,36 +59,39 @@ import {
 } from './exchange.js';
 import { type HttpAnswer, type HttpCall, type HttpStream, readBody } from './http.js';
 
-/** Longest JSON answer, in bytes: many times a page of the longest keys. */
+/** Maximum size of a JSON response. Far larger than a full page of maximum-length keys. */
 const MAX_JSON_BYTES = 256 * 1024 * 1024;
 
-/** Three heartbeats: nodes send one every 15 seconds. */
+/** Three missed heartbeats. Nodes send one every 15 seconds. */
 const MAX_SILENCE_MS = 45_000;
 
-/** Picks the form that an answer has to have. The forms are loaded with the first answer. */
+/** Selects the schema for a response. The schemas are loaded lazily, when the first response arrives. */
 type FormOf<T> = (forms: typeof import('./answers.js')) => z.ZodType<T>;
 
 /**
- * A client of one node, of this implementation or an older one. Its methods reject with a `RepramError`:
- * `REQUEST_FAILED` if there is no answer or an unexpected one, `BAD_USAGE` for an argument that no node accepts.
+ * An HTTP client for a single node, covering the data and management APIs. It also works with older nodes.
+ *
+ * Methods reject with a `RepramError`: `REQUEST_FAILED` if the response is missing or unexpected, and `BAD_USAGE` if an
+ * argument is invalid.
  */
 export class ApiClient {
-  /** The URL of the node, as messages show it. */
+  /** The node's URL as shown in messages. */
   readonly url: string;
   readonly #ports: ApiClientPorts;
   readonly #node: NodeUrl;
   readonly #timeoutMs: number;
   readonly #authorization: Readonly<Record<string, string>>;
-  /** What shows the client token, where there is one. */
+  /** The header that carries the client token, if one is set. */
   readonly #shown: Pick<HttpCall, 'headers'>;
 
   constructor(ports: ApiClientPorts, options: ApiClientOptions) {
     const node = parseNodeUrl(options.url);
-    if (node === undefined) throw new RepramError('BAD_USAGE', 'the URL of a node is http://host:port or host:port');
+    if (node === undefined)
+      throw new RepramError('BAD_USAGE', 'invalid node URL: expected http://host:port or host:port');
     this.#ports = ports;
     this.#node = node;
     this.#timeoutMs = options.timeoutMs;
-    this.#authorization = authorization(options.adminToken, 'an admin token');
+    this.#authorization = authorization(options.adminToken, 'admin token');
     this.#shown = options.token === undefined ? {} : { headers: authorization(options.token) };
     this.url = node.origin + node.prefix;
   }
@@ -103,7 +106,7 @@ export class ApiClient {
     return this.#json(TOPOLOGY_PATH, ({ topology }) => topology);
   }
 
-  /** The value of `key`. `undefined` if it is missing or has expired. */
+  /** Returns the value of `key`, or `undefined` if it doesn't exist or has expired. */
   async get(
     key: string,
     options: { readonly consistency?: Consistency | undefined } = {},
@@ -122,8 +125,8 @@ export class ApiClient {
   }
 
   /**
-   * Stores `bytes` with the lifetime `ttl`, such as `'5m'`, or `ttlSeconds`. The node clamps it, and uses its default
-   * if neither is given.
+   * Stores `bytes`. Set the TTL with either `ttl` (such as `'5m'`) or `ttlSeconds`. The node clamps the TTL to its
+   * limits, and uses its default if neither is set.
    */
   async put(
     key: string,
@@ -137,7 +140,7 @@ export class ApiClient {
     throw refused(this.url, answer);
   }
 
-  /** One page of keys, in ascending order of their bytes. */
+  /** Returns one page of keys in ascending byte order. */
   async keys(query: KeyQuery = {}): Promise<KeyPage> {
     const { prefix, limit, cursor } = query;
     const path = `/v1/keys${search({ prefix: prefix || undefined, limit, cursor: cursor || undefined })}`;
@@ -145,19 +148,19 @@ export class ApiClient {
     return nextCursor ? { keys, nextCursor } : { keys };
   }
 
-  /** All nodes of the cluster, the one that is asked first. */
+  /** Lists all nodes in the cluster, starting with the queried node. */
   async nodes(): Promise<readonly ClusterNode[]> {
     return (await this.#order('GET', NODES_PATH, ({ clusterNodes }) => clusterNodes)).nodes;
   }
 
-  /** `undefined` if the node that is asked does not know it. */
+  /** Returns `undefined` if the id is unknown. */
   async node(id: string): Promise<ClusterNode | undefined> {
     return this.#find(idPath(NODES_PATH, id), ({ clusterNode }) => clusterNode);
   }
 
   /**
-   * Removes a node from the cluster, and returns the task that does so. Rejects with the status 409 in `meta` for a
-   * node that may be alive, or without which its enclave is below its quorum, unless `force` is given.
+   * Removes a node from the cluster and returns the removal task. Unless `force` is set, rejects with status 409 in
+   * `meta` if the node may be alive or if its enclave would lose its quorum.
    */
   async removeNode(
     id: string,
@@ -170,58 +173,58 @@ export class ApiClient {
     return 'already-removed';
   }
 
-  /** What the cluster does and did for operators, the latest first. */
+  /** Lists running and finished tasks, newest first. */
   async tasks(): Promise<readonly ClusterTask[]> {
     return (await this.#order('GET', TASKS_PATH, ({ clusterTasks }) => clusterTasks)).tasks;
   }
 
-  /** `undefined` if the node that is asked does not know it. */
+  /** Returns `undefined` if the id is unknown. */
   async task(id: string): Promise<ClusterTask | undefined> {
     return this.#find(idPath(TASKS_PATH, id), ({ clusterTask }) => clusterTask);
   }
 
-  /** Stops the node that is asked, in order, and returns the task that does so: as it begins, or with `wait` as it ends. */
+  /** Stops the queried node gracefully. Returns the drain task when it starts or, with `wait`, when it finishes. */
   drain({ wait = false }: { readonly wait?: boolean } = {}): Promise<ClusterTask> {
     const path = wait ? `${DRAIN_PATH}?wait=true` : DRAIN_PATH;
     return this.#order('POST', path, ({ clusterTask }) => clusterTask, wait ? 200 : 202);
   }
 
-  /** The groups of managers, by name. */
+  /** Lists the manager groups, sorted by name. */
   groups(): Promise<readonly ClusterGroup[]> {
     return this.#order('GET', GROUPS_PATH, ({ clusterGroups }) => clusterGroups);
   }
 
-  /** `undefined` if the node that is asked does not know it. */
+  /** Returns `undefined` if the group is unknown. */
   async group(name: string): Promise<ClusterGroup | undefined> {
     return this.#find(idPath(GROUPS_PATH, name), ({ clusterGroup }) => clusterGroup);
   }
 
-  /** What the group would do next. `undefined` if the node that is asked does not know it. */
+  /** Returns what the group will do next, or `undefined` if the group is unknown. */
   async groupPlan(name: string): Promise<ClusterGroupPlan | undefined> {
     return this.#find(`${idPath(GROUPS_PATH, name)}/plan`, ({ clusterGroupPlan }) => clusterGroupPlan);
   }
 
-  /** Has nobody start managers of the group until it is resumed, or for a day. Returns it as it stands then. */
+  /** Stops the group from starting managers until it is resumed, for at most a day. Returns the updated group. */
   async pauseGroup(name: string): Promise<ClusterGroup> {
     return this.#order('POST', `${idPath(GROUPS_PATH, name)}/pause`, ({ clusterGroup }) => clusterGroup);
   }
 
-  /** Has missing managers of the group started again, as if for the first time. Returns it as it stands then. */
+  /** Resumes starting missing managers and resets the backoff. Returns the updated group. */
   async resumeGroup(name: string): Promise<ClusterGroup> {
     return this.#order('POST', `${idPath(GROUPS_PATH, name)}/resume`, ({ clusterGroup }) => clusterGroup);
   }
 
-  /** Nodes that take or took the place of others, the latest first. */
+  /** Lists running and finished migrations, newest first. */
   async migrations(): Promise<readonly ClusterMigration[]> {
     return (await this.#order('GET', MIGRATIONS_PATH, ({ clusterMigrations }) => clusterMigrations)).migrations;
   }
 
-  /** `undefined` if the node that is asked does not know it. */
+  /** Returns `undefined` if the id is unknown. */
   async migration(id: string): Promise<ClusterMigration | undefined> {
     return this.#find(idPath(MIGRATIONS_PATH, id), ({ clusterMigration }) => clusterMigration);
   }
 
-  /** Has `target` take the place of `source`. Rejects with the reason where that cannot be, also for a dry run. */
+  /** Replaces `source` with `target`. Rejects with the reason if the migration is not possible, even in a dry run. */
   async migrate({ source, target, dryRun = false }: MigrationWish): Promise<ClusterMigration | 'possible'> {
     const wish = Buffer.from(JSON.stringify({ source, target, dry_run: dryRun }));
     const answer = await this.#manage('POST', MIGRATIONS_PATH, wish);
@@ -230,49 +233,49 @@ export class ApiClient {
     return 'possible';
   }
 
-  /** Has a migration given up before its cutover. Returns it as it stands then. */
+  /** Cancels a migration before its cutover. Returns the updated migration. */
   async cancelMigration(id: string): Promise<ClusterMigration> {
     const path = `${idPath(MIGRATIONS_PATH, id)}/cancel`;
     return this.#order('POST', path, ({ clusterMigration }) => clusterMigration, 202);
   }
 
-  /** A token that lets a new node into the enclave of the node that is asked. */
+  /** Creates a token that admits a new node to the queried node's enclave. */
   async joinToken({ ttl, once = false }: JoinTokenOptions = {}): Promise<JoinToken> {
     const query = `${ttlQuery(ttl) || '?'}${once ? '&once=true' : ''}`;
     return this.#read(await this.#manage('GET', JOIN_TOKEN_PATH + query), JOIN_TOKEN_PATH, (forms) => forms.joinToken);
   }
 
-  /** Has the node that is asked, which knows no other, join the cluster that the token is from. */
+  /** Makes the queried node join the cluster that issued the token. The node must not have any peers yet. */
   async join(token: string): Promise<Joined> {
     return this.#read(await this.#manage('POST', JOIN_PATH, Buffer.from(token)), JOIN_PATH, ({ joined }) => joined);
   }
 
   /**
-   * Whether one more node may be stopped for a change, as the node that is asked sees it. One of a former version speaks for
-   * itself alone.
+   * Asks whether it is safe to stop another node. Earlier releases lack this route, so for them the result only
+   * reflects the queried node's own readiness.
    */
   async next(): Promise<Next> {
     const answer = await this.#manage('GET', NEXT_PATH);
     if (answer.status !== 404) return this.#read(answer, NEXT_PATH, ({ next }) => next);
     const { status } = await this.#call({ method: 'GET', path: '/readyz', maxBytes: MAX_JSON_BYTES });
     const ok = status === 200;
-    return { ok, detail: `${this.url}, of a former version, is ${ok ? 'ready' : 'not ready'}` };
+    return { ok, detail: `${this.url} runs an earlier release and is ${ok ? 'ready' : 'not ready'}` };
   }
 
-  /** Has the node that is asked begin a cluster or an enclave, where it cannot tell whether there is one. */
+  /** Makes the queried node start a new cluster or enclave when it cannot tell whether one already exists. */
   begin(): Promise<Begun> {
     return this.#order('POST', BEGIN_PATH, ({ begun }) => begun);
   }
 
-  /** Makes the cluster of this node join the cluster of the node at `address` (`host:port`). This can't be undone. */
+  /** Merges this node's cluster into the cluster of the node at `address` (`host:port`). This can't be undone. */
   merge(address: string): Promise<Merged> {
     return this.#order('POST', MERGE_PATH + search({ with: address }), ({ merged }) => merged);
   }
 
   /**
-   * `GET /v1/events` over one connection. Ends when the node ends the stream, and rejects when the connection breaks.
-   * To continue, call it again with the id of the last event as `since`. Kinds that only later versions know are left
-   * out.
+   * Streams `GET /v1/events` over one connection. Returns when the node closes the stream, and rejects if the
+   * connection fails. To resume, call it again with the last event id as `since`. Event kinds added by later releases
+   * are skipped.
    */
   async *events({
     kinds = [],
@@ -295,7 +298,7 @@ export class ApiClient {
 
   async #open(path: string, signal: AbortSignal): Promise<HttpStream['body']> {
     const { openStream } = this.#ports;
-    if (openStream === undefined) throw new RepramError('BAD_USAGE', 'events need the port openStream');
+    if (openStream === undefined) throw new RepramError('BAD_USAGE', 'events() requires the openStream port');
     const open = async (place: Place, timeoutMs: number) => {
       const shown = this.#shownAt(place, path);
       const stream = await openStream({ ...place, ...shown, silenceMs: MAX_SILENCE_MS, signal, timeoutMs });
@@ -319,7 +322,7 @@ export class ApiClient {
     return answer.status === 404 ? undefined : this.#read(answer, path, formOf);
   }
 
-  /** What an answer says. Throws where it has another status, or another form. */
+  /** Parses a response. Throws if its status or schema is not the expected one. */
   async #read<T>(answer: HttpAnswer, path: string, formOf: FormOf<T>, status = 200): Promise<T> {
     if (answer.status !== status) throw refused(this.url, answer);
     const form = formOf(await import('./answers.js'));
@@ -330,7 +333,7 @@ export class ApiClient {
     }
   }
 
-  /** Goes to the node that was named and no other, as the admin token does. */
+  /** Sends a management request. Never follows redirects, so the admin token only reaches the configured node. */
   #manage(method: HttpCall['method'], path: string, body?: Uint8Array): Promise<HttpAnswer> {
     const call = { method, headers: this.#authorization, maxBytes: MAX_JSON_BYTES, ...(body && { body }) };
     return this.#ask(path, (place, timeoutMs) => this.#ports.request({ ...call, ...place, timeoutMs }));
@@ -343,17 +346,15 @@ export class ApiClient {
   }
 
   /**
-   * The client token goes to the node that was named, and to one that this sends the call on to, which is for the same path
-   * there. Who sends it on has seen the token already.
+   * Sends the client token only to the configured node, or to the same path on a node it redirects to. That leaks
+   * nothing, because the node that chose the target has already seen the token.
    */
   #shownAt({ origin, path: there }: Place, path: string): Pick<HttpCall, 'headers'> {
     const isNode = there === path || (origin === this.#node.origin && there === this.#node.prefix + path);
     return isNode ? this.#shown : {};
   }
 
-  /**
-   * Makes a call, and again where it is answered 429, after the time that the node asks for, unless that exceeds the time limit.
-   */
+  /** Sends a request. After a 429, waits as long as the node asks and retries, unless that would exceed the timeout. */
   async #ask<T extends Pick<HttpStream, 'status' | 'headers'>>(
     path: string,
     ask: (place: Place, timeoutMs: number) => Promise<T>,
@@ -383,7 +384,7 @@ export class ApiClient {
   }
 }
 
-/** The part of a URL that gives these values, without those that are `undefined`. */
+/** Builds a query string, skipping `undefined` values. */
 function search(values: Readonly<Record<string, string | number | undefined>>): string {
   const given = new URLSearchParams();
   for (const [name, value] of Object.entries(values)) if (value !== undefined) given.set(name, String(value));

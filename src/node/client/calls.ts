@@ -3,44 +3,44 @@ import type { HttpRequest, OpenHttpStream } from './http.js';
 
 export interface ApiClientPorts {
   readonly request: HttpRequest;
-  /** Needed for `events`. */
+  /** Required for `events()`. */
   readonly openStream?: OpenHttpStream;
-  /** Resolves after `ms` milliseconds, or as soon as `signal` aborts. By default, a timer of the platform. */
+  /** Resolves after `ms`, or as soon as `signal` aborts. Defaults to a real timer. */
   readonly pause?: (ms: number, signal: AbortSignal) => Promise<void>;
 }
 
 export interface ApiClientOptions {
-  /** In a form that `parseNodeUrl` accepts. */
+  /** Any form that `parseNodeUrl` accepts. */
   readonly url: string;
-  /** Time limit for a whole call. If a node answers 429, the call is repeated within that time. */
+  /** Timeout for a whole call, including retries after a 429. */
   readonly timeoutMs: number;
-  /** Sent along with calls about the cluster, and with no other. */
+  /** Sent only with cluster management calls. */
   readonly adminToken?: string | undefined;
-  /** Sent along with all other calls, where the node asks clients for one. */
+  /** The client token, sent with all other calls. */
   readonly token?: string | undefined;
 }
 
-/** A stored value and its headers. A field is `undefined` if its header is missing or unreadable. */
+/** A stored value and its metadata. A field is `undefined` if its header is missing or invalid. */
 export interface StoredValue {
   readonly bytes: Uint8Array;
-  /** ISO 8601, as the node wrote it. */
+  /** ISO 8601, exactly as the node sent it. */
   readonly createdAt: string | undefined;
   readonly originalTtlSeconds: number | undefined;
   readonly remainingTtlSeconds: number | undefined;
-  /** Which write it is, with its quotes. Older nodes do not say so. */
+  /** The value's version, including the quotes. Older nodes don't send one. */
   readonly etag?: string | undefined;
 }
 
 /**
- * `stored`: a quorum holds the value (201). `pending`: the node holds it, and the quorum has not answered in time
- * (202).
+ * `stored`: the write reached a quorum (201). `pending`: the node stored the value, but a quorum did not acknowledge it
+ * in time (202).
  */
 export type PutResult = 'stored' | 'pending';
 
 /**
- * Which copy a read returns. `one`: that of the node that is asked. `quorum`: the newest among so many replicas that
- * every `stored` write is found; the read fails if too few of them answer. Older nodes support only `one`, and ignore
- * the option.
+ * Which copy a read returns. `one` returns the queried node's copy. `quorum` returns the newest copy from enough
+ * replicas to see every `stored` write, and fails if too few respond. Older nodes ignore the option and always use
+ * `one`.
  */
 export type Consistency = 'one' | 'quorum';
 
@@ -51,26 +51,26 @@ export interface KeyQuery {
 }
 
 export interface EventQuery {
-  /** Only events of these kinds, or all if none are given. `hello` and `gap` always come. */
+  /** Limits the stream to these kinds. Defaults to all kinds. `hello` and `gap` are always sent. */
   readonly kinds?: readonly NodeEventKind[];
-  /** Starts with the kept events after the one with this id. */
+  /** Replays the buffered events after this id first. */
   readonly since?: number | undefined;
-  /** Ends the stream. */
+  /** Closes the stream. */
   readonly signal?: AbortSignal;
 }
 
 export interface JoinTokenOptions {
-  /** How long the token counts, such as `'30m'`; an hour unless given. */
+  /** How long the token is valid, such as `'30m'`. Defaults to one hour. */
   readonly ttl?: string | undefined;
-  /** It lets in one process only. */
+  /** If true, the token admits only one process. */
   readonly once?: boolean | undefined;
 }
 
 export interface MigrationWish {
-  /** Id of the node whose place is taken. */
+  /** Id of the node to replace. */
   readonly source: string;
-  /** Id of the node that takes it. */
+  /** Id of the replacement node. */
   readonly target: string;
-  /** Begins nothing. */
+  /** Only checks whether the migration is possible. */
   readonly dryRun?: boolean | undefined;
 }

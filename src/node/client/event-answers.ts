@@ -20,7 +20,7 @@ const base = z.looseObject({
   kind: z.string(),
 });
 
-/** The fields of each event, by its subject. */
+/** The fields of each event, keyed by the event's subject. */
 const DETAILS = {
   hello: z.looseObject({ node_id: z.string(), members: z.array(eventMember) }),
   gap: z.looseObject({ after: whole }),
@@ -40,7 +40,7 @@ const DETAILS = {
   node: z.looseObject({}),
 } as const;
 
-/** What any event of this version has. */
+/** Returns a schema that matches every event this release knows. */
 export function eventSchema(): z.ZodType {
   const bySubject = Object.entries(DETAILS).map(([subject, details]) => {
     const kinds = NODE_EVENT_KINDS.filter((kind) => NODE_EVENTS[kind] === subject);
@@ -62,7 +62,7 @@ function parsed(text: string): unknown {
   }
 }
 
-/** Parses the data of an event. `unknown`: a later version has added the kind. `malformed`: no node sends such data. */
+/** Parses an event's data. Returns `unknown` for a kind added by a later release, and `malformed` for invalid data. */
 export function readEvent(data: string): StreamEvent | 'unknown' | 'malformed' {
   const event = base.safeParse(parsed(data));
   if (!event.success) return 'malformed';

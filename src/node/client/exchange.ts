@@ -18,38 +18,38 @@ import { certificateFault, isTlsFault } from '../tls/certificate-faults.js';
 import { pathSegment } from '../wire/paths.js';
 import type { HttpAnswer, HttpCall, HttpRequest, HttpStream } from './http.js';
 
-/** Status and headers of an answer, whether it was read or not. */
+/** The status and headers of a response. Its body may still be unread. */
 type Head = Pick<HttpStream, 'status' | 'headers'>;
 
-/** The path of a key, as one segment whatever the key contains. Throws `BAD_USAGE` for a key that no node accepts. */
+/** Returns the URL path for a key, encoded as a single segment. Throws `BAD_USAGE` if the key is invalid. */
 export function dataPath(key: string): string {
   const bytes = Buffer.byteLength(key);
   if (bytes === 0 || bytes > MAX_KEY_BYTES || Buffer.from(key).toString() !== key) {
-    throw new RepramError('BAD_USAGE', `a key is 1 to ${MAX_KEY_BYTES} bytes of valid Unicode`);
+    throw new RepramError('BAD_USAGE', `key must be 1 to ${MAX_KEY_BYTES} bytes of valid Unicode`);
   }
   return `/v1/data/${pathSegment(key)}`;
 }
 
-/** The path of a node, a task or a group. Throws `BAD_USAGE` for an id that none can have. */
+/** Returns the URL path for a node, task or group. Throws `BAD_USAGE` if the id is invalid. */
 export function idPath(parent: string, id: string): string {
   if (isName(id)) return `${parent}/${pathSegment(id)}`;
-  throw new RepramError('BAD_USAGE', `an id is 1 to ${MAX_ID_BYTES} bytes of text without control characters`);
+  throw new RepramError('BAD_USAGE', `id must be 1 to ${MAX_ID_BYTES} bytes of text without control characters`);
 }
 
-/** The headers that show the token. Throws `BAD_USAGE` for one that no node accepts, and names it in the words of `what`. */
-export function authorization(token: string | undefined, what = 'a client token'): Readonly<Record<string, string>> {
+/** Builds the `Authorization` header. Throws `BAD_USAGE` if the token is invalid, calling it `what` in the message. */
+export function authorization(token: string | undefined, what = 'client token'): Readonly<Record<string, string>> {
   if (token === undefined) return {};
   const parsed = bearerToken.parse(token);
-  if (!parsed.ok) throw new RepramError('BAD_USAGE', `${what} takes ${bearerToken.allowed}`);
+  if (!parsed.ok) throw new RepramError('BAD_USAGE', `invalid ${what}: expected ${bearerToken.allowed}`);
   return { authorization: `Bearer ${parsed.value}` };
 }
 
-/** The TTL in seconds, since older nodes accept nothing else. */
+/** Sends the TTL in seconds, the only form older nodes accept. */
 export function ttlQuery(ttl: string | number | undefined): string {
   if (ttl === undefined) return '';
   const seconds = parseLifetime(String(ttl));
   if (seconds === undefined)
-    throw new RepramError('BAD_USAGE', `the TTL ${quoted(String(ttl))} is not ${LIFETIME_FORM}`);
+    throw new RepramError('BAD_USAGE', `invalid TTL ${quoted(String(ttl))}: expected ${LIFETIME_FORM}`);
   return `?ttl=${Math.min(seconds, MAX_WIRE_TTL_S)}`;
 }
 
@@ -63,7 +63,7 @@ export function headerSeconds(answer: HttpAnswer, name: string): number | undefi
   return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined;
 }
 
-/** An error for a call without an answer. `url` is what the user may have to correct. */
+/** Builds the error for a request that got no response. It includes `url`, which the user may have mistyped. */
 export function unreachable(url: string, error: unknown, timeoutMs: number): RepramError {
   const message = `cannot reach ${url}: ${reasonOf(error, timeoutMs)}`;
   return new RepramError('REQUEST_FAILED', message, { meta: { url }, cause: error });
@@ -71,28 +71,31 @@ export function unreachable(url: string, error: unknown, timeoutMs: number): Rep
 
 function reasonOf(error: unknown, timeoutMs: number): string {
   if (!(error instanceof Error)) return printable(String(error));
-  if (error.name === 'TimeoutError') return `no answer within ${timeoutMs / 1000} s`;
-  if (error.name === 'HTTPParserError') return 'what answers there does not speak HTTP';
+  if (error.name === 'TimeoutError') return `no response within ${timeoutMs / 1000} s`;
+  if (error.name === 'HTTPParserError') return 'the server does not speak HTTP';
   if (isTlsFault(error)) return certificateFault(error);
   return FAILURES[platformCode(error)] ?? printable(error.message);
 }
 
-/** An error for an answer with an unexpected status. */
+/** Builds the error for a response with an unexpected status. */
 export function refused(url: string, { status, body }: Pick<HttpAnswer, 'status' | 'body'>): RepramError {
   return new RepramError('REQUEST_FAILED', printable(refusalText(url, status, body)), { meta: { url, status } });
 }
 
-/** An error for an answer that no node would give. */
+/** Builds the error for a response that no REPRAM node would send. */
 export function notANode(url: string, path: string): RepramError {
-  return new RepramError('REQUEST_FAILED', `${url} does not answer ${path} as a REPRAM node does`, { meta: { url } });
+  return new RepramError('REQUEST_FAILED', `${url} is not a REPRAM node: unexpected response to ${path}`, {
+    meta: { url },
+  });
 }
 
-/** Longest answer of `/v1/health`, in bytes. */
+/** Maximum size of a `/v1/health` response. */
 const MAX_HEALTH_BYTES = 64 * 1024;
 
 /**
- * Throws where something else has answered than a node. One in Go that does not know the path is known by its health. What a proxy says
- * of a node that it cannot reach, or of too many requests, is for others to report.
+ * Throws if the response did not come from a REPRAM node. Go nodes omit the node header for unknown paths, so a 4xx
+ * without the header is checked against `/v1/health`. A 429 or 5xx may come from a proxy and is left for the caller to
+ * report.
  */
 export async function expectNode(request: HttpRequest, node: NodeUrl, timeoutMs: number, answer: Head): Promise<void> {
   const { status } = answer;
@@ -102,17 +105,16 @@ export async function expectNode(request: HttpRequest, node: NodeUrl, timeoutMs:
   const health = { method: 'GET', origin, path: `${prefix}/v1/health`, timeoutMs, maxBytes: MAX_HEALTH_BYTES } as const;
   if (status >= 400 && isNode(await request(health))) return;
   const url = origin + prefix;
-  throw new RepramError('REQUEST_FAILED', `what answers at ${url} is no REPRAM node: it answered ${status}`, {
+  throw new RepramError('REQUEST_FAILED', `${url} is not a REPRAM node: it returned ${status}`, {
     meta: { url },
   });
 }
 
-/** Where a call goes. */
 export type Place = Pick<HttpCall, 'origin' | 'path'>;
 
 /**
- * Makes a call, and makes it again where the node sends it on: another one has taken its place (307). Returns the last answer.
- * The path is taken as it comes: a `URL` would normalise it, and lose keys such as `..`.
+ * Sends a request and follows the 307 redirects that a replaced node returns. Returns the final response. The redirect
+ * path is used verbatim, because `URL` would normalise it and break keys such as `..`.
  */
 export async function followRedirects<T extends Head>(
   first: Place,
@@ -129,13 +131,13 @@ export async function followRedirects<T extends Head>(
     answer = await ask(place, Math.max(1, Math.ceil(deadlineMs - performance.now()))).catch((error: unknown) => {
       throw error instanceof RepramError
         ? error
-        : unreachable(`${origin}, where ${first.origin} sent it`, error, timeoutMs);
+        : unreachable(`${origin} (redirected from ${first.origin})`, error, timeoutMs);
     });
   }
   return answer;
 }
 
-/** `undefined` where the answer sends nobody on, or to a place where nobody may go. */
+/** Returns the redirect target, or `undefined` if there is none or it is unsafe to follow. */
 function nextPlace({ origin }: Place, answer: Head): Place | undefined {
   if (answer.status !== 307) return undefined;
   const [, base = '', path = ''] = /^(https?:\/\/[^/?#]+)(\/[^#]*)/i.exec(headerText(answer, 'location') ?? '') ?? [];

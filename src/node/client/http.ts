@@ -5,53 +5,52 @@ export interface HttpCall {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
   /** Scheme, host and port. */
   readonly origin: string;
-  /** Sent as it is. A client that normalised it would lose keys such as `..`. */
+  /** Sent verbatim. Normalising it would break keys such as `..`. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
   readonly timeoutMs: number;
-  /** The call fails if the body is longer. */
+  /** The call fails if the response body is larger. */
   readonly maxBytes: number;
 }
 
 export interface HttpAnswer {
   readonly status: number;
-  /** By lower-case name. */
+  /** Header names are in lower case. */
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
   readonly body: Uint8Array;
 }
 
-/** A call with an answer of unlimited length. */
+/** A request whose response is streamed, with no size limit. */
 export interface StreamCall {
   readonly origin: string;
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Time limit for the beginning of the answer. */
+  /** Timeout for the response headers. */
   readonly timeoutMs: number;
-  /** Longest time without data after that. */
+  /** Idle timeout while reading the body. */
   readonly silenceMs: number;
-  /** Ends the call with an error, even while the body is being read. */
+  /** Aborts the call with an error, even while the body is being read. */
   readonly signal: AbortSignal;
 }
 
 export interface HttpStream {
   readonly status: number;
-  /** By lower-case name. */
+  /** Header names are in lower case. */
   readonly headers?: HttpAnswer['headers'];
-  /** Must be read to its end, or abandoned by leaving the loop. */
+  /** The caller must either read this to the end or break out of the loop. */
   readonly body: AsyncIterable<Uint8Array>;
 }
 
-/** Starts an HTTP call. The call, and reading its body, reject with the error of the platform. */
+/** Starts a streaming request. Network errors are thrown unwrapped, both here and while reading the body. */
 export type OpenHttpStream = (call: StreamCall) => Promise<HttpStream>;
 
-/** Makes an HTTP call. Rejects with the error of the platform. */
+/** Sends an HTTP request. Network errors are thrown unwrapped. */
 export type HttpRequest = (call: HttpCall) => Promise<HttpAnswer>;
 
-/** The body is longer than the call allows. */
 export class BodyTooLong extends Error {
   constructor(maxBytes: number) {
-    super(`the answer is longer than ${maxBytes} bytes`);
+    super(`the response is larger than ${maxBytes} bytes`);
     this.name = 'BodyTooLong';
   }
 }
@@ -69,7 +68,7 @@ export async function readBody(body: AsyncIterable<Uint8Array>, maxBytes: number
 }
 
 export interface HttpOptions {
-  /** Certificates of the CAs that vouch for `https:` servers, in PEM; `undefined` = those that Node.js knows. */
+  /** CA certificates to trust for `https:`, in PEM format. Defaults to the CAs built into Node.js. */
   readonly ca?: string | undefined;
 }
 
@@ -78,14 +77,14 @@ export async function createAgent({
   rejectUnauthorized = true,
 }: HttpOptions & { readonly rejectUnauthorized?: boolean }): Promise<Dispatcher> {
   const { Agent } = await import('undici');
-  // The node may be far away, so each address gets more time.
+  // The node may be far away, so use the longer WAN timeout for each address.
   const connect = { autoSelectFamilyAttemptTimeout: ATTEMPT_MS.wan, rejectUnauthorized };
   return new Agent({ connect: { ...connect, ...(ca !== undefined && { ca }) } });
 }
 
 /**
- * A `fetch` over the connections of the dispatcher that `create` returns at the first call. It is that of undici: that of
- * Node.js has an undici of its own, and from Node.js 26 on takes no dispatcher of this one.
+ * Returns a `fetch` that uses a lazily created dispatcher. It calls undici's `fetch` because the built-in one bundles
+ * its own copy of undici and, since Node.js 26, rejects dispatchers from ours.
  */
 export function fetchOver(create: () => Promise<Dispatcher>): typeof fetch {
   let dispatcher: Promise<Dispatcher> | undefined;
@@ -96,7 +95,7 @@ export function fetchOver(create: () => Promise<Dispatcher>): typeof fetch {
   }) as typeof fetch;
 }
 
-/** Begins calls over the connections of the dispatcher that `create` returns at the first one. */
+/** Returns a function that starts requests on a lazily created dispatcher. */
 function beginOver(create: () => Promise<Dispatcher>) {
   let dispatcher: Promise<Dispatcher> | undefined;
   return async (call: Dispatcher.RequestOptions, signal: AbortSignal): Promise<Required<HttpStream>> => {
@@ -107,7 +106,7 @@ function beginOver(create: () => Promise<Dispatcher>) {
   };
 }
 
-/** undici hears of an abort only once it has connected, which to a machine that has vanished takes it ten seconds. */
+/** undici notices an abort only after the connection attempt finishes, which takes ten seconds if the host is down. */
 function unlessAborted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     answer.then(resolve, reject);
@@ -117,7 +116,7 @@ function unlessAborted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T> {
   });
 }
 
-/** Makes calls over the connections of the dispatcher that `create` returns at the first call. */
+/** Returns a request function that uses a lazily created dispatcher. */
 export function requestOver(create: () => Promise<Dispatcher>): HttpRequest {
   const begin = beginOver(create);
   return async ({ timeoutMs, maxBytes, ...call }) => {
@@ -126,19 +125,17 @@ export function requestOver(create: () => Promise<Dispatcher>): HttpRequest {
   };
 }
 
-/**
- * Makes calls over keep-alive connections, which do not keep the process running. undici is loaded at the first call.
- */
+/** Sends requests over keep-alive connections, which don't keep the process alive. Loads undici on the first call. */
 export function createHttpRequest(options: HttpOptions = {}): HttpRequest {
   return requestOver(() => createAgent(options));
 }
 
-/** Makes calls over connections of their own. undici is loaded at the first call. */
+/** Opens each stream on its own connection. Loads undici on the first call. */
 export function createHttpStreams(options: HttpOptions = {}): OpenHttpStream {
   const begin = beginOver(() => createAgent(options));
   return async ({ timeoutMs, silenceMs, signal, ...call }) => {
     const timeout = new AbortController();
-    const timer = setTimeout(() => timeout.abort(new DOMException('no answer in time', 'TimeoutError')), timeoutMs);
+    const timer = setTimeout(() => timeout.abort(new DOMException('request timed out', 'TimeoutError')), timeoutMs);
     const ended = AbortSignal.any([signal, timeout.signal]);
     return begin({ method: 'GET', ...call, bodyTimeout: silenceMs }, ended).finally(() => clearTimeout(timer));
   };
