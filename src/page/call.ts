@@ -1,9 +1,9 @@
-/** Where the token is kept for as long as the tab is open. */
+/** The `sessionStorage` key for the token, which is kept until the tab closes. */
 const KEY = 'repram-token';
 
 let token = stored();
 
-/** Browsers that keep nothing for pages throw here. */
+/** `sessionStorage` throws if the browser blocks site data. */
 function stored(): string | null {
   try {
     return sessionStorage.getItem(KEY);
@@ -12,7 +12,7 @@ function stored(): string | null {
   }
 }
 
-/** Shows the node this token from now on. */
+/** Sends this token with all later requests. */
 export function useToken(text: string): void {
   token = text;
   try {
@@ -20,12 +20,12 @@ export function useToken(text: string): void {
   } catch {}
 }
 
-/** A path of the node's API, also where a proxy serves the node below a path of its own. */
+/** Resolves an API path relative to the page, so that it also works behind a proxy with a path prefix. */
 export function urlOf(path: string): string {
   return new URL(path, new URL(`${location.pathname.replace(/\/*$/, '')}/`, location.origin)).href;
 }
 
-/** Calls the node, and shows it the token if there is one. */
+/** Sends a request to the node, with the token if there is one. */
 export function callNode(path: string, init: RequestInit = {}): Promise<Response> {
   const headers = new Headers(init.headers);
   if (token !== null) headers.set('Authorization', `Bearer ${token}`);

@@ -1,20 +1,20 @@
 import type { Overview, OverviewNode } from '../node/http/overview-json.js';
 import { inOrder } from './format.js';
 
-/** How long a node that has left, or was removed, stays in the picture, in milliseconds. */
+/** How long a node stays in the diagram after it leaves or is removed. */
 const FAREWELL_MS = 60_000;
 
-/** A node that cannot be dialled, and the one that carries it. */
+/** A node that accepts no inbound connections and is attached to a parent. */
 export interface Transient {
   readonly id: string;
   readonly isSelf: boolean;
-  /** The last one known; `undefined` where there was none. */
+  /** The last known parent, if any. */
   readonly parent: string | undefined;
-  /** Its parent is gone, and nobody else has told of it yet. */
+  /** True if its parent is gone and no other node has reported it as a child yet. */
   readonly isAdrift: boolean;
 }
 
-/** The cluster as it is drawn and listed. */
+/** The cluster as shown in the diagram and the table. */
 export interface Cluster {
   readonly substrates: readonly OverviewNode[];
   readonly transients: readonly Transient[];
@@ -32,7 +32,7 @@ export function clusterOf(overview: Overview): Cluster {
   if (role === 'transient') {
     transients.set(self, { id: self, isSelf: true, parent: parent ?? undefined, isAdrift: parent === null });
   }
-  // Whoever lives tells the truth before whoever has gone.
+  // If a live node and a dead node both list the same child, believe the live one.
   const tellers = [...substrates.filter(isLive), ...substrates.filter((node) => !isLive(node))];
   const known = new Set(substrates.filter(isLive).map(({ id }) => id));
   for (const teller of tellers) {
@@ -44,7 +44,7 @@ export function clusterOf(overview: Overview): Cluster {
   return { substrates, transients: [...transients.values()].sort(inOrder) };
 }
 
-/** Those of the substrates that are in the picture, the own enclave first. */
+/** Groups the substrates to draw by enclave, starting with this node's enclave. */
 export function groupsOf({ substrates }: Cluster, enclave: string): readonly (readonly OverviewNode[])[] {
   const isShown = (node: OverviewNode) => isLive(node) || node.state === 'dead' || (node.since_ms ?? 0) < FAREWELL_MS;
   const groups = new Map<string, OverviewNode[]>([[enclave, []]]);

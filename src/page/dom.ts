@@ -1,13 +1,12 @@
-// Everything that the page writes into the document goes through here, and as text: never as HTML.
+// All DOM updates go through these helpers. They insert text, never HTML.
 
 const SVG = 'http://www.w3.org/2000/svg';
 
 type Attributes = Readonly<Record<string, string | number>>;
 
-/** An element of the page that has this id. */
 export function byId<T extends HTMLElement>(id: string): T {
   const element = document.getElementById(id);
-  if (element === null) throw new TypeError(`the page has no #${id}`);
+  if (element === null) throw new TypeError(`element #${id} not found`);
   return element as T;
 }
 
@@ -27,7 +26,7 @@ export function svg<K extends keyof SVGElementTagNameMap>(
   return element;
 }
 
-/** Sets what has changed, so that nothing is drawn or read out anew without need. */
+/** Sets only the attributes that changed, to avoid needless repaints and screen reader announcements. */
 export function set(element: Element, attributes: Attributes): void {
   for (const [name, value] of Object.entries(attributes)) {
     const text = typeof value === 'number' ? String(Math.round(value * 10) / 10) : value;
@@ -39,11 +38,13 @@ export function setText(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text;
 }
 
-/** The elements for a changing list, in its order. An item keeps its element as long as it is there, so that it can move. */
+/**
+ * Keeps a parent's children in sync with a list. Each item keeps its element across updates, so moves can be animated.
+ */
 export class Keyed<E extends Element> {
   readonly #parent: Element;
   readonly #create: (key: string) => E;
-  /** By key. Bounded by the list. */
+  /** One element per item in the current list. */
   readonly #elements = new Map<string, E>();
 
   constructor(parent: Element, create: (key: string) => E) {

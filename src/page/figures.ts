@@ -2,13 +2,16 @@ import type { Overview } from '../node/http/overview-json.js';
 import { byId, set, setText, svg } from './dom.js';
 import { bytes, count } from './format.js';
 
-/** Most samples that are kept: two minutes of them. */
+/** Number of samples to keep, which covers two minutes. */
 export const SAMPLES = 60;
 
-/** Least time that a sample is about, in seconds: after an event the node is asked sooner. */
+/**
+ * Minimum time that a sample covers. The page polls early after an event, which would otherwise produce very short
+ * samples.
+ */
 const MIN_SECONDS = 1.5;
 
-/** Writes a second between two answers of the node, and how many of them ended badly. */
+/** Writes per second between two polls. `counts` has the number of pending and refused writes in that interval. */
 export interface Sample {
   readonly quorum: number;
   readonly pending: number;
@@ -16,7 +19,7 @@ export interface Sample {
   readonly counts: { readonly pending: number; readonly refused: number };
 }
 
-/** What the counters of a node have done lately. */
+/** Derives recent write rates from the node's counters. */
 export class Rates {
   #last: Overview | undefined;
   #samples: readonly Sample[] = [];
@@ -30,7 +33,7 @@ export class Rates {
     return { pending: sum('pending'), refused: sum('refused') };
   }
 
-  /** Another process, which counts from nothing, begins anew. */
+  /** Clears the samples if the node has restarted or been replaced, since its counters then start from zero. */
   add(overview: Overview): void {
     const last = this.#last;
     const isSame = last !== undefined && overview.node_id === last.node_id && overview.uptime_ms >= last.uptime_ms;
@@ -56,7 +59,7 @@ export class Rates {
 const BAR = 4;
 const HEIGHT = 44;
 
-/** How this node does, in numbers: its writes of the last two minutes, and what it holds. */
+/** Shows this node's writes over the last two minutes, and its storage and memory usage. */
 export class Figures {
   readonly #chart = byId('chart');
   readonly #good = svg('path', { class: 'quorum' });
@@ -89,7 +92,7 @@ export class Figures {
     setText(byId('memory'), bytes(memory));
   }
 
-  /** The latest sample is at the right. What was answered 202 stands on what was answered 201. */
+  /** Draws the newest sample on the right, with the 202 responses stacked on top of the 201 responses. */
   #drawChart(samples: readonly Sample[]): void {
     const most = Math.max(1, ...samples.map(({ quorum, pending }) => quorum + pending));
     const first = SAMPLES - samples.length;

@@ -2,31 +2,31 @@ import type { Overview, OverviewEnclave, OverviewNode } from '../node/http/overv
 import type { Cluster } from './cluster.js';
 import { count, duration, names } from './format.js';
 
-/** How full the store is before that is worth a word. */
+/** Fraction of the storage limit at which the page shows a warning. */
 const NEARLY_FULL = 0.9;
 
-/** What the page has advice on. */
+/** Ids of the advice articles in page.html. */
 export type Topic = 'down' | 'slow' | 'alone' | 'adrift' | 'removed' | 'full' | 'silent' | 'other';
 
-/** Something that a stranger should know of the cluster. */
+/** One statement about the cluster's health, written for a reader who doesn't know the system. */
 export interface Finding {
   readonly tone: 'good' | 'warn' | 'bad';
   readonly text: string;
-  /** What changes from second to second. It is shown after the text, and not read out again and again. */
+  /** The part that changes every second. It is shown after `text`, but screen readers don't announce it. */
   readonly time?: string;
-  /** What to do about it. */
+  /** The advice article to link to. */
   readonly advice?: Topic;
 }
 
 const URGENCY = { bad: 0, warn: 1, good: 2 } as const;
 
-/** Writes of the last minutes that did not end as their clients wished. */
+/** Number of writes in the last two minutes that missed their quorum or were rejected. */
 export interface Recent {
   readonly pending: number;
   readonly refused: number;
 }
 
-/** What there is to say, in words, the worst first. There is always at least one finding. */
+/** Returns the findings, most severe first. There is always at least one. */
 export function findingsOf(overview: Overview, cluster: Cluster, recent: Recent): readonly Finding[] {
   const [own, ...others] = overview.enclaves;
   const all = [
@@ -50,15 +50,15 @@ function allAnswer({ substrates, transients }: Cluster): string {
   const live = substrates.filter(({ state }) => state === 'alive').length;
   const [first] = transients;
   const one = first?.parent === undefined ? '' : `, and ${first.id} is attached to ${first.parent}`;
-  const attached = transients.length > 1 ? `, and ${transients.length} are attached to them` : one;
-  return live === 2 ? `Both nodes answer${attached}.` : `All ${live} nodes answer${attached}.`;
+  const attached = transients.length > 1 ? `, and ${transients.length} more are attached to them` : one;
+  return live === 2 ? `Both nodes are up${attached}.` : `All ${live} nodes are up${attached}.`;
 }
 
-/** A transient does not know who counts for a quorum, but whom it writes through. */
+/** A transient doesn't track the quorum; it only knows its parent. */
 function attachment({ parent, writes: { waiting } }: Overview): Finding {
-  if (parent !== null) return { tone: 'good', text: `What is written here goes through ${parent}.` };
+  if (parent !== null) return { tone: 'good', text: `Writes to this node go through ${parent}.` };
   const time = waiting === 0 ? '.' : `: ${count(waiting)} so far.`;
-  const text = 'This node is attached to nobody, and keeps what is written here until it is';
+  const text = 'This node is not attached to any other node and is queuing writes until it is';
   return { tone: 'bad', text, time, advice: 'adrift' };
 }
 
@@ -66,28 +66,28 @@ function quorumFinding({ nodes }: Overview, enclave: OverviewEnclave): Finding {
   if (nodes.some(({ self, state }) => self && state === 'removed')) {
     return {
       tone: 'bad',
-      text: 'This node was removed from its cluster: it takes no writes, and has no values for clients.',
+      text: 'This node was removed from its cluster. It does not accept writes or serve values.',
       advice: 'removed',
     };
   }
   const { live, replicas, quorum } = enclave;
   if (replicas === 1 && live === 1) {
-    const text = nodes.length === 1 ? 'This node is alone' : 'This node is the only one of its enclave';
-    return { tone: 'warn', text: `${text}: what is written here is nowhere else.`, advice: 'alone' };
+    const text = nodes.length === 1 ? 'This node is alone' : 'This node is the only one in its enclave';
+    return { tone: 'warn', text: `${text}, so its writes are not replicated.`, advice: 'alone' };
   }
   const state = stateOf(enclave);
   if (live < quorum) {
-    return { tone: 'bad', text: `Writes reach no quorum: ${state}. They are answered 202.`, advice: 'down' };
+    return { tone: 'bad', text: `Writes cannot reach a quorum and return 202: ${state}.`, advice: 'down' };
   }
-  if (live === replicas) return { tone: 'good', text: `Writes reach their quorum: ${state}.` };
-  if (live > quorum) return { tone: 'good', text: `Writes still reach their quorum: ${state}.` };
-  const text = `Writes still reach their quorum: ${state}. One more loss, and they do not.`;
+  if (live === replicas) return { tone: 'good', text: `Writes reach a quorum: ${state}.` };
+  if (live > quorum) return { tone: 'good', text: `Writes still reach a quorum: ${state}.` };
+  const text = `Writes still reach a quorum: ${state}. One more failure would break the quorum.`;
   return { tone: 'warn', text, advice: 'down' };
 }
 
 function stateOf({ live, replicas, quorum }: OverviewEnclave): string {
-  const answer = `${live} of ${replicas} replicas ${live === 1 ? 'answers' : 'answer'}`;
-  return `${answer}, ${quorum} ${quorum === 1 ? 'is' : 'are'} needed`;
+  const answer = `${live} of ${replicas} replicas ${live === 1 ? 'is up' : 'are up'}`;
+  return `${answer} and ${quorum} ${quorum === 1 ? 'is' : 'are'} needed`;
 }
 
 function lostEnclave(enclave: OverviewEnclave): Finding {
@@ -98,9 +98,9 @@ function deadFindings({ substrates }: Cluster): readonly Finding[] {
   const dead = substrates.filter(({ state }) => state === 'dead');
   const [first] = dead;
   if (first === undefined) return [];
-  if (dead.length > 1) return [{ tone: 'bad', text: `${idsOf(dead)} do not answer.`, advice: 'down' }];
+  if (dead.length > 1) return [{ tone: 'bad', text: `${idsOf(dead)} are not responding.`, advice: 'down' }];
   const { last_heard_ms: silentMs = first.since_ms ?? 0 } = first;
-  return [{ tone: 'bad', text: `${first.id} has not answered`, time: ` for ${duration(silentMs)}.`, advice: 'down' }];
+  return [{ tone: 'bad', text: `${first.id} has not responded`, time: ` for ${duration(silentMs)}.`, advice: 'down' }];
 }
 
 function suspectFindings({ substrates }: Cluster): readonly Finding[] {
@@ -108,14 +108,14 @@ function suspectFindings({ substrates }: Cluster): readonly Finding[] {
   const [first] = suspects;
   if (first === undefined) return [];
   if (suspects.length > 1) {
-    return [{ tone: 'warn', text: `${idsOf(suspects)} may be gone: they miss probes.`, advice: 'slow' }];
+    return [{ tone: 'warn', text: `${idsOf(suspects)} may be down: they are not answering probes.`, advice: 'slow' }];
   }
   const { failed_probes: failed } = first;
   const probes = failed === 1 ? 'a probe' : `${failed} probes`;
   return [
     {
       tone: 'warn',
-      text: `${first.id} may be gone`,
+      text: `${first.id} may be down`,
       time: failed === 0 ? '.' : `: it missed ${probes}.`,
       advice: 'slow',
     },
@@ -132,14 +132,14 @@ function adrift({ transients }: Cluster): readonly Finding[] {
 function otherClusters({ other_clusters: others }: Overview): readonly Finding[] {
   return others.map(({ id, address }) => ({
     tone: 'warn',
-    text: `${address} belongs to another cluster, ${id}. The two are kept separate.`,
+    text: `${address} belongs to another cluster (${id}). The two clusters are kept separate.`,
     advice: 'other',
   }));
 }
 
 function why({ alone }: Overview): readonly Finding[] {
   if (alone === null) return [];
-  return [{ tone: 'warn', text: `Nobody shares the data of this node: ${alone}.`, advice: 'alone' }];
+  return [{ tone: 'warn', text: `This node has no peer to replicate to: ${alone}.`, advice: 'alone' }];
 }
 
 function unready({ unready: details }: Overview): readonly Finding[] {
@@ -148,13 +148,13 @@ function unready({ unready: details }: Overview): readonly Finding[] {
 }
 
 function writes({ pending, refused }: Recent): readonly Finding[] {
-  const of = (number: number) => `${count(number)} recent ${number === 1 ? 'write' : 'writes'} here.`;
+  const of = (number: number) => `${count(number)} recent ${number === 1 ? 'write' : 'writes'} on this node.`;
   const findings: readonly (Finding & { readonly number: number })[] = [
     {
-      ...{ tone: 'bad', text: 'Some writes are refused for lack of storage or time: ', advice: 'full' },
+      ...{ tone: 'bad', text: 'Some writes were rejected because the node is full or overloaded: ', advice: 'full' },
       number: refused,
     },
-    { tone: 'warn', text: 'Some writes found no quorum in time: ', advice: 'slow', number: pending },
+    { tone: 'warn', text: 'Some writes did not reach a quorum in time: ', advice: 'slow', number: pending },
   ];
   return findings
     .filter(({ number }) => number > 0)
@@ -164,7 +164,7 @@ function writes({ pending, refused }: Recent): readonly Finding[] {
 function storage({ storage: { bytes, max_bytes: max } }: Overview): readonly Finding[] {
   if (max === null || bytes < max * NEARLY_FULL) return [];
   const time = `: ${Math.floor((100 * bytes) / max)} %.`;
-  return [{ tone: 'warn', text: 'The storage of this node is nearly full', time, advice: 'full' }];
+  return [{ tone: 'warn', text: "This node's storage is nearly full", time, advice: 'full' }];
 }
 
 function idsOf(nodes: readonly OverviewNode[]): string {

@@ -10,7 +10,7 @@ const number = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
 
 const { compare } = new Intl.Collator('en', { numeric: true });
 
-/** As people count: `n2` comes before `n10`. */
+/** Natural sort order: `n2` comes before `n10`. */
 export function inOrder(a: { readonly id: string }, b: { readonly id: string }): number {
   return compare(a.id, b.id);
 }
@@ -24,7 +24,7 @@ export function bytes(value: number): string {
   return `${number.format(value / 1024 ** power)} ${UNITS[power]}`;
 }
 
-/** A length of time, in its largest unit: `12 s`, `3 min`, `5 h`, `2 days`. */
+/** Formats a duration using a single unit: `12 s`, `3 min`, `5 h`, `2 days`. */
 export function duration(ms: number): string {
   if (ms < MINUTE) return `${Math.max(0, Math.round(ms / SECOND))} s`;
   if (ms < HOUR) return `${Math.round(ms / MINUTE)} min`;
@@ -37,7 +37,7 @@ export function names(ids: readonly string[]): string {
   return shown.length < 2 ? shown.join() : `${shown.slice(0, -1).join(', ')} and ${shown.at(-1)}`;
 }
 
-/** At most `length` characters, without the middle of what is longer: ids often differ at one of their ends. */
+/** Shortens text to `length` characters by cutting out the middle, since ids usually differ at the start or the end. */
 export function shortened(text: string, length: number): string {
   const characters = [...text];
   if (characters.length <= length) return text;
@@ -45,7 +45,7 @@ export function shortened(text: string, length: number): string {
   return `${characters.slice(0, length - 1 - end).join('')}…${end === 0 ? '' : characters.slice(-end).join('')}`;
 }
 
-/** The state of a node for the table, and for whoever points at its mark. */
+/** Describes a node's state for the table and for its tooltip in the diagram. */
 export function stateText({
   state,
   self,
@@ -57,9 +57,9 @@ export function stateText({
     case 'alive':
       return self ? 'this node' : 'alive';
     case 'suspect':
-      return failed === 0 ? 'does not answer' : `suspect, ${failed} failed ${failed === 1 ? 'probe' : 'probes'}`;
+      return failed === 0 ? 'not responding' : `suspect, ${failed} failed ${failed === 1 ? 'probe' : 'probes'}`;
     case 'dead':
-      return `dead, silent for ${duration(silentMs ?? sinceMs)}`;
+      return `dead, no response for ${duration(silentMs ?? sinceMs)}`;
     case 'left':
       return `left ${duration(sinceMs)} ago`;
     case 'removed':

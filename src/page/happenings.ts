@@ -3,7 +3,7 @@ import { html } from './dom.js';
 
 const MAX_SHOWN = 60;
 
-/** The events of the node, the latest first. */
+/** The node's event log, newest first. */
 export class Happenings {
   readonly #list: HTMLElement;
 
@@ -21,44 +21,44 @@ export class Happenings {
   }
 }
 
-/** What has happened, in words. A kind that is new here speaks for itself. */
+/** Describes an event in words. Unknown member events are shown by their kind. */
 export function textOf(event: NodeEvent): string {
   if ('member' in event) return memberText(event.kind, event.member.id, event.cause);
   if ('manager' in event) return healingText(event);
   switch (event.kind) {
     case 'attached':
-      return `this node is attached to ${event.parent.id}`;
+      return `this node attached to ${event.parent.id}`;
     case 'detached':
-      return `this node has lost ${event.parent.id}: ${event.cause}`;
+      return `this node detached from ${event.parent.id}: ${event.cause}`;
     case 'child-attached':
-      return `${event.child.id} is attached here`;
+      return `${event.child.id} attached to this node`;
     case 'child-detached':
-      return `${event.child.id} is no longer attached here: ${event.cause}`;
+      return `${event.child.id} detached from this node: ${event.cause}`;
     case 'recovery-started':
-      return 'this node is alone, and looks for others';
+      return 'this node is alone and is looking for peers';
     case 'recovery-ended':
-      return event.outcome === 'recovered' ? 'this node has found others again' : 'this node looks for others no more';
+      return event.outcome === 'recovered' ? 'this node found its peers again' : 'this node stopped looking for peers';
   }
 }
 
 function memberText(kind: string, id: string, cause?: string): string {
   const why = cause === undefined ? '' : `: ${cause}`;
   const texts: Readonly<Record<string, string>> = {
-    joined: `${id} has joined${why}`,
+    joined: `${id} joined${why}`,
     returned: `${id} is back${why}`,
-    suspect: `${id} misses probes${why}`,
-    cleared: `${id} answers again${why}`,
-    evicted: `${id} counts as dead${why}`,
-    left: `${id} has left${why}`,
+    suspect: `${id} is not answering probes${why}`,
+    cleared: `${id} is responding again${why}`,
+    evicted: `${id} was marked dead${why}`,
+    left: `${id} left${why}`,
     removed: `${id} was removed${why}`,
-    moved: `${id} has another address${why}`,
+    moved: `${id} changed its address${why}`,
   };
   return texts[kind] ?? `${kind}: ${id}${why}`;
 }
 
 function healingText({ kind, manager, by, cause }: Extract<NodeEvent, { readonly manager: unknown }>): string {
-  const place = `${manager.logical_id} of ${manager.group}`;
-  if (kind === 'healing-started') return `${by} starts a manager for ${place}`;
+  const place = `${manager.logical_id} in group ${manager.group}`;
+  if (kind === 'healing-started') return `${by} is starting a manager for ${place}`;
   if (kind === 'healing-done') return `${place} has a manager again`;
-  return `no manager came for ${place}${cause === undefined ? '' : `: ${cause}`}`;
+  return `failed to start a manager for ${place}${cause === undefined ? '' : `: ${cause}`}`;
 }

@@ -3,16 +3,16 @@ import { callNode } from './call.js';
 import { byId, html, set, setText } from './dom.js';
 import { bytes, count, duration } from './format.js';
 
-/** Most of a value that is shown, in bytes. */
+/** Maximum number of bytes to display for a text value and for a binary value. */
 const MAX_TEXT = 64 * 1024;
 const MAX_BINARY = 1024;
-/** Bytes in a row: as many as fit beside their characters on a phone. */
+/** Bytes per row in the hex dump, chosen to fit on a phone screen. */
 const ROW = 8;
-/** Control characters that no text has. */
-// biome-ignore lint/suspicious/noControlCharactersInRegex: it looks for them
+/** Control characters that mark a value as binary. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern exists to detect them
 const NO_TEXT = /[\0-\x08\x0e-\x1f\x7f]/;
 
-/** A value for people: as text where it is some, else as bytes in hexadecimal with their characters. */
+/** A value formatted for display, either as text or as a hex dump. */
 interface ShownValue {
   readonly kind: string;
   readonly text: string;
@@ -21,7 +21,7 @@ interface ShownValue {
 export function shownValue(value: Uint8Array): ShownValue {
   const text = textIn(value);
   const most = text === undefined ? MAX_BINARY : MAX_TEXT;
-  const part = value.length > most ? `, the first ${bytes(most)}` : '';
+  const part = value.length > most ? `, showing the first ${bytes(most)}` : '';
   const size = `${bytes(value.length)}${part}`;
   if (text === undefined) return { kind: `binary, ${size}`, text: dump(value.subarray(0, most)) };
   return { kind: `text, ${size}`, text: text.slice(0, most) };
@@ -47,7 +47,7 @@ function dump(value: Uint8Array): string {
   return rows.join('\n');
 }
 
-/** Keys that are listed at a time. */
+/** Keys per page. */
 const PAGE = 50;
 
 interface Page {
@@ -55,20 +55,23 @@ interface Page {
   readonly next_cursor?: string;
 }
 
-/** The keys of the node that begin alike, a page at a time. */
+/** Lists the node's keys by prefix, one page at a time. */
 class KeyList {
   readonly #list = byId('keys');
   readonly #more = byId('more');
   readonly #open: (key: string) => void;
   #next: { readonly prefix: string; readonly cursor: string } | undefined;
 
-  /** @param open is called with the key that is chosen */
+  /** @param open called with the key that the user clicks */
   constructor(open: (key: string) => void, onMore: () => void) {
     this.#open = open;
     this.#more.addEventListener('click', onMore);
   }
 
-  /** Lists the first keys with this prefix, or those that follow. Returns what to say, or the answer of a node that refuses. */
+  /**
+   * Shows the first page for `prefix`, or appends the next page if `prefix` is omitted. Returns a status message, or
+   * the response if the request failed.
+   */
   async show(prefix?: string): Promise<string | Response> {
     const from = prefix === undefined ? this.#next : { prefix, cursor: '' };
     const query = new URLSearchParams({ ...from, details: 'true', limit: String(PAGE) });
@@ -81,24 +84,24 @@ class KeyList {
     this.#next = cursor === undefined ? undefined : { prefix: from?.prefix ?? '', cursor };
     this.#more.hidden = cursor === undefined;
     const shown = this.#list.childElementCount;
-    if (shown === 0) return from?.prefix === '' ? 'This node holds no keys.' : 'No key begins like this.';
-    return `${cursor === undefined ? '' : 'The first '}${count(shown)} ${shown === 1 ? 'key' : 'keys'}.`;
+    if (shown === 0) return from?.prefix === '' ? 'This node has no keys.' : 'No keys start with this prefix.';
+    return `${cursor === undefined ? '' : 'Showing the first '}${count(shown)} ${shown === 1 ? 'key' : 'keys'}.`;
   }
 
   #rowOf({ key, size, remaining_ttl: leftS }: Page['keys'][number]): HTMLElement {
     const button = html('button', '', key);
     button.setAttribute('type', 'button');
     button.addEventListener('click', () => this.#open(key));
-    return html('li', '', button, html('span', '', `${bytes(size)}, gone in ${duration(1000 * leftS)}`));
+    return html('li', '', button, html('span', '', `${bytes(size)}, expires in ${duration(1000 * leftS)}`));
   }
 }
 
-/** How long one request waits for a change of a watched value, in seconds. Proxies end what is idle for longer. */
+/** Long-poll duration for a watched key, in seconds. Proxies may close connections that stay idle for longer. */
 const WAIT_S = 50;
-/** When a watched value is asked for again after a refusal, in milliseconds. */
+/** Delay before polling a watched key again after an error. */
 const AGAIN_MS = 3000;
 
-/** Reads, writes and watches one key by hand, and lists those that there are. */
+/** The form for reading, writing, watching and listing keys. */
 export class KeyForm {
   readonly #key = byId<HTMLInputElement>('key');
   readonly #value = byId<HTMLTextAreaElement>('value');
@@ -126,9 +129,9 @@ export class KeyForm {
   }
 
   async #run(action: () => Promise<unknown>): Promise<void> {
-    // Browsers take such a segment for a relative path, however it is encoded.
-    if (/^\.\.?$/.test(this.#key.value)) return this.#say('A browser cannot ask for this key.');
-    await action().catch(() => this.#say('The node gives no answer.'));
+    // Browsers treat `.` and `..` as relative paths, even if percent-encoded.
+    if (/^\.\.?$/.test(this.#key.value)) return this.#say('Browsers cannot request this key.');
+    await action().catch(() => this.#say('The node is not responding.'));
   }
 
   get #path(): string {
@@ -141,11 +144,11 @@ export class KeyForm {
     const response = await callNode(path, { method: 'PUT', body, redirect: 'manual' });
     if (!response.ok) return this.#refused(response);
     this.#show(body, response);
-    const where = response.status === 201 ? 'a quorum holds it (201)' : 'on no quorum yet (202)';
+    const where = response.status === 201 ? 'stored on a quorum (201)' : 'no quorum yet (202)';
     this.#say(`Written: ${where}.${changedLifetime(this.#ttl.value, Number(response.headers.get('X-Original-TTL')))}`);
   }
 
-  /** Lists the first keys with this prefix, or those that follow. */
+  /** Shows the first page for `prefix`, or the next page if `prefix` is omitted. */
   async #showKeys(prefix?: string): Promise<void> {
     this.#stopWatching();
     this.#clear();
@@ -160,7 +163,7 @@ export class KeyForm {
     void this.#run(() => this.#read());
   }
 
-  /** Returns the entity tag of what is there. */
+  /** Reads and displays the value. Returns its ETag, or `undefined` if the key doesn't exist. */
   async #read(wait = '', headers: HeadersInit = {}, signal: AbortSignal | null = null): Promise<string | undefined> {
     const response = await callNode(this.#path + wait, { redirect: 'manual', headers, signal });
     if (response.status === 304) return response.headers.get('ETag') ?? undefined;
@@ -170,7 +173,7 @@ export class KeyForm {
     }
     if (response.status === 404) {
       this.#clear();
-      this.#say('There is no such value: it was deleted, or its time is over.');
+      this.#say('Key not found. It may have expired or been deleted.');
       return undefined;
     }
     const kind = this.#show(new Uint8Array(await response.arrayBuffer()), response);
@@ -181,8 +184,8 @@ export class KeyForm {
   async #refused(response: Response): Promise<void> {
     this.#clear();
     const isElsewhere = response.type === 'opaqueredirect';
-    if (isElsewhere) return this.#say('Another node has taken the place of this one: ask there.');
-    this.#say(`The node refuses: ${response.status} ${(await response.text()).slice(0, 300)}`);
+    if (isElsewhere) return this.#say('This node has been replaced. Open this page on the new node.');
+    this.#say(`Request failed: ${response.status} ${(await response.text()).slice(0, 300)}`);
   }
 
   #toggleWatch(): void {
@@ -199,7 +202,7 @@ export class KeyForm {
     set(this.#watch, { 'aria-pressed': 'false' });
   }
 
-  /** The node answers each question when there is something new. */
+  /** Long-polls the key until `signal` aborts. */
   async #follow(signal: AbortSignal): Promise<void> {
     let tag = await this.#read('', {}, signal).catch(() => undefined);
     while (!signal.aborted) {
@@ -216,7 +219,7 @@ export class KeyForm {
     setText(this.#status, text);
   }
 
-  /** Returns what it is, in words. */
+  /** Displays the value and returns a description of its type and size. */
   #show(value: Uint8Array, { headers }: Response): string {
     const { kind, text } = shownValue(value);
     setText(this.#shown, text);
@@ -236,16 +239,16 @@ export class KeyForm {
     const leftMs = this.#expiresMs === undefined ? undefined : this.#expiresMs - Date.now();
     if (leftMs !== undefined && leftMs <= 0) {
       this.#clear();
-      return this.#say('The time of this value is over.');
+      return this.#say('This value has expired.');
     }
-    setText(this.#life, leftMs === undefined ? '' : `Gone in ${duration(leftMs)}.`);
+    setText(this.#life, leftMs === undefined ? '' : `Expires in ${duration(leftMs)}.`);
   }
 }
 
-/** Says that a node gave a value another lifetime than it was asked for. */
+/** Returns a sentence for the status line if the node changed the requested TTL, and an empty string otherwise. */
 function changedLifetime(asked: string, givenS: number): string {
   const askedS = (parseDuration(asked) ?? 0) / 1000;
   if (!(askedS > 0 && givenS > 0) || askedS === givenS) return '';
   const [verb, most] = givenS > askedS ? ['raised', 'shortest'] : ['cut', 'longest'];
-  return ` Its lifetime was ${verb} to ${duration(1000 * givenS)}, the ${most} that this node gives.`;
+  return ` The TTL was ${verb} to ${duration(1000 * givenS)}, the ${most} this node allows.`;
 }

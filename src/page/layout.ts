@@ -4,7 +4,7 @@ import type { Cluster, Transient } from './cluster.js';
 const TURN = 2 * Math.PI;
 /** The first node is at the top. */
 const TOP = -TURN / 4;
-/** Widest angle over which the transients of one substrate are spread. */
+/** Maximum angle over which one substrate's transients fan out. */
 const MAX_FAN = 0.3 * TURN;
 const MAX_ROWS = 12;
 const MARGIN = 10;
@@ -14,32 +14,32 @@ export interface Spot<T> {
   readonly item: T;
   readonly x: number;
   readonly y: number;
-  /** Where it is as seen from the middle, in radians, clockwise from the right. */
+  /** Direction from the centre, in radians clockwise from the right. */
   readonly angle: number;
 }
 
-/** The part of the ring that an enclave has. */
+/** The section of the ring that one enclave occupies. */
 export interface Arc {
   readonly name: string;
   readonly from: number;
   readonly to: number;
 }
 
-/** Places on a ring: substrates on it, transients outside near the one that carries them. In pixels. */
+/** Positions in pixels. Substrates sit on the ring, and transients sit outside it, next to their parent. */
 export interface RingLayout {
   readonly width: number;
   readonly height: number;
   readonly radius: number;
-  /** Radius of the mark of a substrate, and of a transient. */
+  /** Radius of a substrate's mark (`size`) and a transient's mark (`smallSize`). */
   readonly size: number;
   readonly smallSize: number;
-  /** Way along the ring from one substrate to the next. */
+  /** Distance along the ring between neighbouring substrates. */
   readonly spacing: number;
   readonly substrates: readonly Spot<OverviewNode>[];
   readonly transients: readonly (Spot<Transient> & { readonly parent: { readonly x: number; readonly y: number } })[];
   /** Angle between neighbours, in radians. */
   readonly step: number;
-  /** Empty where there is only one enclave. */
+  /** Empty if there is only one enclave. */
   readonly arcs: readonly Arc[];
 }
 
@@ -110,7 +110,7 @@ function familiesOf(transients: readonly Transient[]): ReadonlyMap<string, reado
   return families;
 }
 
-/** The widest ring outside of which there is room for the largest family. */
+/** Finds the largest ring that leaves room outside it for `most` transients of one parent. */
 function widestRing(outer: number, step: number, most: number): { radius: number; rowGap: number; perRow: number } {
   const rowGap = Math.max(7, outer / 14);
   for (let rows = Math.min(1, most); ; rows++) {
@@ -122,9 +122,9 @@ function widestRing(outer: number, step: number, most: number): { radius: number
   }
 }
 
-/** Least way between two names along the spokes. */
+/** Minimum distance between two radial labels, in pixels. */
 const LINE = 12.5;
-/** Width of a character of a name. */
+/** Width of one label character, in pixels. */
 export const CHARACTER = 6.7;
 const MAX_NAMED_TRANSIENTS = 12;
 
@@ -135,7 +135,10 @@ export function isNotable({ item: { self, state } }: SubstrateSpot): boolean {
   return self || state === 'suspect' || state === 'dead';
 }
 
-/** Whose names there is room for: all, or those worth a look, as far as they do not lie upon each other. */
+/**
+ * Picks the substrates to label. If not all labels fit, picks this node and the suspect or dead nodes, skipping labels
+ * that would overlap.
+ */
 export function namedIn({ substrates, spacing, radius }: RingLayout): ReadonlySet<string> {
   if (spacing >= LINE) return new Set(substrates.map(({ item }) => item.id));
   const named: SubstrateSpot[] = [];
@@ -145,7 +148,7 @@ export function namedIn({ substrates, spacing, radius }: RingLayout): ReadonlySe
   return new Set(named.map(({ item }) => item.id));
 }
 
-/** How many characters of the name of a transient there is room for beside its mark, on the outer side. */
+/** Returns how many label characters fit between a transient's mark and the edge of the diagram. */
 export function roomOf({ angle, x }: TransientSpot, { width, smallSize }: RingLayout): number {
   return Math.floor(((isLeft(angle) ? x : width - x) - smallSize - 8) / CHARACTER);
 }
@@ -154,7 +157,7 @@ export function isLeft(angle: number): boolean {
   return Math.cos(angle) < -0.01;
 }
 
-/** The transients whose names lie upon no other name and no mark, this node first. */
+/** Picks the transients whose labels overlap no other label or mark. This node is always labelled. */
 export function namedTransientsIn(layout: RingLayout): ReadonlySet<string> {
   const { transients, substrates, arcs, size, smallSize } = layout;
   const own = transients.filter(({ item }) => item.isSelf);

@@ -3,21 +3,24 @@ import { isNodeEventKind, type NodeEvent } from '../node/events/node-event.js';
 import type { Overview } from '../node/http/overview-json.js';
 import { callNode, urlOf } from './call.js';
 
-/** How often the node is asked, in milliseconds, and how soon after an event. */
+/** The polling interval, and the shorter delay used after an event. */
 const PERIOD_MS = 2000;
 const AFTER_EVENT_MS = 250;
 const ANSWER_MS = 5000;
 
 export interface Listener {
   onOverview(overview: Overview): void;
-  /** Called again and again while the node asks for a token (401), or for another one (403). */
+  /** Called on every poll that fails because the token is missing (401) or wrong (403). */
   onLocked(status: number): void;
-  /** Called again and again while the node gives no answer. */
+  /** Called on every poll that gets no response, or an error other than 401 or 403. */
   onSilence(why: string): void;
   onEvent(event: NodeEvent): void;
 }
 
-/** Asks the node as long as somebody can see the page, and goes on by itself once a lost node is back. */
+/**
+ * Polls the node's overview and follows its event stream while the tab is visible, and passes both to the listener. It
+ * keeps polling after errors, so the page recovers when the node comes back.
+ */
 export class Live {
   readonly #listener: Listener;
   #timer: number | undefined;
@@ -35,7 +38,7 @@ export class Live {
     this.#seenOrNot();
   }
 
-  /** Asks within this time, or sooner if that was planned. */
+  /** Schedules a poll in `ms`, unless one is already due sooner. */
   askIn(ms: number): void {
     const dueMs = performance.now() + ms;
     if (document.hidden || this.#isAsking || (this.#timer !== undefined && this.#dueMs <= dueMs)) return;
@@ -65,7 +68,7 @@ export class Live {
         this.#listener.onLocked(response.status);
       } else {
         againMs = Math.max(PERIOD_MS, 1000 * Number(response.headers.get('Retry-After') ?? 0));
-        this.#listener.onSilence(`it says ${response.status} ${(await response.text()).slice(0, 200)}`);
+        this.#listener.onSilence(`${response.status} ${(await response.text()).slice(0, 200)}`);
       }
     } catch {
       this.#listener.onSilence('');
@@ -74,7 +77,7 @@ export class Live {
     this.askIn(againMs);
   }
 
-  /** Takes a new stream where the last one has ended. */
+  /** Opens the event stream unless it is already open. */
   async #follow(): Promise<void> {
     if (document.hidden || this.#events !== undefined) return;
     const connection = new AbortController();
@@ -89,7 +92,7 @@ export class Live {
         this.askIn(AFTER_EVENT_MS);
       }
     } catch {
-      // The next answer of the node begins another one.
+      // The next successful poll reopens the stream.
     }
     if (this.#events === connection) this.#events = undefined;
   }

@@ -40,7 +40,7 @@ function drawFinding(item: HTMLElement, { tone, text, time = '', advice }: Findi
   set(link, { href: `#${advice}` });
 }
 
-/** The first finding is the headline. What is read out changes only when what is found does. */
+/** The first finding is the headline. The screen reader text changes only when the findings do. */
 function say(all: readonly Finding[]): void {
   findings.show(all, ({ text }) => text, drawFinding);
   const spoken = all.map(({ text }) => text).join(' ');
@@ -81,26 +81,27 @@ const live = new Live({
     setText(byId('pulse'), 'live');
     rates.add(overview);
     draw(overview);
-    // Whom the others carry is known a moment after the first question.
+    // Poll again soon: the first request makes the node fetch its peers' children, which takes a moment.
     if (isFirst) live.askIn(300);
   },
   onLocked(status) {
     document.body.className = 'locked';
     setText(byId('pulse'), 'locked');
     tokenForm.hidden = false;
-    const text = status === 401 ? 'This node asks for a token.' : 'This node does not take the token, or not any more.';
+    const text =
+      status === 401 ? 'This node requires a token.' : 'This node rejected the token. It may be wrong or out of date.';
     say([{ tone: 'warn', text }]);
   },
   onSilence(why) {
     document.body.className = 'silent';
     const at = new Date(answeredMs).toLocaleTimeString('en-GB');
-    setText(byId('pulse'), latest === undefined ? 'no answer' : `no answer since ${at}`);
+    setText(byId('pulse'), latest === undefined ? 'no response' : `no response since ${at}`);
     const who = latest?.overview.node_id ?? 'The node';
-    const text = latest === undefined ? `${who} gives no answer.` : `${who} has given no answer since ${at}.`;
-    const rest = latest === undefined ? '' : ' What is shown below is from then.';
+    const text = latest === undefined ? `${who} is not responding.` : `${who} has not responded since ${at}.`;
+    const rest = latest === undefined ? '' : ' The data below is from that time.';
     say([
       { tone: 'bad', text, advice: 'silent' },
-      { tone: 'warn', text: `This page goes on asking.${rest}`, time: why === '' ? '' : ` Last, ${why}.` },
+      { tone: 'warn', text: `This page will keep retrying.${rest}`, time: why === '' ? '' : ` Last error: ${why}.` },
     ]);
   },
   onEvent: (event) => happenings.add(event),
@@ -108,7 +109,7 @@ const live = new Live({
 
 for (const here of document.querySelectorAll('.here')) setText(here, urlOf(''));
 set(byId('ready'), { href: urlOf('readyz?verbose') });
-// Not every browser lets the keyboard into what scrolls.
+// Some browsers don't make scrollable elements focusable by keyboard.
 for (const id of ['events', 'scroll', 'key-value']) byId(id).tabIndex = 0;
 new ResizeObserver(() => {
   if (latest !== undefined) picture.show(latest.overview, latest.cluster);

@@ -16,10 +16,12 @@ import {
   type TransientSpot,
 } from './layout.js';
 
-/** How long a mark that has changed draws the eye, in milliseconds. */
+/** Duration of the animation that highlights a state change. */
 const RIPPLE_MS = 1400;
 
-/** Every state has a form of its own: a disc, a thick ring, a broken ring with a cross, a thin ring, one with a stroke. */
+/**
+ * Each state has its own shape: a disc, a thick ring, a dashed ring with a cross, a thin ring, or a ring with a slash.
+ */
 function newMark(id: string): SVGGElement {
   const group = svg('g', { 'data-id': id });
   const parts = [svg('circle', { class: 'halo' }), svg('circle', { class: 'disc' }), svg('path', { class: 'stroke' })];
@@ -34,9 +36,9 @@ interface Mark {
   readonly className: string;
   readonly title: string;
   readonly label: string;
-  /** Otherwise the name is there when the mark is pointed at. */
+  /** If false, the label appears only on hover. */
   readonly isNamed: boolean;
-  /** Where the name is, from the middle of the mark. */
+  /** Position of the label relative to the centre of the mark. */
   readonly place: Readonly<Record<string, string | number>>;
 }
 
@@ -65,7 +67,7 @@ function ripple(halo: Element): void {
   halo.animate([begin, end], { duration: RIPPLE_MS, easing: 'ease-out' });
 }
 
-/** A name beside its mark, towards the middle of the ring. */
+/** Positions a horizontal label next to its mark, on the inside of the ring. */
 function across(angle: number, size: number): Mark['place'] {
   const [cos, sin] = [Math.cos(angle), Math.sin(angle)];
   const away = size + 9;
@@ -74,7 +76,7 @@ function across(angle: number, size: number): Mark['place'] {
   return { x: -Math.sign(cos) * away, y: 4 - sin * away * 0.6, 'text-anchor': anchor, transform: '' };
 }
 
-/** A name along the spoke, from the mark to the middle of the ring. */
+/** Positions a radial label, running from the mark toward the centre of the ring. */
 function along(angle: number, size: number): Mark['place'] {
   const isLeft = Math.cos(angle) < 0;
   const degrees = (angle * 180) / Math.PI + (isLeft ? 180 : 0);
@@ -82,14 +84,17 @@ function along(angle: number, size: number): Mark['place'] {
   return { x, y: 4, 'text-anchor': isLeft ? 'start' : 'end', transform: `rotate(${degrees.toFixed(1)})` };
 }
 
-/** Least way between two substrates whose names are written across, and not along the spokes, in pixels. */
+/** Labels are horizontal if substrates are at least this many pixels apart, and radial otherwise. */
 const ACROSS = 125;
-/** What the middle of the ring is kept free for. */
+/** Radius of the area in the centre that is reserved for the replica count, in pixels. */
 const MIDDLE = 62;
-/** Least radius of the mark of a substrate that is worth a look, however many others there are. */
+/** Minimum mark radius for this node and for suspect or dead nodes, so they stay visible in a large cluster. */
 const NOTABLE = 5;
 
-/** The ring: who is in the cluster, and who hangs on whom. The table next to it says the same in words. */
+/**
+ * Draws the cluster as a ring of substrates, with each transient linked to its parent. `layoutOf` computes the
+ * positions. `NodeTable` shows the same information as text.
+ */
 export class Picture {
   readonly #svg: SVGSVGElement;
   readonly #quorum = svg('text', { class: 'quorum' });
@@ -132,7 +137,7 @@ export class Picture {
     this.#substrates.show(substrates, idOf, (group, spot) => drawSubstrate(group, spot, layout, named));
   }
 
-  /** Shows which mark a row of the table is about. */
+  /** Highlights the mark of the node whose table row is hovered. */
   point(id: string | undefined): void {
     for (const mark of this.#svg.querySelectorAll('.mark')) {
       mark.classList.toggle('pointed', id !== undefined && mark.getAttribute('data-id') === id);
@@ -149,7 +154,9 @@ export class Picture {
   }
 }
 
-/** How many replicas of the own enclave answer; at a transient, how many nodes it could attach to. */
+/**
+ * The text in the centre: the live replicas in this node's enclave or, on a transient, the number of possible parents.
+ */
 function middleTexts({ enclaves, nodes }: Overview): readonly string[] {
   const [own] = enclaves;
   if (own === undefined) {
@@ -157,17 +164,20 @@ function middleTexts({ enclaves, nodes }: Overview): readonly string[] {
     return [String(others.length), 'nodes to attach to'];
   }
   const { name, live, replicas, quorum } = own;
-  const answer = replicas === 1 ? 'replica answers' : 'replicas answer';
-  const caption = enclaves.length > 1 ? `answer in ${shortened(name, 12)}` : answer;
+  const answer = replicas === 1 ? 'replica up' : 'replicas up';
+  const caption = enclaves.length > 1 ? `up in ${shortened(name, 12)}` : answer;
   return [`${live}/${replicas}`, caption, `a write needs ${quorum}`];
 }
 
-/** A point of a path, at this angle and way from the middle. */
+/** Converts an angle and a distance from the centre to SVG path coordinates. */
 function point({ width, height }: RingLayout, angle: number, radius: number): string {
   return `${(width / 2 + radius * Math.cos(angle)).toFixed(1)} ${(height / 2 + radius * Math.sin(angle)).toFixed(1)}`;
 }
 
-/** The ring is whole where nodes live, and broken where one does not. */
+/**
+ * Draws one node's segment of the ring. The node's state selects the style, so the ring looks broken at nodes that are
+ * down.
+ */
 function drawTrack(path: SVGPathElement, { item, angle }: SubstrateSpot, layout: RingLayout): void {
   const { radius, step } = layout;
   const half = Math.min(step / 2, Math.PI * 0.999);
@@ -178,7 +188,7 @@ function drawTrack(path: SVGPathElement, { item, angle }: SubstrateSpot, layout:
 
 let arcsMade = 0;
 
-/** The name of an enclave, along its part of the ring. */
+/** Creates an enclave label that curves along the ring. */
 function newArc(): SVGGElement {
   const group = svg('g', { class: 'arc' });
   const id = `arc-${++arcsMade}`;
@@ -192,7 +202,7 @@ function drawArc(group: SVGGElement, { name, from, to }: Arc, layout: RingLayout
   const path = group.querySelector('path');
   const text = group.querySelector('textPath');
   if (path === null || text === null) return;
-  // Below the middle it runs the other way, so that the name does not stand on its head.
+  // Reverse the path in the lower half so that the label isn't upside down.
   const isBelow = Math.sin((from + to) / 2) > 0.1;
   const radius = Math.min(layout.width, layout.height) / 2 - (isBelow ? 3 : 12);
   const [start, end] = isBelow ? [to, from] : [from, to];

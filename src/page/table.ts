@@ -15,12 +15,12 @@ interface Row {
 
 const URGENCY = { dead: 0, suspect: 1, alive: 2, removed: 3, left: 4 } as const;
 
-/** Every node in words: what the picture shows, and a little more. */
+/** Lists every node as text, with more detail than the diagram. */
 export class NodeTable {
   readonly #body: HTMLElement;
   readonly #rows: Keyed<HTMLElement>;
 
-  /** @param point is called with the node whose row is pointed at, and with nothing afterwards */
+  /** @param point called with the id of the hovered row, and with `undefined` when the pointer leaves */
   constructor(body: HTMLElement, point: (id: string | undefined) => void) {
     this.#body = body;
     this.#rows = new Keyed(body, newRow);
@@ -30,7 +30,7 @@ export class NodeTable {
     body.addEventListener('pointerleave', () => point(undefined));
   }
 
-  /** What fails comes first, and what is attached follows the node that carries it. */
+  /** Sorts failing nodes first, and lists each transient under its parent. */
   show({ substrates, transients }: Cluster): void {
     const sorted = [...substrates].sort((a, b) => URGENCY[a.state] - URGENCY[b.state]);
     const attached = (parent: string | undefined) =>
