@@ -7,14 +7,15 @@ x-node: &node
     context: ..
     dockerfile: deploy/docker/Dockerfile
   restart: unless-stopped
-  # Above --drain-timeout, which is 10 s, and the 2 s after which the node ends by itself.
+  # Must exceed --drain-timeout (10 s) plus the 2 s after which the node forces its own exit.
   stop_grace_period: 15s
-  # A node holds half of it, and then refuses writes.
+  # A node rejects writes once its values fill half of this limit.
   mem_limit: 1g
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # Compose kills nobody for this check. `up --wait` waits for it, so a node counts as healthy once it holds its data.
+  # Compose never kills an unhealthy container, so it is safe to check readiness. `up --wait` then returns once every
+  # node has its data.
   healthcheck:
     test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8080/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
     interval: 5s

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Changes a cluster node by node, and stops where a change would lose values:
+# Runs a command for each node in turn, and stops if continuing could lose values:
 #   rollout.sh 'ssh $host sudo systemctl restart repram-node' node-a:8080 node-b:8080 node-c:8080
-# The command is a shell's, and finds the node in $host and $node. REPRAM_ADMIN_TOKEN_FILE names the admin token.
+# The command runs in a shell with $host and $node set. Set REPRAM_ADMIN_TOKEN_FILE to the file with the admin token.
 set -eu
 restart=$1
 shift

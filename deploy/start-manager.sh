@@ -1,6 +1,6 @@
 #!/bin/sh
-# Starts managers on this machine. As --heal-command: start-manager.sh DIRECTORY
-# The directory keeps the process id and the log of each.
+# Starts managers on this machine. Set --heal-command to: start-manager.sh DIRECTORY
+# Each manager's pid file and log are stored in DIRECTORY.
 cd "$1" || exit 1
 id=$REPRAM_LOGICAL_ID-$REPRAM_HEAL_START
 

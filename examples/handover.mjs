@@ -1,4 +1,4 @@
-// Two agents: the second waits for the document of the first.
+// Two agents hand over a document: one writes it while the other waits for it.
 import { connect } from 'repram-node/client';
 
 const repram = connect();

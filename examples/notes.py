@@ -1,4 +1,4 @@
-# Write and read without the client, with nothing but Python.
+# Writes and reads a value over plain HTTP, using only the standard library.
 import os
 from urllib.request import Request, urlopen
 

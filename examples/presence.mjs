@@ -1,4 +1,5 @@
-// Ten workers are present, and nine of them stop: they are gone when their lifetime is over, 5 minutes unless told otherwise.
+// Ten workers announce their presence, then nine stop. Their keys disappear when the TTL runs out (5 minutes by
+// default).
 import { connect } from 'repram-node/client';
 
 const repram = connect();
@@ -9,7 +10,7 @@ let present = await repram.keys('workers/');
 console.log('present:', present.length);
 
 for (const worker of workers.slice(1)) worker.stop();
-console.log('nine have stopped: this goes on when they are gone, after', ttl);
+console.log('nine workers stopped; waiting for their keys to expire in', ttl);
 for await (const _ of repram.watch('workers/')) {
   present = await repram.keys('workers/');
   if (present.length === 1) break;

@@ -1,4 +1,4 @@
-// Workers share out tasks: none is done twice, and where a worker dies, another one does its task. Start several at a time.
+// A work queue: each task is done once, and if a worker dies, another takes over its task. Run several copies at once.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'repram-node/client';
 
@@ -14,7 +14,7 @@ async function work(task, signal) {
 for (let tasks = await repram.keys('queue/'); tasks.length > 0; tasks = await repram.keys('queue/')) {
   for (const key of tasks) {
     const claim = await repram.claim(`claims/${key}`, { ttl: '5s', wait: 0 });
-    // Somebody may have done it since it was listed.
+    // Another worker may have finished the task since we listed it.
     const task = claim && (await repram.get(key, { quorum: true }));
     if (task !== undefined) {
       await work(task, claim.signal);

@@ -1,4 +1,5 @@
-# A worker for the same tasks, with nothing but Python. A task has to take less than a minute here: then its claim ends.
+# A worker for the queue in queue.mjs, using only the standard library.
+# It doesn't renew its claims, so each task must finish within a minute.
 import json
 import os
 import time
@@ -12,7 +13,7 @@ def call(method, path, headers={}):
     try:
         return urlopen(Request(url, b"" if method == "PUT" else None, headers, method=method))
     except HTTPError as error:
-        if error.code not in (404, 412):  # there is nothing, or somebody else has it
+        if error.code not in (404, 412):  # the key is gone, or another worker holds the claim
             raise
 
 

@@ -1,4 +1,4 @@
-# From the root of the repository: docker build --tag repram-node --file deploy/docker/Dockerfile .
+# Build from the repository root: docker build --tag repram-node --file deploy/docker/Dockerfile .
 FROM node:24-slim AS build
 WORKDIR /opt/repram-node
 COPY package.json package-lock.json .npmrc ./
@@ -14,9 +14,9 @@ COPY --from=build /opt/repram-node/dist dist
 RUN ln -s /opt/repram-node/dist/node/cli/main.js /usr/local/bin/repram-node
 USER node
 EXPOSE 8080
-# Whoever acts on this check replaces the container, and its values are gone. So it asks whether the process answers, and not
-# whether the node is ready: a node that still catches up must not be killed for it.
+# Checks liveness, not readiness. Orchestrators replace unhealthy containers, which loses their values, so a node that
+# is still catching up must pass.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=10s \
   CMD ["node", "-e", "require(process.env.REPRAM_TLS_CERT_FILE ? 'https' : 'http').get({ host: '127.0.0.1', port: process.env.REPRAM_HTTP_PORT || 8080, path: '/livez', rejectUnauthorized: false }, ({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1))"]
-# Without a shell, so that SIGTERM reaches the node.
+# Exec form (no shell), so that SIGTERM reaches the node.
 ENTRYPOINT ["repram-node"]

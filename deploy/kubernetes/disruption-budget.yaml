@@ -1,4 +1,4 @@
-# Whoever empties machines takes one node after the other, and each gives away what only it holds.
+# Evict one pod at a time, so that each can hand over the values that only it stores.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

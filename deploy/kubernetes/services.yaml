@@ -1,4 +1,4 @@
-# For clients: the pods that are ready.
+# The Service for clients. It routes only to ready pods.
 apiVersion: v1
 kind: Service
 metadata:
@@ -8,7 +8,8 @@ spec:
   selector: { app.kubernetes.io/name: repram }
   ports: [{ name: http, port: 8080 }]
 ---
-# For the nodes: its records are their seeds. Pods that start at the same time find each other before they are ready.
+# The nodes use this Service's DNS records as seeds. It includes pods that aren't ready, so that pods starting at the
+# same time can find each other.
 apiVersion: v1
 kind: Service
 metadata:

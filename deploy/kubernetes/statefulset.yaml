@@ -8,7 +8,7 @@ spec:
   serviceName: repram-nodes
   selector:
     matchLabels: { app.kubernetes.io/name: repram }
-  # Pods start and stop one after the other: each that stops gives the others what only it holds.
+  # Start and stop pods one at a time, so that a stopping pod can hand over the values that only it stores.
   podManagementPolicy: OrderedReady
   template:
     metadata:
@@ -16,7 +16,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Above the preStop pause, --drain-timeout, which is 10 s, and the 2 s after which the node ends by itself.
+      # Must exceed the preStop sleep plus --drain-timeout (10 s) plus the 2 s after which the node forces its own exit.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -24,7 +24,7 @@ spec:
         runAsGroup: 1000
         fsGroup: 1000
         seccompProfile: { type: RuntimeDefault }
-      # Values live in memory: a machine that fails must not take a majority of the nodes with it.
+      # Values are stored only in memory, so one machine failure must not take down a majority of the nodes.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -34,12 +34,12 @@ spec:
             matchLabels: { app.kubernetes.io/name: repram }
       containers:
         - name: node
-          # The image of deploy/docker, by its name in your registry.
+          # Build this image from deploy/docker and replace the name with the one in your registry.
           image: repram-node
           ports: [{ name: http, containerPort: 8080 }]
           env:
             - { name: REPRAM_NODE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            # The address and not the name of the pod: records of a new pod are late, and those of the former one linger.
+            # Use the pod's IP, not its DNS name. DNS records appear late for a new pod and linger for the old one.
             - { name: REPRAM_ADDRESS, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: REPRAM_SEED_DOMAIN, value: repram-nodes.$(NAMESPACE).svc.cluster.local }
@@ -48,7 +48,8 @@ spec:
             - { name: REPRAM_CLUSTER, value: $(NAMESPACE) }
             - { name: REPRAM_CLUSTER_SECRET_FILE, value: /run/secrets/repram/cluster-secret }
             - { name: REPRAM_ADMIN_TOKEN_FILE, value: /run/secrets/repram/admin-token }
-          # A node holds half of the memory, and then refuses writes. No limit of CPU: one that is throttled looks dead to the others.
+          # A node rejects writes once its values fill half of the memory limit.
+          # There is no CPU limit, because a throttled node looks dead to its peers.
           resources:
             requests: { cpu: 250m, memory: 1536Mi }
             limits: { memory: 1536Mi }
@@ -57,14 +58,14 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-          # A restart loses what the node holds, so it takes half a minute of silence.
+          # A restart loses the node's data, so restart only after 30 s without a response.
           livenessProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
           lifecycle:
-            # A node refuses clients from SIGTERM on, and the Service sends it some until all machines have heard that it ends.
+            # A node rejects clients after SIGTERM, so first give the Service time to stop routing to this pod.
             preStop: { exec: { command: [sleep, "5"] } }
           securityContext:
             allowPrivilegeEscalation: false

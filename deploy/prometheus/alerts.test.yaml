@@ -3,7 +3,7 @@ rule_files: [alerts.yaml]
 evaluation_interval: 30s
 
 tests:
-  - name: a cluster that is well raises nothing
+  - name: a healthy cluster fires no alerts
     interval: 30s
     input_series:
       - { series: 'up{job="repram", instance="a"}', values: 1x40 }
@@ -28,7 +28,7 @@ tests:
     promql_expr_test:
       - { expr: ALERTS, eval_time: 20m }
 
-  - name: a node that is down is one alert, and not one of each that misses it
+  - name: a down node fires one alert, not one per peer
     interval: 30s
     input_series:
       - { series: 'up{job="repram", instance="a"}', values: 1x20 }
@@ -45,7 +45,7 @@ tests:
           - labels: ALERTS{alertname="RepramNodeDown", alertstate="firing", job="repram", instance="c", severity="warning"}
             value: 1
 
-  - name: a node is dead, and discovery names it no longer
+  - name: alerts on a dead node that has dropped out of service discovery
     interval: 30s
     input_series:
       - { series: 'up{job="repram", instance="a"}', values: 1x20 }
@@ -60,7 +60,7 @@ tests:
           - labels: ALERTS{alertname="RepramNodeGone", alertstate="firing", job="repram", severity="warning"}
             value: 1
 
-  - name: a certificate is late to be renewed
+  - name: alerts on a certificate that is overdue for renewal
     interval: 30s
     input_series:
       - { series: 'repram_tls_certificate_expires_unix_seconds{job="repram", instance="a"}', values: 90000x20 }
@@ -72,7 +72,7 @@ tests:
           - labels: ALERTS{alertname="RepramCertificateExpires", alertstate="firing", job="repram", instance="a", severity="warning"}
             value: 1
 
-  - name: a node runs, and does not reach the others
+  - name: alerts on a running node that cannot reach its peers
     interval: 30s
     input_series:
       - { series: 'up{job="repram", instance="a"}', values: 1x20 }
@@ -86,7 +86,7 @@ tests:
           - labels: ALERTS{alertname="RepramMembersMissing", alertstate="firing", job="repram", instance="b", severity="critical"}
             value: 1
 
-  - name: some writes get no quorum, and some are refused
+  - name: alerts on writes that miss their quorum and on rejected writes
     interval: 30s
     input_series:
       - { series: 'repram_writes_total{job="repram", instance="a", outcome="quorum"}', values: 0+900x40 }
@@ -104,7 +104,7 @@ tests:
           - labels: ALERTS{alertname="RepramWritesRefused", alertstate="firing", job="repram", instance="b", outcome="overloaded", severity="critical"}
             value: 1
 
-  - name: storage is nearly full, on a node that has a cap
+  - name: alerts on nearly full storage only if the node has a cap
     interval: 30s
     input_series:
       - { series: 'repram_store_bytes{job="repram", instance="a"}', values: 901x20 }
@@ -117,7 +117,7 @@ tests:
           - labels: ALERTS{alertname="RepramStorageNearlyFull", alertstate="firing", job="repram", instance="a", severity="warning"}
             value: 1
 
-  - name: replicas that are equal to no other, and one that has no other
+  - name: alerts on replicas that are out of sync, but not on a single node
     interval: 30s
     input_series:
       - { series: 'repram_quorum_basis{job="repram", instance="late"}', values: 3x40 }
@@ -135,7 +135,7 @@ tests:
           - labels: ALERTS{alertname="RepramReplicaBehind", alertstate="firing", job="repram", instance="never", severity="warning"}
             value: 1
 
-  - name: an incomplete group is one alert, and not one of each manager that is left
+  - name: an incomplete group fires one alert, not one per remaining manager
     interval: 30s
     input_series:
       - { series: 'repram_group_managers{job="repram", instance="a"}', values: 2x20 }
@@ -149,7 +149,7 @@ tests:
           - labels: ALERTS{alertname="RepramManagersMissing", alertstate="firing", job="repram", severity="warning"}
             value: 1
 
-  - name: a node stands still at times, and hears messages with another secret
+  - name: alerts on event loop stalls and on signature failures
     interval: 30s
     input_series:
       - { series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="a", le="0.25"}', values: 0+50x60 }

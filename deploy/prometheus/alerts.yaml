@@ -1,4 +1,4 @@
-# For a scrape job named "repram" that has the nodes of one cluster, all of which can be dialled.
+# These rules expect a scrape job named "repram" that covers one cluster whose nodes all accept inbound connections.
 groups:
   - name: repram
     rules:
@@ -7,32 +7,35 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is not responding"
           description: >-
-            The others hold its values, and writes go on while a majority is left. Read its log and its exit code, and start it again.
-            If it is gone for good, remove it: repram-node nodes rm ID --yes. Do not stop another node meanwhile.
+            The other nodes have its values, and writes continue as long as a majority is up. Check its log and exit
+            code, then restart it. If it is permanently gone, remove it with `repram-node nodes rm ID --yes`. Don't stop
+            any other node in the meantime.
 
-      # A machine that is gone is often gone from DNS too: Prometheus has no target then that could be down.
+      # A lost machine often disappears from DNS too. Prometheus then drops the target, so RepramNodeDown can't fire.
       - alert: RepramNodeGone
         expr: max by (job) (repram_peers_dead{job="repram"}) > sum by (job) (1 - up{job="repram"})
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} nodes are dead, and not all of them are targets of Prometheus any more"
+          summary: "{{ $value }} nodes are dead, and Prometheus has stopped scraping at least one of them"
           description: >-
-            They count for the majority for a day, so the next failure may cost the quorum. repram-node nodes ls names them. Bring them
-            back, or remove those that are gone for good: repram-node nodes rm ID --yes.
+            Dead nodes count toward the quorum size for a day, so one more failure may break the quorum. List them with
+            `repram-node nodes ls`. Restart them, or remove any that are permanently gone with `repram-node nodes rm ID
+            --yes`.
 
       - alert: RepramMembersMissing
         expr: repram_peers_active{job="repram"} + 1 < on (job) group_left () sum by (job) (up{job="repram"})
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} sees {{ $value }} nodes, itself included, and more are up"
+          summary: "{{ $labels.instance }} sees only {{ $value }} nodes including itself, but more are up"
           description: >-
-            Nodes run and do not reach each other, so the halves of the cluster write apart. Compare /v1/topology of the nodes, and ask
-            /readyz?verbose of this one why it is alone. Look for a wrong --address, a firewall, or another secret or cluster name.
-            Once they reach each other they compare by themselves, and the newer write stays.
+            Some running nodes cannot reach each other, so parts of the cluster are accepting writes separately. Compare
+            /v1/topology across the nodes, and check /readyz?verbose on this node for the reason. Look for a wrong
+            --address, a firewall, or a mismatched secret or cluster name. Once the nodes reconnect, they sync
+            automatically and the newer write wins.
 
       - alert: RepramWritesWithoutQuorum
         expr: >-
@@ -41,31 +44,32 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the writes are answered 202"
+          summary: "{{ $value | humanizePercentage }} of writes return 202 (no quorum)"
           description: >-
-            Too few nodes acknowledge in time, and what is written now may be lost with one node. Bring back nodes that are down; remove
-            those that are gone for good, as they count for the majority for a day. If all are up, look for one that stalls.
+            Too few nodes acknowledge writes in time, so a single node failure could lose new writes. Restart nodes that
+            are down. Remove any that are permanently gone, because they count toward the quorum size for a day. If all
+            nodes are up, look for a node that is stalling.
 
       - alert: RepramWritesRefused
         expr: sum by (job, instance, outcome) (rate(repram_writes_total{job="repram", outcome=~"full|overloaded"}[5m])) > 0
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} refuses writes: {{ $labels.outcome }}"
+          summary: "{{ $labels.instance }} is rejecting writes: {{ $labels.outcome }}"
           description: >-
-            full: the values have reached their cap. Give every node more memory, and more --max-storage-mb where that is set; or write
-            less, or for a shorter time. More nodes do not help, as each holds everything. overloaded: too many writes wait for their quorum. Look
-            for nodes that stall or are down.
+            "full" means storage has reached its cap. Give every node more memory and raise --max-storage-mb if you set
+            it, or write less, or use shorter TTLs. Adding nodes doesn't help, because every node stores all the data.
+            "overloaded" means too many writes are waiting for a quorum. Look for nodes that are down or stalling.
 
       - alert: RepramStorageNearlyFull
         expr: repram_store_bytes{job="repram"} / repram_store_max_bytes{job="repram"} > 0.9
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has filled {{ $value | humanizePercentage }} of its storage"
+          summary: "{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its storage"
           description: >-
-            Past its cap it refuses writes with 507. Give every node more memory, and more --max-storage-mb where that is set; or write
-            less, or for a shorter time.
+            Once storage is full, the node rejects writes with 507. Give every node more memory and raise
+            --max-storage-mb if you set it, or write less, or use shorter TTLs.
 
       - alert: RepramReplicaBehind
         expr: >-
@@ -74,20 +78,22 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has been equal to no other replica for minutes"
+          summary: "{{ $labels.instance }} has not been in sync with any other replica for several minutes"
           description: >-
-            Reads of this node may miss values. See the line "data" of /readyz?verbose. If it goes forward, wait, or raise
-            --repair-bandwidth. If it stands still, look for members that do not answer, and for a storage cap that is lower here.
+            Reads from this node may miss values. Check the "data" line of /readyz?verbose. If it shows progress, wait
+            or raise --repair-bandwidth. If not, look for unresponsive members, and check whether this node has a lower
+            storage cap than the others.
 
       - alert: RepramManagersMissing
         expr: count by (job) (repram_group_managers{job="repram"} < repram_group_size{job="repram"})
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "a group of managers is incomplete, and has not healed"
+          summary: "a manager group is missing managers and has not recovered"
           description: >-
-            Missing managers are started again within minutes. Ask one that is left: repram-node group plan says what it waits for, and why
-            the last start failed. A group that was paused is resumed with repram-node group resume.
+            Missing managers are normally restarted within minutes. Run `repram-node group plan` against a remaining
+            manager to see what it is waiting for and why the last start failed. If the group is paused, run
+            `repram-node group resume`.
 
       - alert: RepramCertificateExpires
         expr: >-
@@ -96,27 +102,28 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "the TLS certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "the TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: >-
-            Other nodes refuse it then. Put a new certificate and its key in the place of the old files: the node takes them within 10 s
-            and needs no restart. Where that was done already, its log says why they cannot be used.
+            Other nodes will reject the certificate once it expires. Replace the certificate and key files; the node
+            reloads them within 10 s without a restart. If you have already replaced them, check the node's log to see
+            why it cannot use them.
 
       - alert: RepramNodeStalls
         expr: histogram_quantile(0.99, rate(repram_event_loop_lag_seconds_bucket{job="repram"}[5m])) > 0.25
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} stands still for {{ $value | humanizeDuration }} at times"
+          summary: "{{ $labels.instance }} sometimes stalls for {{ $value | humanizeDuration }}"
           description: >-
-            Near the ping timeout, 500 ms by default, it looks dead to others. Look for a limit of CPU, swap, a busy neighbour, or
-            memory near its limit.
+            If stalls approach the ping timeout (500 ms by default), the node looks dead to its peers. Check for a CPU
+            limit, swapping, a noisy neighbour, or memory usage near the limit.
 
       - alert: RepramSignatureFailures
         expr: rate(repram_signature_failures_total{job="repram"}[5m]) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} refuses messages that are not signed with its secret"
+          summary: "{{ $labels.instance }} is rejecting messages that are not signed with its secret"
           description: >-
-            A node has another secret, or none, or a stranger reaches the port. A node that is turned away says so in /readyz?verbose.
-            While a secret is changed, a node was left out: go back one round.
+            Either a node has a wrong or missing secret, or an outsider can reach the port. A rejected node reports this
+            in /readyz?verbose. If you are rotating the secret, a node was skipped: go back one round.
