@@ -1,10 +1,10 @@
 import { isLive, type MemberEvent } from './member.js';
 import type { MemberTable } from './member-table.js';
 
-/** How many more nodes may attach to this node, and to each member, as the members said last. */
+/** Tracks how many more nodes can attach to this node and to each member, as last reported. */
 export class Capacities {
   readonly #members: MemberTable;
-  /** Bounded by the member table: forgotten when the member dies or goes. */
+  /** Bounded by the member table: an entry is deleted when its member dies, leaves or is removed. */
   readonly #said = new Map<string, number>();
   #own: number | undefined;
 
@@ -13,12 +13,12 @@ export class Capacities {
     members.subscribe((event) => this.#memberChanged(event));
   }
 
-  /** Sets how many more nodes may attach to this one. Before the first call members are told nothing. */
+  /** Sets how many more nodes can attach to this node. No capacity is announced before the first call. */
   announce(capacity: number): void {
     this.#own = capacity;
   }
 
-  /** The field that goes along with a probe and its answer. */
+  /** Returns the field to piggyback on a probe or its reply. */
   along(): { readonly capacity?: number } {
     return this.#own === undefined ? {} : { capacity: this.#own };
   }
@@ -27,13 +27,13 @@ export class Capacities {
     return this.#said.get(memberId);
   }
 
-  /** Takes the field of a message from `memberId`, which may lack it. */
+  /** Records the capacity that `memberId` reported in a message, if any. */
   said(memberId: string, capacity: number | undefined): void {
     const member = this.#members.get(memberId);
     if (capacity !== undefined && member !== undefined && isLive(member)) this.#said.set(memberId, capacity);
   }
 
-  /** Judged by the present state: a member that is back may have told its capacity already. */
+  /** Checks the member's current state, not the event's: it may have returned and reported its capacity since then. */
   #memberChanged({ member: { id } }: MemberEvent): void {
     const member = this.#members.get(id);
     if (member === undefined || !isLive(member)) this.#said.delete(id);

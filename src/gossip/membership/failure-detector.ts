@@ -11,26 +11,28 @@ import { type DetectorTiming, type LocalHealth, restMs } from './timing.js';
 import { REFUSALS_TO_EVICT } from './transitions.js';
 
 /**
- * Most probes under way at a time, counted apart for verified members and for all other nodes: hearsay must not hold
- * up the probing of members.
+ * Maximum number of concurrent probes. Verified and unverified members have separate limits, so that nodes known only
+ * by hearsay can't delay the probing of verified members.
  */
 export const MAX_PROBES_IN_FLIGHT = 64;
 
-/** A timer that fires later than this shows that the machine is behind, in milliseconds. */
+/** A timer that fires more than this many milliseconds late indicates an overloaded machine. */
 const BEHIND_MS = 10;
 
-/** Time between two probes of a dead member that others keep mentioning, in milliseconds. */
+/** Minimum interval between probes of a dead member that other nodes keep mentioning. */
 const MENTIONED_PROBE_INTERVAL_MS = 10_000;
 
-/** How long a member must be silent before another node at its address counts as its successor, in milliseconds. */
+/** How long a member must be unresponsive before another node at its address counts as its replacement. */
 export const SUCCESSION_SILENCE_MS = 60_000;
 
 type DetectorPorts = Ports & Pick<GossipPorts, 'clock'>;
 
 /**
- * Decides which member is probed, and when: each in its turn, and in every period the suspects whose probes failed here.
- * New members, and members whose connection dropped, are probed at once. Dead members are probed as well: this finds
- * nodes that restarted without seeds, or were on the other side of a partition.
+ * Decides which member to probe and when. `ProbeRound` runs the probes, and `SuspicionWatch` evaluates the failures.
+ *
+ * Members are probed in rotation, and suspects that failed a local probe are probed every period. New members and
+ * members whose connection dropped are probed immediately. Dead members are probed too, to find nodes that restarted
+ * without seeds or were on the other side of a partition.
  */
 export class FailureDetector {
   readonly #ports: DetectorPorts;
@@ -46,21 +48,21 @@ export class FailureDetector {
   readonly #congestions: Counter;
   readonly #verifiedLane = new ProbeLane(MAX_PROBES_IN_FLIGHT);
   readonly #unverifiedLane = new ProbeLane(MAX_PROBES_IN_FLIGHT);
-  /** When each member was last probed because of a hint, within the last period. Bounded by the member table. */
+  /** When a hint last triggered a probe of each member, within the last period. Bounded by the member table. */
   readonly #hintedMs = new Map<string, number>();
-  /** Members with another hint in the same period. Bounded by the member table, and emptied on every tick. */
+  /** Members that got a second hint in the same period. Bounded by the member table and cleared on every tick. */
   readonly #hinted = new Set<string>();
   /**
-   * When each dead member was last probed because others mentioned it. Bounded by the member table, and pruned on
+   * When each dead member was last probed because another node mentioned it. Bounded by the member table and pruned on
    * every tick.
    */
   readonly #mentionedMs = new Map<string, number>();
 
-  /** Timers for the next probe of members that refused one, by id. Bounded by the member table. */
+  /** Retry timers for members that refused a probe, by id. Bounded by the member table. */
   readonly #secondLooks = new Map<string, Timer>();
   #stopped = false;
   #isBehind = false;
-  /** Monotonic time. */
+  /** Ticks are skipped until this monotonic time. */
   #restsUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -84,7 +86,7 @@ export class FailureDetector {
     this.#failures = ports.metrics.counter('repram_ping_failures_total', 'Failed probes of live members.');
     this.#congestions = ports.metrics.counter(
       'repram_probes_queued_total',
-      'Times that probes had to wait, because too many were under way.',
+      'Times that probes were queued because too many were in flight.',
     );
     members.subscribe((event) => this.memberChanged(event));
   }
@@ -111,7 +113,7 @@ export class FailureDetector {
     if (kind === 'mentioned') this.#probeMentioned(member.id);
   }
 
-  /** Probes a member ahead of its turn. Where a probe of it is under way, this one follows. */
+  /** Probes a member ahead of its turn. If the member is already being probed, the new probe runs afterwards. */
   #soon(id: string): void {
     const member = this.#members.get(id);
     if (member === undefined || isGone(member) || this.#stopped) return;
@@ -120,9 +122,9 @@ export class FailureDetector {
   }
 
   /**
-   * A member may have changed its state: its connection dropped, or it speaks though it is dead. The first hint
-   * starts a probe at once, further ones at the next tick. So a peer that ends its connection after every answer is
-   * not probed without end.
+   * Signals that a member's state may have changed: its connection dropped, or it sent a message while marked dead. The
+   * first hint in a period triggers a probe immediately and later hints wait for the next tick. Otherwise a peer that
+   * closes its connection after every reply would be probed in a tight loop.
    */
   hint(id: string): void {
     const nowMs = this.#ports.clock.monotonicMs();
@@ -135,7 +137,7 @@ export class FailureDetector {
     this.#soon(id);
   }
 
-  /** Others mention a dead member as if it lived. It is probed, but not at every mention. */
+  /** Probes a dead member that other nodes report as alive. Rate limited per member. */
   #probeMentioned(id: string): void {
     const nowMs = this.#ports.clock.monotonicMs();
     const lastMs = this.#mentionedMs.get(id);
@@ -145,8 +147,8 @@ export class FailureDetector {
   }
 
   /**
-   * A machine that is behind asks less often: its doubts would only add to the load. Whoever merely hears no answers does not: others wait for its word on
-   * a silent member.
+   * An overloaded machine probes less often, because its false suspicions would only add to the load. A node that only
+   * misses replies keeps its pace, because other nodes wait for its verdict on an unresponsive member.
    */
   #tick(lateMs: number): void {
     this.#isBehind = lateMs > BEHIND_MS;
@@ -178,7 +180,7 @@ export class FailureDetector {
     this.#hinted.clear();
   }
 
-  /** A regular turn. It is skipped while the last probe of the member is under way. */
+  /** Queues a regular probe, unless the member's previous probe is still in flight. */
   #enqueue(member: Member): void {
     const lane = this.#laneOf(member);
     if (!lane.isUnderProbe(member.id)) lane.add(member.id);
@@ -224,9 +226,9 @@ export class FailureDetector {
   }
 
   /**
-   * Where many nodes start at once on one machine, each would ask all others at the same moment, and hardly anybody would be answered in time. So
-   * each answer that comes while the machine is behind halves the newcomers that are probed at a time. Whoever refuses costs little, and has to be
-   * found out soon.
+   * Adapts the concurrency for probes of unverified members. If many nodes start together on one machine and all probe
+   * each other at once, few replies arrive in time. So each reply that arrives while the machine is overloaded halves
+   * the concurrency. A refusal raises it, because refusals are cheap and should be detected quickly.
    */
   #pace(result: RoundResult): void {
     if (result === 'refused') this.#unverifiedLane.widen(1);
@@ -234,8 +236,9 @@ export class FailureDetector {
   }
 
   /**
-   * The request was answered, which ends the row of failed probes. The PONG may come by a request of its own. If none
-   * comes, either another node has taken over the address, or the member does not know this node and has to be told.
+   * The request succeeded, which resets the count of failed probes, but the PONG may arrive in a separate request. If
+   * no PONG arrives, either another node has taken over the address, or the member doesn't know this node and needs an
+   * introduction.
    */
   async #awaitPong(member: Member, startedMs: number): Promise<void> {
     if (member.heardMs >= startedMs) return;
@@ -249,9 +252,11 @@ export class FailureDetector {
   }
 
   /**
-   * Whether the member has been silent for long, and another node has spoken from its address since. The silence of a
-   * member that never spoke counts from when it was listed. For others the time of the last state says nothing: an
-   * answer of the successor clears the suspicion that the restart raised.
+   * Whether the member has been unresponsive for a long time, and another node has sent messages from its address
+   * since.
+   *
+   * If the member never sent a message, the time counts from `sinceMs`. Otherwise `sinceMs` is unreliable, because a
+   * reply from the successor clears the suspicion that the restart raised.
    */
   #isSucceeded(member: Member): boolean {
     const silentSinceMs = Number.isFinite(member.heardMs) ? member.heardMs : member.sinceMs;
@@ -261,8 +266,8 @@ export class FailureDetector {
   }
 
   /**
-   * Failed probes count at most once in half a period: several that fail together are one failure. A member is
-   * replaced when another node answers at its address in the third failed probe, or in one after its death.
+   * Counts at most one failure per half period, so probes that fail together count once. The member is marked as
+   * replaced if another node answers at its address and this is the third refusal, or the member is already dead.
    */
   #failed(member: Member, result: Exclude<RoundResult, 'answered' | 'vouched' | 'open'>): void {
     const sinceLastMs = this.#ports.clock.monotonicMs() - member.failedProbeMs;
@@ -276,7 +281,7 @@ export class FailureDetector {
     this.#ports.log.debug('probe failed', { peer: member.id, result, failedProbes: member.failedProbes });
   }
 
-  /** A refusal comes at once, so the next probe need not wait for its turn. */
+  /** A refused probe fails fast, so the retry doesn't need to wait for the member's turn. */
   #lookAgain(id: string): void {
     if (this.#secondLooks.has(id) || this.#stopped) return;
     const timer = this.#ports.clock.setTimer(this.#timing.periodMs / 2, () => {

@@ -4,18 +4,18 @@ import type { Self } from '../self.js';
 import type { NodeInfo } from '../wire/message.js';
 import { addressOf } from './transitions.js';
 
-/** Most nodes that are remembered as reported. The one reported first is forgotten first. */
+/** Maximum number of rejected nodes to remember as already logged. The oldest entry is dropped first. */
 const MAX_REPORTED = 64;
 
 /**
- * Keeps out nodes that no member knows, until one of them has let them in by a join token (`--join-policy token`).
- * Nodes at the addresses that an operator gave this one as seeds need no token, so that a whole cluster can start anew.
+ * Rejects unknown nodes until a member has admitted them with a join token (`--join-policy token`). Nodes at this
+ * node's configured seed addresses need no token, so that the whole cluster can restart.
  */
 export class JoinGate {
   readonly #log: Log;
   readonly #exempt: readonly HostPort[];
   readonly #refused: Counter;
-  /** Ids that were reported. Bounded by `MAX_REPORTED`. */
+  /** Ids that were already logged. Bounded by `MAX_REPORTED`. */
   readonly #reported = new Set<string>();
 
   constructor(ports: Pick<Ports, 'log' | 'metrics'>, exempt: readonly HostPort[]) {
@@ -23,7 +23,7 @@ export class JoinGate {
     this.#exempt = exempt;
     this.#refused = ports.metrics.counter(
       'repram_strangers_refused_total',
-      'Introductions of unknown or removed nodes that were refused for want of a join token.',
+      'Introductions from unknown or removed nodes that were rejected for lack of a join token.',
     );
   }
 
@@ -31,12 +31,14 @@ export class JoinGate {
     return this.#exempt.some((seed) => sameHostPort(seed, address));
   }
 
-  /** An unknown node has introduced itself. It may have been let in elsewhere a moment ago, so this is not logged. */
+  /**
+   * Counts an introduction from an unknown node. Not logged, because another member may have just admitted the node.
+   */
   refused(): void {
     this.#refused.inc();
   }
 
-  /** An unknown node has asked to join. Logged once for each: it asks for ever. */
+  /** Counts a rejected join request. Logged only once per node, because the node retries forever. */
   turnedAway(info: NodeInfo, why: string): void {
     this.#refused.inc();
     if (this.#reported.has(info.id)) return;
@@ -44,18 +46,18 @@ export class JoinGate {
     if (this.#reported.size >= MAX_REPORTED && first !== undefined) this.#reported.delete(first);
     this.#reported.add(info.id);
     const node = { peer: info.id, address: formatHostPort(addressOf(info)) };
-    this.#log.warn(`a node that no member knows is kept out; its join token: ${why}`, node);
+    this.#log.warn(`rejected an unknown node; join token: ${why}`, node);
   }
 }
 
-/** Most names that are remembered. Further clusters are not reported. */
+/** Maximum number of cluster names to remember. Further clusters aren't logged. */
 const MAX_NAMES = 64;
 
-/** Warns once of each other cluster that this node meets: a node with a seed there asks it for ever. */
+/** Warns about each other cluster that this node meets. Only once per cluster, because joining nodes retry forever. */
 export class OtherClusters {
   readonly #log: Log;
   readonly #self: Self;
-  /** The names of other clusters, or of those of the members where this node has no name. Bounded by `MAX_NAMES`. */
+  /** Names of other clusters or, if this node has no cluster name, of its members' clusters. Bounded by `MAX_NAMES`. */
   readonly #names = new Set<string>();
 
   constructor(log: Log, self: Self) {
@@ -63,20 +65,23 @@ export class OtherClusters {
     this.#self = self;
   }
 
-  /** A node of another cluster was refused. */
+  /** Logs that a node from another cluster was rejected. */
   keptOut({ id, address, httpPort, extension }: Pick<NodeInfo, 'id' | 'address' | 'httpPort' | 'extension'>): void {
     const theirs = extension?.cluster;
     if (theirs === undefined || !this.#isNew(theirs)) return;
     const node = { peer: id, address: formatHostPort({ host: address, port: httpPort }) };
-    this.#log.warn('a node of another cluster is kept out', { ...node, theirs, ours: this.#self.cluster });
+    this.#log.warn('rejected a node from another cluster', { ...node, theirs, ours: this.#self.cluster });
   }
 
-  /** A node without a name takes part in all clusters that it meets, and carries the values of each to the others. */
+  /**
+   * Warns if this node bridges clusters. A node without a cluster name joins every cluster it meets and replicates
+   * values between them.
+   */
   joined(cluster: string | undefined): void {
     if (cluster === undefined || this.#self.cluster !== undefined || !this.#isNew(cluster)) return;
     if (this.#names.size < 2) return;
     const clusters = [...this.#names].join(', ');
-    this.#log.warn('this node has no --cluster and makes one of several: give it the name of its own', { clusters });
+    this.#log.warn('this node is bridging several clusters; set --cluster to the one it belongs to', { clusters });
   }
 
   #isNew(name: string): boolean {
@@ -86,10 +91,10 @@ export class OtherClusters {
   }
 }
 
-/** After up to so many mistaken evictions the member is listed again at once. */
+/** Number of false evictions after which a member is still readmitted immediately. */
 const FORGIVEN_FLAPS = 5;
 
-/** A mistaken eviction counts for this long, in milliseconds. */
+/** How long a false eviction is remembered. */
 const FLAP_MEMORY_MS = 300_000;
 
 const FIRST_HOLD_MS = 5000;
@@ -102,20 +107,20 @@ interface Flaps {
 }
 
 /**
- * Holds back members that come and go without having died. From the sixth mistaken eviction within five minutes on, a
- * member has to answer for 5 s, doubling to 30 s, before it is listed again. So a machine that stops for seconds
- * again and again does not make every node announce, refill and lose it each time.
+ * Delays the return of members that keep getting evicted without having died. Starting with the sixth false eviction in
+ * five minutes, a member must respond for 5 s (doubling up to 30 s) before it is readmitted. Otherwise a machine that
+ * keeps stalling would make every node announce, refill and evict the member each time.
  */
 export class FlapDamping {
   readonly #clock: Clock;
-  /** Members evicted by mistake. Bounded by the member table: pruned when it forgets. */
+  /** Falsely evicted members. `prune` deletes old entries. */
   readonly #flaps = new Map<string, Flaps>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** An evicted member shows that it lives, as the same process. Returns whether it may be listed again now. */
+  /** Called when an evicted member's process turns out to be alive. Returns whether it may be readmitted now. */
   admits(id: string, evictedMs: number): boolean {
     const nowMs = this.#clock.monotonicMs();
     const known = this.#flaps.get(id);
@@ -126,14 +131,14 @@ export class FlapDamping {
     return nowMs >= heldUntilMs;
   }
 
-  /** Forgets members that have been quiet for long enough. */
+  /** Forgets members that haven't flapped for `FLAP_MEMORY_MS`. */
   prune(): void {
     const nowMs = this.#clock.monotonicMs();
     for (const [id, { lastMs }] of this.#flaps) if (nowMs - lastMs >= FLAP_MEMORY_MS) this.#flaps.delete(id);
   }
 }
 
-/** How long the member has to answer after its `count`th mistaken eviction, in milliseconds. */
+/** How long a member must respond after its `count`th false eviction before it is readmitted. */
 function holdMs(count: number): number {
   if (count <= FORGIVEN_FLAPS) return 0;
   return Math.min(MAX_HOLD_MS, FIRST_HOLD_MS * 2 ** (count - FORGIVEN_FLAPS - 1));

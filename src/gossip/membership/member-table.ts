@@ -47,24 +47,26 @@ import {
   vouched,
 } from './transitions.js';
 
-/** Most nodes known at a time, dead and left ones included. */
+/** Maximum number of nodes in the table, including dead and departed members. */
 export const MAX_MEMBERS = 10_000;
 
-/** How long a dead or departed member is remembered, in milliseconds. */
+/** How long a dead or departed member is remembered. */
 export const DEAD_MEMORY_MS: number = 24 * 60 * 60 * 1000;
 
 type MutableMember = { -readonly [Field in keyof Member]: Member[Field] };
 
 /**
- * Every node that this one knows. Bounded by `MAX_MEMBERS`. When the table is full, the member that has been gone for
- * longest is dropped; a node that speaks for itself may also take the place of one known by hearsay alone. Live
- * members that have spoken are never dropped, nor are dead ones that count towards the quorum: a flood of hearsay
- * must not shrink it.
+ * Stores every node that this node knows. The rules for state changes are in `transitions.ts`; the table applies them
+ * and notifies subscribers.
+ *
+ * When the table reaches `MAX_MEMBERS`, it drops the unverified member that has been dead or gone the longest. A node
+ * that introduces itself may also displace a node known only by hearsay. Verified members are never dropped, even if
+ * dead, so that a flood of hearsay can't shrink the quorum.
  */
 export class MemberTable {
   readonly tombstones: Tombstones;
   readonly otherClusters: OtherClusters;
-  /** `undefined`: whoever is of this cluster may be a member. */
+  /** `undefined` if nodes of this cluster can join without a token. */
   readonly gate: JoinGate | undefined;
   readonly #clock: Clock;
   readonly #self: Self;
@@ -77,7 +79,7 @@ export class MemberTable {
   #dead: readonly Member[] | undefined;
   #enclavePeers: readonly Member[] | undefined;
   #verified: ReadonlyMap<string, number> | undefined;
-  /** Set when no place was found for hearsay. Until the next change, the whole table need not be searched again. */
+  /** Set when there was no room for a node known by hearsay. Avoids searching the table again until it changes. */
   #isCrowded = false;
   #arrivals = 0;
 
@@ -98,7 +100,7 @@ export class MemberTable {
     this.#metrics = new MemberMetrics(ports.metrics, this);
   }
 
-  /** `listener` is called for every change, after the call that made it has returned. */
+  /** Calls `listener` for every change, after the call that made the change has returned. */
   subscribe(listener: (event: MemberEvent) => void): void {
     this.#events.subscribe(listener);
   }
@@ -107,82 +109,83 @@ export class MemberTable {
     return this.#members.get(id);
   }
 
-  /** All that are remembered, dead and left ones included. */
+  /** Returns all members, including dead and departed ones. */
   all(): Iterable<Member> {
     return this.#members.values();
   }
 
-  /** Alive and suspect members. The array is shared: do not change it. */
+  /** Returns the alive and suspect members. The array is shared, so don't modify it. */
   live(): readonly Member[] {
     this.#live ??= [...this.#members.values()].filter(isLive);
     return this.#live;
   }
 
-  /** Evicted members that are remembered. */
   dead(): readonly Member[] {
     this.#dead ??= [...this.#members.values()].filter((member) => member.state === 'dead');
     return this.#dead;
   }
 
-  /** Live members of this node's enclave. The array is shared: do not change it. */
+  /** Returns the live members of this node's enclave. The array is shared, so don't modify it. */
   enclavePeers(): readonly Member[] {
     this.#enclavePeers ??= this.live().filter((member) => member.enclave === this.#self.enclave);
     return this.#enclavePeers;
   }
 
   /**
-   * How many nodes the quorum of an enclave is taken over: its verified members, dead ones too, and this node if it
-   * belongs there. An eviction does not lower the count, so that a node that lost its peers cannot take itself for
-   * the whole enclave. Leaving and removal do lower it.
+   * Returns the number of nodes that an enclave's quorum is calculated from: its verified members, including dead ones,
+   * plus this node if it is in that enclave. Leaving and removal lower the count. Eviction doesn't, so that a node that
+   * lost its peers can't mistake itself for the whole enclave.
    */
   replicaCount(enclave: string = this.#self.enclave): number {
     this.#verified ??= verifiedByEnclave(this.#members.values());
     return (this.#verified.get(enclave) ?? 0) + Number(enclave === this.#self.enclave);
   }
 
-  /** How many copies this node's own counts for: none while it is a learner. */
+  /** How much this node's own copy counts towards a quorum: 0 while it is a learner. */
   get ownCopies(): 0 | 1 {
     return this.#self.learner ? 0 : 1;
   }
 
   /**
-   * Whether a node has to be let in by a join token before it can be a member here. Members that are known need none,
-   * dead ones and those that have left included; removed ones do, wherever they are.
+   * Whether the node needs a join token to become a member. Known members don't, even if they are dead or have left.
+   * Removed nodes always do, even at a seed address.
    */
   needsToken(info: NodeInfo): boolean {
     if (this.gate === undefined) return false;
     return this.isShutOut(info.id) || (!this.#members.has(info.id) && !this.gate.isExempt(addressOf(info)));
   }
 
-  /** Whether an operator removed the node, and nothing but a join token brings it back. */
+  /** Whether an operator removed the node and it can only return with a join token. */
   isShutOut(id: string): boolean {
     if (this.gate === undefined) return false;
     const state = this.#members.get(id)?.state;
     return state === undefined ? this.tombstones.get(id) !== undefined : state === 'removed';
   }
 
-  /** Whether to believe what a node says of others: with a gate, only members vouch for nodes. */
+  /** Whether to trust what a node reports about other nodes. If join tokens are required, only members are trusted. */
   believes(id: string): boolean {
     if (this.gate === undefined) return true;
     const teller = this.#members.get(id);
     return teller !== undefined && !isGone(teller);
   }
 
-  /** Whether the node is kept out because it has another cluster identity, or none yet. */
+  /** Whether the node must be rejected because it has a different cluster identity, or none yet. */
   hasOtherIdentity(info: NodeInfo): boolean {
     return this.#identity.excludes(info, this.#members.get(info.id));
   }
 
-  /** Takes in a node that speaks for itself and has been let in: by its join token, or because this node asked it. */
+  /**
+   * Like `learn`, but skips the token check. For a node that presented a valid join token, or that this node contacted.
+   */
   admit(info: NodeInfo): boolean {
     return this.#take(info, 'direct', true);
   }
 
   /**
-   * Takes in a description of a node. The incarnation of a member never goes down.
+   * Adds or updates a member from a node's description. A member's incarnation never decreases.
    *
-   * @returns whether the node is a member, or may be one: it can be dialled, belongs to this cluster, is not this
-   * node nor at its address, and there is capacity
+   * @returns whether the node is accepted: it is dialable, belongs to this cluster, doesn't have this node's id or
+   * address, and fits in the table
    */
   learn(info: NodeInfo, evidence: Evidence): boolean {
     return this.#take(info, evidence, evidence === 'hearsay');
@@ -212,7 +215,7 @@ export class MemberTable {
     return true;
   }
 
-  /** The member spoke to this node. */
+  /** Records that the member sent a message to this node. */
   heard(id: string): void {
     const member = this.#members.get(id);
     if (member === undefined || isGone(member)) return;
@@ -224,7 +227,7 @@ export class MemberTable {
     this.#verify(member);
   }
 
-  /** A request to the present address of the member was answered. This ends the row of failed probes. */
+  /** Records that a request to the member's current address was answered. Resets the count of failed probes. */
   answered(id: string): void {
     const member = this.#members.get(id);
     if (member === undefined || isGone(member)) return;
@@ -234,7 +237,7 @@ export class MemberTable {
     this.#verify(member);
   }
 
-  /** The member answered another member that probed it for this node: it lives. */
+  /** Records that the member answered an indirect probe. */
   vouched(id: string): void {
     const member = this.#members.get(id);
     if (member === undefined || !isLive(member)) return;
@@ -243,8 +246,8 @@ export class MemberTable {
   }
 
   /**
-   * A probe of the member failed; `certain` where it was refused or reset. The third certain failure in a row evicts.
-   * Returns the member's change.
+   * Records a failed probe and returns the resulting event, if any. `certain` means the connection was refused or
+   * reset. Three certain failures in a row evict the member.
    */
   probeFailed(id: string, certain: boolean): MemberEventKind | undefined {
     const member = this.#members.get(id);
@@ -252,23 +255,23 @@ export class MemberTable {
   }
 
   /**
-   * Another member says that this one does not answer. That alone makes it a suspect, no more. Returns the member's
-   * change.
+   * Records another node's report that the member is unresponsive, and returns the resulting event, if any. A report
+   * alone can only make the member a suspect.
    */
   accuse(id: string): MemberEventKind | undefined {
     const member = this.#members.get(id);
     return member && this.#apply(member, accused(member));
   }
 
-  /** Marks a suspect dead. The evidence must include a failed probe of this node. */
+  /** Marks a suspect as dead. The evidence must include a failed probe by this node. */
   markDead(id: string): void {
     const member = this.#members.get(id);
     if (member !== undefined) this.#apply(member, markedDead(member));
   }
 
   /**
-   * Takes in the removal of a node. Until the tombstone expires, it bars the process that it names, and every
-   * incarnation up to its own. Returns whether the tombstone is new here.
+   * Applies the removal of a node. Until it expires, the tombstone bars the removed process and every incarnation up to
+   * the tombstone's. Returns whether the tombstone is new to this node.
    */
   remove(tombstone: Tombstone): boolean {
     const isNew = this.tombstones.set(tombstone) === 'new';
@@ -278,7 +281,7 @@ export class MemberTable {
     return isNew;
   }
 
-  /** Undoes a removal. The member counts as dead until it answers. Returns false if the removal was undone already. */
+  /** Undoes a removal. The member counts as dead until it answers. Returns false if the removal was already undone. */
   restore(tombstone: Tombstone): boolean {
     if (!this.tombstones.lift(tombstone)) return false;
     const member = this.#members.get(tombstone.id);
@@ -287,8 +290,8 @@ export class MemberTable {
   }
 
   /**
-   * The member said in `incarnation`, or in the known one, that it leaves for good. Only a later incarnation comes
-   * back, or an older node in its place.
+   * Records that the member left permanently, in `incarnation` or by default in its known incarnation. Only a later
+   * incarnation, or an older node with the same id, can rejoin.
    */
   leave(id: string, incarnation = 0): void {
     const member = this.#members.get(id);
@@ -296,21 +299,21 @@ export class MemberTable {
   }
 
   /**
-   * Another node has taken the address of the member. If that is a mistake, the member comes back by introducing
-   * itself.
+   * Records that another node has taken over the member's address. If that is wrong, the member can rejoin by
+   * introducing itself.
    */
   replaced(id: string): void {
     const member = this.#members.get(id);
     if (member !== undefined && !isGone(member)) this.#apply(member, replaced());
   }
 
-  /** The member answers requests, and says nothing itself. */
+  /** Reports that the member accepts requests but sends no messages of its own. */
   mute(id: string): void {
     const member = this.#members.get(id);
     if (member !== undefined) this.#emit({ kind: 'mute', member });
   }
 
-  /** Forgets dead and departed members, and tombstones, whose time is over. */
+  /** Deletes expired tombstones, and members that have been dead or gone for `DEAD_MEMORY_MS`. */
   forgetDead(): void {
     this.tombstones.expire();
     this.#damping.prune();
@@ -322,9 +325,7 @@ export class MemberTable {
     }
   }
 
-  /**
-   * Refuses a node of another cluster. A member that has been given the name of another cluster since has gone there.
-   */
+  /** Rejects a node from another cluster. If it is a member whose cluster name has changed, it is marked as left. */
   #keepOut(info: NodeInfo): false {
     const known = this.#members.get(info.id);
     const isMember = known !== undefined && sameHostPort(addressOf(info), known.address);
@@ -355,7 +356,7 @@ export class MemberTable {
     if (known.state === 'dead') this.#emit({ kind: 'mentioned', member: known });
   }
 
-  /** There is a later incarnation: of the same process, which refutes, or of a new one that took its place. */
+  /** Handles a later incarnation: either the same process refuted a suspicion, or a new process replaced it. */
   #renew(known: MutableMember, info: NodeInfo, evidence: Evidence): void {
     const isSame = isSameProcess(info, known);
     const verdictOf = isSame ? (known.state === 'dead' ? protested : refuted) : renewed;
@@ -370,8 +371,8 @@ export class MemberTable {
   }
 
   /**
-   * Drops the unverified member that has been gone for longest. For a node that speaks for itself, a node known by
-   * hearsay alone may be dropped instead.
+   * Drops the unverified member that has been dead or gone the longest. If there is none, a node that introduces itself
+   * may displace a node known only by hearsay.
    */
   #makeRoom(evidence: Evidence): boolean {
     if (this.#isCrowded && evidence === 'hearsay') return false;
@@ -383,7 +384,7 @@ export class MemberTable {
     return displaced !== undefined && this.#members.delete(displaced.id);
   }
 
-  /** Changes the member. Returns the kind of the change where it is an event. */
+  /** Applies a verdict to the member. Returns the kind of event emitted, if any. */
   #apply(member: MutableMember, verdict: Verdict | undefined): MemberEventKind | undefined {
     if (verdict === undefined) return undefined;
     const { fields, kind } = verdict;
@@ -395,7 +396,7 @@ export class MemberTable {
     Object.assign(member, fields);
     if (entersState) member.sinceMs = this.#clock.monotonicMs();
     if (wasGone && !isGone(member)) member.memberSinceMs = member.sinceMs;
-    // Every message changes a member, so the lists are rebuilt only when one of their criteria has changed.
+    // Every message updates a member, so invalidate the cached lists only if a field they depend on has changed.
     const isOfOtherKind = countsForQuorum(member) !== wasVoter || spreads(member) !== hasSpread;
     if (entersState || isOfOtherKind || member.verified !== verified || member.enclave !== enclave) this.#invalidate();
     if (kind === undefined || previous === undefined) return undefined;

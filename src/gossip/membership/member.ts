@@ -2,90 +2,92 @@ import type { HostPort } from '../address.js';
 import type { NodeExtension, NodeInfo } from '../wire/message.js';
 
 /**
- * - `alive`: nothing stands against it.
- * - `suspect`: its last probe or probes failed, or another member says so of its own.
- * - `dead`: evicted. Remembered: an eviction does not shrink the quorum.
- * - `left`: it said that it leaves, or another node has taken its address. Its copy is gone for good.
- * - `removed`: an operator removed it. A tombstone bars it.
+ * - `alive`: there is no sign of failure.
+ * - `suspect`: its last probe failed, or another member reports a failed probe.
+ * - `dead`: evicted. It stays in the table, because an eviction doesn't shrink the quorum.
+ * - `left`: it announced that it was leaving, or another node took over its address. Its copies are gone permanently.
+ * - `removed`: an operator removed it, and a tombstone bars it.
  */
 export type MemberState = 'alive' | 'suspect' | 'dead' | 'left' | 'removed';
 
-/** Another node as this one sees it. Changed only by the member table. */
+/** This node's view of another node. Only the member table modifies it. */
 export interface Member {
   readonly id: string;
   readonly address: HostPort;
   readonly gossipPort: number;
   readonly enclave: string;
   /**
-   * Absent for a node that never knew the extension. Where an older node has taken the place of one of ours, it is
-   * that of the former process, as a bound on later incarnations.
+   * Absent if the node never supported the protocol extension. If an older node has replaced a repram-node process,
+   * this still describes the replaced process and serves as a lower bound for later incarnations.
    */
   readonly extension: NodeExtension | undefined;
   /** The instance of the previous process with this id. It may still be running, as in a start-first update. */
   readonly formerInstance?: string | undefined;
-  /** Whether the node knows the extension, by the latest it said of itself. */
+  /** Whether the node supports the protocol extension, according to its latest introduction. */
   readonly speaksExtension: boolean;
   readonly state: MemberState;
   /**
-   * Counts the arrivals that this node has seen. It rises when the member joins, returns or restarts: it may not know
-   * what it was told before.
+   * Sequence number of the member's latest arrival. It increases when the member joins, returns or restarts, because
+   * the member may then have lost earlier updates.
    */
   readonly arrival: number;
-  /** Monotonic time since which it has belonged to the cluster. Its death does not end that, leaving and removal do. */
+  /**
+   * Monotonic time at which it became a member. Reset if it rejoins after leaving or removal, but not after an
+   * eviction.
+   */
   readonly memberSinceMs: number;
   /** Monotonic time at which it entered `state`. */
   readonly sinceMs: number;
-  /** Failed probe rounds in a row. */
+  /** Consecutive failed probe rounds. */
   readonly failedProbes: number;
-  /** Failed probes among them that were refused or reset. These are certain evidence, unlike silence. */
+  /** How many of `failedProbes` were refused or reset. Unlike a timeout, a refusal is certain evidence. */
   readonly refusals: number;
-  /** Monotonic time of the last failed probe; -Infinity before the first. */
+  /** Monotonic time of the last failed probe, or -Infinity. */
   readonly failedProbeMs: number;
-  /** It has spoken to this node itself. Until then it is known by hearsay. */
+  /** Whether it has sent a message directly to this node. Until then it is known only by hearsay. */
   readonly introduced: boolean;
-  /** A request to its present address was answered since it was last marked dead. */
+  /** Whether a request to its current address has been answered since it was last marked dead. */
   readonly reachable: boolean;
   /**
-   * It has both spoken and answered at least once. Only verified members count towards a quorum, so hearsay costs
-   * writes nothing. Stays when the member dies, ends when it leaves.
+   * Whether it has both sent a message and answered a request. Only verified members count towards a quorum, so hearsay
+   * can't affect writes. Stays set when the member dies, and is cleared when it leaves.
    */
   readonly verified: boolean;
-  /** It said itself that it leaves. Other messages of this incarnation were sent before that, and come late. */
+  /** Whether it announced that it was leaving. Any further messages from this incarnation are stale. */
   readonly saidGoodbye: boolean;
-  /** Monotonic time at which it last spoke to this node; -Infinity before. */
+  /** Monotonic time of its last message to this node, or -Infinity. */
   readonly heardMs: number;
-  /** Monotonic time at which it last answered this node or one that asked for it, or refuted; -Infinity before. */
+  /** Monotonic time at which it last answered a direct or indirect probe or refuted a suspicion, or -Infinity. */
   readonly signOfLifeMs: number;
 }
 
-/** Whether the member takes part: neither dead nor gone. */
 export function isLive(member: Member): boolean {
   return member.state === 'alive' || member.state === 'suspect';
 }
 
-/** Whether the member has left for good or was removed by an operator. Its copies count no more. */
+/** Whether the member left permanently or was removed by an operator. Its copies don't count towards a quorum. */
 export function isGone(member: Member): boolean {
   return member.state === 'left' || member.state === 'removed';
 }
 
-/** Whether the member knows the extension. Others must be sent only what older nodes understand. */
+/** Whether the member supports the protocol extension. If not, it must only be sent what older nodes understand. */
 export function speaksExtension(member: Member): member is Member & { readonly extension: NodeExtension } {
   return member.speaksExtension && member.extension !== undefined;
 }
 
-/** Whether the member is alive and verified, and knows the extension. */
+/** Whether the member is alive, verified and supports the protocol extension. */
 export function isCapable(member: Member): boolean {
   return member.state === 'alive' && member.verified && speaksExtension(member);
 }
 
-/** Whether the member takes several writes in one message, and passes them on. */
+/** Whether the member accepts batched writes and relays them. */
 export function spreads({ speaksExtension, extension }: Member): boolean {
   return speaksExtension && extension?.spreads === true;
 }
 
 /**
- * Whether the copies of the member count for a quorum. A learner still belongs to the nodes that a quorum is taken over, so
- * that a move never makes writes rest on fewer copies.
+ * Whether the member's copies count towards a quorum. A learner's copies don't, but the learner still counts when the
+ * quorum size is calculated. That way a migration never reduces the number of copies a write needs.
  */
 export function countsForQuorum({ verified, extension }: Member): boolean {
   return verified && extension?.learner === undefined;
@@ -98,17 +100,17 @@ export function mayBeProcessOf({ extension, formerInstance }: Member, instance: 
   );
 }
 
-/** The incarnation others know the member by; 0 for a node that does not know the extension. */
+/** Returns the member's incarnation, or 0 if it doesn't support the protocol extension. */
 export function incarnationOf(member: Member): number {
   return member.extension?.incarnation ?? 0;
 }
 
-/** Monotonic time of the last sign of life that this node had: a message, an answer or a refutation. */
+/** Returns the monotonic time of the member's last sign of life: a message, a reply or a refutation. */
 export function lastSignMs(member: Member): number {
   return Math.max(member.heardMs, member.signOfLifeMs);
 }
 
-/** Of those that are not live, the one that has been so for longest. */
+/** Returns the member that has been dead, left or removed the longest. */
 export function longestGone(members: readonly Member[]): Member | undefined {
   let longest: Member | undefined;
   for (const member of members) {
@@ -117,7 +119,7 @@ export function longestGone(members: readonly Member[]): Member | undefined {
   return longest;
 }
 
-/** Counts verified members that have not gone, by enclave. */
+/** Counts the verified members of each enclave, excluding those that left or were removed. */
 export function verifiedByEnclave(members: Iterable<Member>): ReadonlyMap<string, number> {
   const verified = new Map<string, number>();
   for (const member of members) {
@@ -126,7 +128,7 @@ export function verifiedByEnclave(members: Iterable<Member>): ReadonlyMap<string
   return verified;
 }
 
-/** The member as gossip tells others about it. */
+/** Describes the member for gossip messages. */
 export function memberInfo(member: Member): NodeInfo {
   return {
     id: member.id,
@@ -139,18 +141,20 @@ export function memberInfo(member: Member): NodeInfo {
 }
 
 /**
- * - `joined`: a node became known, or came back after leaving.
- * - `returned`: a dead member lives: it spoke and answered, or there is a later incarnation of it.
- * - `restarted`: there is a later incarnation of a live member.
- * - `moved`: a member's address changed; `previous` has the old one.
- * - `suspected`: a first probe failed, or another member says that it does not answer.
- * - `cleared`: a suspect answered. `refuted`: it took a later incarnation to say that it lives.
- * - `evicted`: it was marked dead.
- * - `left`: it said so, or another node has taken its address.
- * - `removed`: an operator removed it.
- * - `verified`: a known node has spoken and answered for the first time.
- * - `spoke`, `mentioned`: no change yet: a dead member spoke, or others mention it as if it lived.
- * - `mute`: no change either: it answers, and says nothing itself. It may not know this node.
+ * - `joined`: a new node became known, or a node rejoined after leaving.
+ * - `returned`: a dead member sent a message and answered a request, or has a later incarnation.
+ * - `restarted`: a live member has a later incarnation.
+ * - `moved`: the member's address changed; `previous` has the old address.
+ * - `suspected`: a first probe failed, or another member reports that it is unresponsive.
+ * - `cleared`: a suspect answered.
+ * - `refuted`: a suspect raised its incarnation to show that it is alive.
+ * - `evicted`: the member was marked dead.
+ * - `left`: the member announced that it was leaving, or another node took over its address.
+ * - `removed`: an operator removed the member.
+ * - `verified`: a known node has sent a message and answered a request for the first time.
+ * - `spoke`: a dead member sent a message. No state change yet.
+ * - `mentioned`: another node reports a dead member as alive. No state change yet.
+ * - `mute`: the member accepts requests but sends no messages, so it may not know this node. No state change.
  */
 export type MemberEventKind =
   | 'joined'
@@ -168,7 +172,7 @@ export type MemberEventKind =
   | 'mentioned'
   | 'mute';
 
-/** Changes too common, or too tentative, to be told at the usual log level. */
+/** Events that are too frequent or too tentative for the default log level. */
 const QUIET: ReadonlySet<MemberEventKind> = new Set([
   'suspected',
   'cleared',
@@ -183,21 +187,21 @@ export function isQuiet(kind: MemberEventKind): boolean {
   return QUIET.has(kind);
 }
 
-/** A change in the member table. `member` and `previous` are copies of the state after it and before. */
+/** A change in the member table. `member` is a snapshot after the change, and `previous` a snapshot before it. */
 export interface MemberEvent {
   readonly kind: MemberEventKind;
   readonly member: Member;
   readonly previous?: Member;
 }
 
-/** Whether another process has taken the place of the one that held the member's copies. */
+/** Whether a new process has replaced the process that stored the member's copies. */
 export function isAnotherProcess({ member, previous }: MemberEvent): boolean {
   return previous?.extension !== undefined && member.extension?.instance !== previous.extension.instance;
 }
 
 /**
- * Why a member was evicted, for people. Other members may have decided that, so the probes of this node need not have
- * failed. A single refusal is reported as one.
+ * Returns a human-readable reason for an eviction. The eviction may rest on other members' reports, with few local
+ * failures, so a single refusal is enough to report refused connections.
  */
 export function evictionCause({ refusals }: Member): string {
   return refusals > 0 ? 'refuses connections' : 'does not answer';

@@ -31,7 +31,7 @@ import { silenceSince, UpdateSender } from './update-sender.js';
 
 export interface MembershipOptions {
   readonly timing: DetectorTiming;
-  /** Whether this node doubts itself (Lifeguard). Off = three failed probes in a row evict, for comparison. */
+  /** Enables Lifeguard's local health awareness. If false, three failed probes in a row evict (for comparison). */
   readonly localHealth: boolean;
 }
 
@@ -46,17 +46,17 @@ export type MembershipMessage =
 const OK: Receipt = { kind: 'ok' };
 
 /**
- * How the member table is kept true: SWIM (Das, Gupta and Motivala, DSN 2002) with the suspicion and the local health
- * of Lifeguard (Dadgar, Phillips and Currey, DSN-W 2018). Calls go from the updates through the detector and the
- * suspicions to the sender.
+ * Keeps the member table up to date, using SWIM (Das, Gupta and Motivala, DSN 2002) with the suspicion and local health
+ * mechanisms of Lifeguard (Dadgar, Phillips and Currey, DSN-W 2018).
+ *
+ * This class wires up the parts and dispatches membership messages. Calls flow in one direction: from `UpdateReceiver`
+ * through `FailureDetector` and `SuspicionWatch` to `UpdateSender`.
  */
 export class Membership {
-  /** How many more nodes may attach to this node, and to each member. */
+  /** How many more nodes can attach to this node and to each member. */
   readonly capacities: Capacities;
-  /** Tells others. */
   readonly updateSender: UpdateSender;
   readonly detector: FailureDetector;
-  /** Takes in what others tell. */
   readonly updateReceiver: UpdateReceiver;
   readonly tasks: TaskBook;
   readonly presence: PresenceCheck;
@@ -77,7 +77,7 @@ export class Membership {
     this.#indirect = new IndirectProbes(ports, timing, peers);
     const round = new ProbeRound(ports.clock, timing, peers, health, this.#indirect, this.updateSender);
     this.detector = new FailureDetector(ports, peers.self.id, timing, members, round, this.#watch, health);
-    // After the detector: a probe of the changed member does not carry the update about its change.
+    // Subscribe after the detector, so that the probe of a changed member doesn't carry the update about that change.
     members.subscribe((event) => this.updateSender.memberChanged(event));
     this.tasks = new TaskBook(ports);
     this.presence = new PresenceCheck(ports.clock, timing, peers, this.#indirect);
@@ -98,7 +98,7 @@ export class Membership {
     this.updateSender.stop();
   }
 
-  /** Handles a message about members, and answers it where it wants an answer. */
+  /** Handles a membership message and replies if needed. */
   receive(message: MembershipMessage): Receipt {
     switch (message.type) {
       case 'PING':
@@ -127,14 +127,14 @@ export class Membership {
   }
 
   /**
-   * Takes in what a PONG says of this node itself: its author may know it in another incarnation. Only a PONG in the
-   * answer to a PING counts, or a stranger could raise the incarnation without end.
+   * Handles a PONG that reports a different incarnation for this node's id. Only call this for the reply to a PING, or
+   * a stranger could raise the incarnation indefinitely.
    */
   receiveAnswer({ from, to, known, knownIsGone }: PongMessage): void {
     const { self } = this.#peers;
     if (known === undefined || to !== self.id) return;
     const conflict = raiseAbove(self, known, knownIsGone);
-    // A probe tells the member at once of the incarnation that this node has just taken.
+    // Probe the member so that it learns the new incarnation immediately.
     if (conflict === 'raised') this.detector.hint(from);
     if (conflict === 'duplicate-id') this.#log.warn(DUPLICATE_ID_WARNING, { peer: from });
   }
@@ -166,8 +166,8 @@ export class Membership {
   }
 
   /**
-   * Answers a process that was removed and does not know it, or a new one in its place. The new process may have a
-   * clock that is behind; it is told of the tombstone, so that it can take an incarnation above that.
+   * Replies to a process that doesn't know it was removed, or to a new process with the same id. The new process's
+   * clock may be behind, so the reply contains the incarnation that it must exceed.
    */
   #receivePingOfTheRemoved({ from, nodeInfo, wantsReply }: PingMessage, former: Member | undefined): Receipt {
     const { members, composer } = this.#peers;
@@ -176,14 +176,14 @@ export class Membership {
     if (tombstone === undefined || own === undefined || !wantsReply) return OK;
     const instance = tombstone.instance ?? former?.extension?.instance;
     const isNew = instance !== undefined && instance !== own.instance;
-    // The removed process may be known in an incarnation beyond any clock. Only a later one than that is accepted here.
+    // The removed process's incarnation may be ahead of every clock, and only a later incarnation will be accepted.
     const incarnation = Math.max(tombstone.incarnation, former === undefined ? 0 : incarnationOf(former));
     const known = { incarnation, instance: instance ?? '' };
     const along = isNew ? { known } : { updates: wordToRemoved(members, tombstone) };
     return { kind: 'ok', reply: composer.pong(from, along) };
   }
 
-  /** Updates count only from members that have not gone. */
+  /** Ignores updates from unknown nodes, and from members that left or were removed. */
   #receiveUpdates({ from, updates }: { readonly from: string; readonly updates?: readonly MembershipUpdate[] }): void {
     const teller = this.#peers.members.get(from);
     if (teller === undefined || isGone(teller)) return;
@@ -193,9 +193,12 @@ export class Membership {
 }
 
 /**
- * The process that is known instead of the pinger, which is told of it and takes a later incarnation. Its clock may
- * be behind that of its former process, so that others take it for an earlier one. Or a late goodbye of the former
- * process was put down to the pinger, or two processes have taken the same incarnation.
+ * Returns the process on record for the sender's id, if it conflicts with the sender. The reply reports the conflict,
+ * and the sender raises its incarnation. There are three causes:
+ *
+ * - The sender's clock is behind its predecessor's, so it looks like the earlier process.
+ * - A late goodbye from the predecessor was attributed to the sender.
+ * - Two processes chose the same incarnation.
  */
 function conflictingProcess({ id, extension: known }: Member, { nodeInfo }: PingMessage): NodeExtension | undefined {
   const own = nodeInfo?.id === id ? nodeInfo.extension : undefined;
@@ -205,27 +208,27 @@ function conflictingProcess({ id, extension: known }: Member, { nodeInfo }: Ping
   return isLater || isKnown ? undefined : known;
 }
 
-/** Least time between two answers to suspicions that were refuted before, in milliseconds. */
+/** Minimum interval between responses to suspicions that were already refuted. */
 const REASSERT_MS = 1000;
 
 type Claim = Extract<MembershipUpdate, { readonly kind: 'suspect' | 'dead' }>;
 
 /**
- * Takes in what members tell of members. An update is passed on only where it is new, so it ends with the last node
- * that did not know it.
+ * Applies membership updates from other members. Only new information is forwarded, so an update stops spreading once
+ * every node has it.
  *
- * No member is marked dead because another one says so. It becomes a suspect, is probed from here, and told of the
- * suspicion; it refutes by a later incarnation. A member that is said to have left counts as left, and refutes that
- * too if it is wrong.
+ * A report alone never marks a member dead. The member becomes a suspect, and this node probes it and notifies it of
+ * the suspicion, which it can refute with a later incarnation. A report that a member has left is applied immediately,
+ * but can be refuted the same way.
  */
 export class UpdateReceiver {
   readonly #clock: Clock;
   readonly #self: Self;
   readonly #serving: Serving;
   /**
-   * A sign of life is worth telling when it is later than the known one by this, in milliseconds. This is more than
-   * an update takes to a member: a sign of life does not age on its way, and two members must not tell each other
-   * ever later ones.
+   * A sign of life is only forwarded if it is at least this much newer than the known one. The margin exceeds an
+   * update's transit time. A reported age doesn't grow in transit, so without the margin two members could keep sending
+   * each other ever newer signs of life.
    */
   readonly #laterByMs: number;
   readonly #members: MemberTable;
@@ -258,12 +261,12 @@ export class UpdateReceiver {
     this.#sender = sender;
   }
 
-  /** Takes in the updates of a member. Never throws. */
+  /** Never throws. */
   receive(updates: readonly MembershipUpdate[]): void {
     for (const update of updates) this.#take(update);
   }
 
-  /** A member has this node as suspect or dead in `incarnation`. This node refutes by a later one. */
+  /** Refutes a claim that this node is suspect or dead in `incarnation`, by moving to a later incarnation. */
   accused(incarnation: number): void {
     if (incarnation > this.#self.incarnation || this.#self.leaving) return;
     if (refute(this.#self, incarnation)) this.#watch.selfAccused();
@@ -272,9 +275,9 @@ export class UpdateReceiver {
   }
 
   /**
-   * A member has left, by its own message or by an update. Ignored for an earlier incarnation than the known one, so
-   * that a late goodbye does not end a node that has come back. A later one is possible: the member refuted just
-   * before it left.
+   * Handles a member's departure, announced directly or in an update. A goodbye from an earlier incarnation is ignored,
+   * so that it can't remove a node that has rejoined. A later incarnation is valid: the member may have refuted a
+   * suspicion just before leaving.
    */
   goodbye(id: string, incarnation: number): void {
     const member = this.#members.get(id);
@@ -282,7 +285,7 @@ export class UpdateReceiver {
     this.#members.leave(id, incarnation);
   }
 
-  /** Members that still speak of an earlier incarnation are mostly late: the refutation is on its way. */
+  /** Rate limits responses to claims about an earlier incarnation. Usually the refutation is already on its way. */
   #mayReassert(): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#reassertedMs < REASSERT_MS) return false;
@@ -320,22 +323,22 @@ export class UpdateReceiver {
 
   #takeClaim(claim: Claim): void {
     const member = this.#members.get(claim.id);
-    // This node's own claim may come back after the member has answered.
+    // This node's own claim may be gossiped back to it after the member has answered.
     if (member === undefined || claim.by === this.#self.id) return;
     if (!this.#concerns(claim, member)) return this.#correct(claim, member);
     this.#watch.accuse(member);
     if (member.state !== 'suspect') return;
     this.#takeHeard(claim.id, claim.incarnation, claim.silentMs);
     if (!this.#isConfirmation(claim) || !this.#watch.suspicions.confirm(member.id, claim.by, claim.kind)) return;
-    // With an incarnation above the known one, the claim would overrule updates about the present process.
+    // Forward the known incarnation. With a higher one, the claim would override updates about the current process.
     this.#sender.tell({ ...claim, incarnation: incarnationOf(member) });
     if (claim.kind === 'dead') this.#detector.hint(member.id);
     this.#watch.judge(member);
   }
 
   /**
-   * Others that speak of an earlier incarnation have missed its refutation, and would evict the member in the end. It
-   * may also have died since: then nobody here would hear of it.
+   * Corrects a claim about an earlier incarnation. Its author missed the refutation and would eventually evict the
+   * member. A death claim also triggers a probe, in case the member really has died since.
    */
   #correct({ kind, incarnation }: Claim, member: Member): void {
     if (member.state !== 'alive' || incarnation >= incarnationOf(member)) return;
@@ -343,17 +346,17 @@ export class UpdateReceiver {
     if (kind === 'dead') this.#detector.hint(member.id);
   }
 
-  /** Whether the claim is about the present incarnation. One about an earlier incarnation was refuted already. */
+  /** Whether the claim is about a live member's current incarnation. Claims about earlier ones were already refuted. */
   #concerns(claim: Claim, member: Member): boolean {
     return claim.incarnation >= incarnationOf(member) && !isGone(member) && member.state !== 'dead';
   }
 
-  /** Only claims of live members count, and not about themselves. */
+  /** A claim only counts if its author is alive and isn't the suspect itself. */
   #isConfirmation({ id, by }: Claim): boolean {
     return by !== id && this.#members.get(by)?.state === 'alive';
   }
 
-  /** Passes on the latest sign of life of a suspect: this node may know a later one than it was told. */
+  /** Forwards a suspect's latest sign of life. This node may have seen a more recent one than the update reports. */
   #takeHeard(id: string, incarnation: number, silentMs: number): void {
     const member = this.#members.get(id);
     if (member?.state !== 'suspect' || incarnation < incarnationOf(member)) return;
@@ -367,7 +370,7 @@ export class UpdateReceiver {
   }
 
   #takeRemoved(told: Tombstone): void {
-    // The teller has missed that this removal was undone.
+    // The sender doesn't know yet that this removal was undone.
     if (this.#members.tombstones.isLifted(told)) return this.#sender.tell({ kind: 'restored', tombstone: told });
     if (told.id === this.#self.id) return this.#takeOwnRemoval(told);
     const tombstone = told.instance === undefined ? this.#bounded(told) : this.#raised(told);
@@ -378,21 +381,21 @@ export class UpdateReceiver {
     if (this.#clock.nowMs() < told.expiresAtMs && this.#isMeant(told)) this.#serving.removed(told);
   }
 
-  /** Whether this process was removed, and not a former one, whose clock may have been ahead. */
+  /** Whether the tombstone refers to this process rather than a predecessor, whose clock may have been ahead. */
   #isMeant({ incarnation, instance }: Tombstone): boolean {
     return instance === undefined ? incarnation >= this.#self.incarnation : instance === this.#self.instance;
   }
 
   /**
-   * A tombstone that names no process must not bar incarnations that are still to come: later processes could not be
-   * told apart from it. Each node bounds the incarnation by its own clock.
+   * Caps the incarnation of a tombstone that has no instance, based on the local clock. Without the cap it could bar
+   * future processes, which can't be distinguished from the removed one.
    */
   #bounded(told: Tombstone): Tombstone {
     const mostMs = Math.max(this.#incarnationOf(told.id), this.#clock.nowMs() + MAX_CLOCK_SKEW_MS);
     return { ...told, incarnation: Math.min(told.incarnation, mostMs) };
   }
 
-  /** The removed process may have refuted since. An update about that must not overtake the removal. */
+  /** Raises the tombstone to the known incarnation, so that a later refutation can't override the removal. */
   #raised(told: Tombstone): Tombstone {
     const isKnown = this.#members.get(told.id)?.extension?.instance === told.instance;
     return isKnown ? { ...told, incarnation: Math.max(told.incarnation, this.#incarnationOf(told.id)) } : told;

@@ -3,24 +3,24 @@ import type { Member } from './member.js';
 import { MAX_MEMBERS, type MemberTable } from './member-table.js';
 
 /**
- * Periods from one turn to the next. A shorter turn finds a silent member sooner, and costs every node as many more
- * messages.
+ * Probe periods per turn. Shorter turns detect an unresponsive member sooner, but cost proportionally more messages.
  */
 const TURN_PERIODS = 2;
 
 /**
- * Who probes whom. In each turn a node probes the member that is so many places after it in the order of ids, and one
- * place further the next time. As all go by the time of the cluster, every member is probed by exactly one other. Where
- * each chooses at random, as in SWIM (Das et al., DSN 2002), more than a third of the members are left out each time,
- * and it takes twice as many probes to find a silent one as soon.
+ * Schedules who probes whom. In turn n, each node probes the member n places after itself in id order. All nodes use
+ * cluster time, so every member is probed by exactly one other node per turn.
+ *
+ * Random selection, as in SWIM (Das et al., DSN 2002), misses more than a third of the members in each turn. It needs
+ * twice as many probes to detect a failure equally fast.
  */
 export class ProbeRota {
   readonly #selfId: string;
   readonly #turnMs: number;
   #turn = 0;
-  /** The members that `#others` was made of. */
+  /** The array that `#others` was computed from. */
   #members: readonly Member[] = [];
-  /** The members in the order of ids, from this node's own place on. */
+  /** The members in id order, starting after this node's id and wrapping around. */
   #others: readonly Member[] = [];
 
   constructor(selfId: string, periodMs: number) {
@@ -29,8 +29,9 @@ export class ProbeRota {
   }
 
   /**
-   * Whom this node has to probe now. Called once a period. While it suspects somebody, it also probes in between: the
-   * member half way round. An array that was given before must not have changed.
+   * Returns the member to probe now, if any. Call once per period. While any member is suspect, this also returns a
+   * member between turns: the one halfway around the ring. `members` is cached by identity, so it must never be
+   * mutated.
    */
   next(members: readonly Member[], clusterMs: number): Member | undefined {
     const turn = Math.floor(clusterMs / this.#turnMs);
@@ -51,8 +52,8 @@ export class ProbeRota {
 }
 
 /**
- * A queue of members to probe, of which `most` are probed at a time. No member is probed twice at the same time; if
- * it is added meanwhile, it has another turn afterwards. Bounded by the member table.
+ * A queue of members to probe, at most `most` at a time. A member is never probed twice concurrently: if it is added
+ * during its probe, it is probed again afterwards. Bounded by the member table.
  */
 export class ProbeLane {
   readonly #most: number;
@@ -69,7 +70,7 @@ export class ProbeLane {
     this.#queued.add(id);
   }
 
-  /** Whether members wait because too many are being probed. */
+  /** Whether members are waiting because the concurrency limit is reached. */
   get isCongested(): boolean {
     return this.#queued.size > 0 && this.#underProbe.size >= this.#width;
   }
@@ -78,7 +79,7 @@ export class ProbeLane {
     return this.#underProbe.has(id);
   }
 
-  /** The next id that may be probed now; it is under probe until `done`. */
+  /** Returns the next id to probe, if any. It counts as in flight until `done` is called. */
   next(): string | undefined {
     if (this.#underProbe.size >= this.#width) return undefined;
     for (const id of this.#queued) {
@@ -94,12 +95,12 @@ export class ProbeLane {
     this.#underProbe.delete(id);
   }
 
-  /** Half as many at a time from now on. */
+  /** Halves the concurrency limit. */
   narrow(): void {
     this.#width = Math.max(1, Math.floor(this.#width / 2));
   }
 
-  /** So many more at a time from now on, up to the most. */
+  /** Raises the concurrency limit, up to `most`. */
   widen(by: number): void {
     this.#width = Math.min(this.#most, this.#width + by);
   }
@@ -109,17 +110,17 @@ export class ProbeLane {
   }
 }
 
-/** A member that died less than this ago is probed every period, in milliseconds. */
+/** Members that died within this time are candidates for a probe in every period. */
 const LATELY_MS = 60_000;
 
-/** Time between two probes of members that have been dead for longer, in milliseconds, plus or minus a quarter. */
+/** Interval between probes of members that have been dead for longer, with ±25% jitter. */
 const RETRY_INTERVAL_MS = 10_000;
 const JITTER = 0.25;
 
 /**
- * Chooses the dead member that is probed next. After a partition each side has marked the other dead; they become one
- * cluster again once a node of either side probes one of the other. Members that restarted, or were evicted by
- * mistake, mostly come back within seconds, so the others are probed rarely.
+ * Chooses which dead member to probe next. After a partition, each side has marked the other dead, and a single probe
+ * across the partition reunites them. Members that restarted or were falsely evicted usually return within seconds, so
+ * members that have been dead for longer are probed rarely.
  */
 export class DeadMemberRetry {
   readonly #ports: Pick<Ports, 'clock' | 'rng'>;
@@ -130,12 +131,12 @@ export class DeadMemberRetry {
   constructor(ports: Pick<Ports, 'clock' | 'rng'>, members: MemberTable) {
     this.#ports = ports;
     this.#members = members;
-    // Not all nodes begin with the same member.
+    // Random start, so that nodes don't all probe the same member first.
     this.#turn = randomInt(ports.rng, MAX_MEMBERS);
     this.#nextMs = this.#ports.clock.monotonicMs() + this.#pauseMs();
   }
 
-  /** The dead member to probe now, if any. Called once a period. */
+  /** Returns the dead member to probe now, if any. Call once per period. */
   next(): Member | undefined {
     const nowMs = this.#ports.clock.monotonicMs();
     const isTime = nowMs >= this.#nextMs;

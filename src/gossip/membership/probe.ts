@@ -8,27 +8,26 @@ import { isCapable, isGone, isLive, type Member, speaksExtension } from './membe
 import type { DetectorTiming, LocalHealth } from './timing.js';
 import type { UpdateSender } from './update-sender.js';
 
-/**
- * A timer shows that this node stood still when it fires late by this part of its time, and by `LATE_MS` at least.
- */
+/** This node counts as stalled if a timer is late by both this fraction of its duration and `LATE_MS`. */
 const LATE_SHARE = 0.25;
 const LATE_MS = 100;
 
 /**
- * What a round of probing says about a member.
+ * The outcome of a probe round.
  *
- * - `answered`: it answered this node. `vouched`: it answered another member.
- * - `refused`: certain failure: nobody listens there, the connection broke, or the request was rejected.
- * - `misdirected`: another node answers at its address.
- * - `silent`: neither the direct nor an indirect probe was answered in time.
- * - `absent`: the same, and every helper reported so: a few lost messages do not explain it.
- * - `open`: no result: the member is busy, the clocks differ, or this node itself was late.
+ * - `answered`: the member answered this node.
+ * - `vouched`: the member answered an indirect probe.
+ * - `refused`: a certain failure. Nothing is listening, the connection broke, or the request was rejected.
+ * - `misdirected`: another node answers at the member's address.
+ * - `silent`: the direct and indirect probes all timed out.
+ * - `absent`: like `silent`, but every helper reported the failure, so a few lost messages can't explain it.
+ * - `open`: inconclusive. The member is busy, the clocks differ, or this node was stalled.
  */
 export type RoundResult = 'answered' | 'vouched' | 'refused' | 'misdirected' | 'silent' | 'absent' | 'open';
 
 /**
- * One round of SWIM's failure detector: a direct probe, then indirect ones through other members (Das et al., DSN
- * 2002, section 3.1). The direct request goes on meanwhile, and a late answer counts.
+ * One round of SWIM's failure detector: a direct probe, then indirect probes through other members (Das et al., DSN
+ * 2002, section 3.1). The direct request stays open during the indirect probes, and a late reply still counts.
  */
 export class ProbeRound {
   readonly #clock: Clock;
@@ -54,9 +53,12 @@ export class ProbeRound {
     this.#updates = updates;
   }
 
-  /** @param isAccused whether others hear that the member is suspect or dead. It is told, and refutes */
+  /**
+   * @param isAccused whether the member is being reported as suspect or dead. The probe notifies it, so it can refute
+   */
   async run(member: Member, isAccused: boolean): Promise<RoundResult> {
-    // Whoever has not answered yet may have just started, on a machine where others do too. To ask it again would only add to that.
+    // An unverified member may have just started on a machine that is busy starting other nodes. Use the longest
+    // timeout, because retries would only add load.
     const timeoutMs = member.verified
       ? Math.min(MAX_PROBE_TIMEOUT_MS, this.#timing.timeoutMs * this.#health.timeoutFactor)
       : MAX_PROBE_TIMEOUT_MS;
@@ -99,7 +101,7 @@ export class ProbeRound {
     return found.missing === 0 ? 'absent' : 'silent';
   }
 
-  /** Timers that fire late show that this node stood still. What it did not hear meanwhile proves nothing. */
+  /** Whether this node was stalled during the round. If so, a missing reply proves nothing. */
   #wasLate(startedMs: number, allowedMs: number): boolean {
     const lateMs = this.#clock.monotonicMs() - startedMs - allowedMs;
     return this.#health.isConsidered && lateMs > Math.max(LATE_MS, allowedMs * LATE_SHARE);
@@ -111,7 +113,7 @@ export class ProbeRound {
   }
 }
 
-/** Whether the member should answer. The silence of a dead or unverified member is no fault of this node. */
+/** Whether a reply is expected. Timeouts from dead or unverified members don't count against this node's health. */
 function isExpected(member: Member): boolean {
   return isLive(member) && member.verified;
 }
@@ -134,30 +136,30 @@ function resultOf(outcome: SendOutcome): RoundResult {
   }
 }
 
-/** Most probes made for others at a time. Further requests are refused at once. */
+/** Maximum number of concurrent probes on behalf of other nodes. Further requests fail immediately. */
 export const MAX_INDIRECT_PROBES = 256;
 
-/** Part of its time that a helper gives the target. The rest is for the way there and back (as in memberlist). */
+/** Fraction of the timeout that a helper waits for the target. The rest covers the round trip (as in memberlist). */
 const TARGET_SHARE = 0.8;
 
-/** What the helpers found: an answer, or how many of them did not report at all. */
+/** Either the target answered a helper, or `missing` counts the helpers that never reported back. */
 export type IndirectResult = { readonly acked: true } | { readonly acked: false; readonly missing: number };
 
 interface IndirectRound {
-  /** Ids of the helpers that have not answered yet. */
+  /** Ids of the helpers that haven't reported yet. */
   readonly awaited: Set<string>;
   readonly settle: (result: IndirectResult) => void;
 }
 
 /**
- * Asks other members to probe one that does not answer, and probes for others (SWIM's ping-req). A lost message or a
- * broken path between two nodes does not make a member dead.
+ * Implements SWIM's ping-req: asks other members to probe an unresponsive member, and serves their requests in turn.
+ * This keeps a lost message or a broken link between two nodes from evicting a member.
  */
 export class IndirectProbes {
   readonly #ports: Pick<Ports, 'clock' | 'rng'>;
   readonly #timing: DetectorTiming;
   readonly #peers: Peers;
-  /** Requests that wait for answers, by message id. Bounded by the probes under way. */
+  /** Pending requests, by message id. Bounded by the number of probes in flight. */
   readonly #waiting = new Map<string, IndirectRound>();
   #underWay = 0;
 
@@ -167,7 +169,7 @@ export class IndirectProbes {
     this.#peers = peers;
   }
 
-  /** Random live members that know indirect probes. */
+  /** Picks random live members that support indirect probes. */
   helpersFor(target: Member): readonly Member[] {
     const able = this.#peers.members.live().filter(isCapable);
     return sample(
@@ -177,7 +179,7 @@ export class IndirectProbes {
     );
   }
 
-  /** Asks the helpers. Resolves with the first answer of the target to one of them, or after `timeoutMs`. */
+  /** Asks the helpers to probe `target`. Resolves on the first success, when all have failed, or after `timeoutMs`. */
   async ask(target: Member, helpers: readonly Member[], timeoutMs: number): Promise<IndirectResult> {
     const { composer, sender } = this.#peers;
     const request = composer.pingReq(target.id, Math.round(timeoutMs * TARGET_SHARE));
@@ -189,7 +191,7 @@ export class IndirectProbes {
     return result ?? { acked: false, missing: awaited.size };
   }
 
-  /** A helper reports. A report that nobody waits for comes too late. */
+  /** Handles a helper's report. Late reports are ignored. */
   receiveAck(message: PingAckMessage): void {
     const round = this.#waiting.get(message.messageId);
     if (round === undefined || !round.awaited.delete(message.from)) return;
@@ -197,7 +199,10 @@ export class IndirectProbes {
     else if (round.awaited.size === 0) round.settle({ acked: false, missing: 0 });
   }
 
-  /** Probes a member for another one. Requests of strangers are ignored, and those about unknown targets refused. */
+  /**
+   * Probes a member on another member's behalf. Ignores requests from strangers, and reports failure for unknown
+   * targets.
+   */
   receiveRequest(message: PingReqMessage): void {
     const { members } = this.#peers;
     const asker = members.get(message.from);
@@ -224,25 +229,25 @@ export class IndirectProbes {
 }
 
 /**
- * - `available`: it answers, this node or others.
- * - `slow`: it answers, later than a probe waits.
- * - `refusing`: it is there, and refuses to answer as a member.
- * - `unavailable`: it is not there. Its machine refuses connections, and others say the same; or it is silent, and the
- *   failure detector has marked it dead.
- * - `unknown`: nobody can tell yet. It may be standing still for a moment, or this node may be the one that is cut off.
+ * - `available`: the member answers this node or another node.
+ * - `slow`: it answers, but only after the probe timeout.
+ * - `refusing`: something is listening at its address but rejects the probe.
+ * - `unavailable`: it is down. Either its machine refuses connections and other nodes confirm that, or it is
+ *   unresponsive and the failure detector has marked it dead.
+ * - `unknown`: too early to tell. The member may be paused, or this node may be cut off.
  */
 export type Presence = 'available' | 'slow' | 'refusing' | 'unavailable' | 'unknown';
 
 export interface Finding {
   readonly presence: Presence;
   readonly detail: string;
-  /** What answers there does not take the message. For the failure detector that is as certain as no answer. */
+  /** The server at the address rejected the message. The failure detector counts that as a certain failure. */
   readonly isRejected?: true;
-  /** Its machine itself says that the process has ended. Whoever is merely silent may be cut off. */
+  /** The member's machine confirms that the process has exited. A member that only times out may just be cut off. */
   readonly hasEnded?: true;
 }
 
-/** Finds out at once whether a member is there, by asking it and by having others ask it, all at the same time. */
+/** Checks on demand whether a member is up, by probing it directly and indirectly in parallel. */
 export class PresenceCheck {
   readonly #clock: Clock;
   readonly #timing: DetectorTiming;
@@ -271,7 +276,7 @@ export class PresenceCheck {
     return known(outcome, tookMs, this.#timing.timeoutMs) ?? judged(member, outcome, await others, helpers.length);
   }
 
-  /** How many of the members answer a probe right now. */
+  /** Probes the members and returns how many answer. */
   async countAnswering(members: readonly Member[], withinMs: number): Promise<number> {
     const { composer, sender } = this.#peers;
     const outcomes = await Promise.all(
@@ -281,9 +286,9 @@ export class PresenceCheck {
   }
 
   /**
-   * Like `find`, but if the answer is unclear it asks again, until the failure detector has had time to decide.
+   * Like `find`, but retries an inconclusive result until the failure detector has had time to decide.
    *
-   * @param onWait is told what is known meanwhile
+   * @param onWait receives the interim result before each retry
    */
   async findForCertain(member: Member, withinMs: number, onWait: (detail: string) => void): Promise<Finding> {
     const { periodMs, maxSilencePeriods } = this.#timing;
@@ -298,7 +303,7 @@ export class PresenceCheck {
   }
 }
 
-/** What the answer of the member itself says, or that of what stands in its place. */
+/** Interprets a reply from the member's address. Returns `undefined` if there was no reply. */
 function known(outcome: SendOutcome, tookMs: number, timeoutMs: number): Finding | undefined {
   switch (outcome.kind) {
     case 'ok':
@@ -308,13 +313,13 @@ function known(outcome: SendOutcome, tookMs: number, timeoutMs: number): Finding
     case 'foreign':
       return { presence: 'unavailable', detail: 'a node of another cluster answers at its address', hasEnded: true };
     case 'busy':
-      return { presence: 'refusing', detail: 'it is there, and too busy to answer' };
+      return { presence: 'refusing', detail: 'it is running but too busy to answer' };
     case 'stale':
-      return { presence: 'refusing', detail: 'it is there, and its clock differs too much' };
+      return { presence: 'refusing', detail: 'it is running but its clock is too far off' };
     case 'rejected':
       return {
         presence: 'refusing',
-        detail: `it is there, and answers with status ${outcome.status}`,
+        detail: `it is running but answers with status ${outcome.status}`,
         isRejected: true,
       };
     default:
@@ -323,24 +328,23 @@ function known(outcome: SendOutcome, tookMs: number, timeoutMs: number): Finding
 }
 
 /**
- * Without an answer, the word of the others counts too: the path from here may be broken. Silence is no proof before the
- * failure detector says so: a process may stand still for seconds.
+ * Interprets a missing reply. The helpers' reports count too, because the link from this node may be broken. A timeout
+ * isn't conclusive until the failure detector marks the member dead, because a process can pause for seconds.
  */
 function judged({ state }: Member, outcome: SendOutcome, others: IndirectResult | undefined, helpers: number): Finding {
-  if (others?.acked) return { presence: 'available', detail: 'it answers others, not this node' };
+  if (others?.acked) return { presence: 'available', detail: 'it answers other nodes but not this one' };
   const isRefused = outcome.kind === 'refused' || outcome.kind === 'reset';
-  const what = isRefused ? 'nothing answers there' : 'it is silent';
+  const what = isRefused ? 'connections to it fail' : 'it is not answering';
   const reported = others === undefined ? 0 : helpers - others.missing;
   const isDead = state === 'dead';
   const isCertain = isRefused ? isDead || reported > 0 || helpers === 0 : isDead && reported > 0;
   const hasEnded = outcome.kind === 'refused' && !outcome.unreachable;
   if (isCertain) return { presence: 'unavailable', detail: what + alsoSaid(reported), ...(hasEnded && { hasEnded }) };
-  if (reported === 0)
-    return { presence: 'unknown', detail: `${what}, and no other node could say whether it is there` };
-  return { presence: 'unknown', detail: `${what}${alsoSaid(reported)}, which may be a pause` };
+  if (reported === 0) return { presence: 'unknown', detail: `${what}, and no other node could check it` };
+  return { presence: 'unknown', detail: `${what}${alsoSaid(reported)}; it may only be paused` };
 }
 
 function alsoSaid(reported: number): string {
   if (reported === 0) return '';
-  return reported === 1 ? ', and one other node says the same' : `, and ${reported} other nodes say the same`;
+  return reported === 1 ? ', as 1 other node confirms' : `, as ${reported} other nodes confirm`;
 }

@@ -6,20 +6,20 @@ import type { MembershipUpdate, NodeInfo, Tombstone } from '../wire/message.js';
 import { isGone, isLive, speaksExtension } from './member.js';
 import type { UpdateSender } from './update-sender.js';
 
-/** Removals that are undone within this time of each other belong to the same split. */
+/** Removals that are undone within this time of each other count as one split. */
 const SAME_SPLIT_MS = 30_000;
 
 type Removal = Extract<MembershipUpdate, { readonly tombstone: Tombstone }>;
 
 /**
- * Reunites two halves of a cluster that have removed each other during a partition.
+ * Reunites two halves of a cluster that removed each other during a partition.
  *
- * Neither half believes the other, so both would go on alone. A node notices this when a process that it has removed says
- * that this node was removed. It then lifts the removals that only one half made, and the halves meet as they do after
- * any partition.
+ * Each half ignores the other's updates, so the split would be permanent. A node detects this when a process that it
+ * removed reports that this node was removed too. The node then undoes the removals that only one half made, and the
+ * halves rejoin as they would after any partition.
  */
 export class Reunion {
-  /** Fires once for each split that ends. */
+  /** Fires once for each split that is healed. */
   readonly splits: EventQueue<void>;
   readonly #clock: Clock;
   readonly #log: Log;
@@ -34,11 +34,11 @@ export class Reunion {
     this.#log = log;
     this.#peers = peers;
     this.#updates = updates;
-    const help = 'Times that two halves of the cluster had removed each other, and were reunited.';
+    const help = 'Times that the cluster was reunited after two halves had removed each other.';
     this.#count = metrics.counter('repram_cluster_splits_total', help);
   }
 
-  /** Looks for a split in the updates that came with a probe or its answer. */
+  /** Checks the updates in a probe or its reply for signs of a split. */
   check(speaker: NodeInfo, updates: readonly MembershipUpdate[]): void {
     const { self, members, serving } = this.#peers;
     const ofSpeaker = members.tombstones.get(speaker.id);
@@ -46,7 +46,7 @@ export class Reunion {
     const told = updates.filter((update): update is Removal => 'tombstone' in update);
     const ofSelf = told.find(({ tombstone }) => tombstone.id === self.id && tombstone.instance === self.instance);
     const remover = ofSelf && members.get(ofSelf.tombstone.by);
-    // If a member of this half removed both nodes, the speaker is only passing that on.
+    // If a member of this half removed both nodes, the sender is only forwarding that removal.
     if (ofSelf === undefined || (remover !== undefined && !isGone(remover))) return;
     const shared = new Set(told.filter(({ kind }) => kind === 'removed').map(({ tombstone }) => tombstone.id));
     const ours = members.tombstones.all().filter(({ id, by }) => !shared.has(id) && this.#isHere(by));
@@ -56,20 +56,25 @@ export class Reunion {
     this.#tell(speaker.id, restored);
   }
 
-  /** Undoes a removal, and passes that on. Returns false if it was undone already. */
+  /** Undoes a removal and gossips the change. Returns false if it was already undone. */
   lift(tombstone: Tombstone): boolean {
     if (!this.#peers.members.restore(tombstone)) return false;
     if (this.#clock.monotonicMs() - this.#liftedMs >= SAME_SPLIT_MS) {
       this.#count.inc();
       this.splits.add();
-      this.#log.warn('two halves of the cluster had removed each other: reuniting them. Both may have granted a lock');
+      this.#log.warn(
+        'reuniting two halves of the cluster that had removed each other; both may have granted the same lock',
+      );
     }
     this.#liftedMs = this.#clock.monotonicMs();
     this.#updates.tell({ kind: 'restored', tombstone });
     return true;
   }
 
-  /** Gossip alone could lose the race against the old tombstones, which spread as soon as the halves talk again. */
+  /**
+   * Notifies all members directly. Gossip could lose the race against the old tombstones, which start to spread as soon
+   * as the halves reconnect.
+   */
   #tell(speakerId: string, tombstones: readonly Tombstone[]): void {
     const { members, composer, sender } = this.#peers;
     const restored = tombstones.map((tombstone) => ({ kind: 'restored', tombstone }) as const);

@@ -12,84 +12,86 @@ import {
 } from './timing.js';
 import type { UpdateSender } from './update-sender.js';
 
-/** Weight of the evidence that evicts: failed probes of this node, and what other members say. */
+/** Total weight of evidence needed for an eviction, from local probe failures and other members' reports. */
 const EVICTING_WEIGHT = 3;
 
-/** Weight of another member saying that a member is dead: three of its own probes have failed. */
+/** Weight of another member's report that the suspect is dead, which stands for three failed probes by that member. */
 const WEIGHT_OF_A_DEATH = 2;
 
 /**
- * Failed probes in a row that evict a member which still speaks but cannot be reached by anybody. That takes a
- * minute, since a round with indirect probes takes two periods. Stretched like silence: where most messages are lost,
- * thirty rounds in a row may fail.
+ * Consecutive failed probes that evict a member that still sends messages but that no node can reach. This takes a
+ * minute, since a round with indirect probes lasts two periods. The limit is stretched like the suspicion timeout,
+ * because 30 rounds in a row can fail under heavy packet loss.
  */
 const UNREACHABLE_FAILED_PROBES = 30;
 
-/** Most members whose claims about one suspect are counted. More would not shorten its time any further. */
+/** Maximum number of confirmations to count per suspect. More wouldn't shorten the suspicion timeout any further. */
 const MAX_KEPT_CONFIRMATIONS = 8;
 
 /**
- * Least periods between the first suspicion and the eviction of a silent member. It must be able to refute, and
- * others to say that they heard of it. Where messages are lost, that takes several tries.
+ * Minimum number of periods between the first suspicion and the eviction of an unresponsive member. The member needs
+ * time to refute, and other nodes need time to report signs of life. With packet loss, that takes several tries.
  */
 const MIN_PERIODS = 3;
 const MIN_PERIODS_UNDER_LOSS = 6;
 
-/** Periods that others have to contradict a suspicion once they were told of it. Stretched like silence. */
+/**
+ * Periods that other nodes get to contradict a suspicion after it is announced. Stretched like the suspicion timeout.
+ */
 const REPLY_PERIODS = 2;
 
 /**
- * Once so many members have marked a suspect dead, the bad connection of this node matters less: silence is stretched
- * by `HURRIED_STRETCH` at most.
+ * Once this many members have marked a suspect dead, this node's own bad connection matters less, so the suspicion
+ * timeout is stretched by at most `HURRIED_STRETCH`.
  */
 const DEATHS_TO_HURRY = 3;
 const HURRIED_STRETCH = 2;
 
-/** What others say of a suspect, and since when. */
+/** The state of one open suspicion, including other members' reports. */
 interface Suspicion {
   readonly sinceMs: number;
-  /** Members that found it silent themselves, and whether they marked it dead. Bounded by `MAX_KEPT_CONFIRMATIONS`. */
+  /** Members whose own probes failed, and whether they marked the suspect dead. Bounded by `MAX_KEPT_CONFIRMATIONS`. */
   readonly confirmations: Map<string, 'suspect' | 'dead'>;
-  /** Monotonic time of the latest sign of life that anybody spoke of. */
+  /** Monotonic time of the latest sign of life that any node reported. */
   heardMs: number;
-  /** How long this node stood still meanwhile, in milliseconds. */
+  /** How long this node was paused during the suspicion. */
   pausedMs: number;
-  /** Monotonic time at which this node told others of the suspicion, if it did. */
+  /** Monotonic time at which this node announced the suspicion, if it did. */
   toldMs: number | undefined;
 }
 
-/** What this node itself knows of a suspect. Times are monotonic. */
+/** This node's own observations of a suspect. Times are monotonic. */
 export interface OwnEvidence {
-  /** Failed probe rounds in a row, and those among them that were refused or reset. */
+  /** Consecutive failed probe rounds. `refusals` counts those that were refused or reset. */
   readonly failedProbes: number;
   readonly refusals: number;
-  /** Its last word, and its last other sign of life. */
+  /** Time of the suspect's last message. `signOfLifeMs` covers replies and refutations. */
   readonly heardMs: number;
   readonly signOfLifeMs: number;
 }
 
 export interface Circumstances {
-  /** Members that could confirm: those of this implementation that are not suspects themselves. */
+  /** Number of members that could confirm: those that support the protocol extension and aren't suspects themselves. */
   readonly able: number;
-  /** By how much silence is stretched, 1 and more. */
+  /** Multiplier for the suspicion timeout, at least 1. */
   readonly stretch: number;
 }
 
 /**
- * The evidence against suspects, and when it is enough.
+ * Collects the evidence against suspects and decides when it is enough to evict.
  *
- * A refused connection is certain evidence. Three failed probes evict, at least one of them by this node; the claim
- * of a member that has marked the suspect dead counts for two.
+ * A refused connection is certain evidence. Three refused probes evict, and at least one must be this node's own. A
+ * report from a member that has marked the suspect dead counts as two.
  *
- * Silence is doubtful evidence. It takes three failed probes, and a time without a sign of life that starts long and
- * shrinks with each member that finds the suspect silent too (Lifeguard's LHA-Suspicion). The time counts from the
- * last sign of life that anybody in the cluster speaks of, not from the first suspicion. So it bounds how long
- * detection takes, and a member survives any pause that is shorter.
+ * A timeout is weaker evidence. Eviction then needs three failed probes and an expired suspicion timeout, which starts
+ * long and shrinks with each confirmation (Lifeguard's LHA-Suspicion). The timeout runs from the last sign of life that
+ * any node reports, not from the first suspicion. It therefore limits the detection time, and a member survives any
+ * shorter pause.
  */
 export class Suspicions {
   readonly #clock: Clock;
   readonly #timing: DetectorTiming;
-  /** By member. Bounded by the member table: closed once a member is no suspect any more. */
+  /** By member id. Bounded by the member table: an entry is deleted when its member stops being a suspect. */
   readonly #open = new Map<string, Suspicion>();
 
   constructor(clock: Clock, timing: DetectorTiming) {
@@ -105,7 +107,7 @@ export class Suspicions {
     return this.#open.size;
   }
 
-  /** The member has become a suspect. Evidence from before does not count. */
+  /** Opens a suspicion, discarding any earlier evidence. */
   open(id: string): void {
     const suspicion = {
       sinceMs: this.#clock.monotonicMs(),
@@ -121,7 +123,7 @@ export class Suspicions {
     this.#open.delete(id);
   }
 
-  /** Counts the claim of a member about a suspect. Returns whether it is a new one. */
+  /** Records a member's claim about a suspect. Returns whether the claim is new. */
   confirm(id: string, by: string, claim: 'suspect' | 'dead'): boolean {
     const confirmations = this.#open.get(id)?.confirmations;
     const before = confirmations?.get(by);
@@ -133,8 +135,8 @@ export class Suspicions {
   }
 
   /**
-   * Somebody had a sign of life of the suspect at `heardMs`. Returns whether that is later than the known one by
-   * `byMs` at least.
+   * Records that some node saw a sign of life from the suspect at `heardMs`. Returns whether it is at least `byMs`
+   * newer than the known one.
    */
   heard(id: string, heardMs: number, byMs: number): boolean {
     const suspicion = this.#open.get(id);
@@ -144,7 +146,7 @@ export class Suspicions {
     return isNew;
   }
 
-  /** This node tells others of its suspicion. Returns whether it is the first time. */
+  /** Records that this node announces the suspicion. Returns false if it already has. */
   tell(id: string): boolean {
     const suspicion = this.#open.get(id);
     if (suspicion === undefined || suspicion.toldMs !== undefined) return false;
@@ -152,7 +154,7 @@ export class Suspicions {
     return true;
   }
 
-  /** Whether others know of the suspicion. One that only this node has ends with an answer to it. */
+  /** Whether other nodes know about the suspicion. If they don't, a reply to this node is enough to clear it. */
   isPublic(id: string): boolean {
     const suspicion = this.#open.get(id);
     return suspicion !== undefined && (suspicion.toldMs !== undefined || suspicion.confirmations.size > 0);
@@ -162,17 +164,17 @@ export class Suspicions {
     return this.#open.get(id)?.confirmations.size ?? 0;
   }
 
-  /** Whether another member has marked it dead. */
+  /** Whether another member has marked the suspect dead. */
   isHeldForDead(id: string): boolean {
     return this.#claims(id) > 0;
   }
 
-  /** This node stood still for `ms`. What it did not hear meanwhile is no silence of the others. */
+  /** Extends all deadlines after this node was paused for `ms`, since it couldn't receive messages during that time. */
   postpone(ms: number): void {
     for (const suspicion of this.#open.values()) suspicion.pausedMs += ms;
   }
 
-  /** Whether the evidence against the suspect is enough. Without a failed probe of this node it never is. */
+  /** Whether there is enough evidence to evict. This always requires a failed probe by this node. */
   isDue(id: string, own: OwnEvidence, circumstances: Circumstances): boolean {
     const suspicion = this.#open.get(id);
     if (suspicion === undefined || own.failedProbes === 0) return false;
@@ -186,8 +188,8 @@ export class Suspicions {
   }
 
   /**
-   * Whether others had time to contradict since this node told them. This node may have missed a refutation, or an
-   * answer to another member; others say nothing about members that they do not suspect.
+   * Whether other nodes have had time to contradict the announced suspicion. This node may have missed a refutation or
+   * a reply to another member, and nodes don't volunteer reports about members they don't suspect.
    */
   #wasUncontradicted({ toldMs, pausedMs }: Suspicion, { able, stretch }: Circumstances): boolean {
     if (able === 0) return true;
@@ -196,7 +198,7 @@ export class Suspicions {
     return this.#clock.monotonicMs() >= toldMs + replyMs + pausedMs;
   }
 
-  /** Monotonic time at which the suspect has been silent for long enough; Infinity for other members. */
+  /** Returns the monotonic time at which the suspicion timeout expires, or Infinity if the member isn't a suspect. */
   deadlineMs(id: string, own: OwnEvidence, { able, stretch: ownStretch }: Circumstances): number {
     const suspicion = this.#open.get(id);
     if (suspicion === undefined) return Number.POSITIVE_INFINITY;
@@ -216,26 +218,25 @@ export class Suspicions {
   }
 }
 
-/** A claim that a member is dead weighs more than one that it is silent, and takes the place of one. */
+/** A `dead` claim weighs more than a `suspect` claim, so it may displace one. */
 function makeRoom(confirmations: Map<string, 'suspect' | 'dead'>, claim: 'suspect' | 'dead'): boolean {
   if (claim === 'suspect') return false;
   for (const [by, said] of confirmations) if (said === 'suspect') return confirmations.delete(by);
   return false;
 }
 
-/** A timer that fires this much late shows that this node stood still, in milliseconds. */
+/** A timer that fires more than this many milliseconds late means that this node was paused. */
 const LATE_MS = 100;
 
-/** Periods before the end of a suspicion at which this node probes the suspect itself, if it has not yet. */
+/** This many periods before a suspicion times out, this node probes the suspect itself if it hasn't yet. */
 const LAST_LOOK_PERIODS = 2;
 
 /**
- * Silent rounds in a row after which others are told. A round in which the indirect probes failed as well counts
- * twice.
+ * Consecutive timed-out rounds after which a suspicion is announced. A round counts twice if all helpers reported
+ * failure too.
  */
 const FAILED_PROBES_TO_TELL = 2;
 
-/** What a failed round of probing says of a member (see `RoundResult`). */
 export type ProbeFailure = Extract<RoundResult, 'refused' | 'silent' | 'absent'>;
 
 interface Outlook {
@@ -245,8 +246,8 @@ interface Outlook {
 }
 
 /**
- * Follows each suspect from the first failed probe, or the first claim of another member, until it is cleared or
- * marked dead.
+ * Tracks each suspect from the first failed probe or report until it is cleared or marked dead. Feeds the evidence to
+ * `Suspicions`, announces suspicions to other members, and evicts the suspect when the evidence is sufficient.
  */
 export class SuspicionWatch {
   readonly suspicions: Suspicions;
@@ -276,7 +277,7 @@ export class SuspicionWatch {
     this.suspicions = new Suspicions(ports.clock, timing);
     this.#pauses = ports.metrics.counter(
       'repram_detector_pauses_total',
-      'Times that this node stood still while it suspected others, which were given the time back.',
+      'Times that this node was paused while it had suspects, and extended their deadlines.',
     );
   }
 
@@ -290,7 +291,7 @@ export class SuspicionWatch {
     this.#timer = undefined;
   }
 
-  /** Another member says that this one does not answer. */
+  /** Handles another node's report that `member` is unresponsive. */
   accuse(member: Member): void {
     if (this.#members.accuse(member.id) === 'suspected') this.#open(member);
   }
@@ -305,12 +306,12 @@ export class SuspicionWatch {
     else this.judge(member);
   }
 
-  /** Another member suspects this node, so the fault may be here. */
+  /** Another member suspects this node, so the problem may be local. */
   selfAccused(): void {
     this.#health.degrade();
   }
 
-  /** Whether the member is dead, or others know that it is a suspect. */
+  /** Whether the member is dead, or is a suspect that other nodes know about. */
   isAccused({ id, state }: Member): boolean {
     return state === 'dead' || (state === 'suspect' && this.suspicions.isPublic(id));
   }
@@ -321,9 +322,11 @@ export class SuspicionWatch {
   }
 
   /**
-   * Whether this node probes a suspect in this period. It does after a failed probe of its own; where many members fail, as
-   * much more rarely as silence has to last longer, or a machine that is behind would never catch up. Of the nodes that
-   * only heard of the suspicion a few probe at random, and all do before they evict.
+   * Whether this node should probe the suspect in this period.
+   *
+   * After a failed local probe it should, but less often the more members are failing, or an overloaded machine would
+   * never catch up. Among the nodes that only heard about the suspicion, a few probe at random, and all probe before
+   * they evict.
    */
   wantsProbe(member: Member): boolean {
     if (member.failedProbes > 0) return this.#ports.rng.next() * this.#health.silenceFactor(member.id) < 1;
@@ -336,8 +339,8 @@ export class SuspicionWatch {
   }
 
   /**
-   * Whether others are told. One silent round is most often a lost message, so it takes two, or one refusal. It takes
-   * one less where others have found the member silent, and one more where many messages are lost.
+   * Whether to announce the suspicion. One refusal is enough. A single timeout is usually a lost message, so two are
+   * needed: one fewer if other nodes already suspect the member, and one more under heavy packet loss.
    */
   #isWorthTelling({ id, failedProbes }: Member, failure: ProbeFailure): boolean {
     if (failure === 'refused') return true;
@@ -352,8 +355,8 @@ export class SuspicionWatch {
   }
 
   /**
-   * How the cluster looks from here. A node that hears nothing from anybody, for as long as silence must last at
-   * least, is cut off and waits for no confirmation. Computed at most once a round of updates.
+   * Summarizes this node's view of the cluster. If no member has shown a sign of life for the minimum suspicion
+   * timeout, this node is cut off and doesn't wait for confirmations. Cached for one gossip interval.
    */
   #outlook(): Outlook {
     const nowMs = this.#ports.clock.monotonicMs();
@@ -394,7 +397,7 @@ export class SuspicionWatch {
   }
 }
 
-/** Older nodes do not tell others which members they find silent. */
+/** Older nodes can't confirm a suspicion, because they don't report unresponsive members. */
 function isAble(member: Member): boolean {
   return member.state === 'alive' && speaksExtension(member);
 }

@@ -4,10 +4,9 @@ import type { Ports } from '../ports/ports.js';
 import { hashOfText } from '../topology/view.js';
 import type { Task } from '../wire/message.js';
 
-/** Most tasks remembered. */
 export const MAX_TASKS = 256;
 
-/** How long a task is remembered after its last change, in milliseconds. */
+/** How long a task is remembered after its last change. */
 export const TASK_MEMORY_MS: number = 24 * 60 * 60 * 1000;
 
 interface TaskBookPorts extends Pick<Ports, 'log' | 'metrics'> {
@@ -15,14 +14,14 @@ interface TaskBookPorts extends Pick<Ports, 'log' | 'metrics'> {
 }
 
 /**
- * The tasks of the whole cluster: every member knows each of them. Merging is commutative, associative and idempotent,
- * so all agree in whatever order they hear.
+ * Stores the cluster's tasks, which are replicated to every member. Merging is commutative, associative and idempotent,
+ * so all members converge regardless of the order of updates.
  */
 export class TaskBook {
-  /** Each task that is new here, or has changed, by whomever. */
+  /** Emits each new or changed task, whichever node changed it. */
   readonly changes: EventQueue<Task>;
   readonly #clock: Pick<ClusterClock, 'clusterMs'>;
-  /** By id. Bounded by `MAX_TASKS`: those go first that ended first, on all nodes the same. */
+  /** By id. Bounded by `MAX_TASKS`: every node drops the task that finished first. */
   readonly #tasks = new Map<string, Task>();
 
   constructor({ clock, log, metrics }: TaskBookPorts) {
@@ -30,7 +29,7 @@ export class TaskBook {
     this.changes = new EventQueue(log, 'tasks');
     metrics.gauge(
       'repram_tasks_running',
-      'Tasks of the cluster that are under way.',
+      'Tasks that are running in the cluster.',
       () => this.all().filter(({ state }) => state === 'running').length,
     );
   }
@@ -40,17 +39,17 @@ export class TaskBook {
     return task === undefined || this.#isOver(task) ? undefined : task;
   }
 
-  /** The latest change first. */
+  /** Returns all tasks, most recently changed first. */
   all(): readonly Task[] {
     return this.#known().sort(byRecency);
   }
 
-  /** Those that a node carries out now. */
+  /** Returns the tasks that `nodeId` is currently running. */
   underWayAt(nodeId: string): readonly Task[] {
     return this.all().filter(({ by, state }) => by === nodeId && state === 'running');
   }
 
-  /** The same on all nodes that know the same. One difference in 2^32 goes unnoticed. */
+  /** Equal on all nodes that know the same task revisions. The chance of missing a difference is 1 in 2^32. */
   hash(): number {
     return this.#known().reduce(
       (hash, { id, revision, by }) => (hash ^ hashOfText(`${revision} ${id} ${by}`)) >>> 0,
@@ -58,7 +57,7 @@ export class TaskBook {
     );
   }
 
-  /** Takes in a task. Returns whether it says something new, and is not the first to be forgotten. */
+  /** Merges a task. Returns true if it has new information and wasn't immediately dropped for lack of room. */
   set(task: Task): boolean {
     const known = this.get(task.id);
     if (this.#isOver(task) || (known !== undefined && compareTasks(task, known) <= 0)) return false;
@@ -73,25 +72,27 @@ export class TaskBook {
     return [...this.#tasks.values()].filter((task) => !this.#isOver(task));
   }
 
-  /** Were it to depend on who was told what first, members would tell each other for ever of what the others forgot. */
+  /** The choice must not depend on arrival order, or members would keep sending each other the tasks they dropped. */
   #makeRoom(): void {
     const tasks = [...this.#tasks.values()].sort(byRecency);
     const last = tasks.findLast((task) => task.state !== 'running') ?? tasks.at(-1);
     if (last !== undefined) this.#tasks.delete(last.id);
   }
 
-  /** By the time of the cluster, as that is what tasks are stamped with: the clock of this node may be days behind it. */
+  /** Uses cluster time because task timestamps do. The local clock may be days behind. */
   #isOver({ changedMs }: Task): boolean {
     return Math.abs(this.#clock.clusterMs() - changedMs) >= TASK_MEMORY_MS;
   }
 }
 
-/** Which of two states of a task wins: the later one. Where two nodes carry it out, it is that of the lower id. */
+/**
+ * Orders two states of a task. The higher revision wins. If two nodes run the task, the lower node id breaks the tie.
+ */
 export function compareTasks(a: Task, b: Task): number {
   return a.revision - b.revision || Number(a.by < b.by) - Number(a.by > b.by);
 }
 
-/** The latest change first. */
+/** Sorts the most recently changed task first. */
 function byRecency(a: Task, b: Task): number {
   return b.changedMs - a.changedMs || (a.id < b.id ? -1 : 1);
 }

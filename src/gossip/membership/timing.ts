@@ -1,31 +1,31 @@
 import type { Ports } from '../ports/ports.js';
 
-/** How often and how long the failure detector looks, waits and tells. Times are in milliseconds. */
+/** Intervals, timeouts and fan-outs of the failure detector. */
 export interface DetectorTiming {
   /**
-   * Time between two probes of a suspect; another member has its turn every second time. A shorter one finds dead members
-   * sooner, and costs every node as many more messages.
+   * Interval between probes of a suspect. Routine probes run every second period. A shorter period detects failures
+   * sooner, but costs proportionally more messages.
    */
   readonly periodMs: number;
   /**
-   * How long a member has to answer before others are asked to probe it. At most half a period leaves the helpers as
-   * long. Choose it above the 99th percentile of the round trip.
+   * How long to wait for a reply before probing indirectly. Set it above the 99th percentile of the round-trip time.
+   * Keep it to half a period or less, so that the helpers get the same amount of time.
    */
   readonly timeoutMs: number;
-  /** Time between two rounds of updates, while there are any. */
+  /** Interval between gossip rounds while updates are queued. */
   readonly gossipIntervalMs: number;
-  /** Members told in each round: an update reaches n nodes after about log(n) / log(fan-out + 1) rounds. */
+  /** Members to send to in each round. An update reaches n nodes in about log(n) / log(fan-out + 1) rounds. */
   readonly gossipFanOut: number;
-  /** Members that are asked to probe one that does not answer (SWIM's k). */
+  /** Number of members asked to probe an unresponsive member (SWIM's k). */
   readonly indirectProbes: number;
   /**
-   * Periods without a sign of life that evict a silent member once enough others confirm. This bounds detection: a
-   * silent member is gone after so many periods, however many nodes there are.
+   * Periods without a sign of life after which a member is evicted, if enough other members confirm. This limits the
+   * detection time, regardless of cluster size.
    */
   readonly silencePeriods: number;
-  /** The same where no other member confirms it (see `silenceMs`). */
+  /** Periods until eviction if no other member confirms (see `silenceMs`). */
   readonly maxSilencePeriods: number;
-  /** Each node that hears an update tells it ceil(this * log10(n + 1)) times. */
+  /** Each node forwards an update ceil(multiplier * log10(n + 1)) times. */
   readonly retransmitMultiplier: number;
 }
 
@@ -33,11 +33,11 @@ export const PROFILE_NAMES = ['lan', 'wan', 'local'] as const;
 export type ProfileName = (typeof PROFILE_NAMES)[number];
 
 /**
- * Presets.
+ * Timing presets.
  *
- * - `lan`: round trips of a few milliseconds. Killed: evicted in 1 to 4 s. Silent: within 10 s.
- * - `wan`: round trips up to a second. Killed: evicted in 3 to 12 s. Silent: within 30 s.
- * - `local`: one machine, or tests. Killed: evicted in about a second. Silent: within 4 s.
+ * - `lan`: round trips of a few milliseconds. Evicts a killed node in 1 to 4 s, an unresponsive one within 10 s.
+ * - `wan`: round trips of up to a second. Evicts a killed node in 3 to 12 s, an unresponsive one within 30 s.
+ * - `local`: one machine, or tests. Evicts a killed node in about 1 s, an unresponsive one within 4 s.
  */
 export const PROFILES: Readonly<Record<ProfileName, DetectorTiming>> = {
   lan: {
@@ -72,40 +72,38 @@ export const PROFILES: Readonly<Record<ProfileName, DetectorTiming>> = {
   },
 };
 
-/**
- * A preset with another period and timeout. There are five rounds of updates a period at least, as in the presets.
- */
+/** Overrides a preset's period and timeout. Keeps at least five gossip rounds per period, like the presets. */
 export function tuned(preset: DetectorTiming, periodMs: number, timeoutMs: number): DetectorTiming {
   return { ...preset, periodMs, timeoutMs, gossipIntervalMs: Math.min(preset.gossipIntervalMs, periodMs / 5) };
 }
 
-/** How much longer than it is late a node waits before the next round, and how many periods at most. */
+/** A late node delays its next round by this multiple of its lateness, up to `MAX_REST_PERIODS` periods. */
 const LATE_FACTOR = 40;
 const MAX_REST_PERIODS = 3;
 
 /**
- * How long a machine that is behind waits before the next round of news or of probes, in milliseconds. One that is very
- * late has stood still, and is needed again.
+ * Returns how long an overloaded machine waits before its next gossip or probe round. The delay is capped, because a
+ * very late timer means that the node was paused and should resume work.
  */
 export function restMs({ periodMs }: DetectorTiming, lateMs: number): number {
   return Math.min(LATE_FACTOR * lateMs, MAX_REST_PERIODS * periodMs);
 }
 
-/** Independent confirmations after which a suspicion has its shortest time (Lifeguard's K). */
+/** Independent confirmations that reduce the suspicion timeout to its minimum (Lifeguard's K). */
 const MAX_CONFIRMATIONS = 3;
 
-/** Failed probes in a row that evict without local health: SWIM without suspicion, for comparison. */
+/** Consecutive failed probes that evict if local health is disabled (SWIM without suspicion, for comparison). */
 export const FAILED_PROBES_WITHOUT_HEALTH = 3;
 
-/** How many confirmations a suspicion waits for, where `able` other members could give one. */
+/** Returns how many confirmations a suspicion expects if `able` other members could send one. */
 export function expectedConfirmations(able: number): number {
   return Math.min(MAX_CONFIRMATIONS, able);
 }
 
 /**
- * How long a member may be silent, in milliseconds, when `confirmations` of `expected` other members find it silent,
- * too: max - (max - min) * log(c + 1) / log(k + 1) (Dadgar, Phillips and Currey, "Lifeguard", DSN-W 2018, section
- * IV-B). Where nobody could confirm, it is the shortest.
+ * Returns the suspicion timeout, given `confirmations` out of `expected`: max - (max - min) * log(c + 1) / log(k + 1)
+ * (Dadgar, Phillips and Currey, "Lifeguard", DSN-W 2018, section IV-B). If no member could confirm, the minimum
+ * applies.
  */
 export function silenceMs(timing: DetectorTiming, confirmations: number, expected: number): number {
   const minMs = timing.silencePeriods * timing.periodMs;
@@ -115,26 +113,26 @@ export function silenceMs(timing: DetectorTiming, confirmations: number, expecte
 }
 
 /**
- * The chance that a member which only heard of a suspicion probes the suspect in this period. About twice as many as
- * needed do, however many members there are, so that a slow member is not flooded.
+ * Returns the probability that a member that only heard about a suspicion probes the suspect in this period. Regardless
+ * of cluster size, about twice as many members volunteer as are needed, so a slow member isn't flooded.
  */
 export function volunteerChance(live: number): number {
   return Math.min(1, (2 * MAX_CONFIRMATIONS) / Math.max(1, live));
 }
 
-/** Largest score: the most that timeouts are stretched by (memberlist's awareness has the same bound). */
+/** Caps the health score, and with it the probe timeout (memberlist's awareness has the same limit). */
 const MAX_SCORE = 8;
 
-/** How many of the last turns the share of failures is taken over. */
+/** Number of recent routine probes that the failure rate is calculated over. */
 const WINDOW = 32;
 
-/** Of fewer members than this, a failure says little about the network. */
+/** Minimum denominator for the failure rate. In a smaller sample, one failure says little about the network. */
 const MIN_SAMPLE = 8;
 
-/** A share of failures up to this is normal: so many members may be in trouble at a time. */
+/** A failure rate up to this is normal, since a few members may have problems at the same time. */
 const USUAL_SHARE = 0.15;
 
-/** How much longer silence must last for each share of failures beyond the usual one, and at most. */
+/** The suspicion timeout's multiplier is 1 + `STRETCH` * (failure rate - `USUAL_SHARE`), up to `MAX_STRETCH`. */
 const STRETCH = 6;
 const MAX_STRETCH = 4;
 
@@ -144,66 +142,67 @@ interface Turn {
 }
 
 /**
- * How far this node trusts its own observations: Lifeguard's local health (Dadgar, Phillips and Currey, DSN-W 2018),
- * and a second measure for lossy networks.
+ * Estimates how far this node can trust its own observations, using two measures.
  *
- * The score rises when this node is late, is suspected itself, or misses even the reports of its helpers. It falls
- * with every answer. It stretches the timeouts of probes.
+ * The score is Lifeguard's local health (Dadgar, Phillips and Currey, DSN-W 2018) and lengthens probe timeouts. It
+ * rises when this node runs late, is suspected, or gets no reports from its helpers. It falls with every reply.
  *
- * The share of members that did not answer in their turn tells of the network. Where many fail, a silent member is
- * more likely unheard than dead, so silence has to last longer.
+ * The failure rate of routine probes indicates packet loss and lengthens suspicion timeouts. If many probes fail, an
+ * unresponsive member is more likely unreachable than dead.
  */
 export class LocalHealth {
   readonly #enabled: boolean;
-  /** The last turns, one a member. Bounded by `WINDOW`. */
+  /** The most recent routine probes, one per member. Bounded by `WINDOW`. */
   #turns: readonly Turn[] = [];
   #score = 0;
 
   constructor(ports: Pick<Ports, 'metrics'>, options: { readonly enabled: boolean }) {
     this.#enabled = options.enabled;
     const { metrics } = ports;
-    metrics.gauge('repram_local_health_score', 'How late or deaf this node finds itself: 0 (sound) to 8.', () => {
-      return this.#score;
-    });
-    metrics.gauge('repram_probe_failure_share', 'Share of the last turns of the round that failed.', () => {
+    metrics.gauge(
+      'repram_local_health_score',
+      'Local health score, from 0 (healthy) to 8 (overloaded or missing replies).',
+      () => {
+        return this.#score;
+      },
+    );
+    metrics.gauge('repram_probe_failure_share', 'Fraction of recent routine probes that failed.', () => {
       return this.#failureShare();
     });
   }
 
-  /** Whether local health is taken into account at all. */
   get isConsidered(): boolean {
     return this.#enabled;
   }
 
   /**
-   * The turn of a member in the round is over. Repeated probes of suspects do not count: they say nothing about the
-   * others.
+   * Records the result of a routine probe. Repeated probes of suspects don't count, because they say nothing about the
+   * other members.
    */
   turned(id: string, failed: boolean): void {
     this.#turns = [...this.#turns.filter((turn) => turn.id !== id), { id, failed }].slice(-WINDOW);
   }
 
-  /** The member has left the round, so no later turn would replace its last one. */
+  /** Drops the result of a member that has left the rotation, since no later probe would replace it. */
   forget(id: string): void {
     this.#turns = this.#turns.filter((turn) => turn.id !== id);
   }
 
-  /** A member answered. */
   answered(): void {
     this.#score = Math.max(0, this.#score - 1);
   }
 
-  /** The fault may be here. Counts once for each helper that did not report. */
+  /** Records a sign that the problem may be local. `times` is the number of helpers that didn't report. */
   degrade(times = 1): void {
     this.#score = Math.min(MAX_SCORE, this.#score + times);
   }
 
-  /** The factor that timeouts are stretched by, 1 to 9 (Lifeguard's LHA-Probe). */
+  /** Multiplier for probe timeouts, from 1 to 9 (Lifeguard's LHA-Probe). */
   get timeoutFactor(): number {
     return this.#enabled ? 1 + this.#score : 1;
   }
 
-  /** The factor that the silence of a member is stretched by, 1 to 4: it grows with the share of others that fail. */
+  /** Multiplier for a member's suspicion timeout, from 1 to 4. It grows with the failure rate of the other members. */
   silenceFactor(id: string): number {
     if (!this.#enabled) return 1;
     return Math.min(MAX_STRETCH, 1 + STRETCH * Math.max(0, this.#failureShare(id) - USUAL_SHARE));

@@ -4,32 +4,31 @@ import type { MembershipUpdate, NodeInfo, Tombstone } from '../wire/message.js';
 import { incarnationOf, isCapable, type Member, memberInfo, speaksExtension } from './member.js';
 import type { MemberTable } from './member-table.js';
 
-/** How long a removal bars a node, in milliseconds of wall-clock time. */
+/** How long a removal bars a node, in wall-clock time. */
 export const REMOVAL_MEMORY_MS: number = 24 * 60 * 60 * 1000;
 
-/** How far the time of a removal may be ahead of this node's clock, in milliseconds. */
+/** How far a removal's timestamp may be ahead of the local clock. */
 export const MAX_CLOCK_SKEW_MS = 60_000;
 
-/** Most removals remembered. */
 export const MAX_TOMBSTONES = 10_000;
 
 /**
- * - `new`: it bars more than the known one, or for longer. Pass on what `get` returns: the expiry may have been
- *   clamped.
- * - `known`: it bars no more than the known one.
- * - `expired`: its time is over.
- * - `refused`: the table is full, and all others expire later.
+ * - `new`: it bars more incarnations than the known tombstone, or lasts longer. Forward the result of `get`, because
+ *   the expiry may have been clamped.
+ * - `known`: it adds nothing to the known tombstone.
+ * - `expired`: it has already expired.
+ * - `refused`: the table is full, and all other tombstones expire later.
  */
 export type TombstoneOutcome = 'new' | 'known' | 'expired' | 'refused';
 
 /**
- * The nodes that were removed on purpose, and must not come back by hearsay. Merging is commutative, associative and
- * idempotent, so all members agree in whatever order they hear of removals.
+ * Records deliberately removed nodes, so that hearsay can't bring them back. Merging is commutative, associative and
+ * idempotent, so all members converge regardless of the order of updates.
  */
 export class Tombstones {
   readonly #clock: Clock;
   readonly #forgotten: Counter;
-  /** By node id. Bounded by `MAX_TOMBSTONES`: the one that expires first goes first. */
+  /** By node id. Bounded by `MAX_TOMBSTONES`: the tombstone closest to expiry is dropped first. */
   readonly #tombstones = new Map<string, Tombstone>();
   /** Removals that were undone, by node id and instance, kept until they would have expired. Bounded by `MAX_TOMBSTONES`. */
   readonly #lifted = new Map<string, Tombstone>();
@@ -38,14 +37,14 @@ export class Tombstones {
     this.#clock = ports.clock;
     this.#forgotten = ports.metrics.counter(
       'repram_tombstones_forgotten_early_total',
-      'Removals of nodes forgotten before their time, because there were too many.',
+      'Tombstones dropped before their expiry because the table was full.',
     );
-    ports.metrics.gauge('repram_tombstones', 'Removals of nodes remembered.', () => this.#tombstones.size);
+    ports.metrics.gauge('repram_tombstones', 'Tombstones of removed nodes.', () => this.#tombstones.size);
   }
 
   /**
-   * Takes in a removal. None bars for longer than `REMOVAL_MEMORY_MS` from now, plus the skew of clocks: a node with
-   * a wrong clock must not bar another for years.
+   * Merges a removal. The expiry is clamped to `REMOVAL_MEMORY_MS` plus clock skew from now, so that a node with a
+   * wrong clock can't bar another node for years.
    */
   set(received: Tombstone): TombstoneOutcome {
     const tombstone = this.#bounded(received);
@@ -58,7 +57,7 @@ export class Tombstones {
     return this.#tombstones.has(tombstone.id) ? 'new' : 'refused';
   }
 
-  /** Undoes a removal, and ignores it from now on. Returns false if it was undone already, or has expired. */
+  /** Undoes a removal and ignores it from then on. Returns false if it was already undone or has expired. */
   lift(received: Tombstone): boolean {
     const tombstone = this.#bounded(received);
     if (this.#isOver(tombstone) || this.isLifted(tombstone) || this.#lifted.size >= MAX_TOMBSTONES) return false;
@@ -73,13 +72,13 @@ export class Tombstones {
   isLifted(tombstone: Tombstone): boolean {
     const isSameRemoval = ({ id, removedAtMs }: Tombstone): boolean =>
       id === tombstone.id && removedAtMs === tombstone.removedAtMs;
-    // Earlier releases pass a tombstone on without its instance.
+    // Earlier releases drop the instance when they forward a tombstone.
     if (tombstone.instance === undefined) return [...this.#lifted.values()].some(isSameRemoval);
     const lifted = this.#lifted.get(processOf(tombstone));
     return lifted !== undefined && (isSameRemoval(lifted) || tombstone.incarnation <= lifted.incarnation);
   }
 
-  /** A new removal must name a higher incarnation than one that was undone, whatever the remover's clock shows. */
+  /** A new removal needs a higher incarnation than any removal that was undone, regardless of the remover's clock. */
   aboveLifted(tombstone: Tombstone): Tombstone {
     const lifted = this.#lifted.get(processOf(tombstone));
     return lifted === undefined || !this.isLifted(tombstone)
@@ -93,8 +92,11 @@ export class Tombstones {
   }
 
   /**
-   * Whether the node must not be listed. That is the removed process, even if it has refuted since; every incarnation
-   * up to the removed one; and any mention without an incarnation, as older nodes cannot tell a return from hearsay.
+   * Whether a tombstone bars the node. A tombstone bars:
+   *
+   * - the removed process, even if it has raised its incarnation since
+   * - every incarnation up to the removed one
+   * - any mention without an incarnation, because for older nodes a real return looks like stale hearsay
    */
   bars({ id, extension }: NodeInfo): boolean {
     const tombstone = this.get(id);
@@ -107,7 +109,6 @@ export class Tombstones {
     return [...this.#tombstones.values()].filter((tombstone) => !this.#isOver(tombstone));
   }
 
-  /** Forgets what has expired. */
   expire(): void {
     for (const table of [this.#tombstones, this.#lifted]) {
       for (const [key, tombstone] of table) if (this.#isOver(tombstone)) table.delete(key);
@@ -134,12 +135,12 @@ export class Tombstones {
   }
 }
 
-/** What removes a member for an operator, who has asked the node `by`. */
+/** Creates the tombstone for a member that an operator removed through node `by`. */
 export function tombstoneFor(member: Member, removedAtMs: number, by: string): Tombstone {
   return {
     id: member.id,
-    // Nodes that do not know the instance go by the incarnation alone. Refutations raise it by one, from the time
-    // of the start: so this is above all that the process may yet take, unless its clock was ahead.
+    // Nodes that don't know the instance compare only incarnations. An incarnation starts at the process's start time
+    // and rises by one per refutation, so the process can't reach this value unless its clock was ahead.
     incarnation: Math.max(incarnationOf(member), removedAtMs),
     ...(speaksExtension(member) && { instance: member.extension.instance }),
     removedAtMs,
@@ -149,8 +150,8 @@ export function tombstoneFor(member: Member, removedAtMs: number, by: string): T
 }
 
 /**
- * Which of two tombstones of one node wins: the later incarnation, then the one that bars for longer. Nodes of former
- * versions pass one on without its instance; that loses to the one with it.
+ * Orders two tombstones for the same node. The later incarnation wins, then the later expiry. Earlier releases drop the
+ * instance when they forward a tombstone, and such a copy loses to the original.
  */
 export function compareTombstones(a: Tombstone, b: Tombstone): number {
   return (
@@ -162,7 +163,7 @@ export function compareTombstones(a: Tombstone, b: Tombstone): number {
   );
 }
 
-/** Node ids have no control characters. */
+/** A newline is a safe separator, because node ids contain no control characters. */
 function processOf({ id, instance = '' }: Tombstone): string {
   return `${id}\n${instance}`;
 }
@@ -172,24 +173,24 @@ function compareTexts(a: string, b: string): number {
 }
 
 /**
- * The highest incarnation that a tombstone bars. A process that it names is barred in whatever incarnation. So that
- * number may be lowered where it is beyond any clock, and later processes find one above it.
+ * Returns the highest incarnation that a tombstone bars. A tombstone with an instance bars that process in any
+ * incarnation, so the number can safely be capped. That leaves room above it for later processes.
  */
 function highestBarred({ incarnation, instance }: Tombstone): number {
   return instance === undefined ? incarnation : Math.min(incarnation, MAX_TIMESTAMP_MS);
 }
 
-/** Ties are broken by the id, so that all members forget the same. */
+/** Ties are broken by id, so that all members drop the same tombstone. */
 function expiresBefore(a: Tombstone, b: Tombstone): boolean {
   return a.expiresAtMs < b.expiresAtMs || (a.expiresAtMs === b.expiresAtMs && a.id < b.id);
 }
 
-/** Most members, and most other removals, that a removed node is told of. */
+/** Maximum number of members, and of other removals, to send to a removed node. */
 const MAX_TOLD = 16;
 
 /**
- * What a removed node is told. It gives others what only it holds: so it hears of members of its enclave, some of which may
- * be new to it, and of those that were removed as well, on which it must not rely.
+ * Builds the updates that notify a node of its removal. The node will hand off data that only it stores, so the updates
+ * also list live members of its enclave, which it may not know, and other removed nodes, which it must not rely on.
  */
 export function wordToRemoved(members: MemberTable, tombstone: Tombstone): readonly MembershipUpdate[] {
   const enclave = members.get(tombstone.id)?.enclave;

@@ -2,13 +2,13 @@ import { type HostPort, sameHostPort } from '../address.js';
 import type { NodeExtension, NodeInfo } from '../wire/message.js';
 import { incarnationOf, isGone, isLive, type Member, type MemberEventKind, speaksExtension } from './member.js';
 
-/** Failed probes in a row that evict, where they are certain: refused or reset. */
+/** Consecutive refused or reset probes that evict a member. */
 export const REFUSALS_TO_EVICT = 3;
 
-/** Who says it: the node itself, or another node about it. */
+/** Whether information comes from the node itself or from another node. */
 export type Evidence = 'direct' | 'hearsay';
 
-/** The fields of a member that change by some evidence, and the kind of the event where it is one. */
+/** The changes to apply to a member, and the event to emit, if any. */
 export interface Verdict {
   readonly fields: Partial<Member>;
   readonly kind?: MemberEventKind;
@@ -18,10 +18,7 @@ export function addressOf(info: NodeInfo): HostPort {
   return { host: info.address, port: info.httpPort };
 }
 
-/**
- * Whether `info` is of a later incarnation than the known one, or an earlier one. `same` also where it cannot be
- * told.
- */
+/** Compares the incarnation in `info` with the known one. Returns `same` if either is missing. */
 export function compareIncarnations(info: NodeInfo, known: Member): 'later' | 'earlier' | 'same' {
   if (info.extension === undefined || known.extension === undefined) return 'same';
   const { incarnation } = info.extension;
@@ -29,26 +26,25 @@ export function compareIncarnations(info: NodeInfo, known: Member): 'later' | 'e
   return incarnation > known.extension.incarnation ? 'later' : 'earlier';
 }
 
-/** Whether `info` comes from an incarnation that has said goodbye since. */
+/** Whether `info` comes from an incarnation that has since left. */
 export function isFromBeforeGoodbye(info: NodeInfo, known: Member): boolean {
   return known.saidGoodbye && info.extension !== undefined && !isLaterProcess(info.extension, known.extension);
 }
 
-/** Of two processes with the same incarnation, the one that is not known yet is the later. */
+/** If two processes have the same incarnation, the unknown one counts as later. */
 function isLaterProcess(said: NodeExtension, known: NodeExtension | undefined): boolean {
   return known === undefined || said.incarnation !== known.incarnation || said.instance !== known.instance;
 }
 
 /**
- * Whether the member may not know what it was told before. A move alone does not count: two nodes with one id would
- * be new in turn for ever.
+ * Whether the member may have lost earlier updates. An address change alone doesn't count, or two nodes with the same
+ * id would take turns arriving forever.
  */
 export function arrives(kind: MemberEventKind, previous: Member, member: Member): boolean {
   if (kind === 'moved') return incarnationOf(member) !== incarnationOf(previous);
   return kind === 'joined' || kind === 'returned' || kind === 'restarted';
 }
 
-/** A node that was not known before. */
 export function newMember(info: NodeInfo, evidence: Evidence, nowMs: number, arrival = 1): Member {
   const direct = evidence === 'direct';
   return {
@@ -74,7 +70,7 @@ export function newMember(info: NodeInfo, evidence: Evidence, nowMs: number, arr
   };
 }
 
-/** A new process has taken the place of the known one. What was known of its state is void. */
+/** A new process has replaced the known one, so the recorded state is reset. */
 export function renewed(known: Member, info: NodeInfo, evidence: Evidence, nowMs: number): Verdict {
   const direct = evidence === 'direct';
   const fields = {
@@ -90,8 +86,8 @@ export function renewed(known: Member, info: NodeInfo, evidence: Evidence, nowMs
 }
 
 /**
- * The same process in a later incarnation refutes a suspicion. The row of failed probes stays, because it counts what
- * this node saw itself: a member that can speak but cannot be reached would otherwise refute for ever.
+ * The same process refutes a suspicion with a later incarnation. The count of failed probes is kept, because it
+ * reflects this node's own observations. Otherwise a member that can send but not receive could refute forever.
  */
 export function refuted(known: Member, info: NodeInfo, evidence: Evidence, nowMs: number): Verdict {
   const direct = evidence === 'direct';
@@ -110,14 +106,13 @@ export function refuted(known: Member, info: NodeInfo, evidence: Evidence, nowMs
   return known.state === 'suspect' ? { fields, kind: 'refuted' } : { fields };
 }
 
-/** A dead member says that it is the same process. It has to answer before it counts as alive. */
+/** A dead member's process refutes its eviction. It must also answer a request before it counts as alive. */
 export function protested(known: Member, info: NodeInfo, evidence: Evidence, nowMs: number): Verdict {
   const heard = evidence === 'direct' ? ({ introduced: true, heardMs: nowMs } as const) : {};
   const reachable = known.reachable && !hasMoved(info, known);
   return { fields: { ...detailsOf(info, known), ...heard, reachable, signOfLifeMs: nowMs }, kind: 'spoke' };
 }
 
-/** Whether `info` names the process that is known. */
 export function isSameProcess(info: NodeInfo, known: Member): boolean {
   return info.extension !== undefined && info.extension.instance === known.extension?.instance;
 }
@@ -125,7 +120,7 @@ export function isSameProcess(info: NodeInfo, known: Member): boolean {
 const NONE_FAILED = { failedProbes: 0, refusals: 0 } as const;
 const CLEARED = { ...NONE_FAILED, state: 'alive' } as const;
 
-/** A known node introduces itself. A dead one has to answer as well before it counts as alive. */
+/** A known node introduces itself. A dead member must also answer a request before it counts as alive. */
 export function introduced(known: Member, info: NodeInfo, nowMs: number): Verdict {
   const moved = hasMoved(info, known);
   const fields = {
@@ -142,8 +137,8 @@ export function introduced(known: Member, info: NodeInfo, nowMs: number): Verdic
 }
 
 /**
- * Hearsay about the known incarnation. It changes the address only of members that are in trouble and know no
- * incarnations, and revives none.
+ * Handles hearsay about the known incarnation. Hearsay never revives a member. It can only change the address of an
+ * older node that isn't both alive and reachable.
  */
 export function mentioned(known: Member, info: NodeInfo): Verdict | undefined {
   const settled = known.state === 'alive' && known.reachable;
@@ -152,8 +147,8 @@ export function mentioned(known: Member, info: NodeInfo): Verdict | undefined {
 }
 
 /**
- * A probe failed. The third refusal in a row evicts; silence alone does not (see `Suspicions`). A failed probe of a
- * dead member takes back an answer that it gave before.
+ * Three refusals in a row evict, but timeouts alone don't (see `Suspicions`). For a dead member, a failed probe cancels
+ * an earlier reply.
  */
 export function probeFailed(known: Member, certain: boolean, nowMs: number): Verdict | undefined {
   if (!isLive(known)) return known.reachable ? { fields: { reachable: false } } : undefined;
@@ -163,44 +158,44 @@ export function probeFailed(known: Member, certain: boolean, nowMs: number): Ver
   return known.state === 'alive' ? { fields: { ...fields, state: 'suspect' }, kind: 'suspected' } : { fields };
 }
 
-/** Another member says that this one does not answer. */
+/** Another node reports that the member is unresponsive. */
 export function accused(known: Member): Verdict | undefined {
   return known.state === 'alive' ? { fields: { state: 'suspect' }, kind: 'suspected' } : undefined;
 }
 
-/** The evidence against a suspect is enough, and includes a failed probe of this node. */
+/** Evicts a suspect, provided that one of this node's own probes has failed. */
 export function markedDead(known: Member): Verdict | undefined {
   return known.state === 'suspect' && known.failedProbes > 0 ? { fields: EVICTED, kind: 'evicted' } : undefined;
 }
 
 const EVICTED = { state: 'dead', reachable: false } as const;
 
-/** A request was answered: the row of failed probes is broken. */
+/** The member answered a request, which resets the count of failed probes. */
 export function answered(known: Member): Verdict | undefined {
   if (known.state === 'suspect') return { fields: { ...CLEARED, reachable: true }, kind: 'cleared' };
   if (known.reachable && known.failedProbes === 0) return undefined;
   return { fields: { ...NONE_FAILED, reachable: true } };
 }
 
-/** The member answered another member. It lives, though this node may not reach it. */
+/** The member answered an indirect probe. It is alive, although this node may not be able to reach it. */
 export function vouched(known: Member): Verdict | undefined {
   if (known.state === 'suspect') return { fields: CLEARED, kind: 'cleared' };
   return known.failedProbes > 0 ? { fields: NONE_FAILED } : undefined;
 }
 
-/** A suspect has spoken to this node, and only others had found it silent. */
+/** A message from a suspect clears the suspicion, unless this node's own probes have failed. */
 export function spokeUp(known: Member): Verdict | undefined {
   return known.state === 'suspect' && known.failedProbes === 0 ? { fields: CLEARED, kind: 'cleared' } : undefined;
 }
 
-/** Another node has taken the address of the member, which has gone for good. */
+/** Another node has taken over the member's address, so the member counts as having left. */
 export function replaced(): Verdict {
   return { fields: { ...GONE, state: 'left', saidGoodbye: false }, kind: 'left' };
 }
 
 /**
- * The member said goodbye in `incarnation`. Where that is later than the known one, a refutation is still on its way:
- * it was sent before the goodbye and must not bring the member back.
+ * The member said goodbye in `incarnation`. If that is later than the known incarnation, a refutation is still in
+ * flight. Recording the incarnation keeps that refutation from bringing the member back.
  */
 export function departed({ extension }: Member, incarnation: number): Verdict {
   const isLater = extension !== undefined && incarnation > extension.incarnation;
@@ -208,7 +203,6 @@ export function departed({ extension }: Member, incarnation: number): Verdict {
   return { fields: { ...GONE, ...said, state: 'left', saidGoodbye: true }, kind: 'left' };
 }
 
-/** An operator removed the member. */
 export function removed(): Verdict {
   return { fields: { ...GONE, state: 'removed' }, kind: 'removed' };
 }
@@ -220,7 +214,10 @@ export function restored(): Verdict {
 
 const GONE = { reachable: false, introduced: false, verified: false } as const;
 
-/** A member is verified once it has spoken and answered. A dead one must have done both since it died. */
+/**
+ * A member is verified once it has sent a message and answered a request. A dead member returns once it has done both
+ * since its eviction.
+ */
 export function verification(known: Member): Verdict | undefined {
   if (!known.introduced || !known.reachable) return undefined;
   if (known.state === 'dead' && known.heardMs >= known.sinceMs) {
@@ -232,10 +229,10 @@ export function verification(known: Member): Verdict | undefined {
 type Details = Pick<Member, 'address' | 'formerInstance' | 'gossipPort' | 'enclave' | 'extension' | 'speaksExtension'>;
 
 /**
- * What `info` says about a member. The address object stays the same where the address does. Where an older node has
- * taken the place of one of ours, the incarnation stays as a bound on later ones.
+ * Extracts a member's details from `info`. Reuses the address object if the address is unchanged. If an older node has
+ * replaced a repram-node process, the incarnation is kept as a lower bound for later ones.
  *
- * Not for hearsay about the known incarnation: older nodes leave out the extension of nodes that they mention.
+ * Don't use this for hearsay about the known incarnation: older nodes omit the extension when they mention a node.
  */
 function detailsOf(info: NodeInfo, known: Member): Details {
   return {
@@ -249,8 +246,8 @@ function detailsOf(info: NodeInfo, known: Member): Details {
 }
 
 /**
- * A process keeps its seat to its end. Former versions leave it out where they pass on what others say. An older node
- * that has taken the place of a manager is none.
+ * A process keeps its manager seat until it exits, but earlier releases omit the seat when they forward a description.
+ * An older node that replaces a manager doesn't inherit the seat.
  */
 function extensionOf({ extension }: NodeInfo, known: Member): NodeExtension | undefined {
   if (known.extension?.seat === undefined) return extension ?? known.extension;

@@ -16,10 +16,10 @@ import { compareTasks } from './task-book.js';
 import { type DetectorTiming, restMs } from './timing.js';
 import { compareTombstones } from './tombstones.js';
 
-/** How much later a sign of life must be to be told all over again, in milliseconds. */
+/** How much newer a sign of life must be to restart its retransmissions. */
 export const FRESHER_BY_MS = 250;
 
-/** Bytes for a comma, and for the digits that a silence gains while it waits. */
+/** Room for a comma, and for the digits that `silentMs` gains while the update is queued. */
 const SLACK_BYTES = 8;
 
 type Heard = Extract<MembershipUpdate, { readonly kind: 'heard' }>;
@@ -30,15 +30,15 @@ const RANKS = { alive: 0, suspect: 1, dead: 2, left: 3, removed: 4, restored: 5,
   number
 >;
 
-/** An update that waits to be sent, for the first time or again. */
+/** An update waiting to be sent or retransmitted. */
 class QueuedUpdate {
   readonly update: MembershipUpdate;
-  /** Id of the node it is about. */
+  /** Id of the node that the update is about. */
   readonly id: string;
-  /** Tells items apart, and newer from older. */
+  /** Unique, and higher for newer items. */
   readonly sequence: number;
   transmissions = 0;
-  /** Monotonic time of the sign of life that it tells of, if any. */
+  /** Monotonic time of the sign of life that the update reports, if any. */
   readonly #firstSignMs: number;
   #signMs: number;
   #bytes: number | undefined;
@@ -51,27 +51,27 @@ class QueuedUpdate {
     this.#signMs = this.#firstSignMs;
   }
 
-  /** What it takes in a message. */
+  /** Encoded size in a message. */
   get bytes(): number {
     this.#bytes ??= updateBytes(this.update) + SLACK_BYTES;
     return this.#bytes;
   }
 
-  /** Whether it is the claim of one member about another. */
+  /** Whether the update is one member's `suspect` or `dead` claim about another. */
   get isClaim(): boolean {
     return 'by' in this.update;
   }
 
-  /** The update as it is sent now: a silence has grown since it was queued. */
+  /** Returns the update with `silentMs` brought up to date. */
   at(nowMs: number): MembershipUpdate {
     const { update } = this;
     return 'silentMs' in update ? { ...update, silentMs: Math.max(0, Math.ceil(nowMs - this.#signMs)) } : update;
   }
 
   /**
-   * What this update is to a queued one about the same node. A later incarnation obsoletes an earlier one. Within one
-   * incarnation the worse state obsoletes the better (SWIM, section 4.2), so that `alive` refutes only by a later
-   * incarnation. Claims of distinct members stand beside each other, and a sign of life beside a claim.
+   * Compares this update with a queued update about the same node. A later incarnation supersedes an earlier one.
+   * Within an incarnation, the worse state supersedes the better (SWIM, section 4.2), so `alive` needs a later
+   * incarnation to refute. Claims by different members coexist, as do a claim and a sign of life.
    */
   relationTo(queued: QueuedUpdate): 'obsoletes' | 'beside' | 'known' {
     const ours = this.update;
@@ -85,7 +85,7 @@ class QueuedUpdate {
     return this.#signMs - queued.#firstSignMs >= FRESHER_BY_MS ? 'obsoletes' : 'known';
   }
 
-  /** Takes over a later sign of life that is not worth telling all over again. */
+  /** Adopts a slightly newer sign of life without restarting the retransmissions. */
   freshen(by: QueuedUpdate): void {
     if (this.update.kind !== 'heard' || by.update.kind !== 'heard') return;
     if (by.update.incarnation === this.update.incarnation) this.#signMs = Math.max(this.#signMs, by.#signMs);
@@ -108,54 +108,52 @@ function orderWithinKind(update: Status, queued: Status): number {
   return update.kind === 'task' && queued.kind === 'task' ? compareTasks(update.task, queued.task) : 0;
 }
 
-/** Whether the status leaves the sign of life without meaning. */
+/** Whether the status makes the sign of life irrelevant. */
 function silences(status: Status, heard: Heard): boolean {
   const age = subjectOf(status).incarnation - heard.incarnation;
   return age > 0 || (age === 0 && RANKS[status.kind] >= RANKS.left);
 }
 
-/** Most updates queued. The one that was sent most often is dropped first. */
+/** Maximum queue length. The update with the most transmissions is dropped first. */
 export const MAX_QUEUED_UPDATES = 4096;
 
-/** Most members whose claims against the same node are passed on. */
+/** Maximum number of claims about the same node to forward. */
 export const MAX_CLAIMS = 3;
 
-/**
- * How often an update is sent, in units of the decimal logarithm of the cluster's size (memberlist's RetransmitMult).
- */
+/** Transmissions per update, as a multiple of log10 of the cluster size (memberlist's RetransmitMult). */
 export const RETRANSMIT_MULTIPLIER = 4;
 
 /**
- * How much more often a death is sent than other updates. Without it, one death in a hundred misses some member in a
- * cluster of 100, which then waits for the whole silence of a member that others evicted in a second.
+ * `dead` updates are sent this many times as often as other updates. Without the extra sends, 1% of deaths in a
+ * 100-node cluster miss some member, which then waits out the full suspicion timeout.
  */
 export const DEATH_FACTOR = 1.5;
 
 /**
- * How often each node sends an update in a cluster of `nodes`: often enough to reach all of them with high
- * probability (SWIM: Das et al., DSN 2002, section 4.1).
+ * Returns how many times each node sends an update so that it reaches all `nodes` with high probability (SWIM: Das et
+ * al., DSN 2002, section 4.1).
  */
 export function retransmitLimit(nodes: number, multiplier: number = RETRANSMIT_MULTIPLIER): number {
   return Math.ceil(multiplier * Math.log10(nodes + 1));
 }
 
 export interface UpdateQueueOptions {
-  /** How many members the cluster has now, this node included. */
+  /** Returns the current number of live members, including this node. */
   readonly liveCount: () => number;
   readonly multiplier?: number;
 }
 
 /**
- * The updates that this node has to send. Those sent least often go first, and of these the newest. An update is
- * dropped once it was sent often enough, or a later one has overtaken it.
+ * The queue of outgoing membership updates. Updates with the fewest transmissions go first, newest first among equals.
+ * An update is dropped when it reaches its retransmit limit or is superseded.
  */
 export class UpdateQueue {
   readonly #clock: Clock;
   readonly #options: UpdateQueueOptions;
   readonly #dropped: Counter;
-  /** In order of `order`: the next to be told is the last. Bounded by `MAX_QUEUED_UPDATES`. */
+  /** Sorted by `order`, so the next update to send is at the end. Bounded by `MAX_QUEUED_UPDATES`. */
   readonly #queue: QueuedUpdate[] = [];
-  /** The updates by the node that they are about. Each node has at most its claims or status, and a sign of life. */
+  /** Queued updates by the node they are about. Per node: either its claims or one status, plus one sign of life. */
   readonly #bySubject = new Map<string, QueuedUpdate[]>();
   #sequence = 0;
 
@@ -164,9 +162,9 @@ export class UpdateQueue {
     this.#options = options;
     this.#dropped = ports.metrics.counter(
       'repram_news_dropped_total',
-      'Membership updates that were sent less often than they should be, because there were too many.',
+      'Membership updates dropped before their last retransmission because the queue was full.',
     );
-    ports.metrics.gauge('repram_news_queued', 'Membership updates that are being sent.', () => this.size);
+    ports.metrics.gauge('repram_news_queued', 'Membership updates queued for sending.', () => this.size);
   }
 
   get size(): number {
@@ -177,7 +175,7 @@ export class UpdateQueue {
     return this.#queue.length === 0;
   }
 
-  /** Queues an update, unless what is queued says as much or more; whether it did. */
+  /** Queues an update unless it adds nothing to the queued ones. Returns whether it was queued. */
   add(update: MembershipUpdate): boolean {
     const item = new QueuedUpdate(update, ++this.#sequence, this.#clock.monotonicMs());
     const queued = this.#bySubject.get(item.id) ?? [];
@@ -193,8 +191,8 @@ export class UpdateQueue {
   }
 
   /**
-   * The updates for one message, within both bounds; they count as sent. One that does not fit waits. With `maxBytes`
-   * of at least `MAX_UPDATE_BYTES` none waits for ever.
+   * Picks the updates for one message, within both limits, and counts them as sent. An update that doesn't fit stays
+   * queued. No update starves as long as `maxBytes` is at least `MAX_UPDATE_BYTES`.
    */
   take(maxItems: number, maxBytes: number): readonly MembershipUpdate[] {
     if (this.isEmpty) return [];
@@ -212,7 +210,7 @@ export class UpdateQueue {
     return picked.map((item) => item.at(nowMs));
   }
 
-  /** At least one: a node that is alone, or believes so, must not lose its updates. */
+  /** Always at least 1, so that a node that believes it is alone doesn't lose its updates. */
   #limitOf({ update }: QueuedUpdate, nodes: number): number {
     const { multiplier = RETRANSMIT_MULTIPLIER } = this.#options;
     return Math.max(1, retransmitLimit(nodes, update.kind === 'dead' ? multiplier * DEATH_FACTOR : multiplier));
@@ -250,7 +248,7 @@ export class UpdateQueue {
     else this.#bySubject.set(item.id, others);
   }
 
-  /** The position of an update in the queue, found by bisection. */
+  /** Finds an update's position in the queue by binary search. */
   #place(item: QueuedUpdate): number {
     let [low, high] = [0, this.#queue.length];
     while (low < high) {
@@ -263,32 +261,32 @@ export class UpdateQueue {
   }
 }
 
-/** Sent most often first; of equals, the oldest. */
+/** Sorts by most transmissions, then oldest first. */
 function order(a: QueuedUpdate, b: QueuedUpdate): number {
   return b.transmissions - a.transmissions || a.sequence - b.sequence;
 }
 
-/** Most updates that go along with a probe or its answer, by number and bytes. */
+/** Limits for updates piggybacked on a probe or its reply. */
 const ALONG = { items: 8, bytes: 1024 } as const;
 
-/** Most updates in a message of their own, by number and bytes. */
+/** Limits for updates in a dedicated message. */
 const ALONE = { items: 32, bytes: 4096 } as const;
 
-/** Part of the interval that the first round waits, so that updates which come together are sent together. */
+/** The first round waits this fraction of the gossip interval, to batch updates that arrive together. */
 const FIRST_ROUND_SHARE = 0.1;
 
-/** How long a member that never gave a sign of life counts as silent, in milliseconds. */
+/** The silence reported for a member that has never shown a sign of life. */
 const LONGEST_SILENCE_MS: number = 24 * 60 * 60 * 1000;
 
-/** How long ago the last sign of life was, as it is told to others. */
+/** Returns the time since the last sign of life, rounded and clamped for sending. */
 export function silenceSince(lastMs: number, nowMs: number): number {
   return Math.round(Math.min(LONGEST_SILENCE_MS, Math.max(0, nowMs - lastMs)));
 }
 
 /**
- * Tells members what this node has found out about others. While there are updates, it sends them to a few members in
- * each round; they also go along with probes and their answers (SWIM, section 4.1; the rounds are those of
- * memberlist). Older nodes are sent none.
+ * Gossips membership updates. While updates are queued, each round sends them to a few random members, as memberlist
+ * does. Updates are also piggybacked on probes and their replies (SWIM, section 4.1). Older nodes never receive
+ * updates.
  */
 export class UpdateSender {
   readonly #ports: Ports;
@@ -318,13 +316,13 @@ export class UpdateSender {
     this.#timer = undefined;
   }
 
-  /** Queues an update and sends it in the next rounds, unless a queued one says as much. */
+  /** Queues an update for the next rounds, unless it adds nothing to the queued ones. */
   tell(update: MembershipUpdate): void {
     if (!this.#queue.add(update) || this.#stopped) return;
     this.#timer ??= this.#schedule(this.#timing.gossipIntervalMs * FIRST_ROUND_SHARE);
   }
 
-  /** Tells others of a change. */
+  /** Gossips a change in the member table. */
   memberChanged({ kind, member, previous }: MemberEvent): void {
     if (kind === 'evicted') this.accuse('dead', member);
     if (kind === 'left' && member.saidGoodbye) this.tell(departureOf(member));
@@ -336,7 +334,7 @@ export class UpdateSender {
     if (info.extension !== undefined) this.tell({ kind: 'alive', info });
   }
 
-  /** This node itself has found the member silent, or marked it dead. */
+  /** Announces that this node suspects the member or has marked it dead. */
   accuse(kind: 'suspect' | 'dead', member: Member): void {
     const silentMs = silenceSince(lastSignMs(member), this.#ports.clock.monotonicMs());
     this.tell({ kind, id: member.id, incarnation: incarnationOf(member), by: this.#peers.self.id, silentMs });
@@ -347,8 +345,8 @@ export class UpdateSender {
   }
 
   /**
-   * The fields that go along with a probe or an answer; none for an older node. A member that is said to have left is
-   * told so, because rounds go to live members only. It refutes, unless it is about to leave.
+   * Returns the fields to piggyback on a probe or reply (none for an older node). Gossip rounds only reach live
+   * members, so this is how a member learns that it is marked as left. It then refutes, unless it really is leaving.
    */
   along(member: Member): Pick<PingMessage, 'capacity' | 'updates'> {
     if (!speaksExtension(member)) return {};
@@ -365,7 +363,7 @@ export class UpdateSender {
     });
   }
 
-  /** @param lateMs by how much this machine is behind: the next round comes that much later, and tells more at a time */
+  /** @param lateMs how late the timer fired. An overloaded machine delays the next round and sends larger batches */
   #round(lateMs: number): void {
     const { members, composer, sender } = this.#peers;
     const queue = this.#queue;
