@@ -3,7 +3,7 @@ import type { Ports } from './ports.js';
 import type { Store } from './store.js';
 import type { Transport } from './transport.js';
 
-/** What gossip needs of the world outside. A class that needs less picks from it. */
+/** The external dependencies of the gossip layer. Classes that need only some of them use `Pick`. */
 export interface GossipPorts extends Ports {
   readonly clock: ClusterClock;
   readonly transport: Transport;

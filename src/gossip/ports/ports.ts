@@ -4,16 +4,16 @@ import type { Change, ChangeOutcome } from '../voting/outcomes.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';
 import type { Entry } from './store.js';
 
-/** A pending timer. Cancelling a timer that has fired, or twice, does nothing. */
+/** A pending timer. `cancel` does nothing if the timer has already fired or been cancelled. */
 export interface Timer {
   cancel(): void;
 }
 
-/** Where core code takes time from: real in a running node, virtual in a simulation. */
+/** The time source for core code: real in a running node, virtual in a simulation. */
 export interface Clock {
   /** Wall-clock time in milliseconds since the Unix epoch. May jump in either direction. */
   nowMs(): number;
-  /** Milliseconds since an arbitrary origin, never going back. Use it for every duration and deadline. */
+  /** Milliseconds since an arbitrary origin. Never decreases, so use it for all durations and deadlines. */
   monotonicMs(): number;
   /** Calls `fn` once after `ms` milliseconds of monotonic time. */
   setTimer(ms: number, fn: () => void): Timer;
@@ -27,28 +27,28 @@ export interface Rng {
   next(): number;
 }
 
-/** A uniform integer in [0, bound). `bound` must be a positive integer. */
+/** Returns a uniform random integer in [0, bound). `bound` must be a positive integer. */
 export function randomInt(rng: Rng, bound: number): number {
   return Math.floor(rng.next() * bound);
 }
 
 /**
- * `count` distinct items chosen uniformly, or all of them, in the order given, where there are no more. Leaves `items`
- * as it is.
+ * Returns `count` distinct items, chosen uniformly. If there are at most `count` items, returns all of them in their
+ * original order. Doesn't modify `items`.
  */
 export function sample<T>(rng: Rng, items: readonly T[], count: number): T[] {
   return count >= items.length ? [...items] : drawn(rng, items, count);
 }
 
-/** All items, in random order. Leaves `items` as it is. */
+/** Returns a shuffled copy of `items`. */
 export function shuffled<T>(rng: Rng, items: readonly T[]): T[] {
   return drawn(rng, items, items.length);
 }
 
 /**
- * All items in random order. Heavier ones are likelier to come early (Efraimidis and Spirakis, "Weighted random
- * sampling with a reservoir", Information Processing Letters 97, 2006, in its exponential form), and items without
- * weight come last. Leaves `items` as it is.
+ * Returns a shuffled copy of `items` in which heavier items tend to come first and zero-weight items come last. Uses
+ * the exponential form of Efraimidis and Spirakis, "Weighted random sampling with a reservoir", Information Processing
+ * Letters 97, 2006.
  */
 export function shuffledByWeight<T>(rng: Rng, items: readonly T[], weightOf: (item: T) => number): T[] {
   const ranked = items.map((item) => {
@@ -59,7 +59,7 @@ export function shuffledByWeight<T>(rng: Rng, items: readonly T[], weightOf: (it
   return ranked.sort((a, b) => a.rank - b.rank).map(({ item }) => item);
 }
 
-/** The first `count` of a shuffle (Fisher and Yates, in the form of Durstenfeld). */
+/** Returns the first `count` items of a Fisher-Yates shuffle (Durstenfeld's variant). */
 function drawn<T>(rng: Rng, items: readonly T[], count: number): T[] {
   const pool = [...items];
   for (let i = 0; i < count; i++) {
@@ -71,7 +71,6 @@ function drawn<T>(rng: Rng, items: readonly T[], count: number): T[] {
   return pool.slice(0, count);
 }
 
-/** `digits` random lower-case hexadecimal digits. */
 export function randomHex(rng: Rng, digits: number): string {
   let hex = '';
   while (hex.length < digits) hex += randomInt(rng, 16).toString(16);
@@ -79,12 +78,12 @@ export function randomHex(rng: Rng, digits: number): string {
 }
 
 /**
- * Values a log line may carry. Payload bytes, keys and text taken from the network do not belong in a log, except for
- * names that were validated: node ids, hosts and ports.
+ * Structured fields of a log line. Never log payloads, keys or text from the network, except for validated node ids,
+ * hosts and ports.
  */
 export type LogFields = Readonly<Record<string, string | number | boolean | undefined>>;
 
-/** Structured logging as core code sees it. */
+/** The logging interface for core code. */
 export interface Log {
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;
@@ -92,23 +91,21 @@ export interface Log {
   error(message: string, fields?: LogFields): void;
 }
 
-/** A number that only rises. */
 export interface Counter {
   inc(by?: number): void;
 }
 
-/** How often a quantity took which values. */
 export interface Histogram {
   observe(value: number): void;
 }
 
 /**
- * Metrics as core code sees them. A name is registered once; asking for it again with other labels gives the series of
- * those labels. Labels are fixed at registration, so that counting costs no lookup.
+ * The metrics interface for core code. Each name is registered once, and requesting it again with different labels
+ * returns the series for those labels. Labels are fixed at registration, so counting needs no lookup.
  */
 export interface Metrics {
   counter(name: string, help: string, labels?: Readonly<Record<string, string>>): Counter;
-  /** `read` is called at each collection. */
+  /** `read` is called on every scrape. */
   gauge(name: string, help: string, read: () => number): void;
   histogram(
     name: string,
@@ -118,7 +115,7 @@ export interface Metrics {
   ): Histogram;
 }
 
-/** The result of a write that a transient hands to the mesh: see `WriteOutcome`. */
+/** The result of a write that a transient forwards to the cluster. See `WriteOutcome`. */
 export type UplinkWrite = 'quorum' | 'pending' | 'overloaded';
 
 export type UplinkRead =
@@ -127,23 +124,23 @@ export type UplinkRead =
   | { readonly kind: 'overloaded' }
   | { readonly kind: 'unreached'; readonly answered: number; readonly needed: number };
 
-/** The way of a transient into the mesh. A member has none: it reaches the other members itself. */
+/** A transient's connection to the cluster. Members don't have one, because they contact each other directly. */
 export interface Uplink {
-  /** Whether another write can be taken. If not, nothing is stored. */
+  /** Whether another write can be accepted. If not, the write isn't stored locally either. */
   readonly hasCapacity: boolean;
-  /** Carries a write that is stored here already into the mesh, and waits for the quorum. Never rejects. */
+  /** Forwards a locally stored write to the cluster and waits for the quorum. Never rejects. */
   write(message: PutMessage, entry: Entry, onRemark: (remark: Remark) => void): Promise<UplinkWrite>;
-  /** Asks the mesh what the voters have decided for a key. Never rejects. */
+  /** Asks the cluster what the voters have decided for a key. Never rejects. */
   lineage: Lineage;
-  /** Reads the newest version that a quorum of the mesh knows of. Never rejects. */
+  /** Reads the newest version known to a quorum. Never rejects. */
   read(key: string): Promise<UplinkRead>;
-  /** Has the mesh decide a conditional write. Never rejects. */
+  /** Submits a conditional write to the cluster. Never rejects. */
   change(change: Change): Promise<ChangeOutcome>;
 }
 
-/** Takes in each acknowledgement of a member that counts. */
+/** Called for each acknowledgement from a verified member. */
 export type OnAck = (ack: AckMessage) => void;
-/** What nearly every part of a node needs of the world outside. A class that needs less picks from it. */
+/** The external dependencies that most parts of a node share. Classes that need only some of them use `Pick`. */
 export interface Ports {
   readonly clock: Clock;
   readonly rng: Rng;

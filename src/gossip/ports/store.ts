@@ -1,12 +1,12 @@
 import type { Version } from '../version.js';
 
 /**
- * A value and everything known about it. Nobody writes over `bytes`.
+ * A value and its metadata. `bytes` must never be modified.
  *
- * One whose version `isDeletion` has no value: it hides what older writes have left, for as long as that would have lived.
+ * An entry whose version has `isDeletion` set has no value. It hides older writes until they would have expired.
  *
- * An entry may replace a value that would have lived longer, and an absent replica may still hold that value. So when
- * such an entry expires, it stays as a **marker**: key and version without bytes. Only repair sees markers.
+ * An entry may replace a value with a later expiry, which an offline replica may still store. When such an entry
+ * expires, it remains as a **marker**: the key and version without the bytes. Only repair sees markers.
  */
 export interface Entry {
   readonly key: string;
@@ -14,29 +14,29 @@ export interface Entry {
   /** Always `expiresAtMs - ttlSeconds * 1000`. */
   readonly createdMs: number;
   readonly ttlSeconds: number;
-  /** By this node's own time, from when on the value is gone: see `ClusterClock.nowMs`. */
+  /** When the value expires, in this node's time. See `ClusterClock.nowMs`. */
   readonly expiresAtMs: number;
   readonly version: Version;
-  /** When its marker ends, by this node's own time. Absent if no older version is known to outlive the entry. */
+  /** When the entry's marker expires, in this node's time. Absent if no older version is known to outlive the entry. */
   readonly keptUntilMs?: number | undefined;
 }
 
-/** When nothing is left of an entry, not even a marker. */
+/** Returns the time at which both the entry and its marker have expired. */
 export function endOf({ expiresAtMs, keptUntilMs = 0 }: Entry): number {
   return Math.max(expiresAtMs, keptUntilMs);
 }
 
 /**
- * What became of a write.
+ * The result of a write.
  *
- * - `stored`: it is the newest version of its key here.
- * - `stale`: a newer version is held; the write counts as applied.
- * - `expired`: its time was over when it arrived.
- * - `full`: the storage cap leaves no capacity; what was held stays as it was.
+ * - `stored`: it is now the newest local version of its key.
+ * - `stale`: a newer version is stored. The write still counts as applied.
+ * - `expired`: it had already expired when it arrived.
+ * - `full`: it would exceed the storage limit. The store is unchanged.
  */
 export type PutOutcome = 'stored' | 'stale' | 'expired' | 'full';
 
-/** What is remembered of an entry for a while after its expiry. */
+/** The metadata that is kept for a while after an entry expires. */
 export interface ExpiredVersion {
   readonly version: Version;
   readonly expiresAtMs: number;
@@ -44,12 +44,12 @@ export interface ExpiredVersion {
 
 const EMPTY = new Uint8Array(0);
 
-/** An entry without bytes for a version that has expired. */
+/** Creates an empty entry for an expired version. */
 export function expiredEntry(key: string, { version, expiresAtMs }: ExpiredVersion, ttlSeconds = 1): Entry {
   return { key, bytes: EMPTY, createdMs: expiresAtMs - ttlSeconds * 1000, ttlSeconds, expiresAtMs, version };
 }
 
-/** Which keys are asked for: see `Store.keys`. */
+/** See `Store.keys`. */
 export interface KeyQuery {
   readonly prefix?: string;
   readonly cursor?: string;
@@ -57,68 +57,70 @@ export interface KeyQuery {
   readonly looks?: number;
 }
 
-/** One page of keys; `nextCursor` is set where more follow. */
+/** One page of keys. `nextCursor` is set if there are more. */
 export interface KeyPage {
   readonly keys: readonly string[];
   readonly nextCursor?: string;
 }
 
 /**
- * Where entries live. Expired is gone: no method returns a value at or past its expiry, swept or not. A deletion is an entry to
- * replicas, and nothing to readers.
+ * The local key-value store. No method returns an expired value, even if it hasn't been swept yet. Deletions are
+ * replicated like other entries but are invisible to readers.
  */
 export interface Store {
   /**
-   * Applies a write if its version is not below the version held. The store copies `entry.bytes` if they are part of
-   * something longer, and nobody writes over them.
+   * Applies a write unless a newer version is stored. The store copies `entry.bytes` if they are a slice of a larger
+   * buffer, and otherwise keeps them, so they must not be modified.
    *
-   * @param isNew whether no other replica has it yet. Such writes leave some capacity to those that others have taken
+   * @param isNew whether no other replica has the write yet. New writes can't use the capacity reserved for replicated
+   * ones
    */
   put(entry: Entry, isNew?: boolean): PutOutcome;
-  /** The value of a key. */
+  /** Returns the key's value. Hides deletions. */
   get(key: string): Entry | undefined;
-  /** What replicas move: the value, or its deletion. */
+  /** Returns the key's value or its deletion, for replication. */
   entry(key: string): Entry | undefined;
-  /** What repair moves: the entry, or its marker. */
+  /** Returns the key's entry or its marker, for repair. */
   entryOrMarker(key: string): Entry | undefined;
   /** An older version of the key may live until `untilMs` on another replica, so `lastVersion` must last that long. */
   keepVersion(key: string, untilMs: number): void;
-  /** The version of the key that has expired here, for as long as it is remembered, where nothing newer is held. */
+  /** Returns the key's expired version, if it is still remembered and nothing newer is stored. */
   expired(key: string): ExpiredVersion | undefined;
-  /** The version that is held, or remembered after its expiry. Older versions of the key do not count. */
+  /** Returns the stored version, or the remembered one after expiry. It supersedes all older versions of the key. */
   lastVersion(key: string): Version | undefined;
   /**
-   * Keys with a value in ascending order of their UTF-8 bytes, beginning with `prefix` and after `cursor`; at most `limit` of
-   * them where one is given.
+   * Lists keys that have a value, sorted by their UTF-8 bytes. Returns up to `limit` keys that start with `prefix` and
+   * come after `cursor`.
    *
-   * `looks` bounds how many keys are looked at, those without a value included. The page may then end early, even without a
-   * key, and has a cursor to go on with.
+   * `looks` limits how many keys are scanned, including keys without a value. If that limit is hit, the page may be
+   * short or empty, and has a cursor to continue from.
    */
   keys(query: KeyQuery): KeyPage;
-  /** Most bytes that a further value may have, whatever its key. */
+  /** Size in bytes of the largest value that still fits, for any key. */
   readonly capacity: number;
-  /** What is held, by ranges of keys. */
   readonly inventory: Inventory;
 }
 
 /**
- * What a store holds, deletions and markers included, by the ranges of `replication/key-space.ts`, in a form that two nodes can compare. The digest of a
- * range is the XOR of the hashes of its entries, eight bytes; of a range without entries it is zero.
+ * Summarizes a store's contents, including deletions and markers, so that two nodes can compare them. Keys are grouped
+ * into the ranges of `replication/key-space.ts`. A range's digest is the 8-byte XOR of its entries' hashes, or zero if
+ * the range is empty.
  *
- * What expired before the running second is in no digest, unless so much expired at once that freeing it takes longer.
+ * Digests exclude entries that expired before the current second, unless so many expired at once that the sweep is
+ * still running.
  */
 export interface Inventory {
-  /** The digest of everything. */
+  /** Returns the digest of the whole store. */
   root(): Uint8Array;
-  /** The digests of all branches, joined. */
+  /** Returns the concatenated digests of all branches. */
   branches(): Uint8Array;
-  /** The digests of the leaves of some branches, in their order, joined. */
+  /** Returns the concatenated leaf digests of the given branches, in order. */
   leaves(branches: readonly number[]): Uint8Array;
-  /** The live entries and the markers of one leaf, in no order. */
+  /** Returns a leaf's live entries and markers, in no particular order. */
   entries(leaf: number): readonly Entry[];
   /**
-   * Those whose keys come after `key`, ascending by UTF-16 code unit; no key is empty, so that `''` gives all. Costs
-   * what is read, however many share the leaf. Nothing may be written meanwhile.
+   * Iterates over a leaf's entries after `key`, in UTF-16 code unit order. Keys are never empty, so `''` yields all
+   * entries. The cost depends on the number of entries read, not on the leaf's size. Don't write while iterating.
    */
   after(leaf: number, key: string): Iterable<Entry>;
 }

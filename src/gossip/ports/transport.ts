@@ -10,22 +10,22 @@ import type {
 } from '../wire/message.js';
 
 /**
- * How a send ended.
+ * The result of sending a message.
  *
- * - `ok`: the peer took the message. Where the message asked for a reply and the peer complied, `reply` is the answer
- *   to a write or a probe. The answer to a SYNC has the `nodes` that the peer lists, itself first, and `updates`; an
- *   empty list says that it knows the same as this node.
- * - `busy`: the peer asked to slow down (429, 503). It is alive; try again later.
- * - `rejected`: the peer is alive and will not take this message (any other status).
- * - `stale`: the clocks of this node and the peer differ by more than either accepts. The peer is alive.
+ * - `ok`: the peer accepted the message. `reply` is its response to a write or probe, if one was requested and sent.
+ *   The response to a SYNC has `updates` and the peer's `nodes`, itself first. An empty list means that both nodes have
+ *   the same view.
+ * - `busy`: the peer is alive but overloaded (429, 503). Retry later.
+ * - `rejected`: the peer is alive but rejected the message (any other status).
+ * - `stale`: the peer is alive, but the clock skew between the nodes is too large.
  * - `misdirected`: another node answers at this address (421).
- * - `foreign`: a node with the member's id answered a probe, and has another cluster identity.
- * - `refused`: no process listens there, or the address may not be dialled. `unreachable`: that was said by the network,
- *   the resolver or this node, and not by the machine that has the address.
- * - `reset`: the connection broke before an answer.
- * - `timeout`: no answer in time.
- * - `aborted`: the caller gave up, or this node is shutting down.
- * - `overflow`: too much is queued for this peer already; nothing was sent.
+ * - `foreign`: a node with the member's id but a different cluster identity answered a probe.
+ * - `refused`: nothing is listening, or the address may not be dialled. `unreachable` is set if the error came from the
+ *   network, the resolver or this node rather than from the peer's machine.
+ * - `reset`: the connection broke before the response.
+ * - `timeout`: no response arrived in time.
+ * - `aborted`: the caller cancelled, or this node is shutting down.
+ * - `overflow`: the queue for this peer is full, so nothing was sent.
  */
 export type SendOutcome =
   | {
@@ -40,8 +40,8 @@ export type SendOutcome =
   | { readonly kind: 'rejected'; readonly status: number };
 
 /**
- * How a question on the replica channel ended: see `SendOutcome`. `unreadable`: what came is no answer to it, or is not
- * to be trusted.
+ * The result of a request on the replica channel. See `SendOutcome`. `unreadable` means that the response doesn't match
+ * the request or can't be trusted.
  */
 export type ReplicaOutcome<Op extends ReplicaOp = ReplicaOp> =
   | { readonly kind: 'ok'; readonly answer: ReplicaAnswer<Op> }
@@ -49,16 +49,16 @@ export type ReplicaOutcome<Op extends ReplicaOp = ReplicaOp> =
   | Exclude<SendOutcome, { readonly kind: 'ok' }>;
 
 /**
- * How a request to join ended.
+ * The result of a join request.
  *
- * - `joined`: the seed answered with the nodes it knows.
- * - `other-cluster`: the seed has another cluster identity. `members` is a sample of its cluster.
- * - `self`: the seed is this very node (421).
- * - `id-taken`: the seed has the id of this node, and is another one (409).
- * - `turned-away`: the seed lives and does not admit this node, for example because it has another secret (403).
- *   `reason` is what it says, fit for a log; or why TLS could not be established with it.
- * - `vacant`: the machine of the seed says that no process listens there.
- * - `failed`: there was no usable answer.
+ * - `joined`: the seed replied with the nodes it knows.
+ * - `other-cluster`: the seed has a different cluster identity. `members` is a sample of its cluster.
+ * - `self`: the seed is this node (421).
+ * - `id-taken`: the seed is a different node with this node's id (409).
+ * - `turned-away`: the seed rejected this node, for example because the secrets differ (403). `reason` is the seed's
+ *   response, safe to log, or the reason the TLS handshake failed.
+ * - `vacant`: the seed's machine refused the connection.
+ * - `failed`: there was no usable response.
  */
 export type BootstrapOutcome =
   | { readonly kind: 'joined'; readonly answer: BootstrapAnswer }
@@ -68,22 +68,21 @@ export type BootstrapOutcome =
   | { readonly kind: 'turned-away'; readonly reason: string }
   | { readonly kind: 'vacant' | 'failed'; readonly reason: string };
 
-/** A peer whose machine has taken the connection is there, and may only be busy. */
+/** Extends the timeout once the peer has accepted the connection, since it is then up and may just be busy. */
 export interface Patience {
-  /** How long its answer may take from then on, in milliseconds. */
+  /** How long to wait for the response after the connection is accepted. */
   readonly answerMs: number;
   readonly onTaken: () => void;
 }
 
-/** Carries messages to peers. Sends never throw and never reject. */
+/** Sends messages to peers. The methods never throw or reject. */
 export interface Transport {
-  /** Delivers one message, giving up after `timeoutMs`. */
   send(to: HostPort, message: Message, timeoutMs: number): Promise<SendOutcome>;
-  /** Asks one question on the replica channel, giving up after `timeoutMs`. */
+  /** Sends one request on the replica channel. */
   ask<Op extends ReplicaOp>(to: HostPort, request: ReplicaRequest<Op>, timeoutMs: number): Promise<ReplicaOutcome<Op>>;
   /**
-   * Asks the node at `seed` to admit this one, over a connection of its own, so that it does not wait for an earlier
-   * one. Gives up after `timeoutMs`, or later by `patience`, or when `signal` aborts.
+   * Asks `seed` to admit this node. Uses a dedicated connection, so the request can't queue behind an earlier one.
+   * Gives up when `signal` aborts or after `timeoutMs`, which `patience` can extend.
    */
   bootstrap(
     seed: Seed,
@@ -92,10 +91,10 @@ export interface Transport {
     signal?: AbortSignal,
     patience?: Patience,
   ): Promise<BootstrapOutcome>;
-  /** Opens a connection for writes where there is none, and keeps it open for a while longer. */
+  /** Opens a connection for writes if there is none, and extends its idle timeout. */
   keepConnected(address: HostPort): void;
-  /** Ends the connections to an address that is no member's any more. Returns whether there were any. */
+  /** Closes the connections to an address that no member uses. Returns whether there were any. */
   forget(address: HostPort): boolean;
-  /** Set by gossip: called when an established connection to a peer is lost. */
+  /** Called when an established connection to a peer is lost. Set by the gossip layer. */
   onConnectionLost: ((address: HostPort) => void) | undefined;
 }

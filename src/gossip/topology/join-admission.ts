@@ -12,16 +12,15 @@ import { isDialable } from '../wire/node-info.js';
 import { type JoinTokens, TOKEN_FAULTS } from './join-tokens.js';
 
 /**
- * - `welcome`: the joiner is a member, and the answer lists all nodes. Three kinds of joiners get this answer without
- *   becoming members: one with another identity, one that could not be dialled back, and an older one without an
- *   address, which attaches to a listed node.
- * - `self`: the joiner is this very node, which found itself among its seeds.
- * - `id-taken`: the joiner has the id of this node, and is another one.
- * - `refused`: the member table is full, the joiner names this node's address, or an operator removed it.
- * - `foreign`: the joiner is of another cluster than this node, which is of `cluster`.
- * - `uninvited`: no member knows the joiner, and its join token does not count: `why`.
- * - `busy`: too many joiners are being dialled back. Admitting one unchecked would be final, because it asks only
- *   once.
+ * - `welcome`: the joiner is admitted, and the answer lists all nodes. Three kinds of joiners get this answer without
+ *   being admitted: those with another identity, those that couldn't be dialled back, and older nodes without an
+ *   address, which then attach to a listed node.
+ * - `self`: the joiner is this node, which has itself as a seed.
+ * - `id-taken`: the joiner is a different node with this node's id.
+ * - `refused`: the member table is full, the joiner claims this node's address, or an operator removed the joiner.
+ * - `foreign`: the joiner belongs to another cluster. `cluster` is this node's cluster name.
+ * - `uninvited`: the joiner is unknown and has no valid join token. `why` gives the reason.
+ * - `busy`: too many dial-backs are in progress. The check can't be skipped, because a joiner only requests it once.
  */
 export type JoinDecision =
   | { readonly kind: 'welcome'; readonly answer: BootstrapAnswer }
@@ -29,21 +28,24 @@ export type JoinDecision =
   | { readonly kind: 'uninvited'; readonly why: string }
   | { readonly kind: 'self' | 'id-taken' | 'refused' | 'busy' };
 
-/** Most joiners that are dialled back at a time. */
+/** Maximum number of concurrent dial-backs. */
 export const MAX_DIAL_BACKS = 256;
 
-/** How long a joiner has to answer when it is dialled back, in milliseconds. */
+/** How long a joiner has to answer a dial-back. */
 const DIAL_BACK_MS = 1500;
 
-/** The maximum number of members that are named to a node with another identity. */
+/** Maximum number of members to list for a node with another identity. */
 const MAX_SAMPLED = 16;
 
 const NO_LINKS: JoinerLinks = { isSeed: false, seedDigests: [] };
 
-/** Stands for a removed process whose instance nobody knows. Instances are hexadecimal digits. */
+/** Placeholder for a removed process whose instance is unknown. Real instances are hexadecimal, so it can't collide. */
 const UNKNOWN_INSTANCE = 'unknown';
 
-/** The answering side of a join: admits the joiner, and tells it which nodes there are. */
+/**
+ * The seed's side of a join (`Joiner` is the other side). Checks the joiner's cluster, reachability and join token,
+ * adds it to the member table, and replies with the list of nodes.
+ */
 export class JoinAdmission {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
@@ -52,7 +54,7 @@ export class JoinAdmission {
   readonly #busy: Counter;
   #dialBacks = 0;
 
-  /** @param tokens where unknown nodes need one */
+  /** @param tokens only set if unknown nodes need a join token */
   constructor(ports: GossipPorts, peers: Peers, belonging: Belonging, tokens?: JoinTokens) {
     this.#belonging = belonging;
     this.#ports = ports;
@@ -60,11 +62,11 @@ export class JoinAdmission {
     this.#tokens = tokens;
     this.#busy = ports.metrics.counter(
       'repram_joiners_put_off_total',
-      'Joiners that were told to ask again, because too many were being dialled back.',
+      'Join requests deferred because too many reachability checks were in progress.',
     );
   }
 
-  /** Answers a joiner. Never rejects. */
+  /** Handles a join request. Never rejects. */
   receive(request: BootstrapRequest): JoinDecision | Promise<JoinDecision> {
     const { cluster } = this.#peers.self;
     if (cluster !== undefined && isForeign(this.#peers.self, request.extension)) {
@@ -72,7 +74,7 @@ export class JoinAdmission {
       return { kind: 'foreign', cluster };
     }
     const joiner = infoOf(request);
-    // A new process with this node's id has no identity yet, and has to hear that the id is taken.
+    // A new process with this node's id has no identity yet, but must still learn that the id is taken.
     const isTwin = joiner.id === this.#peers.self.id && !request.extension?.identity?.id;
     return isTwin || !this.#peers.members.hasOtherIdentity(joiner) ? this.#admit(request) : this.#receiveOther(request);
   }
@@ -108,7 +110,7 @@ export class JoinAdmission {
     return withReach(this.#receive(request));
   }
 
-  /** Whether this process has answered at this address already: it asks again, or was met through others. */
+  /** Whether this process is already known to be reachable at this address, from an earlier request or from gossip. */
   #hasAnswered(joiner: NodeInfo): boolean {
     const known = this.#peers.members.get(joiner.id);
     return (
@@ -135,7 +137,7 @@ export class JoinAdmission {
     if (!members.admit(joiner)) return this.#turnAway(joiner, isInvited);
     if (isInvited) this.#tokens?.use(request);
     const peers = this.#listWith(this.#asKnown(joiner));
-    // Where strangers are kept out, the others take in the joiner at the word of a member only.
+    // If join tokens are required, the other members only accept the joiner once a member vouches for it.
     if (joiner.extension === undefined || (members.gate !== undefined && !isListed)) this.#announce(joiner);
     return { kind: 'welcome', answer: { peers, ...(joiner.extension && { atMs: this.#ports.clock.clusterMs() + 1 }) } };
   }
@@ -146,11 +148,12 @@ export class JoinAdmission {
   }
 
   /**
-   * A removed node may join again as a new process. Where the clock of that is behind, it is listed in the barred
-   * incarnation, so that it can take a later one and ask again. The removed process itself is refused.
+   * Answers a joiner that the member table rejected. A removed process is refused, but a new process with its id may
+   * join. If the new process's clock is behind, the answer lists it with the barred incarnation, so that it can retry
+   * with a higher one.
    *
-   * Where the removed process is not known by its instance, it was an older node, which this one is not; or only nodes
-   * of former versions have told of the removal, and a join token says that this one is meant to come back.
+   * The removed instance is unknown in two cases. If the removed node was an older node, the joiner must be a different
+   * process. If only earlier releases forwarded the removal, a join token shows that the joiner is meant to return.
    */
   #turnAway(joiner: NodeInfo, isInvited: boolean): JoinDecision {
     const { members } = this.#peers;
@@ -167,8 +170,8 @@ export class JoinAdmission {
   }
 
   /**
-   * A removed process may know none of the present members: this PING introduces one, so that the process hears of its
-   * removal, and finds somebody to give what only it holds.
+   * Notifies a removed process of its removal. The process may know none of the current members, so this PING also
+   * gives it a member to hand off its data to.
    */
   #tellRemoved({ id, address, httpPort, extension }: NodeInfo): void {
     const tombstone = this.#peers.members.tombstones.get(id);
@@ -178,23 +181,23 @@ export class JoinAdmission {
   }
 
   /**
-   * An older node that names no address to dial, or that of this node, cannot be a member. It is answered all the
-   * same: if it were refused, it would take itself for the whole cluster and lose what it is given.
+   * An older node can't be a member if it has no dialable address or claims this node's address. It still gets an
+   * answer: if it were refused, it would act as a cluster of its own and lose the writes it receives.
    */
   #mayBeMember(joiner: NodeInfo): boolean {
     const isOlder = joiner.extension === undefined;
     return isDialable(joiner) && !(isOlder && sameHostPort(addressOf(joiner), this.#peers.self.address));
   }
 
-  /** All nodes, the joiner and this one included. */
+  /** Lists all live nodes, including the joiner and this node. */
   #listWith(joiner: NodeInfo): readonly NodeInfo[] {
     const others = this.#peers.members.live().filter(({ id }) => id !== joiner.id);
     return [...others.map(memberInfo), joiner, selfInfo(this.#peers.self)];
   }
 
   /**
-   * Tells all members of an older node by hearsay. Nodes of this implementation introduce themselves to every node
-   * that they are told of; an older one is ignored by members that do not know it.
+   * Announces the joiner to all members. A repram-node process introduces itself to every node it learns about, but an
+   * older node doesn't, and members that don't know it would ignore it.
    */
   #announce(joiner: NodeInfo): void {
     for (const member of this.#peers.members.live()) {
@@ -202,9 +205,7 @@ export class JoinAdmission {
     }
   }
 
-  /**
-   * Whether the joiner answers at the address that it names. Another node there rejects a PING that is not its own.
-   */
+  /** Whether the joiner answers at its advertised address. Any other node there would reject the misaddressed PING. */
   async #dialBack({ id, address, httpPort }: NodeInfo): Promise<boolean> {
     const to = { host: address, port: httpPort };
     const outcome = await this.#ports.transport.send(to, this.#peers.composer.barePing(id), DIAL_BACK_MS);
@@ -212,8 +213,8 @@ export class JoinAdmission {
   }
 
   /**
-   * Lists a later incarnation that is known of the joiner instead of the one it names, so that it can take one above
-   * that.
+   * Lists the joiner with the incarnation on record. If that is later than its own, the joiner can raise its own above
+   * it.
    */
   #asKnown(joiner: NodeInfo): NodeInfo {
     const known = this.#peers.members.get(joiner.id)?.extension;
@@ -221,7 +222,7 @@ export class JoinAdmission {
   }
 }
 
-/** Says to a joiner that it can be dialled. */
+/** Adds a successful reachability check to the answer. */
 function withReach(admission: JoinDecision): JoinDecision {
   return admission.kind === 'welcome'
     ? { kind: 'welcome', answer: { ...admission.answer, reachable: true } }

@@ -8,15 +8,18 @@ import { FieldReader, parseJsonObject } from '../wire/fields.js';
 import { MAX_JOIN_TOKEN_BYTES, MAX_MESSAGE_VALUES, MAX_TIMESTAMP_MS } from '../wire/limits.js';
 import type { BootstrapRequest, Task } from '../wire/message.js';
 
-/** The cluster secrets, as join tokens need them: what they sign here counts for nothing else. */
+/** Signs and verifies join tokens with the cluster secrets. The signatures aren't valid for any other purpose. */
 export interface TokenKeys {
-  /** `undefined` where the cluster has no secret. */
+  /** Returns `undefined` if the cluster has no secret. */
   signToken(text: string): string | undefined;
-  /** False where the cluster has no secret. */
+  /** Returns false if the cluster has no secret. */
   verifyToken(text: string, signature: string): boolean;
 }
 
-/** Why a join token does not count, for people. A seed says it to the node that it turns away. */
+/**
+ * Why a join token was rejected. A seed sends these texts to the joiner, which matches them (see `refusals.ts`), so
+ * they must not change.
+ */
 export const TOKEN_FAULTS = {
   missing: 'there is none',
   malformed: 'it is none, or not complete',
@@ -33,23 +36,22 @@ export type TokenCheck =
   | { readonly ok: true; readonly token: JoinToken }
   | { readonly ok: false; readonly fault: TokenFault };
 
-/** How long a token counts at most, in milliseconds. */
 export const MAX_TOKEN_TTL_MS: number = 7 * 24 * 60 * 60 * 1000;
 
-/** Most used tokens that are remembered, each until it expires. */
+/** Maximum number of used tokens to remember. Each is kept until it expires. */
 export const MAX_USED_TOKENS = 10_000;
 
-/** That a process has used a token that can be used once. */
+/** Records that a process has used a single-use token. */
 export interface TokenUse {
   /** Id of the token. */
   readonly id: string;
   readonly nodeId: string;
   /**
-   * The process, which may present the token again where it did so first: the answer may have been lost. Absent where
-   * another member has let it in.
+   * The process that used the token. It may present the token to this node again, in case the answer was lost. Absent
+   * if another member admitted it.
    */
   readonly instance?: string;
-  /** When the token expires, by the time of the cluster. */
+  /** When the token expires, in cluster time. */
   readonly expiresMs: number;
 }
 
@@ -58,15 +60,15 @@ export interface MadeToken {
   readonly token: JoinToken;
 }
 
-/** Makes join tokens, checks them, and remembers which were used. */
+/** Creates and checks join tokens, and remembers which single-use tokens have been used. */
 export class JoinTokens {
-  /** Uses that this node has seen first: what has to be told to all members. */
+  /** Emits uses at this node, which must be announced to all members. */
   readonly uses: EventQueue<TokenUse>;
   readonly #clock: ClusterClock;
   readonly #ports: Pick<Ports, 'rng'>;
   readonly #self: Self;
   readonly #keys: TokenKeys;
-  /** By token. Bounded by `MAX_USED_TOKENS`. */
+  /** By token id. Bounded by `MAX_USED_TOKENS`. */
   readonly #used = new Map<string, TokenUse>();
 
   constructor(ports: Omit<Ports, 'clock'> & { readonly clock: ClusterClock }, self: Self, keys: TokenKeys) {
@@ -75,13 +77,17 @@ export class JoinTokens {
     this.#ports = ports;
     this.#self = self;
     this.#keys = keys;
-    ports.metrics.gauge('repram_join_tokens_used', 'Used join tokens that are remembered.', () => this.#used.size);
+    ports.metrics.gauge(
+      'repram_join_tokens_used',
+      'Single-use join tokens that are recorded as used.',
+      () => this.#used.size,
+    );
   }
 
   /**
-   * A token for the enclave of this node. `undefined` where the cluster has no secret to sign it with.
+   * Creates a token for this node's enclave. Returns `undefined` if the cluster has no secret to sign it with.
    *
-   * @param seeds `MAX_TOKEN_SEEDS` at most
+   * @param seeds at most `MAX_TOKEN_SEEDS` addresses
    */
   create(
     seeds: readonly HostPort[],
@@ -101,7 +107,7 @@ export class JoinTokens {
     return signature === undefined ? undefined : { text: joinTokenText(signed, signature), token };
   }
 
-  /** Whether a text is a token that counts now for a node of `enclave`. It may have been used. */
+  /** Checks that `text` is a valid, unexpired token for `enclave`. Doesn't check whether it has been used. */
   check(text: string, enclave: string = this.#self.enclave): TokenCheck {
     const split = splitJoinToken(text);
     if (split === undefined) return { ok: false, fault: 'malformed' };
@@ -113,7 +119,7 @@ export class JoinTokens {
     return token.expiresMs <= this.#clock.clusterMs() ? { ok: false, fault: 'expired' } : { ok: true, token };
   }
 
-  /** What is wrong with the token of a joiner, or `undefined` where it lets the joiner in. */
+  /** Returns the problem with a joiner's token, or `undefined` if the token admits the joiner. */
   faultOf({ token: text, nodeId, enclave, extension }: BootstrapRequest): TokenFault | undefined {
     if (text === undefined || extension === undefined) return 'missing';
     const check = this.check(text, enclave);
@@ -124,7 +130,7 @@ export class JoinTokens {
     return use.nodeId === nodeId && use.instance === extension.instance ? undefined : 'used';
   }
 
-  /** The joiner was let in by its token. */
+  /** Marks an admitted joiner's token as used, if it is single-use. */
   use({ token: text = '', nodeId, enclave, extension }: BootstrapRequest): void {
     const check = this.check(text, enclave);
     if (!check.ok || !check.token.once || this.#used.has(check.token.id)) return;
@@ -134,7 +140,7 @@ export class JoinTokens {
     this.uses.add(use);
   }
 
-  /** Takes note of a use, be it that another member has seen it. */
+  /** Records a use at this node or at another member. */
   learnUse(use: TokenUse): void {
     if (!this.#used.has(use.id) && this.#hasRoom()) this.#used.set(use.id, use);
   }
@@ -147,7 +153,7 @@ export class JoinTokens {
   }
 }
 
-/** The kind of the task that says that a node was let in by a token that can be used once. */
+/** The task kind that records the admission of a node with a single-use token. */
 const KIND = 'join';
 const ID_PREFIX = `${KIND}-`;
 
@@ -157,13 +163,13 @@ interface Cluster {
 }
 
 /**
- * Tells all members of each use of a token that can be used once, as a task that is done, and takes note of what they
- * tell. Two nodes that present one token to two members before these have heard of each other both get in.
+ * Replicates each use of a single-use token to all members, as a completed task. If two nodes present the same token to
+ * different members before the task has spread, both are admitted.
  */
 export function shareTokenUses(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: Cluster): void {
   tokens.uses.subscribe(({ id, nodeId }) => {
     const atMs = clock.clusterMs();
-    const detail = 'let in by a join token that can be used once';
+    const detail = 'admitted with a single-use join token';
     cluster.tell({
       id: ID_PREFIX + id,
       kind: KIND,
@@ -182,50 +188,48 @@ export function shareTokenUses(clock: ClusterClock, selfId: string, tokens: Join
   });
 }
 
-/** What a join token says. */
+/** The payload of a join token. */
 export interface JoinToken {
-  /** Random: tells one that can be used once from others. */
+  /** Random. Identifies a single-use token. */
   readonly id: string;
-  /** The enclave that its holder joins. */
+  /** The enclave that the holder may join. */
   readonly enclave: string;
-  /** The cluster it was made in, where that has a name. */
+  /** Name of the cluster that issued the token, if it has a name. */
   readonly cluster?: string;
-  /** Members to join through, `MAX_TOKEN_SEEDS` at most. */
+  /** Members to join through, at most `MAX_TOKEN_SEEDS`. */
   readonly seeds: readonly HostPort[];
-  /** Until when it counts, by the time of the cluster. */
+  /** When the token expires, in cluster time. */
   readonly expiresMs: number;
-  /** It lets in one process only. */
+  /** Admits only one process. */
   readonly once?: true;
 }
 
-/** Most members that a token names. */
 export const MAX_TOKEN_SEEDS = 4;
 
-/** The first part of every token. The number rises with each change that older nodes would misread. */
+/** Starts every token. Increment the number for any change that earlier releases would misread. */
 const PREFIX = 'repram-join-1';
 
 const FORM: RegExp = new RegExp(`^(${PREFIX}\\.([\\w-]+))\\.([\\da-f]{64})$`);
 
-/** A token in its parts. Nothing in it counts before the signature over `signed` was verified. */
+/** The parts of a token. Don't trust any of them until the signature over `signed` is verified. */
 interface SplitToken {
   readonly signed: string;
   readonly signature: string;
-  /** `undefined` where it is malformed. */
+  /** `undefined` if the payload is malformed. */
   readonly token: JoinToken | undefined;
 }
 
-/** The part of a token that is signed. It begins like no message. */
+/** Returns the signed part of a token. Its prefix ensures that it can't be mistaken for a signed message. */
 function signedPart({ id, enclave, cluster, seeds, expiresMs, once }: JoinToken): string {
   const fields = { id, enclave, cluster, seeds: seeds.map(formatHostPort), until: expiresMs, once };
   return `${PREFIX}.${Buffer.from(JSON.stringify(fields)).toString('base64url')}`;
 }
 
-/** The token as text: one line. */
 function joinTokenText(signed: string, signature: string): string {
   return `${signed}.${signature}`;
 }
 
-/** Takes a text apart. `undefined` where it does not have the form of a token. Total. */
+/** Splits a token into its parts. Returns `undefined` if the format is wrong. Never throws. */
 function splitJoinToken(text: string): SplitToken | undefined {
   if (text.length > MAX_JOIN_TOKEN_BYTES) return undefined;
   const [, signed, payload, signature] = FORM.exec(text) ?? [];

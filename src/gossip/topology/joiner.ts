@@ -13,24 +13,28 @@ import type { BootstrapAnswer, BootstrapRequest, NodeInfo, OtherCluster } from '
 import { type Refusal, refusalFor } from './refusals.js';
 
 /**
- * How long a seed isn't asked again after it has answered, if no node announces the seed's address as its own. Such a
- * seed may be a load balancer, which leads to another node each time. The rest ends early when a member is gone.
+ * How long to wait before contacting a seed again if no node advertises the seed's address. Such a seed may be a load
+ * balancer that reaches a different node each time. The wait ends early if a member is lost.
  */
 export const ALIAS_REST_MS: number = 5 * 60 * 1000;
 
-/** How long to wait for a seed before asking the next one too. A machine that is gone doesn't even refuse. */
+/**
+ * How long to wait for a seed before also trying the next one. A machine that is down doesn't even refuse connections.
+ */
 export const NEXT_SEED_MS = 250;
-/** The same once the seed has accepted the connection. It is probably busy with other joiners, as the next would be. */
+/**
+ * Replaces `NEXT_SEED_MS` once a seed accepts the connection. It is probably busy with other joiners, like the rest.
+ */
 const NEXT_SEED_BUSY_MS = 2000;
 /** How long a busy seed may take to answer. A new request would make it start over. */
 const BUSY_ANSWER_MS = 15_000;
 
 export interface JoinOptions {
-  /** Ends the round and its requests. */
+  /** Cancels the round and its requests. */
   readonly signal?: AbortSignal;
-  /** Called when every seed has been asked and had its time. Some may still answer. */
+  /** Called once every seed has been tried and waited for. Some may still answer later. */
   readonly onAsked?: () => void;
-  /** An operator wants this node to join the seed's cluster, whatever its identity. */
+  /** An operator asked this node to join the seed's cluster, regardless of its identity. */
   readonly isOrdered?: boolean;
 }
 
@@ -38,13 +42,14 @@ export interface JoinOptions {
 interface Attempt {
   readonly signal: AbortSignal | undefined;
   readonly isOrdered: boolean;
-  /** The machine of the seed has accepted the connection. */
+  /** Whether the seed's machine has accepted the connection. */
   isTaken: boolean;
 }
 
 /**
- * The asking side of a join. A seed admits only nodes with its own cluster identity, and tells the others which identity
- * that is. If `Belonging` decides to join that cluster, the joiner asks again with the seed's identity.
+ * The requesting side of a join (`JoinAdmission` is the other side). A seed only admits nodes with its own cluster
+ * identity, and replies to all others with that identity. If `Belonging` decides to join that cluster, the joiner
+ * retries with the seed's identity.
  */
 export class Joiner {
   /** This node's join token. It is presented to every seed, and never logged. */
@@ -52,9 +57,9 @@ export class Joiner {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #belonging: Belonging;
-  /** The round under way while the reachability check is open. */
+  /** The round in progress, shared while the reachability check is open. */
   #doubtful: Promise<boolean> | undefined;
-  /** The last id that was logged as being in two clusters. */
+  /** The last node id that was logged as existing in both clusters. */
   #twinId: string | undefined;
 
   constructor(ports: GossipPorts, peers: Peers, belonging: Belonging) {
@@ -82,7 +87,7 @@ export class Joiner {
     for (const seed of seeds) {
       if (signal?.aborted) break;
       if (seedIsAt(seed, this.#peers.self.address)) continue;
-      // Each has a signal of its own: Node.js takes more than ten listeners on one signal for a leak, and warns.
+      // Use one signal per attempt, because Node.js warns about a leak if a signal has more than ten listeners.
       const attempt: Attempt = { signal: signal && AbortSignal.any([signal]), isOrdered, isTaken: false };
       const joining = this.#joinThrough(seed, attempt);
       asked.push(joining);
@@ -138,7 +143,10 @@ export class Joiner {
     return true;
   }
 
-  /** The member of the other cluster that is configured for this one need not be the seed. Each round asks one of them. */
+  /**
+   * Asks a random member of the other cluster whether it has a seed in this cluster. The seed that this node contacted
+   * may not be the member with that configuration.
+   */
   async #isWantedByAnother(
     seed: Seed,
     { identity }: OtherCluster,
@@ -146,7 +154,7 @@ export class Joiner {
     { signal }: Attempt,
   ): Promise<boolean> {
     if (!this.#belonging.isSettled || !this.#belonging.isSeed(seed)) return false;
-    // A node without an identity would admit this one.
+    // Skip nodes without an identity, because they would admit this node.
     const able = members.filter((info) => info.extension?.identity?.id === identity.id);
     const others = able.map(addressOf).filter((address) => !seedIsAt(seed, address));
     const [other] = sample(this.#ports.rng, others, 1);
@@ -165,9 +173,9 @@ export class Joiner {
     const finding = findingOf(outcome);
     const fields = { seed: formatSeed(seed), ...('reason' in outcome && { reason: outcome.reason }) };
     if (finding.state === 'closed' && book.refusalOf(seed)?.cause !== finding.refusal.cause) {
-      this.#ports.log.warn(`a seed turns this node away: ${finding.refusal.detail}`, fields);
+      this.#ports.log.warn(`rejected by a seed: ${finding.refusal.detail}`, fields);
     } else if (finding.state === 'vacant' || finding.state === 'silent') {
-      this.#ports.log.debug('seed did not let us join', fields);
+      this.#ports.log.debug('could not join through a seed', fields);
     }
     book.note(seed, finding, finding.state === 'itself' ? ALIAS_REST_MS : 0);
     return false;
@@ -178,30 +186,33 @@ export class Joiner {
     const { book, reachability } = this.#belonging;
     if (reachable === false) {
       book.note(seed, { state: 'met' });
-      log.warn('a seed does not take in this node, though it can be dialled', { seed: formatSeed(seed) });
+      log.warn(
+        'a seed could not connect to this node and did not admit it, although this node accepts inbound connections',
+        { seed: formatSeed(seed) },
+      );
       return false;
     }
-    // A seed of another implementation says nothing, and has taken this node for dialable.
+    // Older nodes don't run the reachability check and assume that this node is reachable.
     reachability.dialled();
     const there = peers.filter((info) => seedIsAt(seed, addressOf(info)));
     const isBelieved = this.#believes(seed, there[0]);
     book.note(seed, { state: 'met' }, there.length === 0 || !isBelieved ? ALIAS_REST_MS : 0);
     if (!isBelieved) return false;
     this.#learn(peers, there.length === 1 ? there[0] : undefined);
-    // Later writes of this node must replace earlier ones of others, whatever its wall clock shows.
+    // This node's writes must supersede earlier writes by other nodes, even if its wall clock is behind.
     if (atMs !== undefined) clock.follow({ ms: atMs, logical: 0 });
     log.info('joined through a seed', { seed: formatSeed(seed), peers: peers.length });
     return true;
   }
 
-  /** Asks a seed that could not dial this node again, until the reachability check has a result. */
+  /** Retries a seed that couldn't dial this node, until the reachability check has a result. */
   async #askUntilDialled(seed: Seed, attempt: Attempt): Promise<BootstrapOutcome> {
     const { reachability } = this.#belonging;
     for (;;) {
       const wasOpen = reachability.isOpen;
       const outcome = await this.#request(seed, attempt);
       if (!wasOpen || outcome.kind !== 'joined' || outcome.answer.reachable !== false) return outcome;
-      this.#ports.log.info('a seed could not dial this node', { seed: formatSeed(seed) });
+      this.#ports.log.info('a seed could not connect to this node', { seed: formatSeed(seed) });
       reachability.failed();
       if (reachability.isUndialable) return outcome;
       if (reachability.isOpen) await this.#ports.clock.sleep(DIAL_AGAIN_MS, attempt.signal);
@@ -232,7 +243,7 @@ export class Joiner {
     return conflict === 'raised' ? ask() : outcome;
   }
 
-  /** @param answerer the seed's own entry, if it can be told. It has spoken and answered; the rest is hearsay */
+  /** @param answerer the seed's own entry, if it can be identified. It counts as verified; the rest is hearsay */
   #learn(peers: readonly NodeInfo[], answerer: NodeInfo | undefined): void {
     const { members } = this.#peers;
     for (const info of peers) {
@@ -242,8 +253,8 @@ export class Joiner {
   }
 
   /**
-   * With join tokens, a node that is alone believes any seed that admits it. A node with members believes only them and
-   * the addresses in `--peers`, because DNS may name anybody.
+   * Whether to trust a seed's answer if join tokens are required. A node that is alone trusts any seed that admits it.
+   * A node with members trusts only those members and the addresses in `--peers`, because DNS could point anywhere.
    */
   #believes(seed: Seed, there: NodeInfo | undefined): boolean {
     const { members } = this.#peers;
@@ -254,7 +265,7 @@ export class Joiner {
   }
 }
 
-const ID_TAKEN: Refusal = { cause: 'id-taken', detail: `it bears the same node id; ${UNIQUE_IDS}` };
+const ID_TAKEN: Refusal = { cause: 'id-taken', detail: `it has the same node id as this node; ${UNIQUE_IDS}` };
 
 function findingOf(outcome: Exclude<BootstrapOutcome, { readonly kind: 'joined' }>): Finding {
   switch (outcome.kind) {
@@ -275,7 +286,7 @@ function findingOf(outcome: Exclude<BootstrapOutcome, { readonly kind: 'joined' 
   }
 }
 
-/** Resolves with true as soon as one of the outcomes is true, else with false. None may reject. */
+/** Resolves to true as soon as any outcome is true, otherwise to false. The promises must not reject. */
 function anyOf(outcomes: readonly Promise<boolean>[]): Promise<boolean> {
   return new Promise((resolve) => {
     for (const outcome of outcomes) void outcome.then((isTrue) => isTrue && resolve(true));

@@ -8,19 +8,22 @@ import type { MembershipUpdate, NodeInfo, SyncMessage, Task } from '../wire/mess
 import { View, type ViewAnswer } from './view.js';
 
 /**
- * Time from the arrival of a new node to the next sync, in milliseconds. It doubles with each sync that follows, up
- * to the interval.
+ * Delay between a new node's arrival and the next sync. The delay doubles with each sync, up to the regular interval.
  */
 const FIRST_SYNC_MS = 1000;
 
-/** Most members that are probed because a peer does not list them: where two clusters meet, neither lists those of the other. */
+/**
+ * Maximum number of members to probe because a peer doesn't list them. When two clusters meet, that could be all of
+ * them.
+ */
 const MAX_DOUBTED = 8;
 
-/** Most tasks that a former version is told of, the latest: it does not say which it knows. */
+/** Maximum number of recent tasks to send to an earlier release, which doesn't report the tasks it knows. */
 const MAX_TOLD_BLINDLY = 16;
 
 /**
- * When a member was last told something, and as of which arrival: one that has arrived again since may not know it.
+ * When a message was last sent to a member, and the member's `arrival` at that time. A member that has arrived again
+ * since then may have lost the message.
  */
 interface Told {
   readonly atMs: number;
@@ -28,17 +31,18 @@ interface Told {
 }
 
 /**
- * Topology exchange. A node that introduces itself is answered with the nodes known here; hearsay is only taken in.
+ * Exchanges member lists with peers. A node that introduces itself gets the known nodes in reply. Hearsay is applied
+ * but not answered.
  *
- * Nodes of this implementation send a digest of what they know. Where both know the same, that is all. Otherwise the
- * answer lists what differs, and the answering node asks back: an exchange is one request each way. Older nodes are
- * sent one SYNC for each known node, this one last.
+ * A repram-node peer sends a digest of its view. If the views differ, the reply lists the differences and the replying
+ * node sends its own digest, so an exchange is one request each way. Older nodes get one SYNC per known node, this
+ * node's last.
  *
- * A new node may know others that are new here, since groups that find each other have to mix. So syncs follow soon
- * after a new node, and then ever more rarely.
+ * A new node may know other new nodes, for example when two groups meet. Syncs are therefore frequent after an arrival
+ * and then back off.
  *
- * The answer makes the other side introduce itself, and two nodes that always answer would do so for ever. So a peer
- * is answered once per interval, whatever it says, and asked back once at most.
+ * A reply makes the peer introduce itself, so two nodes could answer each other forever. To prevent that, each peer
+ * gets at most one reply and one return request per interval.
  */
 export class TopologySync {
   readonly #ports: Ports;
@@ -47,16 +51,16 @@ export class TopologySync {
   readonly #intervalMs: number;
   readonly #view: View;
   readonly #suppressed: Counter;
-  /** When each peer was last answered. Bounded by the member table: pruned on every tick. */
+  /** When each peer was last answered. Bounded by the member table and pruned on every tick. */
   readonly #answered = new Map<string, Told>();
-  /** When each peer was last asked by sync. Bounded by the member table: pruned on every tick. */
+  /** When each peer was last sent a sync request. Bounded by the member table and pruned on every tick. */
   readonly #asked = new Map<string, Told>();
   #pauseMs: number;
   #timer: Timer | undefined;
-  /** When each peer was last told about this node. Bounded by the member table: pruned on every tick. */
+  /** When this node last introduced itself to each peer. Bounded by the member table and pruned on every tick. */
   readonly #introduced = new Map<string, Told>();
 
-  /** @param intervalMs longest time between two syncs, and the shortest time between two answers to the same peer */
+  /** @param intervalMs maximum time between syncs, and minimum time between replies to the same peer */
   constructor(
     ports: Ports,
     peers: Peers,
@@ -69,7 +73,10 @@ export class TopologySync {
     this.#intervalMs = intervalMs;
     this.#view = new View(ports.rng, peers.self, peers.members);
     this.#pauseMs = intervalMs;
-    this.#suppressed = ports.metrics.counter('repram_syncs_suppressed_total', 'SYNCs not answered a second time.');
+    this.#suppressed = ports.metrics.counter(
+      'repram_syncs_suppressed_total',
+      'Repeated SYNC requests that were not answered.',
+    );
     peers.members.subscribe((event) => this.#memberChanged(event));
   }
 
@@ -89,9 +96,11 @@ export class TopologySync {
   }
 
   /**
-   * A node is new here, or has died: the next sync comes soon, at about ten nodes of a cluster and at all of a small one. A
-   * node that joins introduces itself to all, and of one that dies all are told, so what is left to find out is whether
-   * others came or went with it, and who missed it. A few nodes that ask are enough: what they find makes ten more ask.
+   * Brings the next sync forward after a node has joined or died. About ten random nodes do this, or all nodes in a
+   * small cluster.
+   *
+   * The join or death itself is already announced to everyone. The sync only has to find related changes and nodes that
+   * missed the announcement. A few nodes are enough, because each change they find triggers ten more syncs.
    */
   #hurry(): void {
     if (this.#timer === undefined || this.#pauseMs <= FIRST_SYNC_MS) return;
@@ -101,7 +110,7 @@ export class TopologySync {
     this.#timer = this.#schedule();
   }
 
-  /** Takes in one SYNC. Returns what to tell in the answer to the request, if the sender takes it there. */
+  /** Handles one SYNC. Returns the reply if the sender wants it in the response to its request. */
   receive(message: SyncMessage): ViewAnswer | undefined {
     const { members } = this.#peers;
     const direct = message.from === message.nodeInfo.id;
@@ -112,7 +121,7 @@ export class TopologySync {
     return this.#answer(member, message);
   }
 
-  /** Tells a member about this node, at most once per interval. */
+  /** Introduces this node to a member, at most once per interval. */
   #introduce(member: Member): void {
     if (!this.#claim(this.#introduced, member)) return;
     this.#ask(member);
@@ -134,7 +143,7 @@ export class TopologySync {
     return answer;
   }
 
-  /** The tasks known here, from a random one on, where the asker does not know the same. */
+  /** Returns the tasks to send. If the peer's task hash differs, that is all tasks, starting at a random one. */
   #tasksFor(theirs: number | undefined): readonly MembershipUpdate[] {
     const tasks = this.#membership.tasks.all();
     const toTell = theirs === undefined ? tasks.slice(0, MAX_TOLD_BLINDLY) : this.#rotated(tasks, theirs);
@@ -147,7 +156,7 @@ export class TopologySync {
     return [...tasks.slice(start), ...tasks.slice(0, start)];
   }
 
-  /** Introduces this node to a member, and takes in the answer. Removals come first, since they bar some nodes. */
+  /** Introduces this node to a member and applies the reply. Removals go first, because they may bar listed nodes. */
   #ask(member: Member): void {
     const { sender, composer } = this.#peers;
     const digest = this.#view.digest();
@@ -163,14 +172,14 @@ export class TopologySync {
     });
   }
 
-  /** Whether all have had the time to hear of the member. */
+  /** Whether every node has had time to learn about the member. */
   #isOld({ memberSinceMs }: Member): boolean {
     return this.#ports.clock.monotonicMs() - memberSinceMs >= this.#intervalMs;
   }
 
   /**
-   * What a member says of others is hearsay. It has spoken for itself only if the list begins with it: another
-   * process at its address begins with its own id, and may list the member further down.
+   * Applies a peer's node list. The first entry is direct evidence if it has the expected id, and the rest is hearsay.
+   * A different process at the member's address would list itself first, and might list the member further down.
    */
   #learn(askedId: string, nodes: readonly NodeInfo[]): void {
     for (const [index, info] of nodes.entries()) {
@@ -178,7 +187,7 @@ export class TopologySync {
     }
   }
 
-  /** Sends one SYNC for each node, this one last. Ends early where the peer cannot be reached. */
+  /** Sends one SYNC per node, this node's last. Stops if the peer is unreachable. */
   async #tellAll(member: Member): Promise<void> {
     const { members, composer, sender } = this.#peers;
     const others = members.live().filter((other) => other.id !== member.id);
@@ -197,7 +206,7 @@ export class TopologySync {
     });
   }
 
-  /** Asks one member. Those asked within the interval would not answer again. */
+  /** Syncs with one random member. Skips members asked within the interval, because they wouldn't reply again. */
   #tick(): void {
     const { members } = this.#peers;
     for (const times of [this.#answered, this.#introduced, this.#asked]) {

@@ -12,9 +12,9 @@ const OFFSET_BASIS = 0x811c9dc5;
 const PRIME = 0x01000193;
 
 /**
- * An unsigned hash of 32 bits over the UTF-8 of a text: FNV-1a (Fowler, Noll and Vo, RFC 9923), then the finalizer of
- * MurmurHash3 (Appleby), which spreads differences in the last bytes over all bits. Part of the protocol: all nodes
- * must compute the same. It does not resist deliberate collisions.
+ * Returns an unsigned 32-bit hash of the UTF-8 text: FNV-1a (Fowler, Noll and Vo, RFC 9923) followed by the MurmurHash3
+ * finalizer (Appleby), which spreads differences in the last bytes over all bits. The hash is part of the protocol and
+ * must not change. It doesn't resist deliberate collisions.
  */
 export function hashOfText(text: string): number {
   let hash = OFFSET_BASIS;
@@ -22,34 +22,33 @@ export function hashOfText(text: string): number {
   return fmix32(hash);
 }
 
-/** Entries that a bucket should hold. So many are listed where one of them differs. */
+/** Target number of entries per bucket. If one entry differs, the whole bucket is sent. */
 const BUCKET_ENTRIES = 8;
 
 const HASHES = 2 ** 32;
 
-/** What a node knows of another, as digests see it. */
+/** A node's entry in a digest. */
 export interface ViewEntry<Item> {
-  /** A hash of the id: what two nodes know of a third has the same position. */
+  /** Hash of the node id, so a node has the same position in every view. */
   readonly position: number;
-  /** A hash of everything that should be the same on all nodes. */
+  /** Hash of the fields that all nodes should agree on. */
   readonly mark: number;
   readonly item: Item;
 }
 
-/** A live node. Another process or another address is a difference. */
+/** Creates the entry for a live node. It changes if the process, incarnation or address changes. */
 export function nodeEntry<Item>(info: NodeInfo, item: Item): ViewEntry<Item> {
   const { id, extension, address, httpPort } = info;
   const identity = [id, extension?.incarnation ?? 0, extension?.instance ?? '', address, httpPort];
   return { position: hashOfText(id), mark: hashOfText(JSON.stringify(identity)), item };
 }
 
-/** A removed node. */
 export function tombstoneEntry(tombstone: Tombstone): ViewEntry<Tombstone> {
   const { id, incarnation } = tombstone;
   return { position: hashOfText(id), mark: hashOfText(JSON.stringify(['removed', id, incarnation])), item: tombstone };
 }
 
-/** How many buckets the digest of so many entries has. */
+/** Returns the number of buckets for a digest of `entries` entries. */
 export function bucketCount(entries: number): number {
   let buckets = 1;
   while (buckets < MAX_DIGEST_BUCKETS && buckets * BUCKET_ENTRIES < entries) buckets *= 2;
@@ -57,8 +56,8 @@ export function bucketCount(entries: number): number {
 }
 
 /**
- * The XOR of the marks in each of `buckets` equal ranges of positions. Two views that hold the same have the same
- * digest, in whatever order. One difference in 2^32 goes unnoticed.
+ * Splits the positions into `buckets` equal ranges and XORs the marks in each. Equal views have equal digests,
+ * regardless of order. The chance of missing a difference is 1 in 2^32.
  */
 export function digestOf(entries: readonly ViewEntry<unknown>[], buckets: number): ViewDigest {
   const digest: number[] = Array(buckets).fill(0);
@@ -69,14 +68,14 @@ export function digestOf(entries: readonly ViewEntry<unknown>[], buckets: number
   return digest;
 }
 
-/** Which buckets of two digests of as many differ. */
+/** Compares two digests of equal length, bucket by bucket. */
 function bucketsThatDiffer(ours: ViewDigest, theirs: ViewDigest): readonly boolean[] {
   return ours.map((bucket, at) => bucket !== theirs[at]);
 }
 
 /**
- * The entries in the marked buckets, by position. Any consecutive part of the list holds whole ranges of positions
- * and makes these equal, however fine the next digest is.
+ * Returns the entries in the selected buckets, sorted by position. Any slice of the result then covers a contiguous
+ * range of positions, so even a truncated reply syncs that range, however fine the next digest is.
  */
 export function entriesIn<Item>(
   entries: readonly ViewEntry<Item>[],
@@ -91,34 +90,34 @@ function bucketOf(position: number, buckets: number): number {
   return Math.floor((position / HASHES) * buckets);
 }
 
-/** Most bytes of nodes that are listed in answer to a digest: about three hundred nodes. */
+/** Size limit for the node list in a reply to a digest. Fits about 300 nodes. */
 export const MAX_DIFFERENCE_BYTES: number = 64 * 1024;
 
-/** What one node tells another of the cluster. Without nodes, both know the same. */
+/** The reply to a sync request. `nodes` is empty if both views are equal. */
 export interface ViewAnswer {
-  /** This node first. */
+  /** The replying node comes first. */
   readonly nodes: readonly NodeInfo[];
   readonly updates: readonly MembershipUpdate[];
 }
 
-/** The part of the member table that others are told of. */
+/** The part of the member table that is shared with other nodes. */
 export interface KnownMembers extends Pick<MemberTable, 'live'> {
   readonly tombstones: Pick<Tombstones, 'all'>;
 }
 
-/** What the entry of a member was computed from. */
+/** A cached entry and the fields it was computed from. */
 interface Known {
   readonly address: Member['address'];
   readonly extension: Member['extension'];
   readonly entry: ViewEntry<Member>;
 }
 
-/** What this node knows of the cluster, as it is exchanged: itself, the live members and the removed nodes. */
+/** The view of the cluster that this node exchanges with peers: itself, the live members and the tombstones. */
 export class View {
   readonly #rng: Rng;
   readonly #self: Self;
   readonly #members: KnownMembers;
-  /** Saves hashing thousands of members for every exchange. Each entry lives as long as its member. */
+  /** Avoids hashing thousands of members for every exchange. Each entry lives as long as its member. */
   readonly #entries = new WeakMap<Member, Known>();
 
   constructor(rng: Rng, self: Self, members: KnownMembers) {
@@ -133,19 +132,19 @@ export class View {
   }
 
   /**
-   * The live members that a peer leaves out where it knows something else than `digest`. It lists whom it knows there, so it
-   * may have heard that these are gone.
+   * Returns the live members that a peer's reply omits from the buckets it lists. The peer sends every node it knows in
+   * those buckets, so it may have learned that the omitted members are gone.
    */
   missingIn(nodes: readonly NodeInfo[], { length }: ViewDigest): readonly Member[] {
     const listed = new Set(nodes.map(({ id }) => id));
-    // It names itself first, whatever differs.
+    // The peer always lists itself first, even if its bucket doesn't differ.
     const buckets = new Set(nodes.slice(1).map(({ id }) => bucketOf(hashOfText(id), length)));
     return this.#memberEntries()
       .filter(({ position, item }) => buckets.has(bucketOf(position, length)) && !listed.has(item.id))
       .map(({ item }) => item);
   }
 
-  /** What to tell an asker. One that sends no digest is told everything. */
+  /** Builds the reply to a sync request. A peer that sends no digest gets the full list. */
   answer(askerId: string, theirs: ViewDigest | undefined): ViewAnswer {
     return theirs === undefined ? this.#everything(askerId) : this.#difference(askerId, theirs);
   }
@@ -155,7 +154,7 @@ export class View {
     return { nodes: [selfInfo(this.#self), ...others.map(memberInfo)], updates: [] };
   }
 
-  /** The entries of the buckets that differ, as many as fit, from a random place on. */
+  /** Lists as many entries from the differing buckets as fit, starting at a random position. */
   #difference(askerId: string, theirs: ViewDigest): ViewAnswer {
     const members = this.#memberEntries();
     const tombstones = this.#tombstoneEntries();
@@ -171,7 +170,7 @@ export class View {
     };
   }
 
-  /** Starts at a random item: where not all fit, another part comes first each time. */
+  /** Starts at a random item, so that truncated replies cover a different part each time. */
   #rotated<Item>(items: readonly Item[]): readonly Item[] {
     if (items.length === 0) return items;
     const start = randomInt(this.#rng, items.length);
