@@ -17,35 +17,35 @@ interface MergeParts {
 }
 
 /**
- * Makes this node join the cluster of the node at `address`, whatever its identity. The members of this node follow it.
+ * Makes this node join the cluster of the node at `address`, regardless of its identity. This node's members follow.
  * Cluster names, secrets and join tokens still apply. Never rejects.
  */
 export async function mergeWith({ clock, self, gossip }: MergeParts, address: HostPort): Promise<MergeAnswer> {
   const { joiner, belonging, serving, members } = gossip;
   if (serving.refusal !== undefined || belonging.attachment() !== undefined) {
-    return { kind: 'cannot-merge', detail: 'This node is not a member of its cluster: ask another node' };
+    return { kind: 'cannot-merge', detail: 'This node is not a cluster member; send the request to another node' };
   }
   const [identity, peers] = [self.identity.id, members.live().length];
   const timeout = new AbortController();
   const joining = joiner.join([address], { isOrdered: true, signal: timeout.signal });
   const isJoined = await within(clock, joining, MERGE_TIMEOUT_MS);
   timeout.abort();
-  // A cluster of earlier releases has no identity, so only its members show the merge.
+  // Clusters running earlier releases have no identity, so only the member count shows the merge.
   if (isJoined)
     return { kind: self.identity.id !== identity || members.live().length > peers ? 'merged' : 'same-cluster' };
   const name = formatHostPort(address);
   const finding = belonging.book.findingOf(address);
   switch (finding?.state) {
     case 'itself':
-      return { kind: 'cannot-merge', detail: `${name} is this node: name a node in the other cluster` };
+      return { kind: 'cannot-merge', detail: `${name} is this node; specify a node in the other cluster` };
     case 'closed':
-      return { kind: 'refused', detail: `${name} rejects this node: ${finding.refusal.detail}` };
+      return { kind: 'refused', detail: `${name} rejected this node: ${finding.refusal.detail}` };
     case 'met':
       return {
         kind: 'refused',
-        detail: `${name} and this node don't admit each other: check --address and --join-policy`,
+        detail: `${name} and this node could not admit each other; check --address and --join-policy`,
       };
     default:
-      return { kind: 'no-answer', detail: `No node that is in a cluster answers at ${name}` };
+      return { kind: 'no-answer', detail: `No cluster member answered at ${name}` };
   }
 }

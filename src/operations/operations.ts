@@ -22,54 +22,55 @@ import { MOVE } from './migration/record.js';
 import { ASK_MS, type AskNode, Removal } from './removal.js';
 import { outcomeOf, type TaskRunner, taskIdOf } from './task-runner.js';
 
-/** What a node says of itself when it is asked. */
+/** The status that a node reports about itself. */
 export interface NodeAnswer {
   readonly role: 'substrate' | 'transient';
-  /** Ids of the nodes that are attached to it. */
+  /** Ids of its attached nodes. */
   readonly children: readonly string[];
-  /** Ids of the members that it lists. */
+  /** Ids of the members that it knows. */
   readonly peers: readonly string[];
-  /** Members that died and still count for a quorum there. Absent for older versions. */
+  /** Dead members that it still counts towards the quorum. Absent for older versions. */
   readonly dead?: readonly NodeInfo[];
-  /** The version of its software; absent for older implementations. */
+  /** Software version. Absent for older nodes. */
   readonly version?: string;
   /** Absent for older versions. */
   readonly storage?: Storage;
-  /** Why it is not ready yet, for people. */
+  /** Human-readable reason why it isn't ready yet. */
   readonly waiting?: string;
   /** Absent for earlier releases. */
   readonly voters?: VotersReport;
 }
 
-/** What a node holds, and the most that it may hold in bytes: infinite where there is no limit. */
+/** A node's storage usage and limit. `maxBytes` is Infinity if there is no limit. */
 export interface Storage {
   readonly values: number;
   readonly bytes: number;
   readonly maxBytes: number;
 }
 
-/** One node of the cluster, as this one sees it. */
+/** This node's view of one node in the cluster. */
 export interface NodeReport {
   readonly id: string;
   readonly isSelf: boolean;
   readonly address: HostPort;
   readonly enclave: string;
   readonly state: MemberState;
-  /** Absent for older implementations. */
+  /** Absent for older nodes. */
   readonly incarnation?: number;
-  /** Time since its last sign of life, in milliseconds; absent where there was none. */
+  /** Time since its last sign of life. Absent if there has been none. */
   readonly silentMs?: number;
   readonly failedProbes: number;
-  /** Absent where it does not answer. */
+  /** Absent if it didn't answer. */
   readonly answer?: NodeAnswer;
 }
 
 /**
- * What becomes of a request to remove a node. Only `accepted` changes anything.
+ * The response to a removal request. Only `accepted` changes anything.
  *
- * - `alive`: it answers, or may: `detail` says how. `force` removes it all the same.
- * - `outside`: this node was removed itself, and nobody heeds it.
- * - `below-quorum`: only `live` other nodes of its enclave answer, and a majority is `needed`. `force` helps too.
+ * - `alive`: the node appears to be running; see `detail`. `force` overrides this.
+ * - `outside`: this node has been removed itself, so other nodes ignore it.
+ * - `below-quorum`: only `live` other nodes in the enclave answer, but `needed` make a majority. `force` overrides
+ *   this.
  */
 export type RemovalAnswer =
   | { readonly kind: 'accepted'; readonly task: Task }
@@ -86,26 +87,29 @@ interface BelowQuorum {
 
 export interface RemovalOptions {
   readonly force: boolean;
-  /** Another manager holds the node's place, so no majority is needed: the healer has its own rule, and the dead may outnumber a healed group. */
+  /**
+   * Skips the majority check, because another manager has taken the node's slot. The healer has its own rule, and dead
+   * managers may outnumber the healed group.
+   */
   readonly isReplaced?: true;
 }
 
-/** What an operator can ask of any node, about the whole cluster. Nothing here throws or rejects. */
+/** Cluster-wide operations, available on any node. The methods never throw or reject. */
 export interface Operations {
-  /** This node first, then the others by id. Each live one is asked about itself. */
+  /** Lists this node, then the others sorted by id. Queries each live node for its status. */
   nodes(): Promise<readonly NodeReport[]>;
   node(id: string): Promise<NodeReport | undefined>;
   remove(id: string, options: RemovalOptions): Promise<RemovalAnswer>;
-  /** All tasks that are remembered, the latest first, whichever node carries them out. */
+  /** Returns all known tasks in the cluster, most recently changed first. */
   tasks(): readonly Task[];
   task(id: string): Task | undefined;
-  /** Stops this node in order. Asked again, it answers with the same task. */
+  /** Stops this node gracefully. Repeated calls return the same task. */
   drain(): Task;
-  /** Resolves with how that went, just before this node closes its connections. */
+  /** Resolves with the finished drain task, just before this node closes its connections. */
   readonly drained: Promise<Task>;
 }
 
-/** How long a member that seems to live has to answer before its removal is begun all the same, in milliseconds. */
+/** Timeout for the probes that check which members are up before a removal starts. */
 const LIVES_MS = 1000;
 
 export interface OperationsParts {
@@ -115,16 +119,17 @@ export interface OperationsParts {
   readonly gossip: Gossip;
   readonly runner: TaskRunner;
   readonly askNode: AskNode;
-  /** What this node says of itself. */
+  /** Returns this node's own status, as `askNode` would. */
   readonly answer: () => NodeAnswer;
 }
 
-/** Stops this node in order, and tells each step as it ends. */
+/** Stops this node gracefully and reports each step as it finishes. */
 export type Stop = (onStep: (step: TaskStep, isLast: boolean) => void) => void;
 
 /**
- * What operators ask of a cluster, through this node. Where the node that carries out a task dies, the live member with
- * the lowest id finishes it, or says how it ended.
+ * Implements the operator commands that list, remove and drain nodes. Removals and drains are tasks, which `TaskRunner`
+ * replicates to all members. If the node running a task dies, the live member with the lowest id finishes the task or
+ * records its outcome.
  */
 export class ClusterOperations implements Operations {
   readonly #parts: OperationsParts;
@@ -142,7 +147,7 @@ export class ClusterOperations implements Operations {
     parts.gossip.tasks.changes.subscribe((task) => this.#taskChanged(task));
   }
 
-  /** How this node is stopped. It is known only once all parts of the node are there. */
+  /** Sets the stop function, which isn't available until the whole node has been assembled. */
   stopBy(stop: Stop): void {
     this.#stop = stop;
   }
@@ -162,7 +167,7 @@ export class ClusterOperations implements Operations {
     return member && this.#reportOf(member);
   }
 
-  /** What others know of dead members, and this node does not. */
+  /** Returns the dead members that other nodes know about but this node doesn't. */
   async #lost(): Promise<readonly Member[]> {
     const { self, gossip, askNode } = this.#parts;
     const answers = await Promise.all(gossip.members.live().map(({ address }) => askNode(address, ASK_MS)));
@@ -202,7 +207,7 @@ export class ClusterOperations implements Operations {
     return this.#parts.gossip.tasks.get(id);
   }
 
-  /** @param why what made this node stop, where nobody asked for it */
+  /** @param why the reason, if the node is stopping on its own rather than on request */
   drain(why?: string): Task {
     const { self, clock, gossip } = this.#parts;
     const id = this.#drainId;
@@ -263,7 +268,7 @@ export class ClusterOperations implements Operations {
     return { kind: 'accepted', task: this.#runner.begin({ id, kind: 'remove', target }, steps) };
   }
 
-  /** A node that has gone takes its tasks along. Returns how many were under way. */
+  /** Takes over or closes the running tasks of a node that is gone. Returns how many there were. */
   #endTasksOf(nodeId: string): number {
     const running = this.#parts.gossip.tasks.underWayAt(nodeId);
     for (const task of running) this.#inherit(task);
@@ -276,7 +281,10 @@ export class ClusterOperations implements Operations {
     if ((kind === 'evicted' || isGone(member) || isAnother) && this.#isHeir) this.#endTasksOf(member.id);
   }
 
-  /** The news of a task may come after the death of the node that carried it out, or from before this node's restart. */
+  /**
+   * Handles orphaned tasks. An update may arrive after the task's node has died, or date from before this node's
+   * restart.
+   */
   #taskChanged(task: Task): void {
     const { self, gossip } = this.#parts;
     if (task.state !== 'running' || this.#runner.isRunning(task.id)) return;
@@ -286,11 +294,11 @@ export class ClusterOperations implements Operations {
     if (isOrphan) this.#inherit(task);
   }
 
-  /** Removals can be finished by anybody, and a pause goes on without its node. Everything else ended with it. */
+  /** Any node can finish a removal, and a healing pause outlives its node. Other tasks end with their node. */
   #inherit(task: Task): void {
     if (task.kind === PAUSE || this.#runner.repeatEnd(task)) return;
     const { log, gossip } = this.#parts;
-    // The target of a move goes on with it after a restart, unless it was removed.
+    // A migration's target resumes the migration after a restart, unless the target was removed.
     const mayReturn = task.by !== this.#parts.self.id && gossip.members.tombstones.get(task.by) === undefined;
     if (task.kind === MOVE && mayReturn) return;
     log.info('taking over a task', { task: task.id, from: task.by });
@@ -301,13 +309,13 @@ export class ClusterOperations implements Operations {
     }
     const hasLeft = task.kind === 'drain' && gossip.members.get(task.by)?.saidGoodbye === true;
     const end: TaskStep = hasLeft
-      ? { name: 'end', state: 'done', detail: 'it has said goodbye and left' }
-      : { name: 'end', state: 'failed', detail: 'its node ended before it was done' };
+      ? { name: 'end', state: 'done', detail: 'the node left gracefully' }
+      : { name: 'end', state: 'failed', detail: 'the node running this task stopped before it finished' };
     const steps = [...task.steps, end];
     this.#runner.note(task, steps, outcomeOf(steps));
   }
 
-  /** Whether this node takes care of what others leave behind: the live node with the lowest id does. */
+  /** Whether this node is responsible for orphaned tasks, which falls to the live node with the lowest id. */
   get #isHeir(): boolean {
     const { self, gossip } = this.#parts;
     if (gossip.serving.removal !== undefined) return false;
@@ -344,8 +352,8 @@ export class ClusterOperations implements Operations {
 }
 
 /**
- * Members that died, and count for the quorum of others, while this node does not know them: it was started since. It takes
- * them as the others do.
+ * Returns the dead members that other nodes count towards the quorum, but that this node doesn't know because it
+ * started after they died. They are treated as dead and verified, as on the other nodes.
  */
 function lostMembers(
   { members }: Pick<Gossip, 'members'>,

@@ -6,46 +6,43 @@ import type { Clock } from '../gossip/ports/ports.js';
 import type { NodeAnswer } from './operations.js';
 import type { Step, StepResult } from './task-runner.js';
 
-/** Asks a node about itself. `undefined`: it does not answer in time, or not like a node. Never rejects. */
+/** Queries a node's status. Resolves to `undefined` on a timeout or an invalid response. Never rejects. */
 export type AskNode = (address: HostPort, timeoutMs: number) => Promise<NodeAnswer | undefined>;
 
-/** How long it may take to find out whether the node is there, in milliseconds. */
+/** Timeout for checking whether the node is up. */
 const CONFIRM_MS = 2500;
-/** How long a node has to answer a question about itself, in milliseconds. */
+/** Timeout for a status query. */
 export const ASK_MS = 1000;
-/** How often, and how long apart, members are told or asked again. */
+/** Attempts per step, `AGAIN_MS` apart. */
 const ATTEMPTS = 6;
-/** The same for nodes that look for another one to attach to. */
+/** Attempts while waiting for attached nodes to find a new parent. */
 const ATTEMPTS_OF_ORPHANS = 12;
 const AGAIN_MS = 250;
-/** Most nodes that a step names. */
+/** Maximum number of node ids to list in a step's detail. */
 const MAX_NAMED = 3;
 
 export interface RemovalParts {
   readonly clock: Clock;
   readonly gossip: Gossip;
   readonly askNode: AskNode;
-  /** Ends what is under way for a node that has gone. Returns how many tasks that were. */
+  /** Takes over or closes the running tasks of a node that is gone. Returns how many there were. */
   readonly endTasksOf: (nodeId: string) => number;
 }
 
-/**
- * Removes a node from everything that knows it. Each step can be repeated, by this node or by another one: what is done
- * already is found done.
- */
+/** The steps that remove a node from the cluster. Every step is idempotent, so this node or another can repeat it. */
 export class Removal {
   readonly #parts: RemovalParts;
   readonly #id: string;
   readonly #isForced: boolean;
   readonly #finding: Finding | undefined;
   #member: Member | undefined;
-  /** Nodes that were attached to it, where it could still say so. */
+  /** The nodes attached to the removed node, if it could still report them. */
   #children: readonly string[] = [];
   #keptBefore = 0;
 
   /**
-   * @param finding what is known already of whether the node is there
-   * @param member the node as others know it, where this one does not
+   * @param finding the result of an earlier presence check, if any
+   * @param member the node to remove. Pass it if only other nodes know it
    */
   constructor(
     parts: RemovalParts,
@@ -77,25 +74,27 @@ export class Removal {
     return this.#member === undefined || this.#member.state === 'removed';
   }
 
-  /** What a node that is there carries is asked for before it is told to go. */
+  /**
+   * Checks that the node is down. If a running node is removed by force, first fetches the list of its attached nodes.
+   */
   async #confirm(tell: (detail: string) => void): Promise<StepResult> {
     const { askNode } = this.#parts;
     const member = this.#member;
-    if (member === undefined || this.#isBarred) return { state: 'skipped', detail: 'it is removed already' };
+    if (member === undefined || this.#isBarred) return { state: 'skipped', detail: 'already removed' };
     const { presence, detail } = await this.#findOut(member, tell);
     if (presence === 'unavailable') return { state: 'done', detail: `unavailable: ${detail}` };
-    if (!this.#isForced) return { state: 'failed', detail: `${presence}: ${detail}; not removed without force` };
+    if (!this.#isForced) return { state: 'failed', detail: `${presence}: ${detail}; use force to remove it anyway` };
     if (presence !== 'unknown') this.#children = (await askNode(member.address, ASK_MS))?.children ?? [];
     return { state: 'done', detail: `${presence}: ${detail}; removed by force` };
   }
 
-  /** Without force, the failure detector has the time to judge a node that is merely silent. */
+  /** Unless forced, waits for the failure detector's verdict on an unresponsive node. */
   #findOut(member: Member, tell: (detail: string) => void): Promise<Finding> | Finding {
     if (this.#finding !== undefined && this.#finding.presence !== 'unknown') return this.#finding;
     const { presence } = this.#parts.gossip;
     if (this.#isForced) return presence.find(member, CONFIRM_MS);
     return presence.findForCertain(member, CONFIRM_MS, (detail) =>
-      tell(`waiting until it counts as dead, or answers: ${detail}`),
+      tell(`waiting for the node to answer or be marked dead: ${detail}`),
     );
   }
 
@@ -103,57 +102,63 @@ export class Removal {
     const { gossip } = this.#parts;
     this.#keptBefore = gossip.repair.hints.keptFor(this.#id);
     const tombstone = this.#isBarred ? gossip.members.tombstones.get(this.#id) : gossip.remove(this.#id, this.#member);
-    if (tombstone === undefined) return { state: 'failed', detail: 'it is not known here any more' };
+    if (tombstone === undefined) return { state: 'failed', detail: 'the node is no longer known' };
     let taken = 0;
     const lacking = await this.#untilNone(async () => {
       const reach = await gossip.notices.announce(tombstone);
       taken = reach.taken;
       return reach.lacking;
     });
-    const detail = `${taken} of ${taken + lacking.length} members have taken it`;
+    const detail = `${taken} of ${taken + lacking.length} members acknowledged the removal`;
     if (lacking.length === 0) return { state: 'done', detail };
-    return { state: 'failed', detail: `${detail}, not ${named(lacking)}` };
+    return { state: 'failed', detail: `${detail}; missing: ${named(lacking)}` };
   }
 
   async #disconnect(): Promise<StepResult> {
     const { gossip } = this.#parts;
     const address = this.#member?.address;
-    if (address === undefined) return { state: 'skipped', detail: 'it is not known here any more' };
+    if (address === undefined) return { state: 'skipped', detail: 'the node is no longer known' };
     const open = await this.#untilNone(async () => (gossip.disconnect(address) ? [this.#id] : []));
-    if (open.length > 0) return { state: 'failed', detail: 'a connection to it is still open here' };
-    return { state: 'done', detail: 'no connection to it is open here' };
+    if (open.length > 0) return { state: 'failed', detail: 'a connection to the node is still open' };
+    return { state: 'done', detail: 'no connections to the node remain' };
   }
 
   async #judgeWrites(): Promise<StepResult> {
     const verdict = this.#parts.gossip.writer.verdictAfter(this.#id);
-    if (verdict === undefined || verdict.waited === 0) return { state: 'skipped', detail: 'none waited here' };
-    return { state: 'done', detail: `${verdict.waited} waited here, ${verdict.answered} were answered at once` };
+    if (verdict === undefined || verdict.waited === 0) return { state: 'skipped', detail: 'no writes were waiting' };
+    return {
+      state: 'done',
+      detail: `${verdict.waited} writes were waiting, ${verdict.answered} were answered immediately`,
+    };
   }
 
   async #dropKept(): Promise<StepResult> {
     const left = this.#parts.gossip.repair.hints.keptFor(this.#id);
-    if (left > 0) return { state: 'failed', detail: `${left} writes are still kept for it` };
-    return { state: 'done', detail: `${this.#keptBefore} writes were kept for it here` };
+    if (left > 0) return { state: 'failed', detail: `${left} writes are still queued for the node` };
+    return { state: 'done', detail: `dropped ${this.#keptBefore} writes queued for the node` };
   }
 
-  /** Nodes that were attached to it look for another one by themselves. */
+  /** Waits for the removed node's attached nodes to find a new parent, which they do on their own. */
   async #orphans(): Promise<StepResult> {
     const tasks = this.#parts.endTasksOf(this.#id);
-    const ended = tasks === 0 ? '' : `; ${tasks} of its tasks ended`;
+    const ended = tasks === 0 ? '' : `; closed or took over ${tasks} of its tasks`;
     if (this.#children.length === 0) {
-      return { state: 'done', detail: `nodes attached to it attach to others by themselves${ended}` };
+      return { state: 'done', detail: `any attached nodes will reattach automatically${ended}` };
     }
     const lost = await this.#untilNone(async () => {
       const answers = await this.#answers();
       const carried = new Set(answers.flatMap(({ answer }) => answer?.children ?? []));
       return this.#children.filter((id) => !carried.has(id));
     }, ATTEMPTS_OF_ORPHANS);
-    const detail = `${this.#children.length - lost.length} of ${this.#children.length} attached nodes are elsewhere`;
+    const detail = `${this.#children.length - lost.length} of ${this.#children.length} attached nodes have reattached`;
     if (lost.length === 0) return { state: 'done', detail: detail + ended };
-    return { state: 'failed', detail: `${detail}, not ${named(lost)}${ended}` };
+    return { state: 'failed', detail: `${detail}; missing: ${named(lost)}${ended}` };
   }
 
-  /** Older nodes know no removals: they go on listing the node until their own probes have failed. */
+  /**
+   * Checks that no member still lists the node. Older nodes don't support removal, and list it until their own probes
+   * fail.
+   */
   async #verify(): Promise<StepResult> {
     let older: readonly string[] = [];
     let asked = 0;
@@ -164,9 +169,9 @@ export class Removal {
       older = listing.filter(({ member }) => !speaksExtension(member)).map(({ member }) => member.id);
       return listing.filter(({ member }) => speaksExtension(member)).map(({ member }) => member.id);
     });
-    const note = older.length === 0 ? '' : `; older nodes forget it in their own time: ${named(older)}`;
+    const note = older.length === 0 ? '' : `; these older nodes will drop it later: ${named(older)}`;
     if (wrong.length > 0) return { state: 'failed', detail: `not confirmed by ${named(wrong)}${note}` };
-    return { state: 'done', detail: `none of ${asked - older.length} members lists it${note}` };
+    return { state: 'done', detail: `none of the ${asked - older.length} members lists the node${note}` };
   }
 
   async #answers(): Promise<readonly { readonly member: Member; readonly answer: NodeAnswer | undefined }[]> {
@@ -175,7 +180,7 @@ export class Removal {
     return Promise.all(members.map(async (member) => ({ member, answer: await askNode(member.address, ASK_MS) })));
   }
 
-  /** Looks again for a while, until nothing is found. Returns what was found last. */
+  /** Retries `find` until it returns nothing or the attempts run out. Returns the last result. */
   async #untilNone(find: () => Promise<readonly string[]>, attempts = ATTEMPTS): Promise<readonly string[]> {
     for (let attempt = 1; ; attempt++) {
       const found = await find();

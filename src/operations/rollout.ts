@@ -6,23 +6,23 @@ import { PAUSE } from './healing/cluster-groups.js';
 import { sizeText } from './migration/progress.js';
 import type { NodeReport } from './operations.js';
 
-/** Whether one more node may be stopped for a change, and why. `detail` is one line for people. */
+/** Whether it is safe to stop the next node in a rolling update. `detail` explains why, in one line. */
 export interface NextAnswer {
   readonly ok: boolean;
   readonly detail: string;
 }
 
 /**
- * Whoever changes a cluster node by node may stop the next one where everybody that counts is there, knows all the
- * others, holds its data, every voter can vote, and nothing is under way.
+ * Decides whether a rolling update may stop the next node. That is safe if every node is up, knows all the others and
+ * has its data, every voter can vote, and no task is running.
  *
- * @param nodes all nodes that one of them knows, itself included
+ * @param nodes all nodes known to the reporting node, including itself
  */
 export function nextNode(nodes: readonly NodeReport[], tasks: readonly Task[]): NextAnswer {
   const here = nodes.filter(({ state }) => state === 'alive' || state === 'suspect');
   const attached = here.find(({ isSelf, answer }) => isSelf && answer?.role === 'transient');
   if (attached !== undefined) {
-    return { ok: false, detail: `${attached.id} cannot be dialled, and knows only itself: ask the other nodes` };
+    return { ok: false, detail: `${attached.id} is an attached node and knows only itself; ask another node` };
   }
   const objection =
     firstOf(nodes, (node) => absence(node, nodes) ?? fault(node, here)) ??
@@ -31,11 +31,12 @@ export function nextNode(nodes: readonly NodeReport[], tasks: readonly Task[]): 
   if (objection !== undefined) return { ok: false, detail: objection };
   const [only] = here;
   if (here.length === 1 && only !== undefined) {
-    return { ok: false, detail: `${only.id} is the only node: its values end with it` };
+    return { ok: false, detail: `${only.id} is the only node; stopping it would lose all values` };
   }
   const enclaves = here.map(({ enclave }) => enclave);
   const single = here.find(({ enclave }) => enclaves.indexOf(enclave) === enclaves.lastIndexOf(enclave));
-  const but = single === undefined ? '' : `, but not ${single.id}: it is the only one of enclave ${single.enclave}`;
+  const but =
+    single === undefined ? '' : `, but do not stop ${single.id}: it is the only node in enclave ${single.enclave}`;
   return { ok: true, detail: `all ${here.length} nodes are ready${but}` };
 }
 
@@ -50,30 +51,35 @@ function firstOf(
   return undefined;
 }
 
-/** Dead nodes count for the quorum. One that stopped in order is on its way back, unless another has its address. */
+/**
+ * A dead node blocks the update, because it counts towards the quorum. So does a node that just stopped gracefully and
+ * is expected back, unless another node has taken its address.
+ */
 function absence({ id, state, address, silentMs }: NodeReport, nodes: readonly NodeReport[]): string | undefined {
-  if (state === 'dead') return `${id} is dead: start it again, or remove it with "repram-node nodes rm"`;
+  if (state === 'dead') return `${id} is dead; restart it or remove it with "repram-node nodes rm"`;
   if (state !== 'left' || silentMs === undefined || silentMs > RETURN_MS) return undefined;
   const isBack = nodes.some((node) => node.id !== id && node.state === 'alive' && sameHostPort(node.address, address));
-  return isBack ? undefined : `${id} at ${formatHostPort(address)} has just stopped, and is not back yet`;
+  return isBack ? undefined : `${id} at ${formatHostPort(address)} has just stopped and is not back yet`;
 }
 
 function fault(node: NodeReport, here: readonly NodeReport[]): string | undefined {
   const { id, state, answer, isSelf } = node;
-  // A removed node says of itself when it is to be restarted.
+  // This node is checked even if it was removed, because its own status then says when to restart it.
   if (state !== 'alive' && state !== 'suspect' && !isSelf) return undefined;
-  if (answer === undefined || state === 'suspect') return `${id} does not answer`;
+  if (answer === undefined || state === 'suspect') return `${id} is not answering`;
   if (answer.waiting !== undefined) return `${id} is not ready: ${answer.waiting}`;
   const unknown = here.find((other) => other.id !== id && !answer.peers.includes(other.id));
   return unknown ? `${id} does not know ${unknown.id} yet` : shortage(node, here);
 }
 
-/** A node that may hold less than another one does has not taken all of it, however ready it is. */
+/** A node whose storage limit is below another replica's usage can't have all the data, even if it reports ready. */
 function shortage({ id, enclave, answer }: NodeReport, here: readonly NodeReport[]): string | undefined {
   const most = answer?.storage?.maxBytes ?? Number.POSITIVE_INFINITY;
   const fuller = here.find((other) => other.enclave === enclave && (other.answer?.storage?.bytes ?? 0) > most);
   const held = fuller?.answer?.storage?.bytes ?? 0;
-  return fuller && `${id} may hold ${sizeText(most)}, and ${fuller.id} holds ${sizeText(held)}: see --max-storage-mb`;
+  return (
+    fuller && `${id} is limited to ${sizeText(most)}, but ${fuller.id} stores ${sizeText(held)}; raise --max-storage-mb`
+  );
 }
 
 /**
@@ -87,13 +93,13 @@ function votersObjection({ id, enclave, answer }: NodeReport, here: readonly Nod
   const votes = ({ answer: other }: NodeReport): boolean => other?.voters?.list === list && other.voters.canVote;
   const learning = reporting.find((node) => running.includes(node.id) && !votes(node));
   const spares = reporting.filter((node) => !running.includes(node.id));
-  // A seat is free if its process has ended, or if the list has yet to grow.
+  // A seat is free if its process has exited, or if the voter list still has to grow.
   const hasFreeSeat = running.length < Math.max(seats, votersFor(running.length + spares.length));
   const awaited = learning ?? (hasFreeSeat ? spares[0] : undefined);
-  return awaited && `${awaited.id} does not vote on conditional writes yet`;
+  return awaited && `${awaited.id} cannot vote on conditional writes yet`;
 }
 
 function taskObjection(tasks: readonly Task[]): string | undefined {
   const running = tasks.find(({ state, kind }) => state === 'running' && kind !== PAUSE);
-  return running && `a task is under way: ${running.id}`;
+  return running && `task ${running.id} is still running`;
 }

@@ -8,34 +8,36 @@ import type { Task, TaskState, TaskStep } from '../gossip/wire/message.js';
 import { updateBytes } from '../gossip/wire/update-codec.js';
 import { MOVE } from './migration/record.js';
 
-/** What a step came to. */
 export type StepResult = Pick<TaskStep, 'state' | 'detail'>;
 
-/** One step of a task. It can be repeated: another node may finish what this one began. */
+/** One step of a task. It must be idempotent, because another node may take over the task and repeat it. */
 export interface Step {
   readonly name: string;
-  /** The steps after it make no sense where it fails. */
+  /** If this step fails, the remaining steps don't run. */
   readonly isVital?: true;
-  /** @param tell tells all members how far it has come, in words: once a second at most */
+  /** @param tell reports progress to all members. Call it at most once per second */
   run(tell: (detail: string) => void): Promise<StepResult>;
 }
 
-/** Most ends of tasks that are remembered. */
+/** Maximum number of task outcomes to remember. */
 const MAX_ENDED = 64;
 
 const ELLIPSIS = '…';
 
-/** Room that an update needs besides the task. */
+/** Space that an update needs in addition to the task. */
 const SLACK_BYTES = 16;
 
-/** Carries out tasks step by step, and tells all members how they stand. */
+/**
+ * Runs tasks step by step and gossips every change, so that any member can report on a task or take it over. If two
+ * nodes run the same task, the node with the lower id continues.
+ */
 export class TaskRunner {
   readonly #clock: ClusterClock;
   readonly #selfId: string;
   readonly #gossip: Pick<Gossip, 'members' | 'tasks' | 'notices'>;
-  /** Ids of the tasks that this node carries out now. Bounded by what operators ask for, a task at a time each. */
+  /** Ids of the tasks that this node is running. Bounded by operator requests, each of which starts one task. */
   readonly #underWay = new Set<string>();
-  /** How the last tasks ended that this node has carried out. Bounded by `MAX_ENDED`. */
+  /** Outcomes of the most recent tasks that this node ran. Bounded by `MAX_ENDED`. */
   readonly #ended = new Map<string, Pick<Task, 'steps' | 'state'>>();
 
   constructor(clock: ClusterClock, selfId: string, gossip: Pick<Gossip, 'members' | 'tasks' | 'notices'>) {
@@ -48,7 +50,7 @@ export class TaskRunner {
     return this.#underWay.has(id);
   }
 
-  /** Begins a task, or takes over one that another node began. Returns it as it stands now. */
+  /** Starts a task, or takes it over from another node. Returns its initial state. */
   begin({ id, kind, target }: Pick<Task, 'id' | 'kind' | 'target'>, steps: readonly Step[]): Task {
     const nowMs = this.#clock.clusterMs();
     const known = this.#gossip.tasks.get(id);
@@ -62,13 +64,13 @@ export class TaskRunner {
   }
 
   /**
-   * Notes a step of a task that something else carries out, or the end of the task, in which no step goes on: how far it had
-   * come says nothing then.
+   * Publishes a task's steps and state, including for tasks that this runner doesn't drive. If the task has ended, a
+   * step that is still running is marked as failed and its progress text is cleared.
    */
   note(task: Task, steps: readonly TaskStep[], state: Task['state'] = 'running'): Task {
     const revision = Math.max(task.revision, this.#gossip.tasks.get(task.id)?.revision ?? 0) + 1;
     const ended = state === 'running' ? steps : steps.map(closed);
-    // That of a move is the node that takes the place, whoever ends it.
+    // A migration's `by` always identifies the target, no matter which node updates the task.
     const by = task.kind === MOVE ? task.by : this.#selfId;
     const noted = { ...task, by, steps: ended, state, revision, changedMs: this.#clock.clusterMs() };
     const told = fitting(noted);
@@ -101,7 +103,7 @@ export class TaskRunner {
     this.note(task, ended, state);
   }
 
-  /** This node has ended a task, be it before its restart. */
+  /** Records the outcome of a task that this node finished, possibly before a restart. */
   hasEnded(id: string, end: Pick<Task, 'steps' | 'state'>): void {
     this.#ended.set(id, end);
     const [first] = this.#ended.keys();
@@ -109,8 +111,8 @@ export class TaskRunner {
   }
 
   /**
-   * Says again how a task has ended that others take to be under way: they have news of it from before this node's restart.
-   * Whether this node has ended it.
+   * Republishes the outcome of a task that other nodes still list as running, based on updates from before this node's
+   * restart. Returns false if this node has no outcome for the task.
    */
   repeatEnd(task: Task): boolean {
     const end = this.#ended.get(task.id);
@@ -118,7 +120,7 @@ export class TaskRunner {
     return end !== undefined;
   }
 
-  /** Where two nodes were asked at the same time, the one with the lower id goes on. */
+  /** If two nodes started the same task concurrently, the node with the lower id continues. */
   #isTakenOver(id: string): boolean {
     const by = this.#gossip.tasks.get(id)?.by ?? this.#selfId;
     const other = this.#gossip.members.get(by);
@@ -130,12 +132,11 @@ function closed(step: TaskStep): TaskStep {
   return step.state === 'running' ? { ...step, state: 'failed', detail: '' } : step;
 }
 
-/** What a task has come to whose steps are over. */
 export function outcomeOf(steps: readonly TaskStep[]): Exclude<TaskState, 'running'> {
   return steps.some(({ state }) => state === 'failed') ? 'failed' : 'done';
 }
 
-/** The task with details short enough for one update. */
+/** Truncates the step details until the task fits in one update. */
 function fitting(task: Task): Task {
   let maxBytes = MAX_TASK_DETAIL_BYTES;
   let fitted = cut(task, maxBytes);
@@ -150,7 +151,7 @@ function cut(task: Task, maxBytes: number): Task {
   return { ...task, steps: task.steps.map((step) => ({ ...step, detail: shortened(step.detail, maxBytes) })) };
 }
 
-/** On one line, and cut between two characters. */
+/** Joins the text into one line and truncates it at a character boundary. */
 function shortened(text: string, maxBytes: number): string {
   const line = text.replace(/\p{Cc}+/gu, ' ');
   const bytes = Buffer.from(line);
@@ -164,7 +165,7 @@ function shortened(text: string, maxBytes: number): string {
         .replace(/\ufffd$/, '') + ELLIPSIS;
 }
 
-/** The same wherever it is asked for, so that two nodes that are asked the same at once carry out one task. */
+/** Task ids are deterministic, so the same request sent to two nodes at once results in one task. */
 export function taskIdOf(kind: string, subject: string): string {
   return `${kind}-${hashOfText(subject).toString(16).padStart(8, '0')}`;
 }

@@ -15,7 +15,7 @@ import {
 } from './managers.js';
 import { type Act, HOUR_MS, mostStartsAnHour, plan, quorumOf, type Start } from './plan.js';
 
-/** The kinds of task that healing knows. */
+/** The task kinds used by healing. */
 export const START = 'start';
 export const PAUSE = 'pause-healing';
 const RESUME = 'resume-healing';
@@ -28,27 +28,30 @@ export interface GroupsParts {
   readonly healAfterMs: number;
 }
 
-/** A group as this node sees it now. */
+/** This node's current view of a group. */
 export interface GroupNow {
   readonly name: string;
-  /** `undefined` where its managers name different sizes. */
+  /** `undefined` if the managers disagree about the size. */
   readonly size: number | undefined;
   readonly managers: readonly Manager[];
-  /** By place: live ones only. */
+  /** The live managers, by slot. */
   readonly holders: ReadonlyMap<number, Manager>;
 }
 
-/** What all nodes know of the groups of managers, from the members and the tasks. */
+/**
+ * Derives the state of the manager groups from the member table and the task book, so any node can report on them.
+ * `Healer` uses it to find out which managers to start.
+ */
 export class ClusterGroups implements Groups {
   readonly #parts: GroupsParts;
-  /** Since when the live places of a group are the same. Bounded by the groups of the cluster. */
+  /** Each group's set of live slots, and when it last changed. Bounded by the number of groups. */
   readonly #standing = new Map<string, { readonly live: string; readonly sinceMs: number }>();
 
   #hasMetOthers = false;
 
   constructor(parts: GroupsParts) {
     this.#parts = parts;
-    // Also a node that is asked for a plan only later knows how long the group has been as it is.
+    // Track changes from the start, so that a later plan knows how long the group has been stable.
     parts.gossip.members.subscribe(({ member }) => {
       this.#hasMetOthers ||= member.verified;
       const name = member.extension?.seat?.group;
@@ -80,14 +83,14 @@ export class ClusterGroups implements Groups {
   }
 
   pause(name: string): Promise<boolean> {
-    return this.#order(name, PAUSE, 'nobody starts managers of the group until it is resumed, or for a day');
+    return this.#order(name, PAUSE, 'no managers will be started until healing is resumed, or for one day');
   }
 
   resume(name: string): Promise<boolean> {
-    return this.#order(name, RESUME, 'missing managers are started again');
+    return this.#order(name, RESUME, 'missing managers will be started again');
   }
 
-  /** `undefined` where no live manager of the group is known. */
+  /** Returns `undefined` if the group has no known live manager. */
   now(name: string): GroupNow | undefined {
     const { self, gossip } = this.#parts;
     const managers = managersOf(self, gossip.members.all()).filter(({ seat }) => seat.group === name);
@@ -101,7 +104,7 @@ export class ClusterGroups implements Groups {
     return { name, size: sizes.size === 1 ? size : undefined, managers, holders: holdersOf(managers) };
   }
 
-  /** Who starts whom next. */
+  /** Returns the next starts, and which manager performs each. */
   acts(group: GroupNow): readonly Act[] {
     const { clock, healAfterMs } = this.#parts;
     if (group.size === undefined || this.isPaused(group.name) || this.#mayBeLost(group.name)) return [];
@@ -111,8 +114,8 @@ export class ClusterGroups implements Groups {
   }
 
   /**
-   * Whether this node has met no other since it started. Those that it would start might meet nobody either, and start
-   * others in turn, without end.
+   * Whether this node has met no other node since it started, and no operator has resumed healing. Managers that it
+   * started might be isolated too, and start more managers in an endless chain.
    */
   #mayBeLost(name: string): boolean {
     return !this.#hasMetOthers && this.#orderOf(name)?.kind !== RESUME;
@@ -122,7 +125,7 @@ export class ClusterGroups implements Groups {
     return this.#orderOf(name)?.kind === PAUSE;
   }
 
-  /** The tasks that start managers of the group: those under way, and those since it was last resumed. */
+  /** Returns the group's start tasks that are running, or that started since healing was last resumed. */
   #startTasks(name: string): readonly Task[] {
     const order = this.#orderOf(name);
     const sinceMs = order?.kind === RESUME ? order.changedMs : 0;
@@ -130,7 +133,7 @@ export class ClusterGroups implements Groups {
     return this.#parts.gossip.tasks.all().filter((task) => startedPlace(task)?.group === name && isCounted(task));
   }
 
-  /** Since when the live places are what they are, as far as this node has looked. */
+  /** Returns when this node last saw the set of live slots change. */
   #sinceMs(name: string, places: readonly number[]): number {
     const live = places.join();
     const known = this.#standing.get(name);
@@ -142,7 +145,7 @@ export class ClusterGroups implements Groups {
     return sinceMs;
   }
 
-  /** A start ends with the node that carries it out, even before everybody knows. */
+  /** A running start counts as failed once the node performing it is dead or gone, even before the task is updated. */
   #starts(name: string): readonly Start[] {
     const { clock, self, gossip } = this.#parts;
     const nowMs = clock.monotonicMs();
@@ -188,20 +191,20 @@ export class ClusterGroups implements Groups {
   #detailOf(group: GroupNow, acts: readonly Act[]): string {
     const { name, size, holders } = group;
     const former = replacedIn(group, this.#parts.self.enclave).map(({ former }) => former.id);
-    if (size === undefined) return 'nothing is started: its managers name different sizes';
+    if (size === undefined) return 'healing is suspended because the managers disagree about the group size';
     if (holders.size === size) {
       if (former.length === 0) return 'the group is complete';
-      return `the group is complete; who was replaced counts for quorums until it is removed: ${former.join(', ')}`;
+      return `the group is complete; these replaced managers count towards quorums until they are removed: ${former.join(', ')}`;
     }
-    const live = `${holders.size} of ${size} managers live`;
+    const live = `${holders.size} of ${size} managers are alive`;
     if (this.isPaused(name)) return `${live}; healing is paused`;
     if (this.#mayBeLost(name))
-      return `${live}; this one has met no other node, and starts none until healing is resumed`;
+      return `${live}; this node has not met any other node, so it starts no managers until healing is resumed`;
     if (acts.length === 0) return `${live}; a manager is being started`;
     const hourAgoMs = this.#parts.clock.monotonicMs() - HOUR_MS;
     const hourly = this.#starts(name).filter(({ beganMs }) => beganMs > hourAgoMs);
     const isCapped = hourly.length >= mostStartsAnHour(size);
-    const cap = isCapped ? `; ${hourly.length} were started within an hour, which is the most there may be` : '';
+    const cap = isCapped ? `; hourly limit reached with ${hourly.length} starts` : '';
     return live + cap + this.#lastFailureOf(name);
   }
 
@@ -209,10 +212,10 @@ export class ClusterGroups implements Groups {
     const [last] = this.#startTasks(name);
     if (last?.state !== 'failed') return '';
     const reason = last.steps.find(({ state }) => state === 'failed')?.detail;
-    return `; the last start, of ${logicalIdOf(placeIn(last.target))}, failed${reason ? `: ${reason}` : ''}`;
+    return `; the last attempt to start ${logicalIdOf(placeIn(last.target))} failed${reason ? `: ${reason}` : ''}`;
   }
 
-  /** A pause is a task that runs: those are the last to be forgotten. */
+  /** A pause is stored as a running task, because a full task book drops running tasks last. */
   async #order(name: string, kind: typeof PAUSE | typeof RESUME, detail: string): Promise<boolean> {
     const { clock, self, gossip, runner } = this.#parts;
     if (this.now(name) === undefined) return false;
@@ -237,12 +240,12 @@ function orderIdOf(group: string): string {
   return taskIdOf('healing', group);
 }
 
-/** What a start names as its target. */
+/** Returns the `target` of a start task. */
 export function targetOf(group: string, logicalId: string): string {
   return `${group}/${logicalId}`;
 }
 
-/** The place that a task starts a manager for; `undefined` for all other tasks. */
+/** Returns the slot that a start task fills, or `undefined` for other tasks. */
 export function startedPlace({
   kind,
   target,
@@ -256,16 +259,16 @@ function placeIn(target: string): number {
 }
 
 /**
- * How a place of a group stands: the state of the member that holds it, or of the last one that is known to have held
- * it; `starting` while a new one is on its way, and `missing` where nobody is known.
+ * The state of a slot: that of its current or last known holder, `starting` while a new manager is being started, or
+ * `missing` if no holder is known.
  */
 export type PlaceState = MemberState | 'starting' | 'missing';
 
-/** A place of a group. */
+/** One slot of a group. */
 export interface PlaceReport {
   /** `L1` to `L15`. */
   readonly logicalId: string;
-  /** Who holds it, or held it last. */
+  /** The current or last holder. */
   readonly nodeId: string | undefined;
   readonly state: PlaceState;
 }
@@ -273,42 +276,44 @@ export interface PlaceReport {
 export interface GroupReport {
   readonly name: string;
   readonly size: number;
-  /** How many live managers are a majority. */
+  /** Number of live managers needed for a majority. */
   readonly quorum: number;
-  /** Logical id of the leader; `undefined` where there is no majority. */
+  /** Logical id of the leader, or `undefined` if there is no majority. */
   readonly leader: string | undefined;
   readonly isPaused: boolean;
-  /** By logical id, `L1` first. */
+  /** Sorted by logical id. */
   readonly members: readonly PlaceReport[];
 }
 
-/** A manager that would be started, if nothing changes. */
+/** A manager that will be started unless something changes. */
 export interface PlannedStart {
   readonly logicalId: string;
-  /** Logical id and node id of the manager that would start it. */
+  /** Logical id of the manager that will start it. `nodeId` is that manager's node id. */
   readonly by: string;
   readonly nodeId: string;
-  /** It takes the word of a majority. */
+  /** Whether a majority must consent first. */
   readonly needsConsent: boolean;
-  /** How long from now, in milliseconds: 0 = at once. */
+  /** Delay until the start. 0 means immediately. */
   readonly inMs: number;
 }
 
 export interface GroupPlan {
   readonly name: string;
-  /** What holds, in words: that the group is complete, or paused, or what is waited for. */
+  /** Human-readable status: whether the group is complete or paused, or what it is waiting for. */
   readonly detail: string;
   readonly starts: readonly PlannedStart[];
 }
 
-/** The groups of managers of the cluster, as any of its nodes sees them. Nothing here throws or rejects. */
+/** The cluster's manager groups, available on any node. The methods never throw or reject. */
 export interface Groups {
-  /** By name. */
+  /** Returns all groups, sorted by name. */
   all(): readonly GroupReport[];
-  /** What would happen next. `undefined` where no group of that name is known. */
+  /** Returns the next healing steps, or `undefined` if the group is unknown. */
   plan(name: string): GroupPlan | undefined;
-  /** Nobody starts managers of the group until it is resumed, or for a day. `false` where it is not known. */
+  /**
+   * Stops starting managers for the group until it is resumed, or for one day. Returns false if the group is unknown.
+   */
   pause(name: string): Promise<boolean>;
-  /** Also forgets failures: what is missing is started as if for the first time. */
+  /** Resumes healing and resets the backoff from earlier failures. */
   resume(name: string): Promise<boolean>;
 }

@@ -14,21 +14,23 @@ import { type Act, quorumOf } from './plan.js';
 import { type Place, Provisioning, type ProvisioningParts, SPARE } from './provisioning.js';
 
 const TICK_MS = 500;
-/** How long it may take to find out whether a manager is there, in milliseconds. */
+/** Timeout for checking whether a manager is up. */
 const CONFIRM_MS = 1000;
-/** How long the consent of others may be used, in milliseconds: this process may have stood still meanwhile. */
+/** How long consent stays valid. It expires because this process may have been paused after asking. */
 const CONSENT_MS = 2000;
 
 export interface HealerParts extends ProvisioningParts, FormerManagersParts {
   readonly rng: Rng;
   readonly tree: Pick<TreeManager, 'role'>;
-  /** Ends this node in order. */
+  /** Stops this node gracefully. */
   readonly stepDown: (why: string) => void;
 }
 
 /**
- * A manager: it holds a place of its group, starts other managers as planned, and steps down where another node has held
- * its place for longer.
+ * Makes this node a manager. It takes a slot in its group, and steps down if another node took that slot first.
+ *
+ * On every tick it checks the plan from `ClusterGroups`. If it is this manager's turn to start a missing one, it gets a
+ * majority's consent if required, and then calls `Provisioning`.
  */
 export class Healer {
   readonly #parts: HealerParts;
@@ -40,7 +42,7 @@ export class Healer {
   #isLooking = false;
   #isLeaving = false;
   #sizesAgree = true;
-  /** Nothing is started before: others did not consent, or one answered that was thought to be dead. */
+  /** Backoff for starts, set if other managers didn't consent or a supposedly dead manager answered. */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: HealerParts, own: Place) {
@@ -52,11 +54,11 @@ export class Healer {
     this.#ticker = new Ticker(parts.clock, TICK_MS, () => this.#tick());
     parts.gossip.onConsent = (message) => this.#consentsTo(message);
     const { metrics } = parts;
-    metrics.gauge('repram_group_size', 'Managers that the group of this node is to have.', () => own.size);
-    metrics.gauge('repram_group_managers', 'Live managers of the group.', () => this.#group?.holders.size ?? 0);
+    metrics.gauge('repram_group_size', "Target number of managers in this node's group.", () => own.size);
+    metrics.gauge('repram_group_managers', "Live managers in this node's group.", () => this.#group?.holders.size ?? 0);
   }
 
-  /** Takes its place once this node is in its cluster, and the place is free. */
+  /** Starts the loop that takes this node's slot once the node has joined its cluster. */
   start(): void {
     const { clock, gossip } = this.#parts;
     const { group, size, place } = this.#own;
@@ -64,7 +66,9 @@ export class Healer {
     this.#ticker.start();
   }
 
-  /** This node is stopped. It says at once that its place is free, or a later holder might still step down for it. */
+  /**
+   * Releases the slot immediately on shutdown. Otherwise a later holder might still step down in favour of this node.
+   */
   stop(): void {
     if (!this.#isLeaving) this.giveUp();
     this.#end();
@@ -76,18 +80,18 @@ export class Healer {
     this.#provisioning.stop();
   }
 
-  /** Takes the place that another node has given up. `seat` is as that one had it. */
+  /** Takes a slot that another node has released. `seat` is that node's seat. */
   takeOver(seat: Seat): void {
     this.#own = { ...this.#own, place: seat.place };
     this.#parts.gossip.become({ seat: handedOver(seat) });
   }
 
-  /** Goes for a place that it held before a restart. */
+  /** Reclaims the slot that this node held before a restart. */
   hold(place: number): void {
     this.#own = { ...this.#own, place };
   }
 
-  /** Holds no place any more, and takes none. */
+  /** Releases the slot and becomes a spare. */
   giveUp(): void {
     this.#own = { ...this.#own, place: SPARE };
     const { gossip, self } = this.#parts;
@@ -111,9 +115,9 @@ export class Healer {
   async #look(): Promise<void> {
     const { clock, self } = this.#parts;
     const group = this.#group;
-    // So a node that is started later takes its place later, whatever its wall clock shows.
+    // Advance the clock, so that a node that starts later is always junior, regardless of its wall clock.
     for (const { seat } of group?.managers ?? []) clock.follow({ ms: seat.since, logical: 0 });
-    // It says that it is there before it yields: then others know what had it started.
+    // Announce the seat even if this node will have to yield, so that other managers learn which task started it.
     if (self.seat === undefined) return this.#isLetIn ? this.#takePlace() : undefined;
     const elder = group && this.#elderIn(group);
     const isHeld = elder?.member !== undefined && (await this.#isThere(elder.member));
@@ -127,15 +131,15 @@ export class Healer {
   }
 
   /**
-   * Whether this node is in the cluster that it is meant for. One that was started, and finds nobody, would take all others
-   * for dead, and have them started, who find nobody either.
+   * Whether this node has joined its cluster. An isolated new manager would assume that all others are dead and start
+   * replacements, which would be isolated too.
    */
   get #isLetIn(): boolean {
     const { gossip, seeds } = this.#parts;
     return !seeds.areConfigured || gossip.members.live().some(({ verified }) => verified);
   }
 
-  /** Another node that has held the place of this one for longer. */
+  /** Returns the other node that took this node's slot first, if any. */
   #elderIn({ holders }: GroupNow): Manager | undefined {
     const holder = holders.get(this.#own.place);
     return holder?.member === undefined ? undefined : holder;
@@ -146,23 +150,26 @@ export class Healer {
     const { group, size, place, start } = this.#own;
     const since = clock.clusterMs();
     gossip.become({ seat: { group, size, place, since, ...(start !== undefined && { start }) } });
-    log.info('this node is a manager', { group, size, logicalId: logicalIdOf(place) });
+    log.info('this node became a manager', { group, size, logicalId: logicalIdOf(place) });
   }
 
   #yieldTo({ nodeId }: Manager): void {
-    this.#stepDown(`${this.#title} is held by ${nodeId}, which took it first`);
+    this.#stepDown(`${nodeId} already holds slot ${this.#title}`);
   }
 
-  /** Others have replaced it while it was cut off, or will. It leaves once they hold what only it held. */
+  /**
+   * This manager was removed while it was cut off, so it has been or will be replaced. It stops after handing off its
+   * data.
+   */
   #wasRemoved(by: string): void {
     if (!this.#parts.gossip.repair.lastDuty?.isDone) return;
-    this.#stepDown(`${by} has removed it, so that another one is ${this.#title}`);
+    this.#stepDown(`${by} removed this node so that another can take slot ${this.#title}`);
   }
 
   #stepDown(why: string): void {
     if (this.#isLeaving) return;
     this.#end();
-    this.#parts.log.warn('this manager steps down', { why });
+    this.#parts.log.warn('stepping down as manager', { why });
     this.#parts.stepDown(why);
   }
 
@@ -174,9 +181,9 @@ export class Healer {
     const agree = size !== undefined;
     if (agree === this.#sizesAgree) return;
     this.#sizesAgree = agree;
-    if (agree) return this.#parts.log.info('the managers of the group name one size again', { size });
+    if (agree) return this.#parts.log.info('the managers agree on the group size again', { size });
     const sizes = managers.filter(isLiveManager).map(({ nodeId, seat }) => `${nodeId}: ${seat.size}`);
-    const text = 'the managers of the group name different sizes: none is started until they agree';
+    const text = 'the managers disagree about the group size; healing is suspended until they agree';
     this.#parts.log.error(text, { group: this.#own.group, sizes: sizes.join(', ') });
   }
 
@@ -191,17 +198,17 @@ export class Healer {
     if (this.#isLeaving) return;
     if (isAgreed) return this.#isPlanned(act) ? this.#provisioning.start(act.place) : undefined;
     const { healAfterMs, log, rng } = this.#parts;
-    log.info('a manager is not started: others do not agree that it is missing', { logicalId: logicalIdOf(act.place) });
+    log.info('not starting a manager: could not confirm that it is missing', { logicalId: logicalIdOf(act.place) });
     this.#notBeforeMs = clock.monotonicMs() + healAfterMs + randomInt(rng, Math.ceil(healAfterMs / 4));
   }
 
-  /** It took a while to ask the others: healing may have been paused, or the place taken. */
+  /** Checks the plan again after asking for consent. Meanwhile, healing may have been paused or the slot filled. */
   #isPlanned({ by, place }: Act): boolean {
     const group = this.#group;
     return group !== undefined && this.#parts.groups.acts(group).some((act) => act.by === by && act.place === place);
   }
 
-  /** Whether none of those answers that held the missing places. */
+  /** Whether none of the dead holders of the empty slots answers. */
   async #areGone({ managers, holders }: GroupNow): Promise<boolean> {
     const dead = managers.flatMap(({ member, seat }) =>
       member?.state === 'dead' && !holders.has(seat.place) ? [member] : [],
@@ -210,7 +217,9 @@ export class Healer {
     return !found.includes(true);
   }
 
-  /** Whether a manager is there; `undefined` where nobody can tell, or what answers at its address may be no node. */
+  /**
+   * Whether a manager is up. Returns `undefined` if that is unclear, or if the server at its address may not be a node.
+   */
   async #isThere(member: Member): Promise<boolean | undefined> {
     const { presence, isRejected } = await this.#parts.gossip.presence.find(member, CONFIRM_MS);
     return presence === 'unknown' || isRejected ? undefined : presence !== 'unavailable';
@@ -239,15 +248,15 @@ export class Healer {
 }
 
 /**
- * When this manager has consented to a start: for each place once in a cool-down. Any two majorities have a manager in
- * common, so a place has a majority's consent at most once in that time. A manager that has just started does not know
- * what it consented to before, and consents to nothing for as long.
+ * Limits this manager's consent to one start per slot per cool-down. Any two majorities overlap, so a slot gets a
+ * majority's consent at most once per cool-down. A restarted manager has lost its record of earlier consent, so it
+ * refuses all requests during its first cool-down.
  */
 export class Consents {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #coolDownMs: number;
   readonly #startedMs: number;
-  /** By place. Bounded by the size of the group. */
+  /** By slot. Bounded by the group size. */
   readonly #givenMs = new Map<number, number>();
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, coolDownMs: number) {
@@ -264,7 +273,7 @@ export class Consents {
   }
 }
 
-/** How often it is looked whether a new manager holds the data, in milliseconds. */
+/** Polling interval while waiting for a new manager to receive the data. */
 const LOOK_MS = 2000;
 
 export interface FormerManagersParts {
@@ -274,14 +283,16 @@ export interface FormerManagersParts {
   readonly gossip: Gossip;
   readonly askNode: AskNode;
   readonly healAfterMs: number;
-  /** Removes a node as operators do, without force. */
+  /** Removes a node like an operator would, without force. */
   readonly remove: (id: string) => Promise<RemovalAnswer>;
 }
 
 /**
- * Has managers removed that have died and were replaced: until then their copies count for quorums. It takes that the new
- * one is ready, and so holds the data; and that the former one has ended for certain, or that most nodes have outlived it.
- * Managers that are cut off replace the others, too, and must not remove the rest of the cluster.
+ * Removes dead managers that have been replaced, since they count towards quorums until then.
+ *
+ * The replacement must be ready, which means it has the data. In addition, the old process must have provably exited,
+ * or a majority of nodes must have outlived it. A cut-off minority also replaces the other managers, and must not
+ * remove the rest of the cluster.
  */
 class FormerManagers {
   readonly #parts: FormerManagersParts;
@@ -303,7 +314,7 @@ class FormerManagers {
     });
   }
 
-  /** Returns how long to wait before the next look, in milliseconds. */
+  /** Returns the delay until the next check, in milliseconds. */
   async #removeAll(replaced: readonly Replaced[]): Promise<number> {
     const { healAfterMs, log, remove } = this.#parts;
     const areReady = await Promise.all(replaced.map(({ by }) => this.#isReady(by)));
@@ -315,7 +326,7 @@ class FormerManagers {
       const { kind } = await remove(former.id);
       if (kind !== 'accepted') continue;
       const facts = { logicalId: logicalIdOf(by.seat.place), peer: former.id, replacedBy: by.nodeId };
-      log.info('a manager that was replaced is removed', facts);
+      log.info('removing a manager that was replaced', facts);
     }
     return healAfterMs;
   }
@@ -327,8 +338,8 @@ class FormerManagers {
   }
 
   /**
-   * Whether most nodes of the enclave have outlived those that were replaced. Who has come since the first of them died says
-   * nothing about that: the other half of a split cluster gets new nodes as well.
+   * Whether a majority of the enclave has outlived the replaced managers. Nodes that joined after the first death don't
+   * count, because both halves of a split cluster get new nodes.
    */
   #hasMajority(replaced: readonly Replaced[]): boolean {
     const { members } = this.#parts.gossip;

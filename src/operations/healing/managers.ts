@@ -3,27 +3,27 @@ import { isLive, type Member } from '../../gossip/membership/member.js';
 import type { Self } from '../../gossip/self.js';
 import type { Seat } from '../../gossip/wire/message.js';
 
-/** A node that holds a place in a group of managers, or held it. */
+/** A node that holds or held a slot in a manager group. */
 export interface Manager {
   readonly nodeId: string;
   readonly address: HostPort;
   readonly seat: Seat;
-  /** Absent for this node itself. */
+  /** Absent for this node. */
   readonly member?: Member;
 }
 
-/** A manager that has died, and the one that holds its place now. */
+/** A dead manager and the manager that took over its slot. */
 export interface Replaced {
   readonly former: Member;
   readonly by: Manager;
 }
 
-/** What people call a place. */
+/** Returns a slot's display name. */
 export function logicalIdOf(place: number): string {
   return `L${place}`;
 }
 
-/** All that hold a place, or held one, this node first. */
+/** Returns all current and former slot holders, this node first. */
 export function managersOf(self: Self, members: Iterable<Member>): readonly Manager[] {
   const managers: Manager[] = self.seat?.place ? [{ nodeId: self.id, address: self.address, seat: self.seat }] : [];
   for (const member of members) {
@@ -37,26 +37,29 @@ export function isLiveManager({ member }: Manager): boolean {
   return member === undefined || isLive(member);
 }
 
-/** Negative where `a` took its place before `b`. All nodes agree on that order. */
+/** Negative if `a` took its slot before `b`. All nodes agree on this order. */
 export function bySeniority(a: Manager, b: Manager): number {
   return a.seat.since - b.seat.since || (a.nodeId < b.nodeId ? -1 : 1);
 }
 
 /**
- * A place as the next holder has it: a moment more senior. So all take the new holder for it, also who has not heard yet that the
- * former one gave it up.
+ * Returns the seat for the next holder, backdated by 1 ms. That makes the new holder win even on nodes that don't know
+ * yet that the previous holder released the slot.
  */
 export function handedOver(seat: Seat): Seat {
   return { ...seat, since: seat.since - 1 };
 }
 
-/** Who holds each place: where two do, the one that took it first. */
+/** Returns the live holder of each slot. If two nodes claim a slot, the first to take it wins. */
 export function holdersOf(managers: readonly Manager[]): ReadonlyMap<number, Manager> {
   const sorted = managers.filter(isLiveManager).sort(bySeniority).reverse();
   return new Map(sorted.map((manager) => [manager.seat.place, manager]));
 }
 
-/** Those that count for the quorums of an enclave although others of it hold their places. */
+/**
+ * Returns the dead managers that still count towards the enclave's quorums, although other nodes in the enclave have
+ * taken their slots.
+ */
 export function replacedIn(
   { managers, holders }: { readonly managers: readonly Manager[]; readonly holders: ReadonlyMap<number, Manager> },
   enclave: string,

@@ -2,33 +2,33 @@ import type { TaskState } from '../../gossip/wire/message.js';
 
 export const HOUR_MS: number = 60 * 60 * 1000;
 
-/** What all managers of a group go by. */
+/** Settings shared by all managers of a group. */
 export interface GroupRules {
-  /** How many managers the group is to have. */
+  /** Target number of managers. */
   readonly size: number;
-  /** How long a view has to stand before anybody acts on it, in milliseconds. */
+  /** How long a view must be stable before any manager acts on it. */
   readonly healAfterMs: number;
 }
 
-/** Which places of a group are held by live managers. */
+/** The slots of a group that are held by live managers. */
 export interface GroupView {
-  /** Ascending, each once. */
+  /** Sorted ascending, without duplicates. */
   readonly live: readonly number[];
-  /** Since when. This and all other moments are of one clock, in milliseconds. */
+  /** When `live` last changed. All timestamps in this file come from the same clock. */
   readonly sinceMs: number;
 }
 
-/** That a manager was started, or is being. */
+/** A past or running attempt to start a manager. */
 export interface Start {
   readonly place: number;
-  /** The place of the manager that starts it, where it is known. */
+  /** Slot of the manager that performs the start, if known. */
   readonly by?: number | undefined;
   readonly state: TaskState;
   readonly beganMs: number;
   readonly changedMs: number;
 }
 
-/** That the manager at `by` starts one for `place`, once it is `atMs`. */
+/** A planned start: at `atMs`, the manager in slot `by` starts a manager for slot `place`. */
 export interface Act {
   readonly by: number;
   readonly place: number;
@@ -37,7 +37,7 @@ export interface Act {
   readonly atMs: number;
 }
 
-/** Most managers of a group that are started within an hour: it bounds what a wrong configuration can cost. */
+/** Limits a group's starts per hour, which caps the cost of a misconfiguration. */
 export function mostStartsAnHour(size: number): number {
   return 4 * size;
 }
@@ -47,14 +47,14 @@ export function quorumOf(size: number): number {
 }
 
 /**
- * Who starts a manager next, and for which place:
+ * Decides which managers start which missing slots next.
  *
- * - With a majority, one manager starts one place at a time: the lowest, and after each failure the next in the row, since
- *   what keeps one from it need not keep the others.
- * - Without, each survivor starts one place at a time: the first survivor the first missing one, and so on. So there are never more
- *   starts than survivors.
+ * - With a majority, only one start runs at a time. The manager in the lowest slot performs it. After each failure the
+ *   next manager tries, because the problem may be local.
+ * - Without a majority, the nth survivor starts the nth missing slot, so there are never more concurrent starts than
+ *   survivors.
  *
- * @param history the starts of the group, in any order
+ * @param history the group's starts, in any order
  */
 export function plan(
   { live, sinceMs }: GroupView,
@@ -85,21 +85,21 @@ export function plan(
   return first === undefined ? [] : [first];
 }
 
-/** The failed starts of a place since the last one that succeeded. */
+/** Returns a slot's failed starts since its last successful one. */
 function failuresOf(history: readonly Start[], place: number): readonly Start[] {
   const ended = history.filter((start) => start.place === place && start.state !== 'running');
   const succeededMs = Math.max(...ended.filter(({ state }) => state === 'done').map(({ beganMs }) => beganMs));
   return ended.filter(({ state, beganMs }) => state === 'failed' && beganMs > succeededMs);
 }
 
-/** The more often a place has failed, the longer it waits, up to an hour. */
+/** Returns when a slot's backoff ends. The backoff doubles with each failure, up to an hour. */
 function pauseEndMs(history: readonly Start[], place: number, healAfterMs: number): number {
   const failures = failuresOf(history, place);
   const lastMs = Math.max(...failures.map(({ changedMs }) => changedMs));
   return lastMs + Math.min(healAfterMs * 2 ** failures.length, HOUR_MS);
 }
 
-/** When the group may start one more manager. */
+/** Returns when the hourly limit allows the next start. */
 function capEndMs(history: readonly Start[], size: number, nowMs: number): number {
   const recent = history.map(({ beganMs }) => beganMs + HOUR_MS).filter((endMs) => endMs > nowMs);
   const over = recent.length - mostStartsAnHour(size);

@@ -9,22 +9,22 @@ import { bySeniority, isLiveManager, logicalIdOf } from './managers.js';
 
 const DESTROY = 'destroy';
 const DESTROY_ATTEMPTS = 3;
-/** How often it is looked whether a new manager holds its place, in milliseconds. */
+/** Polling interval while waiting for a new manager to take its slot. */
 const LOOK_MS = 500;
-/** Most addresses that a new manager is told to join through. */
+/** Maximum number of seed addresses to pass to a new manager. */
 const MAX_PASSED_SEEDS = 32;
 
-/** The place that a node is to hold in a group. */
+/** The slot that a node is configured to hold in a group. */
 export interface Place {
   readonly group: string;
   readonly size: number;
   /** From 1 to `size`, or `SPARE`. */
   readonly place: number;
-  /** The task that had it started, where one did. */
+  /** Id of the task that started this node, if any. */
   readonly start: string | undefined;
 }
 
-/** The place of a node that holds none until it takes that of another. */
+/** The slot number of a spare, which holds no slot until it replaces another manager. */
 export const SPARE = 0;
 
 export interface ProvisioningParts extends GroupsParts {
@@ -32,13 +32,13 @@ export interface ProvisioningParts extends GroupsParts {
   readonly metrics: Metrics;
   readonly groups: ClusterGroups;
   readonly provisioner: Provisioner | undefined;
-  /** How long a new manager may take until it holds its place, in milliseconds. */
+  /** How long a new manager has to take its slot. */
   readonly healTimeoutMs: number;
   readonly seeds: Pick<Seeds, 'current' | 'areConfigured'>;
   readonly invitations: Pick<Invitations, 'create'>;
 }
 
-/** Has managers of the group of this node started and destroyed. Each is a task. */
+/** Starts and destroys managers of this node's group through the provisioner. Each start or destroy runs as a task. */
 export class Provisioning {
   readonly #parts: ProvisioningParts;
   readonly #own: Place;
@@ -49,7 +49,7 @@ export class Provisioning {
     this.#own = own;
   }
 
-  /** What the provisioner is asked now goes on; it is asked for nothing more. */
+  /** Prevents further provisioner calls. Calls in progress continue. */
   stop(): void {
     this.#isStopped = true;
   }
@@ -68,8 +68,8 @@ export class Provisioning {
   }
 
   /**
-   * Nodes that were started for a place which another one keeps have left, or died. What ran them may still be there. The
-   * manager that had it started sees to it, or else the one that keeps the place: both have met it.
+   * Destroys the leftovers of surplus managers, which lost their slot to an earlier holder and then left or died. The
+   * manager that started the surplus node cleans up, or else the slot's holder does. Both are sure to know the node.
    */
   destroySurplus({ managers, holders }: GroupNow): void {
     const { gossip, self } = this.#parts;
@@ -84,13 +84,16 @@ export class Provisioning {
     }
   }
 
-  /** A provisioner that answers late, or wrongly, may have started the node all the same. */
+  /**
+   * After a failure, checks with `describe`: a provisioner that timed out or reported an error may still have started
+   * the node.
+   */
   async #start(place: number, id: string): Promise<StepResult> {
     const answer = await this.#ask('start', place, id);
     if (answer.kind === 'done') return { state: 'done', detail: answer.detail };
     const seen = await this.#ask('describe', place, id);
     if (seen.kind !== 'done') return { state: 'failed', detail: answer.detail };
-    return { state: 'done', detail: `it runs, although: ${answer.detail}` };
+    return { state: 'done', detail: `the node is running despite an error: ${answer.detail}` };
   }
 
   async #appearance(place: number, id: string): Promise<StepResult> {
@@ -99,24 +102,24 @@ export class Provisioning {
     let describeMs = clock.monotonicMs() + healAfterMs;
     while (clock.monotonicMs() < deadlineMs && !this.#isStopped) {
       const holder = groups.now(this.#own.group)?.holders.get(place);
-      if (holder !== undefined) return { state: 'done', detail: `${holder.nodeId} holds the place` };
+      if (holder !== undefined) return { state: 'done', detail: `${holder.nodeId} holds the slot` };
       await clock.sleep(LOOK_MS);
       if (clock.monotonicMs() < describeMs) continue;
       const { kind, detail } = await this.#ask('describe', place, id);
-      if (kind === 'absent') return this.#givenUp(place, id, `it ended before it took its place: ${detail}`);
+      if (kind === 'absent') return this.#givenUp(place, id, `the node exited before taking its slot: ${detail}`);
       describeMs = clock.monotonicMs() + healAfterMs;
     }
     if (this.#isStopped) return { state: 'failed', detail: STOPPED.detail };
-    return this.#givenUp(place, id, `it did not take its place within ${healTimeoutMs / 1000} s`);
+    return this.#givenUp(place, id, `the node did not take its slot within ${healTimeoutMs / 1000} s`);
   }
 
-  /** What was started may still be there, and never find the others. */
+  /** Fails the start and destroys the node, which may still be running without ever finding the cluster. */
   #givenUp(place: number, id: string, detail: string): StepResult {
     this.#destroySoon(place, id);
     return { state: 'failed', detail };
   }
 
-  /** Once for each start, whoever sees to it. */
+  /** The task id is derived from the start, so each start is destroyed only once, whichever manager does it. */
   #destroySoon(place: number, start: string): void {
     const { gossip, runner } = this.#parts;
     const id = taskIdOf(DESTROY, start);
@@ -142,13 +145,13 @@ export class Provisioning {
     const order = { group, size, logicalId, start, ...this.#invitation() };
     if (this.#isStopped) return STOPPED;
     const answer = provisioner === undefined ? NO_PROVISIONER : await provisioner.run(verb, order);
-    log[answer.kind === 'failed' ? 'warn' : 'info']('a provisioner was asked', { verb, group, logicalId, ...answer });
+    log[answer.kind === 'failed' ? 'warn' : 'info']('provisioner call finished', { verb, group, logicalId, ...answer });
     this.#count(verb, answer.kind);
     return answer;
   }
 
   #count(verb: ProvisionerVerb, outcome: ProvisionerAnswer['kind']): void {
-    const help = 'What provisioners were asked for, and how that ended.';
+    const help = 'Provisioner calls, by verb and outcome.';
     this.#parts.metrics.counter('repram_provisioner_calls_total', help, { verb, outcome }).inc();
   }
 
@@ -158,8 +161,8 @@ export class Provisioning {
   }
 
   /**
-   * Managers that seem dead, or were removed for that, may be on the other side of a partition: whoever is started here has to
-   * look for them, too, or both sides might never meet.
+   * Returns the seeds for a new manager. They include dead and removed managers, which may just be on the other side of
+   * a partition. Without them, the two sides might never meet again.
    */
   #peers(): readonly HostPort[] {
     const { self, gossip, seeds } = this.#parts;
@@ -172,22 +175,23 @@ export class Provisioning {
   }
 }
 
-const STOPPED: ProvisionerAnswer = { kind: 'failed', detail: 'the manager that had it started has stopped' };
+const STOPPED: ProvisionerAnswer = { kind: 'failed', detail: 'the manager running this task has stopped' };
 
 const NO_PROVISIONER: ProvisionerAnswer = {
   kind: 'failed',
-  detail: 'this node has no provisioner: see --heal-command',
+  detail: 'this node has no provisioner; set --heal-command',
 };
 
 /**
- * What a provisioner is asked for:
- * - `start`: a manager for this place. Where one runs already that it started, that is success.
- * - `describe`: whether what it started by this start runs.
- * - `destroy`: that it ends that, and removes what belongs to it. The node has left, or never came.
+ * The provisioner's operations:
+ *
+ * - `start`: start a manager for the slot. Also succeeds if the provisioner already has one running.
+ * - `describe`: report whether the node from this start is running.
+ * - `destroy`: stop that node and delete its resources. The node has left the cluster or never joined it.
  */
 export type ProvisionerVerb = 'start' | 'describe' | 'destroy';
 
-/** The place that a manager is for, and what a new one needs to join. */
+/** A manager's slot, and the settings that a new manager needs to join. */
 export interface ManagerOrder {
   readonly group: string;
   readonly size: number;
@@ -195,24 +199,24 @@ export interface ManagerOrder {
   readonly logicalId: string;
   /** Members to join through. */
   readonly peers: readonly HostPort[];
-  /** Where the cluster has a secret. Do not log it. */
+  /** Set if the cluster has a secret. Don't log it. */
   readonly joinToken?: string;
-  /** Which start it is about: letters, digits and hyphens. The new manager says it of itself. */
+  /** Id of the start, made of letters, digits and hyphens. The new manager announces it in its seat. */
   readonly start: string;
 }
 
 /**
- * - `done`: it was started, runs, or was destroyed.
- * - `absent`: it does not run. Only `describe` says so.
- * - `failed`: it was not done, or nobody can tell.
+ * - `done`: the node was started, is running, or was destroyed, depending on the verb.
+ * - `absent`: the node isn't running. Only `describe` returns this.
+ * - `failed`: the operation failed, or its outcome is unknown.
  */
 export interface ProvisionerAnswer {
   readonly kind: 'done' | 'absent' | 'failed';
-  /** For people: how it ended, and the end of what it said. */
+  /** Human-readable outcome, with the last part of the provisioner's output. */
   readonly detail: string;
 }
 
-/** Starts and ends managers. Answers within `--heal-timeout`, and never rejects. */
+/** Starts and stops managers. Responds within `--heal-timeout` and never rejects. */
 export interface Provisioner {
   run(verb: ProvisionerVerb, order: ManagerOrder): Promise<ProvisionerAnswer>;
 }

@@ -7,7 +7,10 @@ import type { Task } from '../../gossip/wire/message.js';
 import type { TaskRunner } from '../task-runner.js';
 import { MOVE } from './record.js';
 
-/** What stands in the place of the progress: nobody can know the time left. */
+/**
+ * Shown instead of the progress, since the remaining time is unknown. Other releases compare this text: don't change
+ * it.
+ */
 const AWAY = 'the new node is away; the move is given up unless that comes back';
 
 interface AwayTargetsParts {
@@ -15,11 +18,14 @@ interface AwayTargetsParts {
   readonly self: Self;
   readonly gossip: Gossip;
   readonly runner: TaskRunner;
-  /** How long the target of a move may be away, in milliseconds. */
+  /** How long a migration's target may be down. */
   readonly abortAfterMs: number;
 }
 
-/** Ends moves whose target does not come back. Every node sees to it by itself, as any other one may be gone, too. */
+/**
+ * Aborts migrations whose target doesn't come back. Every node does this independently, since any other node may be
+ * down too.
+ */
 export class AwayTargets {
   readonly #parts: AwayTargetsParts;
   #timer: Timer | undefined;
@@ -48,7 +54,9 @@ export class AwayTargets {
     return id !== self.id && (member === undefined || !isLive(member));
   }
 
-  /** Returns how long the target may still be away, in milliseconds. */
+  /**
+   * Aborts the migration if the target has been down too long. Returns the milliseconds left, or Infinity if aborted.
+   */
   #judge(task: Task): number {
     const { abortAfterMs, clock, gossip, runner } = this.#parts;
     const unchangedMs = clock.sinceMs(task.changedMs);
@@ -58,7 +66,8 @@ export class AwayTargets {
       runner.note(task, [...task.steps, { name: 'end', state: 'failed', detail }], 'failed');
       return Number.POSITIVE_INFINITY;
     }
-    // Others may still hear from a node that this one has lost.
+    // Other nodes may still reach the target, so only mark it as down if the task hasn't changed since this node lost
+    // it.
     const lostMs = clock.monotonicMs() - (gossip.members.get(task.by)?.sinceMs ?? Number.POSITIVE_INFINITY);
     const step = task.steps.at(-1);
     if (step?.state === 'running' && step.detail !== AWAY && unchangedMs >= lostMs) {

@@ -26,9 +26,9 @@ import {
 import { SourceMove } from './source.js';
 import { TargetMove } from './target.js';
 
-/** Most moves in a cluster at a time. */
+/** Maximum number of concurrent migrations in a cluster. */
 const MAX_MOVES = 3;
-/** A target that is cut off, and not dead, may note so many changes that nobody hears of. They count for less than a cancel. */
+/** A cancellation skips this many revisions, to override any updates that a cut-off target has made in the meantime. */
 const MAX_UNHEARD = 10_000;
 
 export interface MoveParts {
@@ -44,30 +44,30 @@ export interface MoveParts {
   readonly memory: OwnRecord;
   readonly reached: Reached;
   readonly askNode: AskNode;
-  /** What this node says of itself. */
+  /** Returns this node's own status, as `askNode` would. */
   readonly answer: () => NodeAnswer;
-  /** Copies wanted of every value. */
+  /** The replication factor. */
   readonly replication: number;
-  /** How old a move may be after a restart, and how long the other node may be away, in milliseconds. */
+  /** Maximum age of a migration that is resumed after a restart, and how long the other node may be down. */
   readonly abortAfterMs: number;
-  /** Ends this node in order. */
+  /** Stops this node gracefully. */
   readonly stop: (why: string) => void;
 }
 
-/** A move that is wished for. */
+/** A migration request. */
 export interface MoveWish {
-  /** Id of the node whose place is taken. */
+  /** Id of the node to replace. */
   readonly source: string;
-  /** Id of the node that takes it. */
+  /** Id of the new node. */
   readonly target: string;
 }
 
 /**
- * What becomes of a wish. `reason` is for people.
+ * The response to a migration request. `reason` is human-readable.
  *
- * - `possible`: it would be accepted.
- * - `unknown`: one of the nodes is not known.
- * - `no-answer`: the target may have begun.
+ * - `possible`: the dry run succeeded.
+ * - `unknown`: one of the nodes is unknown.
+ * - `no-answer`: the target didn't answer, but may have started the migration.
  */
 export type MoveAnswer =
   | { readonly kind: 'accepted'; readonly task: Task }
@@ -76,7 +76,7 @@ export type MoveAnswer =
 
 export type CancelAnswer = 'cancelled' | 'unknown' | 'too-late' | 'unreachable';
 
-/** What has to be known of a node to judge whether it can take part in a move. */
+/** The facts that decide whether a node can take part in a migration. */
 interface Mover {
   readonly id: string;
   readonly enclave: string;
@@ -85,9 +85,14 @@ interface Mover {
   readonly seat: Seat | undefined;
 }
 
-/** Moves of the places of nodes, and this node's part in one. No method throws or rejects. */
+/**
+ * Starts, cancels and resumes migrations, in which a new node (the target) replaces an existing one (the source).
+ *
+ * Any node can validate a request and forward it to the target, which drives the migration as a task. This node's own
+ * role is handled by `TargetMove` or `SourceMove`. The methods never throw or reject.
+ */
 export class Moves {
-  /** Without a memory, this node takes part in none. */
+  /** Without `memory` (a data directory), this node can't be a source or target. */
   readonly #parts: Omit<MoveParts, 'memory'> & { readonly memory: OwnRecord | undefined };
   readonly #startedMs: number;
   #asTarget: TargetMove | undefined;
@@ -101,7 +106,7 @@ export class Moves {
     parts.gossip.tasks.changes.subscribe((task) => this.#taskChanged(task));
   }
 
-  /** The latest first. */
+  /** Returns all migrations, most recently changed first. */
   all(): readonly Task[] {
     return this.#parts.gossip.tasks.all().filter(({ kind }) => kind === MOVE);
   }
@@ -111,7 +116,7 @@ export class Moves {
     return task?.kind === MOVE ? task : undefined;
   }
 
-  /** Any node takes the wish, and passes it on to the target. */
+  /** Validates the request and forwards it to the target. Works on any node. */
   async begin(wish: MoveWish, { dryRun = false }: { readonly dryRun?: boolean } = {}): Promise<MoveAnswer> {
     const { gossip, rng, self } = this.#parts;
     const { source, target } = wish;
@@ -120,14 +125,14 @@ export class Moves {
     if (dryRun) return { kind: 'possible' };
     const id = `${MOVE}-${randomHex(rng, 12)}`;
     if (target === self.id) {
-      return this.#take(id, source) ? this.#accepted(id, wish) : refused('this node takes part in another move');
+      return this.#take(id, source) ? this.#accepted(id, wish) : refused('this node is busy with another migration');
     }
     const member = gossip.members.get(target);
     if (member === undefined) return unknown(target);
     const { kind } = await gossip.notices.askMove(member, 'begin', id, source);
     if (kind === 'ok') return this.#accepted(id, wish);
-    if (kind === 'rejected') return refused(`${target} takes part in another move`);
-    return { kind: 'no-answer', reason: `${target} did not answer: look whether it has begun` };
+    if (kind === 'rejected') return refused(`${target} is busy with another migration`);
+    return { kind: 'no-answer', reason: `${target} did not answer; check whether the migration has started` };
   }
 
   async cancel(id: string): Promise<CancelAnswer> {
@@ -143,15 +148,15 @@ export class Moves {
     return kind === 'rejected' ? 'too-late' : 'unreachable';
   }
 
-  /** The target is away: it hears of it when it comes back. */
+  /** Cancels while the target is down. The target learns about the cancellation when it comes back. */
   #cancelWithout(task: Task): CancelAnswer {
     if (RULES[phaseAfter(task.steps)].undo === undefined) return 'too-late';
-    const steps = [...task.steps, { name: 'cancel', state: 'failed', detail: 'the new node was away' }] as const;
+    const steps = [...task.steps, { name: 'cancel', state: 'failed', detail: 'the new node was down' }] as const;
     this.#parts.runner.note({ ...task, revision: task.revision + MAX_UNHEARD }, steps, 'failed');
     return 'cancelled';
   }
 
-  /** Goes on with what was under way when this node ended. To be called before it joins its cluster. */
+  /** Resumes the migration that was in progress when this node stopped. Call this before joining the cluster. */
   resume(remembered: Remembered): void {
     const { clock, healer, log, memory } = this.#parts;
     if (remembered === undefined || memory === undefined) return;
@@ -159,9 +164,10 @@ export class Moves {
     const { record } = remembered;
     const ageMs = clock.wallMs() - record.updatedMs;
     const { id: move, phase } = record;
-    if (ageMs < 0) log.warn('the record of a move is from the future: a clock was set back', { move, aheadMs: -ageMs });
+    if (ageMs < 0)
+      log.warn('the migration record is dated in the future; the clock was set back', { move, aheadMs: -ageMs });
     if (record.payload.role === 'source') {
-      log.info('the place of this node is being taken', { move, phase });
+      log.info('resuming a migration that replaces this node', { move, phase });
       this.#asSource = new SourceMove({ ...this.#parts, memory }, record);
       this.#asSource.resume();
       return;
@@ -170,27 +176,27 @@ export class Moves {
     if (isForward && record.payload.seat !== undefined) healer?.hold(record.payload.seat.place);
     if (phase === 'Complete') return this.#cleanUp(record, memory);
     if (!isForward && ageMs > this.#parts.abortAfterMs) {
-      log.warn('a move was aborted: it is too old', { move, phase, ageMs });
+      log.warn('aborted a migration that is too old to resume', { move, phase, ageMs });
       void memory.forget();
       return;
     }
-    log.info('a move is resumed', { move, phase });
-    // The values were in memory, and are gone: until the cutover, it begins anew.
+    log.info('resuming a migration', { move, phase });
+    // The restart lost the copied values, so a migration that hasn't reached the cutover starts over.
     const from = isForward ? phase : 'AddLearner';
     this.#start({ ...record, attempt: record.attempt + 1, phase: from }, memory);
   }
 
   #objection({ source, target }: MoveWish): MoveAnswer | undefined {
-    if (source === target) return refused('a node cannot take its own place');
+    if (source === target) return refused('a node cannot replace itself');
     const [from, to] = [this.#nodeOf(source), this.#nodeOf(target)];
     if (from === undefined) return unknown(source);
     if (to === undefined) return unknown(target);
-    if (!from.isLive) return refused(`${source} is dead: remove it, and let the new node join`);
-    if (!to.isLive) return refused(`${target} does not answer`);
+    if (!from.isLive) return refused(`${source} is dead; remove it and let the new node join instead`);
+    if (!to.isLive) return refused(`${target} is not answering`);
     if (from.enclave !== to.enclave)
-      return refused(`${source} is of enclave ${from.enclave}, and ${target} of ${to.enclave}`);
+      return refused(`${source} is in enclave ${from.enclave}, but ${target} is in enclave ${to.enclave}`);
     for (const { id, moves } of [from, to]) {
-      if (!moves) return refused(`${id} takes part in no move: it has no --data-dir, or is of an older version`);
+      if (!moves) return refused(`${id} does not support migrations: it has no --data-dir or runs an older version`);
     }
     return seatObjection(from, to) ?? this.#busyObjection({ source, target }) ?? this.#quorumObjection(from.enclave);
   }
@@ -198,10 +204,10 @@ export class Moves {
   #busyObjection({ source, target }: MoveWish): MoveAnswer | undefined {
     const running = this.all().filter(({ state }) => state === 'running');
     const other = running.find((task) => [source, target].some((id) => id === task.by || id === task.target));
-    if (other !== undefined) return refused(`${other.by} is taking the place of ${other.target}: ${other.id}`);
+    if (other !== undefined) return refused(`${other.by} is already replacing ${other.target} (${other.id})`);
     return running.length < MAX_MOVES
       ? undefined
-      : refused(`${running.length} moves are under way, which is the most there may be`);
+      : refused(`the limit of ${running.length} concurrent migrations is reached`);
   }
 
   #quorumObjection(enclave: string): MoveAnswer | undefined {
@@ -210,18 +216,18 @@ export class Moves {
     const live = voters.filter(({ state }) => state === 'alive').length + Number(self.enclave === enclave);
     const needed = quorumSize(gossip.members.replicaCount(enclave), replication);
     if (live >= needed) return undefined;
-    return refused(`enclave ${enclave} has ${live} live nodes, and a quorum takes ${needed}`);
+    return refused(`enclave ${enclave} has ${live} live nodes, but a quorum needs ${needed}`);
   }
 
-  /** Nodes of one enclave hold the same, so what the target holds already is part of what the source holds. */
+  /** Nodes in an enclave store the same data, so the target's current usage doesn't add to the space it needs. */
   async #storageObjection({ source, target }: MoveWish): Promise<MoveAnswer | undefined> {
     const [from, to] = await Promise.all([source, target].map((id) => this.#storageOf(id)));
     if (from === undefined || to === undefined || from.bytes <= to.maxBytes) return undefined;
-    const held = `${source} holds ${sizeText(from.bytes)}, and ${target} may hold ${sizeText(to.maxBytes)}`;
-    return refused(`${held}: start it with more --max-storage-mb`);
+    const held = `${source} stores ${sizeText(from.bytes)}, but ${target} is limited to ${sizeText(to.maxBytes)}`;
+    return refused(`${held}; restart it with a higher --max-storage-mb`);
   }
 
-  /** `undefined` also for older versions, which do not say it. */
+  /** Returns `undefined` if the node doesn't answer, or runs an earlier release that doesn't report its storage. */
   async #storageOf(id: string): Promise<Storage | undefined> {
     const { answer, askNode, gossip, self } = this.#parts;
     if (id === self.id) return answer().storage;
@@ -229,7 +235,7 @@ export class Moves {
     return member && (await askNode(member.address, ASK_MS))?.storage;
   }
 
-  /** The news of the task may still be on its way here. */
+  /** Creates a placeholder task, because the target's update may not have arrived yet. */
   #accepted(id: string, { source, target }: MoveWish): MoveAnswer {
     const { clock, gossip } = this.#parts;
     const nowMs = clock.clusterMs();
@@ -248,20 +254,20 @@ export class Moves {
     return { id, enclave, isLive: isLive(member), moves: extension?.moves ?? false, seat: extension?.seat };
   }
 
-  /** Whether this node does what another one of a move asks for. */
+  /** Handles a migration request from another node. Returns whether it was accepted. */
   #does({ ask, move, source, from }: MoveMessage): boolean {
     if (ask === 'begin') return this.#take(move, source);
     if (ask === 'cancel') return this.#cancels(move);
     return source === this.#parts.self.id && this.#yield(move, from, ask);
   }
 
-  /** Whether this node has done what the target needs. It takes part in one move. */
+  /** Acts as the source. Returns whether the requested step is done. A node takes part in one migration at a time. */
   #yield(id: string, targetId: string, ask: 'give-seat' | 'cut-over'): boolean {
     const { self, memory, clock } = this.#parts;
     const target = this.#moveNode(targetId);
     if (memory === undefined || target === undefined || this.#isTarget) return false;
     if (this.#asSource?.id === id && this.#asSource.isForward) return true;
-    // The target may have been away when the move was given up.
+    // The migration may have been aborted while the target was down.
     if (this.get(id)?.state === 'failed') return false;
     if (this.#asSource?.isOver) this.#asSource = undefined;
     if (this.#asSource !== undefined && this.#asSource.id !== id) return false;
@@ -298,7 +304,7 @@ export class Moves {
     return this.#asTarget?.record.id === id && this.#asTarget.cancel();
   }
 
-  /** The source hears from the task how the move has ended, also where it was away meanwhile. */
+  /** The source learns the migration's outcome from the task, even if it was down at the time. */
   #taskChanged(task: Task): void {
     if (task.state === 'failed' && task.id === this.#asTarget?.record.id) this.#asTarget.wasGivenUp();
     if (task.kind !== MOVE || task.state === 'running' || task.target !== this.#parts.self.id) return;
@@ -308,8 +314,8 @@ export class Moves {
   }
 
   /**
-   * Where this node has left in order, a process that was started since is meant to be a member like any other. Where it was
-   * gone in the middle of the move, it has yet to leave, once.
+   * Handles a completed migration that replaced this node. If the node left gracefully, a process started afterwards is
+   * a normal member. If it was down during the cutover, it must still leave once.
    */
   #wasReplaced(task: Task): void {
     const { clock, gossip, runner } = this.#parts;
@@ -326,18 +332,18 @@ export class Moves {
     return member && { id, address: member.address };
   }
 
-  /** The record of a node that has taken a place in a group stays: it is how the node knows which it holds. */
+  /** Keeps the record if this node took over a manager slot, because that is how it remembers the slot. */
   #cleanUp({ id, payload }: MoveRecord, memory: OwnRecord): void {
     const { log, runner } = this.#parts;
-    log.info('a move that was complete is cleaned up', { move: id });
-    const detail = 'it was over before the node was started again';
+    log.info('cleaning up a completed migration', { move: id });
+    const detail = 'completed before the node restarted';
     runner.hasEnded(id, { steps: [{ name: 'complete', state: 'done', detail }], state: 'done' });
     if (payload.seat === undefined) void memory.forget();
   }
 
   #reportUnreadable(reason: string): void {
     const { clock, log, runner, self } = this.#parts;
-    log.error('the record of a move cannot be read, and was put aside', { reason });
+    log.error('cannot read the migration record; it was moved aside', { reason });
     const steps = [{ name: 'read-record', state: 'failed', detail: reason }] as const;
     const nowMs = clock.clusterMs();
     const task = {
@@ -351,28 +357,28 @@ export class Moves {
   }
 }
 
-/** Whether the move was done without the node whose place was taken. */
+/** Whether the migration completed while the source was down. */
 function wasGone({ steps }: Task): boolean {
   return steps.some(({ name, state }) => name === STEPS.Cutover && state === 'skipped');
 }
 
-/** The steps once that node has come back. */
+/** Marks the skipped cutover as done, once the source has come back. */
 function asLeft(step: TaskStep): TaskStep {
-  return step.name === STEPS.Cutover ? { ...step, state: 'done', detail: 'the source came back, and leaves' } : step;
+  return step.name === STEPS.Cutover ? { ...step, state: 'done', detail: 'the source came back and is leaving' } : step;
 }
 
 function unknown(id: string): MoveAnswer {
-  return { kind: 'unknown', reason: `no node ${id} is known here` };
+  return { kind: 'unknown', reason: `unknown node ${id}` };
 }
 
 function refused(reason: string): MoveAnswer {
   return { kind: 'refused', reason };
 }
 
-/** The place of a manager goes to a node that has been kept for it. */
+/** A manager can only be replaced by a spare of the same group. */
 function seatObjection({ id: source, seat }: Mover, { id: target, seat: own }: Mover): MoveAnswer | undefined {
   if (!seat?.place || (own?.group === seat.group && own.place === 0)) return undefined;
   const { group, size, place } = seat;
-  const remedy = `start ${target} with --group ${group} --group-size ${size}, and without --logical-id`;
-  return refused(`${source} is L${place} of ${group}, and ${target} cannot be: ${remedy}`);
+  const remedy = `start ${target} with --group ${group} --group-size ${size} and without --logical-id`;
+  return refused(`${source} is L${place} of ${group}, but ${target} is not a spare of that group; ${remedy}`);
 }

@@ -1,6 +1,6 @@
 import type { Clock } from '../../gossip/ports/ports.js';
 
-/** How much a node holds. */
+/** The amount of data that a node stores. */
 export interface Holdings {
   readonly values: number;
   readonly bytes: number;
@@ -12,27 +12,26 @@ const UNITS = [
   ['KiB', 1024],
 ] as const;
 
-/** Bytes for people. */
 export function sizeText(bytes: number): string {
   const [unit, size] = UNITS.find((known) => bytes >= known[1]) ?? [];
   return unit === undefined ? `${Math.round(bytes)} bytes` : `${(bytes / size).toFixed(1)} ${unit}`;
 }
 
-/** Without anything new for so long, in milliseconds, nobody can know how long the rest takes. */
+/** After this long without progress, no time estimate is shown. */
 const STALLED_MS = 5000;
 
-/** How a node catches up with another: keys, bytes, rate and time left. */
+/** Formats a node's catch-up progress: keys, bytes, rate and time left. */
 export class Progress {
   readonly #clock: Clock;
   readonly #sinceMs: number;
   readonly #former: Holdings;
   readonly #wanted: Holdings | undefined;
-  /** What it held last, and since when. */
+  /** The highest byte count so far, and when it was reached. */
   #last: { readonly bytes: number; readonly sinceMs: number };
 
   /**
-   * @param former what it held when it began
-   * @param wanted what the other one holds, where that is known
+   * @param former what this node stored at the start
+   * @param wanted what the source stores, if known
    */
   constructor(clock: Clock, former: Holdings, wanted: Holdings | undefined) {
     this.#clock = clock;
@@ -42,7 +41,6 @@ export class Progress {
     this.#last = { bytes: former.bytes, sinceMs: this.#sinceMs };
   }
 
-  /** For people. */
   textOf({ values, bytes }: Holdings): string {
     const wanted = this.#wanted;
     const nowMs = this.#clock.monotonicMs();
@@ -51,7 +49,7 @@ export class Progress {
     const rate = seconds > 0 ? Math.max(0, bytes - this.#former.bytes) / seconds : 0;
     const speed = `${sizeText(rate)}/s`;
     if (wanted === undefined) return `${values} keys, ${sizeText(bytes)}, ${speed}`;
-    // Values go on to be written and to expire on both sides, so the last few come with an anti-entropy session.
+    // Both sides keep writing and expiring values, so only an anti-entropy session can finish the job.
     if (bytes >= wanted.bytes) return `${values} keys, ${sizeText(bytes)}, comparing`;
     const isMoving = rate > 0 && nowMs - this.#last.sinceMs < STALLED_MS;
     const left = isMoving ? `, ${Math.ceil((wanted.bytes - bytes) / rate)} s left` : '';

@@ -6,13 +6,12 @@ import { MAX_INSTANCE_BYTES, MAX_TIMESTAMP_MS } from '../../gossip/wire/limits.j
 import type { Seat } from '../../gossip/wire/message.js';
 import { readSeat } from '../../gossip/wire/node-info.js';
 
-/** The format of a stored record. Later releases read every format up to their own. */
+/** Format version of a stored record. Each release reads all formats up to its own. */
 const FORMAT = 1;
 
-/** Most JSON values in a record: it has about twenty. */
+/** Limit on the number of JSON values in a record. A normal record has about 20. */
 const MAX_VALUES = 200;
 
-/** Longest record, in bytes. */
 export const MAX_RECORD_BYTES: number = 8 * 1024;
 
 export interface MoveNode {
@@ -20,28 +19,28 @@ export interface MoveNode {
   readonly address: HostPort;
 }
 
-/** What a node remembers of a move that it takes part in. */
+/** The state that a node persists about its current migration. */
 export interface MoveRecord {
   readonly id: string;
-  /** How often the node has begun or resumed it. */
+  /** How many times the node has started or resumed the migration. */
   readonly attempt: number;
-  /** The phase that the node has entered. Its effect may have been reached or not. */
+  /** The phase that the node has entered, but not necessarily completed. */
   readonly phase: Phase;
   readonly payload: {
     readonly role: 'source' | 'target';
     readonly source: MoveNode;
     readonly target: MoveNode;
-    /** The place in a group of managers that the source held. */
+    /** The source's manager seat, if it had one. */
     readonly seat?: Seat;
     readonly beganMs: number;
   };
-  /** When it was written. As all times here, by the wall clock, in milliseconds. */
+  /** When the record was written. All times in the record are wall-clock times. */
   readonly updatedMs: number;
 }
 
 export type RecordRead =
   | { readonly ok: true; readonly record: MoveRecord }
-  /** `reason` is for people. */
+  /** `reason` is human-readable. */
   | { readonly ok: false; readonly reason: string };
 
 export function recordText({ id, attempt, phase, payload, updatedMs }: MoveRecord): string {
@@ -56,18 +55,20 @@ export function recordText({ id, attempt, phase, payload, updatedMs }: MoveRecor
   return `{"format":${FORMAT},"checksum":${hashOfText(move)},"move":${move}}\n`;
 }
 
-/** Total: any text gives a result. */
+/** Never throws. */
 export function readRecord(text: string): RecordRead {
   const stored = parseJsonText(text, MAX_VALUES);
-  if (stored === undefined) return { ok: false, reason: 'it is no JSON object, or not complete' };
+  if (stored === undefined) return { ok: false, reason: 'it is truncated or not a JSON object' };
   const { format, checksum, move } = stored;
   if (typeof format === 'number' && format > FORMAT)
-    return { ok: false, reason: `a later version wrote it, in format ${format}` };
-  if (format !== FORMAT) return { ok: false, reason: 'it names no known format' };
-  if (checksum !== hashOfText(JSON.stringify(move) ?? '')) return { ok: false, reason: 'its checksum is wrong' };
+    return { ok: false, reason: `it was written by a newer version, in format ${format}` };
+  if (format !== FORMAT) return { ok: false, reason: 'its format is unknown' };
+  if (checksum !== hashOfText(JSON.stringify(move) ?? '')) return { ok: false, reason: 'its checksum does not match' };
   const fields = new FieldReader(stored as JsonObject);
   const record = fields.required('move', readMove);
-  return record === undefined ? { ok: false, reason: `it is wrong at ${fields.wrongField}` } : { ok: true, record };
+  return record === undefined
+    ? { ok: false, reason: `its field ${fields.wrongField} is invalid` }
+    : { ok: true, record };
 }
 
 function nodeJson({ id, address }: MoveNode): object {
@@ -101,32 +102,32 @@ function readPayload(fields: FieldReader): MoveRecord['payload'] {
   };
 }
 
-/** The kind of the task that a move is. */
+/** The task kind of a migration. */
 export const MOVE = 'move';
 
 /**
- * How a node takes the place of another in its enclave, in this order:
+ * The phases in which the target replaces the source, in order:
  *
- * - `AddLearner`: the target gets every write, and counts for no quorum.
- * - `CatchUp`: it is made equal with the others.
- * - `PromoteLearner`: it counts for the quorum.
- * - `LeadershipTransfer`: it gets the place in a group of managers that the source holds.
- * - `Cutover`: the source counts no more, sends clients to the target, and leaves.
- * - `Complete`: the move is over.
+ * - `AddLearner`: the target receives all writes but doesn't count towards quorums.
+ * - `CatchUp`: the target syncs with the other replicas.
+ * - `PromoteLearner`: the target counts towards quorums.
+ * - `LeadershipTransfer`: the target takes over the source's manager slot, if any.
+ * - `Cutover`: the source stops counting towards quorums, redirects clients to the target, and leaves.
+ * - `Complete`: the migration is finished.
  */
 export const PHASES = ['AddLearner', 'CatchUp', 'PromoteLearner', 'LeadershipTransfer', 'Cutover', 'Complete'] as const;
 export type Phase = (typeof PHASES)[number];
 
-/** What makes good again what a phase has done. */
+/** An action that undoes a phase. */
 export type Compensation = 'RemoveLearner' | 'RemoveVoter' | 'GiveBack';
 
 interface Rules {
   readonly next: Phase | undefined;
-  /** In this order. `undefined`: from here on a move only goes forward. */
+  /** Compensations, in order. `undefined` if the migration can't be rolled back from this phase. */
   readonly undo: readonly Compensation[] | undefined;
 }
 
-/** What follows each phase, and what undoes all that has been done by then, that phase included. */
+/** For each phase: the next phase, and how to roll back everything up to and including this one. */
 export const RULES: Readonly<Record<Phase, Rules>> = {
   AddLearner: { next: 'CatchUp', undo: ['RemoveLearner'] },
   CatchUp: { next: 'PromoteLearner', undo: ['RemoveLearner'] },
@@ -136,7 +137,7 @@ export const RULES: Readonly<Record<Phase, Rules>> = {
   Complete: { next: undefined, undo: undefined },
 };
 
-/** The step of the task that each phase is. */
+/** The task step name for each phase. */
 export const STEPS: Readonly<Record<Phase, string>> = {
   AddLearner: 'add-learner',
   CatchUp: 'catch-up',
@@ -146,7 +147,7 @@ export const STEPS: Readonly<Record<Phase, string>> = {
   Complete: 'complete',
 };
 
-/** The phase that a move has come to, from the steps of its task. */
+/** Returns the latest phase that appears in a task's steps. */
 export function phaseAfter(steps: readonly { readonly name: string }[]): Phase {
   return PHASES.findLast((phase) => steps.some(({ name }) => name === STEPS[phase])) ?? 'AddLearner';
 }
@@ -155,28 +156,32 @@ function isPhase(text: unknown): text is Phase {
   return typeof text === 'string' && Object.hasOwn(RULES, text);
 }
 
-/** What a node remembers of the move that it takes part in, over a restart: one record, as it takes part in one at a time. */
+/**
+ * Persists the migration record across restarts. There is only one, since a node takes part in one migration at a time.
+ */
 export interface MoveMemory {
-  /** Replaces the record, so that it outlives a crash of the machine. Whether it did. Never rejects. */
+  /**
+   * Replaces the record durably, so that it survives a machine crash. Resolves to false on failure and never rejects.
+   */
   write(record: MoveRecord): Promise<boolean>;
-  /** Forgets the record. Whether it did. Never rejects. */
+  /** Deletes the record. Resolves to false on failure and never rejects. */
   clear(): Promise<boolean>;
-  /** What kept it from the last change that it did not make, for people. */
+  /** Human-readable reason for the last failure. */
   readonly fault?: string | undefined;
 }
 
-/** What was found at the start; `undefined` where there was no record. */
+/** The record found at startup, or `undefined` if there was none. */
 export type Remembered = RecordRead | undefined;
 
-/**
- * Called before and after each checkpoint and effect, with its name. Tests end the process there.
- */
+/** Called with a label before and after each checkpoint and effect. Tests use it to kill the process at that point. */
 export type Reached = (point: string) => Promise<void>;
 
-/** How long apart it is tried again to forget a record, in milliseconds. */
+/** Interval between attempts to delete a record. */
 const AGAIN_MS = 10_000;
 
-/** The record of this node. One that must not be resumed is forgotten as soon as the disk allows. */
+/**
+ * This node's migration record. Retries a failed deletion until it succeeds, so that a restart can't resume the record.
+ */
 export class OwnRecord {
   readonly #memory: MoveMemory;
   readonly #clock: Clock;
@@ -190,17 +195,17 @@ export class OwnRecord {
     this.#log = log;
   }
 
-  /** Returns why it was not written, for people. Nothing that it tells of may be done then. Never rejects. */
+  /** Returns a human-readable error if the write failed. The caller must then not enter the phase. Never rejects. */
   async write(record: MoveRecord): Promise<string | undefined> {
     const wasToForget = this.#isToForget;
     this.#isToForget = false;
     if (await this.#memory.write(record)) return undefined;
-    const { fault = 'the record of the move cannot be written' } = this.#memory;
+    const { fault = 'cannot write the migration record' } = this.#memory;
     if (wasToForget) void this.forget();
     return fault;
   }
 
-  /** Resolves after the first attempt. Never rejects. */
+  /** Deletes the record. Resolves after the first attempt and never rejects. */
   async forget(): Promise<void> {
     this.#isToForget = true;
     if (!this.#isTrying) await this.#forget();
@@ -208,7 +213,7 @@ export class OwnRecord {
 
   async #forget(): Promise<void> {
     if (await this.#memory.clear()) return;
-    this.#log.error('the record of a move cannot be removed, which is tried again', { reason: this.#memory.fault });
+    this.#log.error('cannot delete the migration record; will retry', { reason: this.#memory.fault });
     this.#isTrying = true;
     void this.#tryAgain();
   }

@@ -4,19 +4,22 @@ import { handedOver } from '../healing/managers.js';
 import type { MoveParts } from './moves.js';
 import type { MoveNode, MoveRecord } from './record.js';
 
-/** How long the source sends clients to the target before it leaves, in milliseconds. */
+/** How long the source redirects clients to the target before it leaves. */
 export const GRACE_MS = 6000;
 
-/** A move, as the node takes part in it whose place is taken. */
+/**
+ * The source's side of a migration. At the target's request, it releases its manager slot and then leaves, persisting
+ * each phase first. If the migration fails before the cutover, it takes the slot back.
+ */
 export class SourceMove {
   readonly #parts: MoveParts;
   #record: MoveRecord;
-  /** Whether the record says so on disk. */
+  /** The last phase that was persisted and applied. */
   #written: MoveRecord['phase'] | undefined;
-  /** Whether this node has its place again. */
+  /** Whether the migration was aborted and this node has resumed its role. */
   isOver = false;
   #isWriting = false;
-  /** What keeps the record from being written. */
+  /** The last write error, if any. */
   #fault: string | undefined;
   #isLeaving = false;
 
@@ -29,7 +32,7 @@ export class SourceMove {
     return this.#record.id;
   }
 
-  /** Whether the place is taken: it does not come back. */
+  /** Whether the cutover has started, so the migration can't be rolled back. */
   get isForward(): boolean {
     return this.#isLeaving;
   }
@@ -38,13 +41,13 @@ export class SourceMove {
     return this.#record.payload.target;
   }
 
-  /** Goes on after a restart with what the record says. */
+  /** Resumes the recorded phase after a restart. */
   resume(): void {
     this.#written = this.#record.phase;
     this.#apply();
   }
 
-  /** Whether it is done. The record comes first: until it is written, the target has to ask again. */
+  /** Starts the requested phase and returns whether it is done. The target must poll until the record is written. */
   does(ask: Extract<MoveAsk, 'give-seat' | 'cut-over'>): boolean {
     const phase = ask === 'give-seat' ? 'LeadershipTransfer' : 'Cutover';
     if (this.#written === phase || this.#written === 'Cutover') return true;
@@ -52,18 +55,18 @@ export class SourceMove {
     return false;
   }
 
-  /** The move has failed before its place was taken: it takes back what it has given. */
+  /** Rolls back after the migration failed before the cutover. */
   restore(): void {
     const { healer, log, memory } = this.#parts;
     const { seat } = this.#record.payload;
     this.isOver = true;
-    log.warn('the move of this node was given up: it keeps its place', { move: this.id });
-    // The target may still be thought to hold it.
+    log.warn('migration aborted; this node stays in the cluster', { move: this.id });
+    // Other nodes may still think that the target holds the slot.
     if (seat !== undefined) healer?.takeOver(handedOver(seat));
     void memory.forget();
   }
 
-  /** Where the target does not come back, or nobody knows of the move any more, it is over. */
+  /** Rolls back if the target stays down or the task stops running. Checks every `abortAfterMs`. */
   #await(): void {
     const { abortAfterMs, clock, gossip } = this.#parts;
     clock.setTimer(abortAfterMs, () => {
@@ -82,9 +85,9 @@ export class SourceMove {
     const record = { ...this.#record, phase, payload, updatedMs: clock.wallMs() };
     await reached(`source before checkpoint ${phase}`);
     const fault = await memory.write(record);
-    // The target asks again and again.
+    // The target keeps retrying, so log each error only once.
     if (fault !== undefined && fault !== this.#fault) {
-      log.error('a move of this node does not go on', { move: this.id, reason: fault });
+      log.error('cannot continue the migration that replaces this node', { move: this.id, reason: fault });
     }
     this.#fault = fault;
     if (fault === undefined) {
@@ -105,10 +108,10 @@ export class SourceMove {
     this.#isLeaving = true;
     gossip.serving.moved(this.target.address);
     const by = this.target.id;
-    log.warn('another node has taken the place of this one, which ends: it may join anew when it is started again', {
+    log.warn('this node was replaced and is stopping; it can rejoin after a restart', {
       by,
     });
     gossip.become({ learner: true });
-    clock.setTimer(GRACE_MS, () => void this.#parts.memory.forget().then(() => stop(`${by} has taken its place`)));
+    clock.setTimer(GRACE_MS, () => void this.#parts.memory.forget().then(() => stop(`replaced by ${by}`)));
   }
 }

@@ -5,20 +5,20 @@ import type { MoveParts } from './moves.js';
 import { Progress, sizeText } from './progress.js';
 import { type Compensation, MOVE, type MoveRecord, PHASES, type Phase, RULES, STEPS } from './record.js';
 
-/** How often it is looked whether something has come about, in milliseconds. */
+/** Polling interval. */
 const LOOK_MS = 200;
-/** How often all members are told how far the target has caught up, in milliseconds. */
+/** Interval between progress updates to all members. */
 const TELL_MS = 1000;
-/** How long it may take to find out whether the source is there, in milliseconds. */
+/** Timeout for checking whether the source is up. */
 const CONFIRM_MS = 1000;
-/** Within this time members have told each other of their tasks, in milliseconds. */
+/** Time for task updates to reach all members. */
 const NEWS_MS = 5000;
-/** How long the source may take to do its part before the move is given up, in milliseconds. */
+/** How long the source may keep declining before the migration is aborted. */
 const PATIENCE_MS = 10_000;
 
 const OBJECTIONS = {
-  declined: 'the source declines: it takes part in another move, or cannot write its record, which its log says',
-  gone: 'the source is gone, and so are most other nodes',
+  declined: 'the source declined: it is in another migration or cannot write its record; see its log',
+  gone: 'the source and most other nodes are down',
 } as const;
 
 const CANCELLED: StepResult = { state: 'failed', detail: 'cancelled' };
@@ -26,13 +26,16 @@ const CANCELLED: StepResult = { state: 'failed', detail: 'cancelled' };
 type Tell = Parameters<Step['run']>[0];
 type Effects = Readonly<Record<Phase, (tell: Tell) => Promise<StepResult>>>;
 
-/** One move, as the node carries it out that takes the place of the other. */
+/**
+ * The target's side of a migration, which drives the process. Each phase is one task step: it persists the record, then
+ * applies the phase's effect. If a step fails or the migration is cancelled, the earlier phases are rolled back.
+ */
 export class TargetMove {
   readonly #parts: MoveParts;
   readonly #effects: Effects;
   #record: MoveRecord;
   #isCancelled = false;
-  /** Others have given the move up while this node was away. */
+  /** Set if other nodes aborted the migration while this node was down. */
   #isGivenUp = false;
 
   constructor(parts: MoveParts, record: MoveRecord) {
@@ -44,7 +47,7 @@ export class TargetMove {
       PromoteLearner: () => this.#promote(),
       LeadershipTransfer: () => this.#takeOver(),
       Cutover: (tell) => this.#cutOver(tell),
-      Complete: () => Promise.resolve({ state: 'done', detail: 'it has taken the place' }),
+      Complete: () => Promise.resolve({ state: 'done', detail: 'the new node has replaced the source' }),
     };
   }
 
@@ -52,7 +55,7 @@ export class TargetMove {
     return this.#record;
   }
 
-  /** From the phase of the record on. */
+  /** The remaining steps, starting at the record's phase. */
   get steps(): readonly Step[] {
     return PHASES.slice(PHASES.indexOf(this.#record.phase)).map((phase) => ({
       name: STEPS[phase],
@@ -61,20 +64,22 @@ export class TargetMove {
     }));
   }
 
-  /** Whether it can still be given up. */
+  /** Requests cancellation. Returns false if it is too late. */
   cancel(): boolean {
     if (RULES[this.#record.phase].undo === undefined) return false;
     this.#isCancelled = true;
     return true;
   }
 
-  /** The others hold the move for failed. Once the source has begun to leave, it goes on all the same. */
+  /**
+   * Called when other nodes have marked the migration as failed. It still continues if the source has started to leave.
+   */
   wasGivenUp(): void {
     this.#isGivenUp = true;
     this.cancel();
   }
 
-  /** The record is written before anything is done, so that a restart knows what may have been done. */
+  /** Writes the record before applying the effect, so that a restarted node knows what may already have happened. */
   async #enter(phase: Phase, tell: Tell): Promise<StepResult> {
     const { clock, memory, reached } = this.#parts;
     await reached(`before checkpoint ${phase}`);
@@ -88,45 +93,48 @@ export class TargetMove {
   async #checked(record: MoveRecord, fault: string | undefined, tell: Tell): Promise<StepResult> {
     if (fault !== undefined) {
       if (record.phase !== 'Complete') return { state: 'failed', detail: fault };
-      // Nothing is left to be done, nor to be resumed but a place.
+      // The work is done, so the old record is only needed if it holds a manager seat.
       if (record.payload.seat === undefined) await this.#parts.memory.forget();
     }
-    // Whoever cancelled the move in the phase before was told that it is given up, also where the cutover is next.
+    // A cancellation in the previous phase was already confirmed, so honour it even if the cutover is next.
     if (this.#isCancelled) return CANCELLED;
     this.#record = record;
     await this.#parts.reached(`after checkpoint ${record.phase}`);
     return this.#effects[record.phase](tell);
   }
 
-  /** Undoes what has been done up to the phase of the record. */
+  /** Rolls back everything up to and including the record's phase. */
   async #undo(): Promise<void> {
     const { log, memory } = this.#parts;
     const { phase } = this.#record;
-    // A cutover that the source has never begun has changed nothing.
+    // A cutover only fails if the source never started it, so roll back as for the previous phase.
     const { undo = RULES.LeadershipTransfer.undo } = RULES[phase];
     for (const compensation of undo ?? []) this.#compensate(compensation);
-    log.warn('a move was given up', { move: this.#record.id, phase });
+    log.warn('migration aborted', { move: this.#record.id, phase });
     await memory.forget();
   }
 
-  /** The source takes back what it gave when it hears that the move has failed. */
+  /** Only undoes the target's part. The source rolls back its own part when it sees the task fail. */
   #compensate(compensation: Compensation): void {
     const { gossip, healer } = this.#parts;
     if (compensation === 'GiveBack') healer?.giveUp();
     else gossip.become({ learner: undefined });
   }
 
-  /** One that counts already, and holds what the others hold, goes on counting: without it there were fewer copies. */
+  /**
+   * A target that is already caught up keeps counting towards quorums. Demoting it would only reduce the number of
+   * copies.
+   */
   async #addLearner(): Promise<StepResult> {
     const { gossip } = this.#parts;
     if (!this.#isResumed && gossip.repair.catchUp.kind === 'over') {
-      return { state: 'skipped', detail: 'it holds what its enclave holds' };
+      return { state: 'skipped', detail: "the new node already has the enclave's data" };
     }
     gossip.become({ learner: true });
-    return { state: 'done', detail: 'it gets every write, and counts for no quorum' };
+    return { state: 'done', detail: 'the new node receives all writes but does not count towards quorums' };
   }
 
-  /** Equal with another replica, by an anti-entropy session that began after all that was written before. */
+  /** Waits until an anti-entropy session that started after this call finds this node in sync with another replica. */
   async #catchUp(tell: Tell): Promise<StepResult> {
     const { askNode, clock, gossip, store } = this.#parts;
     const sinceMs = clock.monotonicMs();
@@ -138,11 +146,11 @@ export class TargetMove {
       const { catchUp, status } = gossip.repair;
       if (this.#isCancelled) return CANCELLED;
       const isEqual = status.kind === 'equal' && clock.monotonicMs() - status.ageMs > sinceMs;
-      // The move may have been cancelled while this node was away.
+      // After a restart, wait for task updates: the migration may have been cancelled while this node was down.
       const hasNews = !this.#isResumed || clock.monotonicMs() - sinceMs >= NEWS_MS;
       if (hasNews && catchUp.kind === 'over' && (isEqual || status.kind === 'alone')) {
         const held = `${store.held.values} keys, ${sizeText(store.held.bytes)}`;
-        return { state: 'done', detail: isEqual ? `${held}, equal with ${status.memberId}` : held };
+        return { state: 'done', detail: isEqual ? `${held}, in sync with ${status.memberId}` : held };
       }
       if (clock.monotonicMs() - toldMs >= TELL_MS) {
         toldMs = clock.monotonicMs();
@@ -155,10 +163,10 @@ export class TargetMove {
 
   async #promote(): Promise<StepResult> {
     this.#parts.gossip.become({ learner: undefined });
-    return { state: 'done', detail: 'it counts for the quorum' };
+    return { state: 'done', detail: 'the new node counts towards quorums' };
   }
 
-  /** The source takes part in no other move from here on. */
+  /** Takes over the source's manager slot, if any. This also commits the source to this migration. */
   async #takeOver(): Promise<StepResult> {
     const { healer } = this.#parts;
     const held = this.#source?.extension?.seat;
@@ -168,12 +176,12 @@ export class TargetMove {
     if (fault !== undefined) return { state: 'failed', detail: fault };
     const objection = await this.#decided();
     if (objection !== undefined) return { state: 'failed', detail: objection };
-    if (seat === undefined) return { state: 'skipped', detail: 'the source holds nothing that only it has' };
+    if (seat === undefined) return { state: 'skipped', detail: 'the source is not a manager' };
     healer?.takeOver(seat);
-    return { state: 'done', detail: `it is L${seat.place} of ${seat.group}` };
+    return { state: 'done', detail: `the new node is L${seat.place} of ${seat.group}` };
   }
 
-  /** Waits until it is decided that this move goes on. Returns why it does not. */
+  /** Waits until the migration is cleared to continue. Returns the reason if it isn't. */
   async #decided(): Promise<string | undefined> {
     const { abortAfterMs, clock } = this.#parts;
     const patienceMs = { declined: PATIENCE_MS, gone: abortAfterMs };
@@ -183,9 +191,9 @@ export class TargetMove {
       if (answer === 'done') return undefined;
       if (this.#isCancelled) return CANCELLED.detail;
       if (answer === 'gone') {
-        // News of other moves may still be on their way, after a restart above all.
+        // Updates about competing migrations may still be in flight, especially after a restart.
         await clock.sleep(NEWS_MS);
-        if (this.#isSecond()) return 'another node takes the same place';
+        if (this.#isSecond()) return 'another node is replacing the same source';
         if (this.#hasMajority()) return undefined;
       }
       if (clock.monotonicMs() - beganMs > patienceMs[answer]) return OBJECTIONS[answer];
@@ -193,22 +201,22 @@ export class TargetMove {
     }
   }
 
-  /** Goes on until the source has left, or is gone; or stays for good. */
+  /** Waits until the source has left or is down. Fails if the source keeps declining. */
   async #cutOver(tell: Tell): Promise<StepResult> {
     const { abortAfterMs, clock, gossip } = this.#parts;
-    // After a restart: it has to know the others again, and to hold what they hold.
+    // After a restart, this node must first rejoin and catch up.
     await gossip.repair.caughtUp;
     const beganMs = clock.monotonicMs();
     let told = '';
     for (;;) {
       const answer = await this.#askSource('cut-over');
       const member = this.#source;
-      if (member?.saidGoodbye) return { state: 'done', detail: 'the source has handed over all it held, and left' };
-      if (answer === 'gone') return { state: 'skipped', detail: 'the source is gone; the others hold its data' };
+      if (member?.saidGoodbye) return { state: 'done', detail: 'the source handed off its data and left' };
+      if (answer === 'gone') return { state: 'skipped', detail: 'the source is down; the other nodes have its data' };
       const waitedMs = clock.monotonicMs() - beganMs;
       const isLate = this.#isGivenUp || waitedMs > abortAfterMs;
-      if (answer === 'declined' && isLate) return { state: 'failed', detail: 'the source keeps its place' };
-      const news = answer === 'declined' && waitedMs > PATIENCE_MS ? 'the source declines yet: its log says why' : '';
+      if (answer === 'declined' && isLate) return { state: 'failed', detail: 'the source declined to leave' };
+      const news = answer === 'declined' && waitedMs > PATIENCE_MS ? 'the source is still declining; see its log' : '';
       if (news !== told) tell(news);
       told = news;
       await clock.sleep(5 * LOOK_MS);
@@ -235,7 +243,9 @@ export class TargetMove {
     return presence === 'unavailable' ? 'gone' : 'declined';
   }
 
-  /** Without it, the source may be on the other side of a partition, and have left for another node. */
+  /**
+   * Without a majority, the source may be on the other side of a partition, where another node may have replaced it.
+   */
   #hasMajority(): boolean {
     const { members } = this.#parts.gossip;
     const live = members.enclavePeers().filter(({ state, verified }) => state === 'alive' && verified).length + 1;
@@ -243,8 +253,8 @@ export class TargetMove {
   }
 
   /**
-   * Where the source is gone, it cannot decide between two moves: the one goes on that it had decided for, as far as can be
-   * seen, or else the one with the lower id.
+   * Whether a competing migration of the same source wins. A source that is down can't choose, so a migration that has
+   * reached the cutover wins, or else the one with the lower id.
    */
   #isSecond(): boolean {
     const { gossip } = this.#parts;
