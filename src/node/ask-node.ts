@@ -8,14 +8,14 @@ import { ATTEMPT_MS, type PeerResult } from './transport/peer-link.js';
 import { TOPOLOGY_PATH } from './wire/paths.js';
 import { nodeTokensOf } from './wire/signature.js';
 
-/** Longest answer that is read, in bytes: a node that lists ten thousand others. */
+/** Maximum response size in bytes. Enough for a node that lists ten thousand peers. */
 const MAX_BYTES: number = 4 * 1024 * 1024;
 
 /**
- * Asks nodes of any implementation for their topology, as clients do, but with the token of nodes. What reads the answer is
- * loaded at the first question.
+ * Returns a function that fetches the topology from a node of any implementation. It uses the client API, but
+ * authenticates with a node token. The response parser is loaded on first use.
  *
- * While the secret of the cluster changes, a node may know another token than the one of the secret that signs here.
+ * While the cluster secret is being rotated, the other node may not know our signing secret, so every token is tried.
  */
 export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: DialTls): AskNode {
   const tokens = nodeTokensOf(config);
@@ -52,7 +52,7 @@ function infoOf({ id, address, http_port: httpPort, enclave = DEFAULT_ENCLAVE, x
   return { id, address, port: 0, httpPort, enclave, ...extension };
 }
 
-/** Shows one token after the other, until one counts. */
+/** Tries the tokens in order until the response is not a 403. */
 async function askWith(
   [token, ...others]: readonly string[],
   ask: (headers: { readonly authorization: string }) => Promise<PeerResult>,

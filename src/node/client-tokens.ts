@@ -12,12 +12,12 @@ import { LastingFault } from './runtime/lasting-fault.js';
 import { accept, type Parsed, quoted, refuse } from './text.js';
 import { nodeTokensOf } from './wire/signature.js';
 
-/** Time between two looks at the file, in milliseconds. */
+/** How often the token file is checked for changes, in milliseconds. */
 export const LOOK_MS = 2000;
 
 const MAX_FILE_BYTES = 256 * 1024;
 
-/** Who shows a token. `ask`: another node, which may ask for the topology. `write`: it may read as well. */
+/** The owner of a token. `ask` is for other nodes, which may only fetch the topology. `write` includes `read`. */
 export interface TokenHolder {
   readonly name: string;
   readonly may: 'ask' | 'read' | 'write';
@@ -30,22 +30,24 @@ interface Entry extends TokenHolder {
 type TokenConfig = Pick<NodeConfig, 'clientToken' | 'clientTokensFile' | 'clusterSecrets' | 'alsoAcceptUnsigned'>;
 
 /**
- * The tokens of clients. Their file is read again and again, which finds it changed however that was done: written over,
- * renamed into place, or behind a link that was turned.
+ * The bearer tokens that the client API accepts: the configured ones, plus tokens for this process and for other nodes.
+ *
+ * The token file is polled, so a change is noticed whether the file was overwritten, renamed into place or swapped
+ * behind a symlink. If the file becomes invalid, the previous tokens stay in use.
  */
 export class ClientTokens {
-  /** Whether clients have to show one. */
+  /** Whether clients must present a token. */
   readonly areNeeded: boolean;
-  /** That of this process, which is known to nobody else. */
+  /** The token for this process's own client. It is never shared. */
   readonly own: string = randomBytes(32).toString('hex');
-  /** Called when others count. */
+  /** Called when the set of valid tokens changes. */
   onChange: (() => void) | undefined;
   readonly #path: string | undefined;
   readonly #files: Pick<Files, 'read'>;
-  /** Those of this process and of other nodes, which no file takes away. */
+  /** The tokens of this process and of other nodes. They stay valid whatever the file contains. */
   readonly #lasting: readonly Entry[];
   #entries: readonly Entry[] = [];
-  /** What the file held when it was last taken in. An empty file holds a text too, and it is no list of tokens. */
+  /** The file content that was last loaded. Starts as `undefined` so that an empty file is parsed and rejected too. */
   #text: string | undefined;
   #ticker: Ticker | undefined;
   readonly #fault = new LastingFault();
@@ -71,13 +73,13 @@ export class ClientTokens {
     this.#take(single ? [{ name: 'client', token: clientToken, mayWrite: true }] : []);
   }
 
-  /** Who holds this token. It is compared with all, so that the time tells nothing of them. */
+  /** Returns the owner of a token. Compares against every entry, so that timing reveals nothing about them. */
   holderOf(token: string): TokenHolder | undefined {
     const digest = digestOf(token);
     return this.#entries.filter((entry) => timingSafeEqual(entry.digest, digest))[0];
   }
 
-  /** Begins to look for changes. */
+  /** Starts polling the token file. */
   start({ clock, log }: { readonly clock: Clock; readonly log: Log }): void {
     if (this.#path === undefined) return;
     this.#ticker = new Ticker(clock, LOOK_MS, () => void this.#look(log));
@@ -92,19 +94,19 @@ export class ClientTokens {
     const read = await this.#read();
     if (!read.ok) {
       const text = read.detail ?? '';
-      if (this.#fault.isToTell(text)) log.warn(`no client tokens are taken from ${text}; the former ones stay in use`);
+      if (this.#fault.isToTell(text)) log.warn(`cannot reload client tokens from ${text}; keeping the previous tokens`);
       return;
     }
     this.#fault.end();
-    if (read.value === 'new') log.info('new client tokens are in use', { clients: this.#names() });
+    if (read.value === 'new') log.info('reloaded client tokens', { clients: this.#names() });
   }
 
-  /** Takes in what the file holds. What is wrong with it begins with its name. */
+  /** Loads the file if it has changed. The error detail starts with the file name. */
   async #read(): Promise<Parsed<'new' | 'same'>> {
     if (this.#path === undefined) return accept('same');
     const file = await this.#files.read(this.#path, MAX_FILE_BYTES);
     const place = quoted(this.#path, 400);
-    if (file.kind === 'failed') return refuse(`${place}: it cannot be read: ${file.reason}`);
+    if (file.kind === 'failed') return refuse(`${place}: cannot read the file: ${file.reason}`);
     if (file.text === this.#text) return accept('same');
     const tokens = parseClientTokens(file.text);
     if (!tokens.ok) return refuse(`${place}: ${tokens.detail}`);

@@ -10,7 +10,7 @@ export const MAX_CLUSTER_FILE_BYTES: number = 16 * 1024 * 1024;
 
 const FORMAT = 1;
 
-/** The text of `cluster.json`. */
+/** Serializes a record as `cluster.json`. */
 export function clusterFileText({ identity, name, network, seeds, enclave, members }: ClusterRecord): string {
   const json = {
     format: FORMAT,
@@ -29,11 +29,11 @@ export function clusterFileText({ identity, name, network, seeds, enclave, membe
   return `${JSON.stringify(json, null, 2)}\n`;
 }
 
-/** @returns the record, or what is wrong with the text */
+/** Parses `cluster.json`. Returns the record, or an error message. */
 export function readClusterFile(text: string): ClusterRecord | string {
   const json = parseJsonText(text, 16 * MAX_MEMBERS);
-  if (json === undefined) return 'it is not a JSON object';
-  if (json['format'] !== FORMAT) return `its "format" is not ${FORMAT}`;
+  if (json === undefined) return 'expected a JSON object';
+  if (json['format'] !== FORMAT) return `expected "format" to be ${FORMAT}`;
   const fields = new FieldReader(json);
   const { identity } = readIdentity(fields);
   const name = fields.optionalId('cluster') || undefined;
@@ -41,8 +41,8 @@ export function readClusterFile(text: string): ClusterRecord | string {
   const seeds = fields.certain('seeds', (value) => (typeof value === 'string' ? value : undefined)) ?? '';
   const enclave = fields.id('enclave');
   const members = fields.certain('members', readMembers);
-  if (identity === undefined || identity.id === '') return 'its "cluster_id" is not valid';
-  if (members === undefined || fields.wrongField !== undefined) return `its "${fields.wrongField}" is not valid`;
+  if (identity === undefined || identity.id === '') return 'invalid "cluster_id"';
+  if (members === undefined || fields.wrongField !== undefined) return `invalid "${fields.wrongField}"`;
   return { identity, name, network, seeds, enclave, members };
 }
 

@@ -35,32 +35,32 @@ import { VERSION } from './version.js';
 import { AgeBound } from './wire/age-bound.js';
 import { ClusterKeys } from './wire/cluster-keys.js';
 
-/** How old a move may be after a restart, unless told otherwise, in milliseconds. */
+/** Default time after which an interrupted migration is aborted instead of resumed, in milliseconds. */
 const ABORT_AFTER_MS = 60 * 60 * 1000;
 
 export interface CorePorts extends Ports {
   readonly dial: DialPeer;
   readonly dialer: LinkDialer;
   readonly askNode: AskNode;
-  /** Starts managers, where one is configured. */
+  /** Starts managers. Only set if a provisioner is configured. */
   readonly provisioner?: Provisioner | undefined;
-  /** Where this node remembers moves, and what it remembered. */
+  /** Storage for the migration record, and the record found at startup. */
   readonly moves?: { readonly memory: MoveMemory; readonly remembered: Remembered } | undefined;
-  /** Where this node remembers until when its votes last. */
+  /** Stores how long this node's votes remain valid, so that a restart doesn't forget them. */
   readonly claimsFile?: ClaimsFile | undefined;
-  /** Where this node remembers its cluster. */
+  /** Stores the cluster's identity and members across restarts. */
   readonly clusterFile?: ClusterFile | undefined;
-  /** Without it, a seed's name is dialled as it stands. */
+  /** If omitted, a seed's host name is dialled without resolving it first. */
   readonly resolveName?: ResolveName | undefined;
   readonly reached?: Reached;
-  /** Whether this process stood still a moment ago. */
+  /** Reports whether this process was paused a moment ago. */
   readonly standstill?: { readonly isRecent: boolean };
 }
 
 /** The parts that make a node a member of a cluster, without its HTTP server. */
 export interface Core {
   readonly self: Self;
-  /** Whether an operator gave the address at which others are to dial this node. */
+  /** Whether the operator configured the address that other nodes should dial. */
   readonly hasOwnAddress: boolean;
   readonly keys: ClusterKeys;
   readonly tokens: JoinTokens;
@@ -78,11 +78,11 @@ export interface Core {
   readonly invitations: Invitations;
   readonly groups: Groups;
   readonly moves: Pick<Moves, 'all' | 'get' | 'begin' | 'cancel'>;
-  /** Where this node is a manager. */
+  /** Only set if this node is a manager. */
   readonly healer: Healer | undefined;
 }
 
-/** Creates the core rooms and connects them. */
+/** Creates the core components (store, gossip, tree, operations) and wires them together. */
 export function createCore(
   config: NodeConfig,
   self: Self,
@@ -95,7 +95,7 @@ export function createCore(
   const store = new MemoryStore(ports, { maxBytes: config.maxStorageBytes }, config.maxTtlSeconds);
   const keys = new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned);
   const tokens = new JoinTokens(ports, self, keys);
-  // After a restart of the whole cluster, nobody is a known member yet.
+  // Remembered members need no join token: after a full cluster restart, no node is a known member yet.
   const remembered = platform.clusterFile?.former?.members.map(({ address }) => address) ?? [];
   const invited = config.joinPolicy === 'token' ? { tokens, exempt: [...config.peers, ...remembered] } : undefined;
   const ageBound = new AgeBound(ports, { maxAgeMs: keys.areRequired ? config.maxMessageAgeMs : 0 });
@@ -124,8 +124,8 @@ export function createCore(
     gossip,
     {
       current: () => seeds.current(),
-      // An unattached node refreshes the seeds no more often than other isolated nodes. They were refreshed at its
-      // start.
+      // An unattached node refreshes its seeds no more often than any other isolated node. The first refresh already
+      // happened at startup.
       refresh: throttled(clock, config.recoveryIntervalMs, () => seeds.refresh()),
     },
   );
@@ -205,7 +205,7 @@ export function createCore(
   return core;
 }
 
-/** The place in a group of managers that a node is to hold. */
+/** Returns the slot in a manager group that the node is configured to fill, if any. */
 function placeOf({ group, groupSize: size, logicalId: place, healStart: start }: NodeConfig): Place | undefined {
   return group === undefined || size === undefined ? undefined : { group, size, place: place ?? SPARE, start };
 }

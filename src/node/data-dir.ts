@@ -29,57 +29,63 @@ import { makeDirectory, systemFiles } from './omega/files.js';
 import { platformCode } from './platform-code.js';
 import { quoted } from './text.js';
 
-/** The id of the node, on one line. */
+/** Contains the node id on a single line. */
 const ID_FILE = 'node-id';
-/** The move that the node takes part in. Missing where there is none. */
+/** The migration that the node takes part in. Absent if there is none. */
 const MOVE_FILE = 'move.json';
-/** Until when conditional writes last that the node has voted for. Missing where it never has. */
+/** Records when the conditional writes that the node voted for expire. Absent if it has never voted. */
 const CLAIMS_FILE = 'claims.json';
 const MAX_CLAIMS_BYTES = 8192;
-/** The identity and the members of the node's cluster. Missing until the node has been in one. */
+/** The identity and members of the node's cluster. Absent until the node has been in a cluster. */
 const CLUSTER_FILE = 'cluster.json';
 
-/** What an interrupted write leaves behind. */
+/** Matches the temporary files that an interrupted write leaves behind. */
 const UNFINISHED = /^(node-id|move\.json|claims\.json|cluster\.json)\.\d+$/;
 
 const MAX_ID_FILE_BYTES = 4096;
 
-/** What some file systems say where a directory cannot be synced. Their entries are as safe as they get. */
+/**
+ * Error codes from file systems that can't sync a directory. They are ignored, because there is nothing more we can do.
+ */
 const NO_SYNC = ['EINVAL', 'ENOTSUP', 'EISDIR', 'EPERM', 'EACCES'];
 
-/** What a node keeps over a restart. */
+/** The state that a node keeps across restarts. */
 export interface DataDir {
   readonly nodeId: string;
   readonly moves: { readonly memory: MoveMemory; readonly remembered: Remembered };
-  /** Until when conditional writes last that the node has voted for. */
+  /** Records when the conditional writes that the node voted for expire. */
   readonly claims: ClaimsFile;
   readonly cluster: ClusterFile;
-  /** Why nothing keeps a second node out of the directory, for people; `undefined` where something does. */
+  /** A readable reason why the directory could not be locked, or `undefined` if it is locked. */
   readonly unlocked: string | undefined;
-  /** Lets another process use the directory. */
+  /** Releases the directory so that another process can use it. */
   close(): Promise<void>;
 }
 
 interface Identity {
-  /** The id that was configured, which goes before the one that is kept. */
+  /** The configured id. It takes precedence over the stored id. */
   readonly given: string | undefined;
-  /** Makes up an id, where none is given or kept. */
+  /** Generates an id if none is configured or stored. */
   readonly create: () => string;
 }
 
 /**
- * Opens the directory, and makes it where it is missing.
+ * Opens and locks the data directory, creating it if necessary.
  *
- * @throws RepramError `BAD_CONFIG` if it cannot be used or its id or cluster file is damaged, `CANNOT_BIND` if another process uses it
+ * @throws RepramError `BAD_CONFIG` if the directory is unusable or its id or cluster file is corrupt, `CANNOT_BIND` if
+ * another process is using it
  */
 export async function openDataDir(path: string, identity: Identity): Promise<DataDir> {
   const directory = resolve(path);
   await orRefuse(directory, makeDirectory(directory));
-  // With the separator, a file is not taken for a directory.
+  // The trailing separator makes the check fail if the path is a regular file.
   await orRefuse(directory, access(directory + sep, constants.R_OK | constants.W_OK | constants.X_OK));
   const lock = await lockDirectory(directory);
   if (lock.kind === 'taken') {
-    throw new RepramError('CANNOT_BIND', `${nameOf(directory)} is used by another node that runs: give each its own`);
+    throw new RepramError(
+      'CANNOT_BIND',
+      `${nameOf(directory)} is in use by another running node; give each node its own directory`,
+    );
   }
   try {
     await orRefuse(directory, removeUnfinished(directory));
@@ -96,10 +102,10 @@ export async function openDataDir(path: string, identity: Identity): Promise<Dat
 }
 
 /**
- * Refuses what `openDataDir` refuses, as far as that shows without a change. Where the directory is missing, the one above it
- * has to take it.
+ * Runs the checks of `openDataDir` that don't change anything. If the directory doesn't exist, its nearest existing
+ * ancestor must be writable.
  *
- * @param given the id that was configured
+ * @param given the configured node id
  * @throws RepramError `BAD_CONFIG`
  */
 export async function checkDataDir(path: string, given: string | undefined): Promise<void> {
@@ -120,12 +126,12 @@ async function release(lock: DataLock): Promise<void> {
   if (lock.kind === 'locked') await lock.release();
 }
 
-/** Waits for what has to succeed before the node can start. */
+/** Awaits a file operation that startup depends on, and turns its failure into `BAD_CONFIG`. */
 async function orRefuse(directory: string, done: Promise<unknown>): Promise<void> {
   try {
     await done;
   } catch (error) {
-    const otherwise = 'it takes a directory that belongs to the user of the node';
+    const otherwise = 'use a directory owned by the user that runs the node';
     throw new RepramError('BAD_CONFIG', unwritable(nameOf(directory), platformCode(error), otherwise));
   }
 }
@@ -146,18 +152,18 @@ async function keptId(directory: string, create: () => string): Promise<string> 
   return id;
 }
 
-/** `undefined` where there is no such file. */
+/** Returns `undefined` if the file doesn't exist. */
 async function readId(path: string): Promise<string | undefined> {
   const file = await systemFiles.read(path, MAX_ID_FILE_BYTES);
   if (file.kind === 'failed' && file.reason === 'ENOENT') return undefined;
   const { type } = OPTIONS.nodeId;
   const id = file.kind === 'read' ? type.parse(file.text.trim()) : undefined;
   if (id?.ok) return id.value;
-  const why = file.kind === 'read' ? `it takes ${type.allowed}` : `it cannot be read (${file.reason})`;
-  throw new RepramError('BAD_CONFIG', `${quoted(path)} holds no node id: ${why}. Mend it, or give --node-id`);
+  const why = file.kind === 'read' ? `expected ${type.allowed}` : `cannot read the file (${file.reason})`;
+  throw new RepramError('BAD_CONFIG', `no valid node id in ${quoted(path)}: ${why}. Fix the file or pass --node-id`);
 }
 
-/** What cannot be read is put aside under a name of its own, so that nothing ever replaces it. */
+/** Reads the migration record. An unusable record is renamed to a unique name, so that it is never overwritten. */
 async function remembered(directory: string, nodeId: string): Promise<Remembered> {
   const path = join(directory, MOVE_FILE);
   const file = await systemFiles.read(path, MAX_RECORD_BYTES);
@@ -165,7 +171,7 @@ async function remembered(directory: string, nodeId: string): Promise<Remembered
   const read = file.kind === 'read' ? readRecord(file.text) : ({ ok: false, reason: file.reason } as const);
   const owner = read.ok ? read.record.payload[read.record.payload.role].id : nodeId;
   if (read.ok && owner === nodeId) return read;
-  const reason = read.ok ? `it is of the node ${owner}` : read.reason;
+  const reason = read.ok ? `it belongs to node ${owner}` : read.reason;
   const aside = `move.unreadable-${randomUUID()}.json`;
   await orRefuse(
     directory,
@@ -174,7 +180,7 @@ async function remembered(directory: string, nodeId: string): Promise<Remembered
   return { ok: false, reason: `${reason}; see ${aside}` };
 }
 
-/** A damaged file is an error: a node that ignored it might start a second cluster. */
+/** A corrupt file is an error, because a node that ignored it might start a second cluster. */
 async function readCluster(directory: string): Promise<ClusterRecord | undefined> {
   const path = join(directory, CLUSTER_FILE);
   const file = await systemFiles.read(path, MAX_CLUSTER_FILE_BYTES);
@@ -182,7 +188,7 @@ async function readCluster(directory: string): Promise<ClusterRecord | undefined
   const record = file.kind === 'read' ? readClusterFile(file.text) : faultText(file.reason);
   if (typeof record !== 'string') return record;
   const advice = 'Restore the file, or delete it to let the node find its cluster through its seeds';
-  throw new RepramError('BAD_CONFIG', `${quoted(path)} cannot be read: ${record}. ${advice}`);
+  throw new RepramError('BAD_CONFIG', `cannot read ${quoted(path)}: ${record}. ${advice}`);
 }
 
 class ClusterJson implements ClusterFile {
@@ -205,14 +211,17 @@ class ClusterJson implements ClusterFile {
     return this.#last;
   }
 
-  /** Waits for the write under way. Another process may use the directory afterwards. */
+  /** Waits for the write in progress. Another process may use the directory afterwards. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#last;
   }
 }
 
-/** What `claims.json` holds, in format 1: wall-clock times and the time since the machine started, in milliseconds, and ids. */
+/**
+ * Format 1 of `claims.json`. `at` and `until` are wall-clock times and `up` is the machine's uptime, all in
+ * milliseconds.
+ */
 interface ClaimsJson {
   readonly format: 1;
   readonly at: number;
@@ -221,7 +230,7 @@ interface ClaimsJson {
   readonly voters: readonly FormerVoter[];
 }
 
-/** What counts where a record is there and cannot be read: most claims are shorter than a minute. */
+/** Assumed if the record exists but can't be read. Most claims last less than a minute. */
 const UNREADABLE: ClaimsRecord = { leftMs: 60_000, voters: [] };
 
 async function openClaims(directory: string): Promise<ClaimsFile> {
@@ -248,15 +257,15 @@ function claimsIn(json: JsonObject): ClaimsRecord | undefined {
   const isVoter = (voter: unknown): boolean =>
     isJsonObject(voter) && isName(voter['id']) && typeof voter['address'] === 'string';
   if (!isWhole || !Array.isArray(voters) || !voters.every(isVoter)) return undefined;
-  // Records of former versions lack it.
+  // Records written by earlier releases have no `up` field.
   const upMs = isCount(up, MAX_TIMESTAMP_MS) ? up : Number.POSITIVE_INFINITY;
   return { leftMs: leftSince(until - at, { wallMs: at, upMs }, clocks()), voters };
 }
 
-/** Replaces a file, so that it outlives a crash of the machine. */
+/** Replaces a file atomically and syncs it, so that it survives a machine crash. */
 async function replace(path: string, text: string): Promise<void> {
   const written = await systemFiles.writeAtomic(path, text);
-  if (written.kind === 'failed') throw Object.assign(new Error('cannot be written'), { code: written.reason });
+  if (written.kind === 'failed') throw Object.assign(new Error('cannot write the file'), { code: written.reason });
   await syncDirectory(dirname(path));
 }
 
@@ -272,7 +281,7 @@ async function syncDirectory(path: string): Promise<void> {
 class MoveFile implements MoveMemory {
   fault: string | undefined;
   readonly #path: string;
-  /** One change at a time, in the order in which they were asked for. */
+  /** Serializes changes in the order they were requested. */
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(directory: string) {

@@ -5,29 +5,29 @@ import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { platformCode } from './platform-code.js';
 
-/** Longest path of a socket, in bytes. Node.js 20 cuts a longer one without a word. */
+/** Maximum length of a socket path, in bytes. Node.js 20 silently truncates longer paths. */
 const MAX_PATH_BYTES = 103;
 
-/** How often the socket of a process that was killed is replaced. Once, unless another process does so as well. */
+/** Maximum attempts to take the lock. A stale socket needs one retry, or more if another process races us for it. */
 const ATTEMPTS = 3;
 
 const IS_WINDOWS = process.platform === 'win32';
 
 export type DataLock =
   | { readonly kind: 'locked'; release(): Promise<void> }
-  /** By a process that runs. */
+  /** A running process holds the lock. */
   | { readonly kind: 'taken' }
-  /** This file system, or the length of the path, allows no socket. `reason` is the code of the platform. */
+  /** The file system doesn't support sockets, or the path is too long. `reason` is the system error code. */
   | { readonly kind: 'impossible'; readonly reason: string };
 
 /**
- * Keeps a second process out of a directory, by a socket that this one listens at. The system closes it with the process,
- * however that ends, so that nobody has to remove a lock by hand.
+ * Locks a directory by listening on a socket in it. The OS closes the socket however the process exits, so a stale lock
+ * never has to be removed by hand.
  */
 export async function lockDirectory(directory: string): Promise<DataLock> {
   const path = IS_WINDOWS ? pipeOf(await realpath(directory)) : join(directory, 'lock');
   if (Buffer.byteLength(path) > MAX_PATH_BYTES) return { kind: 'impossible', reason: 'ENAMETOOLONG' };
-  // Wine lets several listen at one pipe.
+  // Wine allows several processes to listen on the same pipe.
   if (IS_WINDOWS && (await isAnswered(path))) return { kind: 'taken' };
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     const server = await listen(path);
@@ -39,12 +39,12 @@ export async function lockDirectory(directory: string): Promise<DataLock> {
   return { kind: 'taken' };
 }
 
-/** On Windows, sockets without a port are pipes, which lie in no directory. */
+/** Windows uses named pipes instead of socket files. A pipe has no directory, so its name is derived from the path. */
 function pipeOf(directory: string): string {
   return `\\\\.\\pipe\\repram-${createHash('sha256').update(directory.toLowerCase()).digest('hex')}`;
 }
 
-/** Returns the code of the platform where it is not possible. */
+/** Returns the system error code on failure. */
 async function listen(path: string): Promise<Server | string> {
   const server = createServer((socket) => socket.destroy()).unref();
   try {
@@ -58,7 +58,10 @@ async function listen(path: string): Promise<Server | string> {
   }
 }
 
-/** A socket whose process has ended refuses, and one that has just been removed is missing. */
+/**
+ * Whether a process is listening on the socket. ECONNREFUSED means its owner has exited, ENOENT that it was just
+ * removed.
+ */
 async function isAnswered(path: string): Promise<boolean> {
   const socket = connect(path);
   try {
@@ -71,7 +74,7 @@ async function isAnswered(path: string): Promise<boolean> {
   }
 }
 
-/** This removes the socket as well. */
+/** Closing the server also removes the socket file. */
 async function close(server: Server): Promise<void> {
   if (!server.listening) return;
   server.close();

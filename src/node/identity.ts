@@ -5,14 +5,14 @@ import { type Ports, type Rng, randomHex } from '../gossip/ports/ports.js';
 import type { Self } from '../gossip/self.js';
 import type { NodeConfig } from './config/node-config.js';
 
-/** An id that no other node has. */
+/** Generates a unique node id from the host name and a random suffix. */
 export function createNodeId(rng: Rng): string {
   return `${normaliseHost(hostname()) ?? 'node'}-${randomHex(rng, 12)}`;
 }
 
 /**
- * The identity of this process in the cluster. Its incarnation is the start time, so that it outranks the process
- * before a restart.
+ * Creates this process's identity in the cluster. The incarnation is the start time, so a restarted node outranks its
+ * previous process.
  */
 export function createSelf(config: NodeConfig, boundPort: number, ports: Pick<Ports, 'clock' | 'rng'>): Self {
   return {

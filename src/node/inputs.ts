@@ -24,7 +24,7 @@ export interface GivenJoinToken {
   readonly isOnlyWay: boolean;
 }
 
-/** What a node reads before it binds its port. */
+/** Everything a node loads before it binds its port. */
 export interface Inputs {
   readonly clientTokens: ClientTokens;
   readonly tls: NodeTls | undefined;
@@ -32,7 +32,7 @@ export interface Inputs {
   readonly joinToken: GivenJoinToken | undefined;
 }
 
-/** @throws RepramError `BAD_CONFIG` if options contradict each other, or a file that they name cannot be used */
+/** @throws RepramError `BAD_CONFIG` if options conflict or a configured file is unusable */
 export async function readInputs(config: NodeConfig): Promise<Inputs> {
   const [problem] = [...missingSecretProblems(config), ...groupProblems(config), ...tlsProblems(config)];
   if (problem !== undefined) throw new RepramError('BAD_CONFIG', problem);
@@ -48,7 +48,7 @@ export async function readInputs(config: NodeConfig): Promise<Inputs> {
 }
 
 /**
- * Refuses what a start refuses, as far as that shows without one: nothing is bound, joined or written.
+ * Runs the startup checks without starting the node. Nothing is bound, joined or written.
  *
  * @throws RepramError `BAD_CONFIG`
  */

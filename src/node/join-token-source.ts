@@ -11,7 +11,9 @@ import { flagOf, variableOf } from './config/value-types.js';
 import { RefreshedSeeds } from './refreshed-seeds.js';
 import { quoted } from './text.js';
 
-/** Room for the line end, and for more than one token: that is an error of its own. */
+/**
+ * Leaves room for a line ending or a second token, so that such a file is reported as malformed rather than too large.
+ */
 const MAX_FILE_BYTES: number = 2 * MAX_JOIN_TOKEN_BYTES;
 
 interface Problem {
@@ -19,20 +21,20 @@ interface Problem {
   readonly fault?: TokenFault;
 }
 
-/** Who takes the token in. */
+/** The components that validate and use the token. */
 interface Holder {
   readonly tokens: Pick<JoinTokens, 'check'>;
   readonly joiner: Pick<Joiner, 'token'>;
 }
 
-/** Where the join token of this node is. */
+/** The file or variable that contains this node's join token. */
 export interface TokenPlace {
-  /** For messages. */
+  /** Used in error messages. */
   readonly name: string;
   read(): Promise<FileRead>;
 }
 
-/** The file or the value that the configuration gives. */
+/** Returns the configured token location, if any. */
 export function tokenPlaceOf(
   { joinToken: text, joinTokenFile: path }: Pick<NodeConfig, 'joinToken' | 'joinTokenFile'>,
   files: Pick<Files, 'read'>,
@@ -48,15 +50,15 @@ export function tokenPlaceOf(
 }
 
 /**
- * The join token of this node. Its file is read at the start, and again whenever the node looks for others, so that an
- * operator can put a new token in the place of one that has expired.
+ * Provides this node's join token and the seeds listed in it. The token file is read at startup and again whenever the
+ * node searches for peers, so an operator can replace an expired token without a restart.
  */
 export class JoinTokenSource extends RefreshedSeeds {
   readonly #log: Log;
   readonly #place: TokenPlace;
   #holder: Holder | undefined;
   #seeds: readonly HostPort[] = [];
-  /** What the last warning was about. */
+  /** The last warning, kept to avoid repeating it. */
   #lastFault: string | undefined;
 
   constructor(log: Log, place: TokenPlace) {
@@ -66,11 +68,11 @@ export class JoinTokenSource extends RefreshedSeeds {
   }
 
   /**
-   * Takes in what was read first.
+   * Applies the token that was read at startup.
    *
-   * @param isOnlyWay the node has no other seeds. Otherwise it may be a member that restarts: it needs no token, and an
-   * expired one must not keep it from its place.
-   * @throws RepramError `BAD_CONFIG` if the token does not count. The error does not quote it.
+   * @param isOnlyWay true if the node has no other seeds. If it has some, an expired token only causes a warning: the
+   * node may be a restarting member, which needs no token.
+   * @throws RepramError `BAD_CONFIG` if the token is invalid. The error never contains the token.
    */
   start(holder: Holder, first: FileRead, isOnlyWay: boolean): void {
     this.#holder = holder;
@@ -79,7 +81,10 @@ export class JoinTokenSource extends RefreshedSeeds {
     const text = `${this.#place.name}: ${problem.text}`;
     if (problem.fault !== 'expired') throw new RepramError('BAD_CONFIG', text);
     if (isOnlyWay)
-      throw new RepramError('BAD_CONFIG', `${text}; give a new one, or --peers where members know this node`);
+      throw new RepramError(
+        'BAD_CONFIG',
+        `${text}; use a new token, or --peers if the cluster already knows this node`,
+      );
     this.#warn(problem.text);
   }
 
@@ -98,12 +103,12 @@ export class JoinTokenSource extends RefreshedSeeds {
     if (holder.joiner.token !== before) this.changed();
   }
 
-  /** Returns what is wrong. The former token stays in use then. */
+  /** Applies the token if it is valid. Otherwise returns the problem and keeps the previous token. */
   #take({ tokens, joiner }: Holder, read: FileRead): Problem | undefined {
-    if (read.kind === 'failed') return { text: `it cannot be read: ${read.reason}` };
+    if (read.kind === 'failed') return { text: `cannot read the file: ${read.reason}` };
     const text = read.text.trim();
     const check = tokens.check(text);
-    if (!check.ok) return { text: `the join token does not count: ${TOKEN_FAULTS[check.fault]}`, fault: check.fault };
+    if (!check.ok) return { text: `invalid join token: ${TOKEN_FAULTS[check.fault]}`, fault: check.fault };
     joiner.token = text;
     this.#seeds = check.token.seeds;
     return undefined;
@@ -112,6 +117,6 @@ export class JoinTokenSource extends RefreshedSeeds {
   #warn(text: string): void {
     if (this.#lastFault === text) return;
     this.#lastFault = text;
-    this.#log.warn(`no join token is taken from ${this.#place.name}: ${text}`);
+    this.#log.warn(`ignoring ${this.#place.name}: ${text}`);
   }
 }

@@ -1,28 +1,30 @@
 import { type Phase, phaseAfter } from '../operations/migration/record.js';
 import type { ClusterTask } from './client/answers.js';
 
-/** A node that takes the place of another, as on the wire. Nodes may add fields and phases. */
+/**
+ * A migration, in which one node replaces another, as returned by the API. Later releases may add fields and phases.
+ */
 export interface ClusterMigration {
-  /** Also that of the task that it is. */
+  /** Id of the migration, which is also its task id. */
   readonly id: string;
-  /** Id of the node whose place is taken. */
+  /** Id of the node being replaced. */
   readonly source: string;
-  /** Id of the node that takes it. */
+  /** Id of the replacement node. */
   readonly target: string;
-  /** `AddLearner`, `CatchUp`, `PromoteLearner`, `LeadershipTransfer`, `Cutover` or `Complete`: how far it has come. */
+  /** The current phase: `AddLearner`, `CatchUp`, `PromoteLearner`, `LeadershipTransfer`, `Cutover` or `Complete`. */
   readonly phase: string;
   /** `running`, `done` or `failed`. */
   readonly state: string;
-  /** Keys, bytes, rate and time left, for people; `null` where nothing is being copied. */
+  /** Human-readable keys, bytes, rate and time left, or `null` if nothing is being copied. */
   readonly progress: string | null;
   readonly steps: ClusterTask['steps'];
-  /** ISO 8601, as the next one. */
+  /** ISO 8601 timestamp, like `changed_at`. */
   readonly began_at: string;
   readonly changed_at: string;
   readonly [extra: string]: unknown;
 }
 
-/** The migration that a task is. */
+/** Converts a task to its migration view. */
 export function migrationOf({ id, target, by, state, steps, began_at, changed_at }: ClusterTask): ClusterMigration {
   const phase: Phase = phaseAfter(steps);
   const progress = steps.findLast((step) => step.state === 'running')?.detail || null;

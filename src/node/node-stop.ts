@@ -1,22 +1,22 @@
 import type { TaskStep } from '../gossip/wire/message.js';
 import type { StepListener } from './stop-steps.js';
 
-/** What ends with a node. */
+/** The data that is lost when a node stops. */
 export interface LeftBehind {
-  /** Values that no other node is known to hold. */
+  /** Number of values that no other node is known to have. */
   readonly values: number;
-  /** Whether there were others that could have held them. Dead ones count: they may come back. */
+  /** Whether other nodes could have stored them. Dead nodes count, because they may come back. */
   readonly hadOthers: boolean;
 }
 
-/** The one stop of a node, whoever asks for it and however often. */
+/** Runs a node's shutdown exactly once, however many callers request it, and reports each step to their listeners. */
 export class NodeStop {
-  /** Resolves when the node has stopped, or has failed to. */
+  /** Resolves when the shutdown has finished or failed. */
   readonly stopped: Promise<void>;
   readonly #run: (onStep: StepListener) => Promise<LeftBehind>;
-  /** Bounded by the steps, each of which ends once. */
+  /** Finished steps, replayed to late listeners. Each step appears at most once. */
   readonly #ended: (readonly [step: TaskStep, isLast: boolean])[] = [];
-  /** Bounded by those that ask with a listener: there is one task for a drain. */
+  /** Stays small: only a drain adds a listener, and a drain has a single task. */
   readonly #listeners: StepListener[] = [];
   #resolveStopped: () => void = () => undefined;
   #stopping: Promise<void> | undefined;
@@ -31,8 +31,8 @@ export class NodeStop {
   }
 
   /**
-   * After the stop: how many values were lost with the node. Where it was the only one, that is what everybody expects,
-   * unless it was to be drained.
+   * The number of values lost in the shutdown. A standalone node is expected to lose its data, so it reports 0 unless
+   * it was drained.
    */
   get leftBehind(): number {
     const { values, hadOthers } = this.#leftBehind;
@@ -40,8 +40,8 @@ export class NodeStop {
   }
 
   /**
-   * Stops the node, and returns the same promise each time. `onStep` is told of every step, also of those that have
-   * ended before.
+   * Stops the node. Every call returns the same promise. `onStep` receives every step, including those that have
+   * already finished.
    */
   begin(onStep?: StepListener): Promise<void> {
     if (onStep !== undefined) {
@@ -50,7 +50,7 @@ export class NodeStop {
     }
     if (this.#stopping === undefined) {
       this.#stopping = this.#stop();
-      // Who asks for a drain need not wait for its end, and a failure is for those that do.
+      // A caller may ignore the promise, so handle the rejection here. Callers that await it still see the error.
       this.#stopping.then(this.#resolveStopped, this.#resolveStopped);
     }
     return this.#stopping;

@@ -37,70 +37,78 @@ import { ATTEMPT_MS, type DialPeer } from './transport/peer-link.js';
 import { WsLinks } from './transport/tree-links.js';
 import { WsAcceptor, WsDialer } from './transport/tree-sockets.js';
 
-/** A node that has started. */
+/** Handle to a running node. */
 export interface RunningNode {
   readonly nodeId: string;
   /** The URL for other nodes and clients: the advertised address and the bound port. */
   readonly url: string;
   readonly port: number;
   /**
-   * Resolves when a seed has let the node join, or when none has done so within a recovery interval. Without seeds it
-   * resolves at once. For a node that cannot be dialled, it resolves when the node is first attached.
+   * Resolves when a seed has admitted the node, or after one recovery interval if none has. Resolves immediately if
+   * there are no seeds. For a node that accepts no inbound connections, it resolves when the node first attaches to a
+   * parent.
    */
   readonly joined: Promise<void>;
   /**
-   * Resolves when the node holds what its enclave holds, as far as it can tell. For a node that cannot be dialled, it
-   * resolves when the node is attached.
+   * Resolves when the node believes it has all of its enclave's data. For a node that accepts no inbound connections,
+   * it resolves when the node attaches to a parent.
    */
   readonly caughtUp: Promise<void>;
-  /** The share of the enclave's keys that a new node has still to compare with another replica, from 1 to 0. */
+  /**
+   * The fraction of the enclave's keys that a new node still has to compare with another replica. Falls from 1 to 0.
+   */
   readonly yetToCatchUp: number;
   /**
-   * Resolves if the first search for a root list finds only expired ones, on a public network without configured
-   * peers. The node continues to search, and should be stopped rather than serve alone. Otherwise it never resolves.
+   * Resolves with an error if the node is on a public network, has no configured peers, and its first search finds only
+   * expired root lists. The node keeps searching, but you should stop it rather than let it serve alone. In every other
+   * case the promise stays pending.
    */
   readonly refused: Promise<RepramError>;
-  /** Writes to this node, and reads from it. */
+  /** A client connected to this node. */
   readonly client: Repram;
-  /** Changes of the members, and of this node's place among them. */
+  /** Membership events, including changes to this node's own role. */
   readonly events: NodeEvents;
-  /** Drains and stops the node: see `drainAndStop`. A second call returns the same promise. */
+  /** Drains and stops the node (see `drainAndStop`). Repeated calls return the same promise. */
   stop(): Promise<void>;
-  /** Resolves when the node has stopped, whoever asked for it. */
+  /** Resolves when the node has stopped, no matter what triggered the shutdown. */
   readonly stopped: Promise<void>;
   /**
-   * After the stop: the number of values that were lost with the node although others could have held them, as far as
-   * it knows.
+   * After shutdown, the number of values that no other node is known to have. A standalone node reports 0 unless it was
+   * drained.
    */
   readonly leftBehind: number;
 }
 
 export interface StartOptions {
-  /** Replaces the log on standard error. */
+  /** Replaces the default logger, which writes to standard error. */
   readonly log?: Log;
 }
 
 /**
  * Starts a node: binds its port, then joins through the seeds in the background.
  *
- * @throws RepramError `CANNOT_BIND` if the port or address cannot be bound, or another process uses the data directory,
- * `BAD_CONFIG` if a source of root lists is configured without a valid key, a join token does not count, the options of a
- * manager contradict each other, or the data directory cannot be used
+ * @throws RepramError `CANNOT_BIND` if the port or address can't be bound, or another process is using the data
+ * directory
+ * @throws RepramError `BAD_CONFIG` if a root list source has no valid key, the join token is invalid, manager options
+ * conflict, or the data directory is unusable
  */
 export function startNode(config: NodeConfig, { log }: StartOptions = {}): Promise<RunningNode> {
   return startNodeWith(config, { log });
 }
 
-/** What tests replace in a node. */
+/** Overrides for tests. */
 export interface Replaced {
   readonly log?: Log | undefined;
   readonly clock?: Clock;
   readonly reached?: CorePorts['reached'];
-  /** Whether plain requests are answered without node:http. They are unless this is false. */
+  /** Whether simple requests bypass node:http. Defaults to true. */
   readonly hasFastLane?: boolean;
 }
 
-/** For tests, which may end the process at a certain point. The package does not export it. */
+/**
+ * Like `startNode`, with overrides for tests, for example to kill the process at a chosen point. Not exported from the
+ * package.
+ */
 export async function startNodeWith(config: NodeConfig, replaced: Replaced): Promise<RunningNode> {
   const inputs = await readInputs(config);
   const server = new HttpServer(config, inputs.tls);
@@ -115,16 +123,16 @@ export async function startNodeWith(config: NodeConfig, replaced: Replaced): Pro
     await dataDir?.close();
     throw error;
   });
-  if (node === undefined) throw new TypeError('listening without a node');
+  if (node === undefined) throw new TypeError('the server is listening but no node was created');
   return run(config, node);
 }
 
-/** Counters of released versions for events that no longer occur. They remain at 0 for existing dashboards. */
+/** Counters from earlier releases. They stay at 0 so that existing dashboards keep working. */
 const RETIRED_COUNTERS = [
-  ['repram_announcements_skipped_total', 'Always 0: nodes that join introduce themselves.'],
-  ['repram_versions_clamped_total', 'Always 0: no write is stamped too far ahead, whatever the clocks show.'],
-  ['repram_writes_outdated_total', 'Always 0: no write is refused for the clock of its writer.'],
-  ['repram_store_restamped_total', 'Always 0: no entry depends on the wall clock.'],
+  ['repram_announcements_skipped_total', 'Deprecated, always 0. Joining nodes announce themselves.'],
+  ['repram_versions_clamped_total', 'Deprecated, always 0. Clock skew cannot push a write version into the future.'],
+  ['repram_writes_outdated_total', 'Deprecated, always 0. Writes are never rejected because of clock skew.'],
+  ['repram_store_restamped_total', 'Deprecated, always 0. Entries do not depend on the wall clock.'],
 ] as const;
 
 type NodeParts = ReturnType<typeof assemble>;
@@ -154,10 +162,14 @@ function assemble(
   const domains = seedDomains.length > 0 ? new SeedDomains(ports, seedDomains) : undefined;
   const tokenSource = joinToken && new JoinTokenSource(log, joinToken.place);
   const sources = [omega, domains, tokenSource];
-  const unreadable = metrics.counter('repram_move_records_unreadable_total', 'Records of moves that were put aside.');
+  const unreadable = metrics.counter(
+    'repram_move_records_unreadable_total',
+    'Unusable migration records that were set aside at startup.',
+  );
   if (dataDir?.moves.remembered?.ok === false) unreadable.inc();
   const { unlocked: reason } = dataDir ?? {};
-  if (reason !== undefined) log.warn('nothing keeps a second node out of the data directory', { reason });
+  if (reason !== undefined)
+    log.warn('cannot lock the data directory; make sure that no other node uses it', { reason });
   const askNode = createAskNode(config, dialTls);
   const standstill = new Standstill(ports);
   const platform = { dial, dialer, resolveName, askNode, standstill, provisioner: createProvisioner(config) };
@@ -192,7 +204,7 @@ function assemble(
     ownClient ??= connect(`${scheme}://${formatHostPort({ host: reachedAt(config.host), port })}`, {
       token: clientTokens.own,
       WebSocket: OwnSocket,
-      // The certificate is that of this process, and for the name that others use.
+      // Skip verification: we are connecting to ourselves, and the certificate is for our public name.
       ...(tls && { fetch: fetchOver(() => createAgent({ rejectUnauthorized: false })) }),
     });
     return ownClient;
@@ -202,7 +214,10 @@ function assemble(
   const openFiles = new OpenFiles(ports);
   server.limitConnections(openFiles.maxIncoming);
   router.data.waits.limitConnections(openFiles.maxIncoming);
-  const dropped = metrics.counter('repram_connections_dropped_total', 'Connections closed: too many are open.');
+  const dropped = metrics.counter(
+    'repram_connections_dropped_total',
+    'Connections dropped because the connection limit was reached.',
+  );
   const malformed = countMalformed(metrics);
   const handlers: RequestHandlers = {
     request: router.handle,
@@ -219,9 +234,9 @@ function assemble(
       openFiles.onDrop(server.openConnections);
     },
   };
-  metrics.gauge('repram_connections_open', 'Open connections of clients and peers.', () => server.openConnections);
+  metrics.gauge('repram_connections_open', 'Open client and peer connections.', () => server.openConnections);
   for (const [name, help] of RETIRED_COUNTERS) metrics.counter(name, help);
-  metrics.gauge('process_resident_memory_bytes', 'Resident memory.', () => process.memoryUsage.rss());
+  metrics.gauge('process_resident_memory_bytes', 'Resident memory size in bytes.', () => process.memoryUsage.rss());
   const parts = {
     ...ports,
     ...core,
@@ -241,7 +256,9 @@ function assemble(
   return parts;
 }
 
-/** To this very process, whose certificate is for the name that others use. */
+/**
+ * A WebSocket to this process. Skips certificate verification, because the certificate is for the node's public name.
+ */
 class OwnSocket extends WebSocket {
   constructor(url: string) {
     super(url, { rejectUnauthorized: false });
@@ -286,7 +303,7 @@ function run(config: NodeConfig, node: NodeParts): RunningNode {
   clientTokens.start(node);
   tls?.start(node, config.inbound === 'false' ? undefined : config.address);
   if (config.clusterSecrets.length > 0) {
-    log.info('messages are signed', { secrets: config.clusterSecrets.length, maxAgeMs: config.maxMessageAgeMs });
+    log.info('message signing is enabled', { secrets: config.clusterSecrets.length, maxAgeMs: config.maxMessageAgeMs });
   }
   log.info('node started', { url, enclave: self.enclave, network: config.network, peers: config.peers.length });
   const firstRefresh = omega?.start();
@@ -321,7 +338,7 @@ function run(config: NodeConfig, node: NodeParts): RunningNode {
   };
 }
 
-/** Where this process reaches a server that is bound to `host`. */
+/** Returns the local address for reaching a server that is bound to `host`. */
 function reachedAt(host = '0.0.0.0'): string {
   if (host === '::') return '::1';
   return host === '0.0.0.0' ? '127.0.0.1' : host;
@@ -341,18 +358,20 @@ function refusal(
   });
 }
 
-/** Warns about a valid configuration that is probably not intended, or not for long. */
+/** Warns about settings that are valid but probably unintended or meant to be temporary. */
 function logWarnings(config: NodeConfig, log: Log, hasOmega: boolean): void {
   if (config.alsoAcceptUnsigned) {
-    log.warn('messages count without a signature as well: the cluster secret keeps nobody out');
+    log.warn('accepting unsigned messages too: the cluster secret does not protect this cluster yet');
   }
   if (config.tlsMode === 'allow' || config.tlsMode === 'prefer') {
-    log.warn('connections count without TLS as well: certificates keep nobody out', { mode: config.tlsMode });
+    log.warn('accepting plaintext connections too: TLS does not protect this cluster yet', { mode: config.tlsMode });
   }
   if (config.inbound === 'false' && !hasSeeds(config) && !hasOmega) {
-    log.warn('a node that cannot be dialled attaches to one of its peers, and none are given: it stays alone');
+    log.warn(
+      'this node accepts no inbound connections and has no peers to attach to, so it will run alone; set --peers',
+    );
   }
   if (config.network === 'public' && config.clusterSecrets.length > 0) {
-    log.warn('a cluster secret on a public network keeps out everybody who does not know it');
+    log.warn('a cluster secret is set on a public network; nodes without the secret will be rejected');
   }
 }

@@ -1,13 +1,13 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { platformCode } from './platform-code.js';
 
-/** Windows knows neither signals nor groups of processes. Node.js ends a process there, whichever signal it is given. */
+/** Windows has no signals or process groups. Sending any signal there kills the process. */
 export const HAS_SIGNALS: boolean = process.platform !== 'win32';
 
 /**
- * Signals a command that leads a group of processes, and the group. On Windows, all that it has started ends at once.
+ * Signals the process group that a command leads. On Windows, it kills the command and all its descendants.
  *
- * @returns whether it may have the signal: one of another user, such as one that `sudo` has begun, does not get it
+ * @returns false if the process belongs to another user (for example under `sudo`) and can't be signalled
  */
 export function signalTree(command: ChildProcess, signal: NodeJS.Signals): boolean {
   const { pid } = command;
@@ -18,7 +18,7 @@ export function signalTree(command: ChildProcess, signal: NodeJS.Signals): boole
       process.kill(-pid, signal);
     } catch (error) {
       if (platformCode(error) === 'EPERM') return false;
-      // It has just ended, or leads no group.
+      // The process has just exited, or isn't a group leader.
       signalAlone();
     }
     return true;
@@ -29,7 +29,7 @@ export function signalTree(command: ChildProcess, signal: NodeJS.Signals): boole
   return true;
 }
 
-/** Whether processes that the command has begun are still there. On Windows, nobody can tell. */
+/** Whether any process in the command's group is still running. Always false on Windows, which can't tell. */
 export function isTreeLeft({ pid }: ChildProcess): boolean {
   try {
     return HAS_SIGNALS && pid !== undefined && process.kill(-pid, 0);

@@ -1,16 +1,16 @@
 import type { HostPort } from '../gossip/address.js';
 import type { SeedSource } from '../omega/seeds.js';
 
-/** A source of seeds that is asked again and again, one refresh at a time. */
+/** Base class for seed sources that are refreshed repeatedly. Only one refresh runs at a time. */
 export abstract class RefreshedSeeds implements SeedSource {
-  /** Bounded by the wiring of the node: each subscriber subscribes once, before the start. */
+  /** Stays small: each component subscribes once, before the node starts. */
   readonly #listeners: (() => void)[] = [];
   #refreshing: Promise<void> | undefined;
   #isStopped = false;
 
   abstract seeds(): readonly HostPort[];
 
-  /** Looks for new seeds, and calls `changed` where there are. Never rejects. */
+  /** Fetches the seeds and calls `changed` if they differ. Never rejects. */
   protected abstract look(): Promise<void>;
 
   protected get isStopped(): boolean {
@@ -21,7 +21,7 @@ export abstract class RefreshedSeeds implements SeedSource {
     for (const listener of this.#listeners) listener();
   }
 
-  /** Begins a refresh, or joins the one in progress. Resolves when it has ended. Never rejects. */
+  /** Starts a refresh, or joins the one in progress. Resolves when it finishes. Never rejects. */
   refresh(): Promise<void> {
     if (this.#isStopped) return Promise.resolve();
     this.#refreshing ??= this.look().finally(() => {

@@ -13,20 +13,20 @@ import { askServers, NOTHING_THERE } from './omega/list-sources.js';
 import { platformCode } from './platform-code.js';
 import { RefreshedSeeds } from './refreshed-seeds.js';
 
-/** Most seeds that are used of one name. */
+/** Maximum number of seeds used per domain. */
 export const MAX_SEEDS_OF_A_NAME = 256;
 
 /**
- * Age at which the seeds are refreshed when somebody asks for them, in milliseconds. An isolated node refreshes them
- * at once.
+ * Seeds older than this are refreshed on the next read, in milliseconds. An isolated node refreshes them immediately.
  */
 export const FRESH_MS = 10_000;
 
-/** Time limit for each DNS server, in milliseconds. */
+/** Timeout per DNS server, in milliseconds. */
 const TRY_MS = 1000;
 
 /**
- * A record as in RFC 2782: the lowest priority comes first, and within it a higher weight makes a record more likely.
+ * An SRV record (RFC 2782). The lowest priority comes first. Among equal priorities, a higher weight is more likely to
+ * be picked.
  */
 interface SrvRecord {
   readonly name: string;
@@ -35,7 +35,7 @@ interface SrvRecord {
   readonly weight: number;
 }
 
-/** DNS as this machine is configured to use it. Both methods reject with an error that has the platform's `code`. */
+/** The system's DNS resolver. Both methods reject with an error that has a system error `code`. */
 export interface SeedResolver {
   srv(name: string): Promise<readonly SrvRecord[]>;
   addresses(name: string): Promise<readonly string[]>;
@@ -54,15 +54,15 @@ interface Domain extends HostPort {
   lastLogged: string;
 }
 
-/** `none`: DNS answers that there are no records. `failed`: DNS does not answer. */
+/** `none`: DNS answered that there are no records. `failed`: the lookup failed. */
 type DnsAnswer<T> =
   | { readonly kind: 'found'; readonly items: readonly T[] }
   | { readonly kind: 'none' }
   | { readonly kind: 'failed'; readonly reason: string };
 
 /**
- * Seeds from DNS: the SRV records `_gossip._tcp.NAME`, which older nodes read as well, else the addresses of NAME,
- * with the configured port. If a resolver fails or is silent, its last answer stays in use.
+ * Finds seeds in DNS. It uses the SRV records at `_gossip._tcp.NAME`, as older nodes do, and falls back to the
+ * addresses of NAME with the configured port. If a lookup fails or times out, the previous result stays in use.
  */
 export class SeedDomains extends RefreshedSeeds {
   readonly namesSingleNodes = true;
@@ -82,7 +82,7 @@ export class SeedDomains extends RefreshedSeeds {
     this.#resolver = resolver;
     this.#dropped = ports.metrics.counter(
       'repram_seeds_dropped_total',
-      'Seeds that DNS names and this node does not ask, because one name stands for too many.',
+      'Seeds ignored because a DNS name returned too many records.',
     );
     this.#domains = domains.map((domain) => ({ ...domain, seeds: [], hasRecords: false, lastLogged: '' }));
   }
@@ -91,12 +91,12 @@ export class SeedDomains extends RefreshedSeeds {
     return `DNS (--seed-domain ${this.#domains.map(({ host }) => host).join()})`;
   }
 
-  /** Whether DNS has answered or failed once. */
+  /** Whether the first lookup has finished, successfully or not. */
   get hasRefreshed(): boolean {
     return this.#refreshedMs !== undefined;
   }
 
-  /** The seeds of the last answer. If it is old or missing, a refresh starts for the next caller. */
+  /** Returns the seeds from the last lookup. If they are stale or missing, it also starts a background refresh. */
   seeds(): readonly HostPort[] {
     if (this.#clock.monotonicMs() - (this.#refreshedMs ?? Number.NEGATIVE_INFINITY) >= FRESH_MS) this.refreshNow();
     return this.#domains.flatMap(({ seeds }) => seeds);
@@ -109,20 +109,20 @@ export class SeedDomains extends RefreshedSeeds {
 
   async #resolve(domain: Domain): Promise<void> {
     const records = await answerOf(this.#resolver.srv(`_gossip._tcp.${domain.host}`));
-    // Addresses are used if there are no SRV records, and not if the records are only out of reach.
+    // Fall back to address records if there are no SRV records, but not if the SRV lookup only failed temporarily.
     const isOutOfReach = records.kind === 'failed' && (domain.hasRecords || records.reason === 'ETIMEOUT');
     const mayStay = isOutOfReach && domain.seeds.length > 0;
     const answer = records.kind === 'found' || mayStay ? records : await this.#addresses(domain);
     if (this.isStopped) return;
     if (answer.kind === 'failed') {
-      return this.#logChange(domain, 'warn', 'a seed domain cannot be resolved now', { reason: answer.reason });
+      return this.#logChange(domain, 'warn', 'cannot resolve seed domain', { reason: answer.reason });
     }
     const former = namesOf(domain.seeds);
     domain.seeds = answer.kind === 'found' ? this.#orderSeeds(answer.items) : [];
     domain.hasRecords = records.kind === 'found';
     const { length } = domain.seeds;
-    if (length === 0) this.#logChange(domain, 'warn', 'a seed domain names no nodes');
-    else this.#logChange(domain, 'info', 'a seed domain names nodes to join through', { seeds: length });
+    if (length === 0) this.#logChange(domain, 'warn', 'seed domain lists no nodes');
+    else this.#logChange(domain, 'info', 'resolved seed domain', { seeds: length });
     if (namesOf(domain.seeds) !== former) this.changed();
   }
 
@@ -133,8 +133,8 @@ export class SeedDomains extends RefreshedSeeds {
   }
 
   /**
-   * The seeds in the order in which they are asked. If there are too many, the same ones are kept each time. A record
-   * whose target is the DNS root means that the service does not exist (RFC 2782).
+   * Returns the seeds in the order to try them. If there are too many, the same subset is kept each time. Records that
+   * point to the DNS root are skipped, since they mean "no such service" (RFC 2782).
    */
   #orderSeeds(records: readonly SrvRecord[]): readonly HostPort[] {
     const usable = records.flatMap(({ name, ...record }) => {
@@ -143,7 +143,7 @@ export class SeedDomains extends RefreshedSeeds {
     });
     const inOrder = usable.sort((a, b) => a.priority - b.priority || (formatHostPort(a) < formatHostPort(b) ? -1 : 1));
     this.#dropped.inc(Math.max(0, inOrder.length - MAX_SEEDS_OF_A_NAME));
-    // A record of weight 0 keeps a small chance.
+    // A record with weight 0 still gets a small chance.
     const drawn = shuffledByWeight(this.#rng, inOrder.slice(0, MAX_SEEDS_OF_A_NAME), ({ weight }) => weight || 0.1);
     return drawn.sort((a, b) => a.priority - b.priority).map(({ host, port }) => ({ host, port }));
   }
@@ -167,7 +167,7 @@ async function answerOf<T>(pending: Promise<readonly T[]>): Promise<DnsAnswer<T>
   }
 }
 
-/** A text that is equal for equal seeds in any order. */
+/** Returns an order-independent string for comparing seed lists. */
 function namesOf(seeds: readonly HostPort[]): string {
   return seeds.map(formatHostPort).sort().join(',');
 }

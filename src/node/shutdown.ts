@@ -15,7 +15,7 @@ export interface Drainable {
   readonly clock: Clock;
   readonly log: Log;
   readonly router: {
-    /** The writes of clients in progress. */
+    /** Client writes in progress. */
     readonly data: { readonly writes: { finished(): Promise<void> } };
     readonly events: { close(): void };
     readonly muxes: { close(): void };
@@ -32,24 +32,24 @@ export interface Drainable {
 }
 
 /**
- * Shares of the time limit: until the first, writes may finish, and until the second, data may be handed over. The
- * rest is for saying goodbye.
+ * Deadlines as fractions of the drain timeout: one for finishing writes and one for handing over data. The remaining
+ * time is for saying goodbye.
  */
 const SHARE_OF_WRITES = 0.75;
 const SHARE_OF_DATA = 0.9;
 
 /**
  * Stops a node within `timeoutMs`, in this order:
- * - The node reports that it is not ready, refuses clients and ends event streams.
+ * - The node reports that it is not ready, rejects clients and closes event streams.
  * - Its children move to other nodes, and writes in progress finish.
- * - A quorum of the members that stay is given the values that they lack, and others vote in the place of this node.
- * - The node tells its peers that it leaves, and closes all connections.
+ * - It sends missing values to a quorum of the remaining members, and another node replaces it as a voter.
+ * - It tells its peers that it is leaving, and closes all connections.
  *
- * Writes finish before the goodbye, because peers send no acknowledgements to a node that has left. Whatever is not
- * done in time is cut off.
+ * Writes must finish before the goodbye, because peers don't send ACKs to a node that has left. Anything unfinished at
+ * the timeout is cut off.
  *
- * @param onStep is told of each of the `STOP_STEPS` as it ends
- * @returns what is lost with the node, as far as it knows
+ * @param onStep called as each of the `STOP_STEPS` finishes
+ * @returns the data that is lost with the node, as far as it can tell
  */
 export async function drainAndStop(
   node: Drainable,
@@ -64,7 +64,7 @@ export async function drainAndStop(
   search.stop();
   seeds.stop();
   node.healer?.stop();
-  steps.end('readiness', { state: 'done', detail: 'not ready any more, and clients are turned away' });
+  steps.end('readiness', { state: 'done', detail: 'reporting not ready and rejecting clients' });
   const isAttached = tree.role === 'transient';
   const { members, repair } = gossip;
   const hasGivenAll = repair.lastDuty?.isDone === true;
@@ -77,31 +77,31 @@ export async function drainAndStop(
     return isAttached ? tree.transient.leftBehind : (unshared ?? handOver.unshared);
   };
   const handedOver = (): StepEnd => {
-    if (hasGivenAll) return { state: 'skipped', detail: 'others took all that it held when the node was removed' };
+    if (hasGivenAll) return { state: 'skipped', detail: 'all data was handed over when the node was removed' };
     return isAttached ? endOfUplink(countLeft()) : endOfHandOver(handOver, countLeft());
   };
   const orderly = async (): Promise<'drained'> => {
     const shareMs = timeoutMs * SHARE_OF_WRITES;
     const written = router.data.writes.finished();
-    void written.then(() => steps.end('writes', { state: 'done', detail: 'all that were begun are answered' }));
+    void written.then(() => steps.end('writes', { state: 'done', detail: 'all pending writes were answered' }));
     const childrenMoved = followChildren(tree);
     const moved = tree.leave(shareMs, written);
     void moved.then(() => steps.end('children', childrenMoved()));
     const settled = Promise.race([Promise.all([written, moved]), clock.sleep(shareMs, over.signal)]);
     void settled.then(() => {
-      steps.end('writes', { state: 'failed', detail: 'some were not answered in time' });
+      steps.end('writes', { state: 'failed', detail: 'timed out waiting for pending writes' });
       steps.end('children', childrenMoved());
     });
     const given = isAttached || hasGivenAll ? settled : handOver.run(settled, over.signal);
     const replaced = gossip.voters.leave(over.signal);
     await Promise.race([Promise.all([given, replaced]), clock.sleep(timeoutMs * SHARE_OF_DATA, over.signal)]);
-    // From here on members may leave as well, and take over what they were given to others.
+    // Count now: from here on, other members may leave too and pass on the values they received.
     unshared = handOver.unshared;
     steps.end('data', handedOver());
     tree.stop();
     gossip.stop();
     const told = await gossip.leave();
-    steps.end('goodbye', { state: 'done', detail: `${counted(told, 'member')} took it` });
+    steps.end('goodbye', { state: 'done', detail: `acknowledged by ${counted(told, 'member')}` });
     router.muxes.close();
     await Promise.all([server.close(), gossip.belonging.saved]);
     return 'drained';
@@ -109,10 +109,10 @@ export async function drainAndStop(
   const timeout = clock.sleep(timeoutMs, over.signal).then(() => 'cut off' as const);
   const ending = await Promise.race([orderly(), timeout]);
   const values = countLeft();
-  if (values > 0) log.warn('values that no other node is known to hold end with this one', { values });
+  if (values > 0) log.warn('shutdown: values may be lost because no other node is known to have them', { values });
   over.abort();
   steps.cutOff();
-  // Who waits to hear how it went is answered before the connections are cut.
+  // Yield so that clients waiting for the outcome get their response before the connections close.
   if (ending === 'cut off') await clock.sleep(0);
   tree.stop();
   gossip.stop();
@@ -124,38 +124,42 @@ export async function drainAndStop(
   return { values, hadOthers };
 }
 
-/** Returns what tells how many of the children that are attached now have moved since. */
+/** Starts tracking the current children. The returned function reports how many have moved to another parent. */
 function followChildren({ role, substrate }: { role: string; substrate: Substrate }): () => StepEnd {
   const attached = substrate.children.length;
   const moved: string[] = [];
   substrate.subscribe(({ kind, child, cause }) => {
-    // A child says goodbye once it has another parent. Older ones do not: they are closed, and look for one then.
+    // A child says goodbye once it has a new parent. Older nodes don't: they only look for one after we disconnect
+    // them.
     if (kind === 'detached' && cause === 'goodbye') moved.push(child.id);
   });
   return () => {
     if (attached === 0) {
-      return { state: 'skipped', detail: role === 'transient' ? 'the node carries none' : 'none was attached' };
+      return {
+        state: 'skipped',
+        detail: role === 'transient' ? 'an attached node has no children' : 'no attached nodes',
+      };
     }
     const names = moved.length > 0 ? `: ${namesOf(moved)}` : '';
     const detail = `${moved.length} of ${attached} moved to another node${names}`;
     if (moved.length >= attached) return { state: 'done', detail };
-    return { state: 'failed', detail: `${detail}; the others were cut off, and look for one themselves` };
+    return { state: 'failed', detail: `${detail}; the rest were disconnected and will look for a new parent` };
   };
 }
 
-/** How the writes of a node that is attached to another have ended. */
+/** The outcome of the data step for a transient. */
 function endOfUplink(left: number): StepEnd {
-  if (left === 0) return { state: 'done', detail: 'other nodes hold all that was written here' };
-  return { state: 'failed', detail: `no other node has acknowledged ${counted(left, 'value')}` };
+  if (left === 0) return { state: 'done', detail: 'all writes are stored on other nodes' };
+  return { state: 'failed', detail: `${counted(left, 'value')} not acknowledged by any other node` };
 }
 
 function endOfHandOver(handOver: HandOver, left: number): StepEnd {
   const { values, holders, wanted } = handOver.copies;
-  if (left > 0) return { state: 'failed', detail: `no other node is known to hold ${counted(left, 'value')}` };
-  if (values === 0) return { state: 'skipped', detail: 'the node holds no values' };
-  if (wanted === 0) return { state: 'done', detail: 'older nodes were sent what they had missed' };
-  const detail = `${counted(holders, 'member')} ${holders === 1 ? 'holds' : 'hold'} all of ${counted(values, 'value')}`;
+  if (left > 0) return { state: 'failed', detail: `${counted(left, 'value')} not confirmed on any other node` };
+  if (values === 0) return { state: 'skipped', detail: 'no values to hand over' };
+  if (wanted === 0) return { state: 'done', detail: 'sent missed writes to older nodes' };
+  const detail = `${counted(values, 'value')} stored on ${counted(holders, 'member')}`;
   return holders >= wanted
     ? { state: 'done', detail }
-    : { state: 'failed', detail: `${detail}; a quorum is ${wanted}` };
+    : { state: 'failed', detail: `${detail}, but a quorum needs ${wanted}` };
 }

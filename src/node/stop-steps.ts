@@ -2,23 +2,23 @@ import type { Log } from '../gossip/ports/ports.js';
 import type { TaskStep } from '../gossip/wire/message.js';
 
 /**
- * What a node does in order to stop:
- * - `readiness`: it reports that it is not ready, and refuses clients.
- * - `children`: the nodes that are attached to it move to others.
- * - `writes`: the writes that were begun are answered.
- * - `data`: others are given the values that they lack.
- * - `goodbye`: its peers are told that it leaves.
+ * The steps of a shutdown:
+ * - `readiness`: the node reports that it is not ready and rejects clients.
+ * - `children`: attached nodes move to other parents.
+ * - `writes`: pending writes are answered.
+ * - `data`: other nodes receive the values they are missing.
+ * - `goodbye`: the node tells its peers that it is leaving.
  */
 export const STOP_STEPS = ['readiness', 'children', 'writes', 'data', 'goodbye'] as const;
 export type StopStepName = (typeof STOP_STEPS)[number];
 
-/** @param isLast whether the stop is over with this step, but for closing connections */
+/** @param isLast true for the final step, after which the node only closes its connections */
 export type StepListener = (step: TaskStep, isLast: boolean) => void;
 
-/** How a step has ended, and what it found or did. */
+/** The outcome of a step. */
 export type StepEnd = Pick<TaskStep, 'state' | 'detail'>;
 
-/** Reports each step once, as it ends. */
+/** Logs and reports each shutdown step once, when it finishes. */
 export class StopSteps {
   readonly #log: Log;
   readonly #onStep: StepListener;
@@ -29,29 +29,29 @@ export class StopSteps {
     this.#onStep = onStep;
   }
 
-  /** Only the first end of a step counts. */
+  /** Only the first call for each step has an effect. */
   end(name: StopStepName, { state, detail }: StepEnd): void {
     if (!this.#open.delete(name)) return;
-    this.#log.info('a step of the stop has ended', { step: name, state, detail });
+    this.#log.info(`shutdown: ${name} ${state === 'done' ? 'finished' : state}`, { step: name, state, detail });
     this.#onStep({ name, state, detail }, this.#open.size === 0);
   }
 
-  /** The time is over: what has not ended has failed. */
+  /** Marks all unfinished steps as failed when the drain times out. */
   cutOff(): void {
-    for (const name of [...this.#open]) this.end(name, { state: 'failed', detail: 'cut off at the time limit' });
+    for (const name of [...this.#open]) this.end(name, { state: 'failed', detail: 'timed out' });
   }
 }
 
-/** Ids that are named in a step, which every node of the cluster is told of. */
+/** Maximum number of ids listed in a step's detail, which is gossiped to every node. */
 const MAX_NAMES = 10;
 
-/** Lists the first ids, and says how many follow. */
+/** Lists the first `MAX_NAMES` ids and counts the rest. */
 export function namesOf(ids: readonly string[]): string {
   const more = ids.length - MAX_NAMES;
   return ids.slice(0, MAX_NAMES).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }
 
-/** Such as `1 value`, `2 values`. */
+/** Formats a count, such as `1 value` or `2 values`. */
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

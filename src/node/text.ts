@@ -14,14 +14,17 @@ export function refuse<T>(detail?: string): Parsed<T> {
   return detail === undefined ? { ok: false } : { ok: false, detail };
 }
 
-/** Reads a whole file as UTF-8. Throws as `node:fs` does. */
+/** Reads a whole file as UTF-8. Throws the same errors as `node:fs`. */
 export type ReadFile = (path: string) => string;
 
 // Control characters, characters that reorder text on a terminal, line separators that JSON does not escape, and lone
 // surrogates.
 const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}\u2028\u2029\p{Cs}]/gu;
 
-/** `text` as one line that cannot control a terminal. Dangerous characters are written as `\xNN` or `\uNNNN`. */
+/**
+ * Makes `text` a single line that is safe to print in a terminal. Dangerous characters are escaped as `\xNN` or
+ * `\uNNNN`.
+ */
 export function printable(text: string): string {
   return text.replace(UNPRINTABLE, (character) => {
     const code = character.charCodeAt(0);
@@ -29,7 +32,7 @@ export function printable(text: string): string {
   });
 }
 
-/** `text` in quotes, made printable and cut after `limit` characters. */
+/** Quotes and escapes `text`, truncating it after `limit` characters. */
 export function quoted(text: string, limit = 100): string {
   return `"${printable(text.length > limit ? `${text.slice(0, limit)}…` : text)}"`;
 }
@@ -41,11 +44,11 @@ const UTF16_MARKS: Readonly<Record<string, string>> = { '\xff\xfe': 'utf-16le', 
 const NO_TEXT = /[^\P{Cc}\s]/u;
 
 /**
- * Decodes a text file as editors save it: UTF-8, or UTF-16 with a byte order mark. The mark is removed. Any other
- * encoding is refused, since a misread name is a different name. The reason gives the position and quotes nothing,
- * because the file may hold a secret.
+ * Decodes a text file that is UTF-8, or UTF-16 with a byte order mark, and strips the mark. Other encodings are
+ * rejected, because guessing wrong would silently change names. The error gives the position but never the content,
+ * since the file may contain a secret.
  *
- * @param path where the bytes are from, for a command that makes a text of them
+ * @param path the file's path, used in a suggested conversion command
  */
 export function decodeText(bytes: Uint8Array, path = 'FILE'): Parsed<string> {
   const raw = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -61,7 +64,7 @@ function decodeUtf16(bytes: Uint8Array, encoding: string): Parsed<string> {
   try {
     return withoutNul(new TextDecoder(encoding, { fatal: true }).decode(bytes));
   } catch {
-    return refuse('it begins like UTF-16 and is none; it may have been cut off. Save it as UTF-8');
+    return refuse('invalid UTF-16, possibly truncated; save the file as UTF-8');
   }
 }
 
@@ -73,14 +76,16 @@ function withoutNul(text: string): Parsed<string> {
 function causeOf(text: string): string {
   // In UTF-32, or in UTF-16 that is read as UTF-8, most bytes are zero.
   if (text.split('\0').length > text.length / 3) {
-    return 'not UTF-8; it was probably saved as UTF-32, or as UTF-16 without a byte order mark. Save it as UTF-8';
+    return 'not UTF-8 (probably UTF-32, or UTF-16 without a byte order mark); save the file as UTF-8';
   }
   return NO_TEXT.test(text)
-    ? 'not UTF-8; these are bytes and no text. Write them in base64 or hex'
-    : 'not UTF-8; it was probably saved in a Windows code page ("ANSI"). Save it as UTF-8';
+    ? 'not UTF-8 (binary data); encode it as base64 or hex'
+    : 'not UTF-8 (probably a Windows "ANSI" code page); save the file as UTF-8';
 }
 
-/** The position of the first replacement character in `text` that does not stand in `bytes` itself. */
+/**
+ * Returns the position of the first U+FFFD in `text` that came from a decoding error rather than from the file itself.
+ */
 function firstMisread(text: string, bytes: Buffer): number {
   let offset = 0;
   let from = 0;
@@ -98,14 +103,14 @@ function placeOf(text: string, at: number): string {
   return `line ${lines.length}, column ${[...(lines.at(-1) ?? '')].length + 1}`;
 }
 
-/** Reads a text file with `decodeText`. Throws as `node:fs` does, and if the file is not such a text. */
+/** Reads a text file with `decodeText`. Throws on I/O errors and on an unsupported encoding. */
 export function readTextFile(path: string): string {
   const text = decodeText(readFileSync(path), path);
   if (text.ok) return text.value;
-  throw new RepramError('BAD_USAGE', text.detail ?? 'it is no text');
+  throw new RepramError('BAD_USAGE', text.detail ?? 'not a text file');
 }
 
-/** The message of an error, on one line. */
+/** Returns the first line of an error's message. */
 export function reasonOf(error: unknown): string {
   return printable(errorText(error).split('\n', 1)[0] ?? '');
 }

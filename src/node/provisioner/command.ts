@@ -9,16 +9,16 @@ import { formatDuration } from '../config/value-types.js';
 import { signalTree } from '../process-tree.js';
 import { reasonOf } from '../text.js';
 
-/** Most bytes of the output that are kept: its end. */
+/** How many trailing bytes of the output are kept. */
 const MAX_OUTPUT_BYTES: number = 32 * 1024;
 
-/** How long the rest of the output may take once the command has ended, in milliseconds. */
+/** How long to wait for remaining output after the command exits, in milliseconds. */
 const REST_MS = 100;
 
-/** What `describe` exits with where nothing runs, as LSB init scripts do for `status`. */
+/** The exit code of `describe` if the manager isn't running. LSB init scripts use the same code for `status`. */
 const NOT_RUNNING = 3;
 
-/** A line that leaves its program in the background: what follows the `&` would be a command of its own. */
+/** Matches a command line that ends in `&`. A verb appended to it would run as a separate command. */
 const IN_BACKGROUND = /(?<!&)&\s*$/;
 
 export interface CommandOptions {
@@ -28,7 +28,10 @@ export interface CommandOptions {
   readonly detail: (how: string, output: string, order: ManagerOrder) => string;
 }
 
-/** Asks a command of the shell. */
+/**
+ * A provisioner that runs a shell command, passing the verb as its last argument and the order as environment
+ * variables.
+ */
 export class CommandProvisioner implements Provisioner {
   readonly #options: CommandOptions;
 
@@ -40,10 +43,10 @@ export class CommandProvisioner implements Provisioner {
     const { line, environment } = this.#options;
     const isInBackground = IN_BACKGROUND.test(line);
     if (isInBackground && verb !== 'start') {
-      return { kind: 'failed', detail: `a command that ends in & can start managers, and not ${verb} them` };
+      return { kind: 'failed', detail: `a command that ends in & can only start managers; it cannot ${verb} them` };
     }
     try {
-      // A group of processes of its own: what the command leaves running outlives this node, and Ctrl-C.
+      // Use a separate process group, so that anything the command leaves running survives Ctrl-C and this node's exit.
       const command = spawn(isInBackground ? line : `${line} ${verb}`, {
         shell: true,
         detached: true,
@@ -52,7 +55,7 @@ export class CommandProvisioner implements Provisioner {
       });
       return await this.#outcome(command, verb, order);
     } catch (error) {
-      return { kind: 'failed', detail: `the command cannot be run: ${reasonOf(error)}` };
+      return { kind: 'failed', detail: `cannot run the command: ${reasonOf(error)}` };
     }
   }
 
@@ -67,16 +70,16 @@ export class CommandProvisioner implements Provisioner {
       };
       const timer = setTimeout(() => {
         signalTree(command, 'SIGKILL');
-        end('failed', `the command took longer than ${formatDuration(timeoutMs)} and was killed`);
+        end('failed', `the command timed out after ${formatDuration(timeoutMs)} and was killed`);
       }, timeoutMs);
       command.on('error', (error) => {
         clearTimeout(timer);
         reject(error);
       });
-      // Not `close`: programs in the background keep the pipes open.
+      // Wait for `exit` rather than `close`, because background processes keep the pipes open.
       command.on('exit', (code, signal) => {
         clearTimeout(timer);
-        const how = code === null ? `the command was ended by ${signal}` : `exit code ${code}`;
+        const how = code === null ? `the command was killed by ${signal}` : `exit code ${code}`;
         void output.rest().then(() => end(kindOf(verb, code), how));
       });
     });
@@ -88,14 +91,14 @@ function kindOf(verb: ProvisionerVerb, code: number | null): ProvisionerAnswer['
   return verb === 'describe' && code === NOT_RUNNING ? 'absent' : 'failed';
 }
 
-/** The end of what a command says, on either output. */
+/** Collects the tail of a command's combined stdout and stderr. */
 class OutputEnd {
   readonly #command: ChildProcess;
   #bytes: Buffer = Buffer.alloc(0);
 
   constructor(command: ChildProcess) {
     this.#command = command;
-    // A command that could not be started may have none.
+    // The streams may be missing if the command failed to start.
     for (const stream of [command.stdout, command.stderr]) {
       stream?.on('data', (chunk: Buffer) => {
         this.#bytes = Buffer.concat([this.#bytes, chunk]).subarray(-MAX_OUTPUT_BYTES);
@@ -108,7 +111,7 @@ class OutputEnd {
     return this.#bytes.toString();
   }
 
-  /** Resolves when all was read, or when what is left comes from the background. */
+  /** Resolves when the pipes close, or after `REST_MS` if a background process keeps them open. */
   rest(): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, REST_MS);

@@ -7,15 +7,15 @@ import { printable } from '../text.js';
 import { CommandProvisioner } from './command.js';
 import { HttpHook } from './http-hook.js';
 
-/** With how it ended, this fits into the detail of a task. */
+/** Short enough to fit in a task's detail together with the exit status. */
 const MAX_CHARACTERS = 140;
 
 /**
- * `how` it ended and, where there is any, a part of what was said: its end, or else its beginning, on one line and
- * without `secrets`. Everybody who may read the log or the tasks can read it.
+ * Builds a one-line task detail from the outcome (`how`) and the start or end of the output (`said`). Redacts
+ * `secrets`, because anyone with access to the log or the tasks can read the result.
  */
 function detailOf(how: string, said: string, part: 'start' | 'end', secrets: readonly string[]): string {
-  // The longest first: a new secret may begin with the old one.
+  // Redact the longest first, since a new secret may start with the old one.
   const longestFirst = secrets.toSorted((a, b) => b.length - a.length);
   const safe = longestFirst.reduce((text, secret) => text.replaceAll(secret, '(secret)'), said);
   const line = [...printable(safe.trim().replace(/\s+/g, ' '))];
@@ -27,12 +27,12 @@ function detailOf(how: string, said: string, part: 'start' | 'end', secrets: rea
 }
 
 /**
- * What stays here of the variables of this process: what configures this very node, its secrets among them, and what npm
- * tells a program that it has started, which would end with npm.
+ * Variables that the command doesn't inherit: this node's own configuration, including its secrets, and npm's
+ * variables, which would make the new process exit together with npm.
  */
 const OWN = /^(REPRAM|npm)_/;
 
-/** What all managers of a group have in common, besides its name and its size. */
+/** The settings that all managers of a group share, besides the group's name and size. */
 const SHARED = [
   'enclave',
   'cluster',
@@ -56,7 +56,7 @@ const SHARED = [
   'healUrl',
 ] as const satisfies readonly SettingName[];
 
-/** The variable that gives a node this value, or none where it has it anyway. */
+/** Returns the environment variable for a setting, or nothing if the setting is unset or has its default value. */
 function variable<Name extends (typeof SHARED)[number]>(name: Name, value: Settings[Name]): NodeJS.ProcessEnv {
   const option: Option<Settings[Name]> = OPTIONS[name];
   if (value === undefined || value === option.fallback) return {};
@@ -64,9 +64,9 @@ function variable<Name extends (typeof SHARED)[number]>(name: Name, value: Setti
 }
 
 /**
- * What the tools of a command need, and all that a new manager needs to start: a program that is run with it joins the
- * cluster, takes the place, and starts others in turn. A variable holds one further secret to accept, so that is the first
- * of them.
+ * Builds the command's environment: the inherited variables plus everything a new manager needs to join the cluster,
+ * fill its slot and start other managers. Only the first additional secret is passed on, because the variable holds
+ * just one.
  */
 export function environmentFor(config: NodeConfig, order: ManagerOrder, own: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const { group, size, logicalId, peers, joinToken, start } = order;
@@ -88,7 +88,7 @@ export function environmentFor(config: NodeConfig, order: ManagerOrder, own: Nod
   };
 }
 
-/** What starts managers for this node, where its configuration names it. */
+/** Returns the configured provisioner, if any. */
 export function createProvisioner(config: NodeConfig): Provisioner | undefined {
   const { healCommand: line, healUrl: url, healToken: token, healTimeoutMs: timeoutMs = HEAL_TIMEOUT_MS } = config;
   const secretsOf = ({ joinToken }: ManagerOrder): readonly string[] =>

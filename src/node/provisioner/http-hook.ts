@@ -12,7 +12,7 @@ import { platformCode } from '../platform-code.js';
 import { connectOptions, mayDial } from '../transport/dialing.js';
 import { ATTEMPT_MS } from '../transport/peer-link.js';
 
-/** Most bytes of an answer that are read: its beginning. */
+/** How many leading bytes of the response are read. */
 const MAX_ANSWER_BYTES: number = 8 * 1024;
 
 export interface HttpHookOptions {
@@ -23,7 +23,10 @@ export interface HttpHookOptions {
   readonly detail: (how: string, answer: string, order: ManagerOrder) => string;
 }
 
-/** Asks a service over HTTP. Redirects are not followed: the operator has named one place. */
+/**
+ * A provisioner that posts each order to an HTTP service. It doesn't follow redirects, so only the configured URL is
+ * contacted.
+ */
 export class HttpHook implements Provisioner {
   readonly #options: HttpHookOptions;
   readonly #url: URL;
@@ -37,10 +40,10 @@ export class HttpHook implements Provisioner {
     const { timeoutMs, detail } = this.#options;
     const { hostname } = this.#url;
     if (!mayDial(hostname.replace(/^\[|\]$/g, ''))) {
-      return { kind: 'failed', detail: `no request is sent to ${hostname}: it is a link-local address` };
+      return { kind: 'failed', detail: `refusing to send a request to the link-local address ${hostname}` };
     }
     const { Agent } = await import('undici');
-    // The signal below is the only time limit.
+    // The request's abort signal is the only timeout.
     const limits = { headersTimeout: 0, bodyTimeout: 0 };
     const agent = new Agent({ ...limits, connect: { timeout: timeoutMs, ...connectOptions(ATTEMPT_MS.wan) } });
     try {
@@ -50,7 +53,9 @@ export class HttpHook implements Provisioner {
     } catch (error) {
       const code = platformCode(error);
       const isLate = code === 'ETIMEDOUT' || code.endsWith('_TIMEOUT');
-      const why = isLate ? `it did not answer within ${formatDuration(timeoutMs)}` : `it cannot be reached: ${code}`;
+      const why = isLate
+        ? `the hook did not respond within ${formatDuration(timeoutMs)}`
+        : `cannot reach the hook: ${code}`;
       return { kind: 'failed', detail: why };
     } finally {
       void agent.destroy();
@@ -89,7 +94,7 @@ function kindOf(verb: ProvisionerVerb, status: number): ProvisionerAnswer['kind'
 }
 
 async function beginningOf(body: Readable): Promise<string> {
-  // The rest of a long answer is cut off, which may end it with an error.
+  // Abandoning a long response may make the stream emit an error.
   body.on('error', () => undefined);
   const chunks: Uint8Array[] = [];
   let length = 0;

@@ -1,11 +1,11 @@
 /**
- * What is wrong with files that are read again and again. They may just be written, or one of them and the other not yet. So a
- * fault is told once, when it is still there one look later.
+ * Debounces errors from polled files. A file may be half written, or only one of a pair may be updated yet. An error is
+ * therefore reported once, and only if the next poll finds it again.
  */
 export class LastingFault {
   #last: { readonly text: string; readonly isTold: boolean } | undefined;
 
-  /** Takes in the fault of a look. Returns whether to tell of it now. */
+  /** Records the error from a poll. Returns whether to report it. */
   isToTell(text: string): boolean {
     const isOld = this.#last?.text === text;
     const isDue = isOld && this.#last?.isTold === false;
@@ -13,7 +13,7 @@ export class LastingFault {
     return isDue;
   }
 
-  /** Nothing is wrong any more. */
+  /** Clears the error. */
   end(): void {
     this.#last = undefined;
   }

@@ -14,18 +14,18 @@ const write = promisify(writeWithCallback);
 
 const STDERR_FD = 2;
 
-/** Most characters that wait to be written. Further lines are dropped. */
+/** Maximum number of buffered characters. Lines beyond that are dropped. */
 const MAX_WAITING = 1024 * 1024;
 
-/** Time until the next attempt if the reader of the log is not reading, in milliseconds. */
+/** Retry delay when the log's reader is blocked, in milliseconds. */
 const RETRY_MS = 100;
 
-/** Tells a log what became of its lines. */
+/** Notifies a logger about dropped lines. */
 export interface LineEvents {
   onDropped(): void;
   /**
-   * Writing works again after `dropped` lines of all logs of the process were dropped. `reason` is the code of the
-   * platform.
+   * Called when writing works again. `dropped` counts the lines of all loggers in the process, and `reason` is the
+   * system error code.
    */
   onResumed(dropped: number, reason: string): void;
 }
@@ -33,7 +33,7 @@ export interface LineEvents {
 interface Line {
   readonly text: string;
   readonly events: LineEvents | undefined;
-  /** Called when the line was written or dropped. */
+  /** Called once the line has been written or dropped. */
   readonly settle: () => void;
 }
 
@@ -47,21 +47,21 @@ function setNonBlocking(): void {
 }
 
 /**
- * Writes everything that this process reports to standard error, without holding up anything else. If the disk is
- * full, or the reader has gone or stopped reading, lines are dropped and counted, and each new line is tried again.
+ * Writes all of the process's diagnostics to standard error without blocking. If the disk is full or the reader is gone
+ * or stuck, lines are dropped and counted. Every new line is still attempted, so logging recovers by itself.
  */
 class StandardError {
   /** Bounded by `MAX_WAITING`. */
   readonly #waiting: Line[] = [];
   #waitingLength = 0;
   #isWriting = false;
-  /** Whether the last line was written only in part. */
+  /** Whether the last line was only partly written. */
   #isLineCut = false;
-  /** Dropped lines that no log has been told of, and the reason for the last one. */
+  /** The number of dropped lines not yet reported, and the reason for the latest drop. */
   #dropped = 0;
   #reason = '';
 
-  /** Resolves when the text, and everything before it, was written or dropped. */
+  /** Resolves once the text and everything before it has been written or dropped. */
   write(text: string, events?: LineEvents): Promise<void> {
     return new Promise((settle) => {
       const line = { text, events, settle };
@@ -72,12 +72,12 @@ class StandardError {
     });
   }
 
-  /** Writes what can be written synchronously, since the process ends. */
+  /** Flushes the buffer synchronously, as far as possible, when the process exits. */
   end(): void {
     try {
       for (const { text } of this.#waiting) writeSync(STDERR_FD, text);
     } catch {
-      // Nobody is left to be told.
+      // There is nowhere left to report the error.
     }
   }
 
@@ -92,7 +92,7 @@ class StandardError {
     this.#isWriting = false;
   }
 
-  /** Returns the error code of the platform if the line could not be written. */
+  /** Returns the system error code if the line could not be written. */
   async #writeLine(text: string): Promise<string | undefined> {
     let remaining = Buffer.from(this.#isLineCut && text !== '' ? `\n${text}` : text);
     while (remaining.length > 0) {
@@ -112,7 +112,7 @@ class StandardError {
 
   #written({ events, settle }: Line): void {
     settle();
-    // Reported only once there is room again: otherwise a slow reader would cause a report after each line.
+    // Wait until the buffer is half empty, or a slow reader would trigger a report after every line.
     if (this.#dropped === 0 || events === undefined || this.#waitingLength > MAX_WAITING / 2) return;
     const dropped = this.#dropped;
     this.#dropped = 0;
@@ -132,11 +132,11 @@ process.on('exit', () => standardError.end());
 
 export interface LogOptions {
   readonly level: 'debug' | 'info' | 'warn' | 'error';
-  /** `auto`: pretty if standard error is a terminal, else JSON. */
+  /** `auto` means pretty if standard error is a terminal, and JSON otherwise. */
   readonly format: 'auto' | 'json' | 'pretty';
 }
 
-/** Creates a log on standard error. Standard output is for data. */
+/** Creates a logger that writes to standard error. Standard output is reserved for data. */
 export function createLog(options: LogOptions, nodeId: string, metrics: Metrics): Log {
   const isPretty = options.format === 'pretty' || (options.format === 'auto' && process.stderr.isTTY === true);
   const render = isPretty ? prettifier() : (line: string): string => line;
@@ -144,7 +144,7 @@ export function createLog(options: LogOptions, nodeId: string, metrics: Metrics)
   const events: LineEvents = {
     onDropped: () => dropped.inc(),
     onResumed: (lines, reason) =>
-      log.warn('the log can be written again; lines were dropped', { lines, reason: faultText(reason) }),
+      log.warn('logging resumed; some lines were dropped', { lines, reason: faultText(reason) }),
   };
   const logger = pino(
     {
@@ -164,10 +164,13 @@ export function createLog(options: LogOptions, nodeId: string, metrics: Metrics)
   return log;
 }
 
-/** What every line has, or what is shown in another way. */
+/** Fields that are not printed as `key=value`, because every line has them or they are shown separately. */
 const SHOWN = new Set(['level', 'time', 'node', 'msg', 'stack']);
 
-/** A message with its fields, as `msg key=value`, on one line that cannot control the terminal. The calls of a stack follow on theirs. */
+/**
+ * Formats an event as one `msg key=value` line, followed by any stack frames. Terminal control characters are
+ * neutralized.
+ */
 export function eventLine(event: Readonly<Record<string, unknown>>): string {
   const fields = Object.entries(event).filter(([name]) => !SHOWN.has(name));
   const shown = fields.map(

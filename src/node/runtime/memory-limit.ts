@@ -1,31 +1,34 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 
-/** How much memory a process may have, and what says so. */
+/** A memory limit and its source. */
 export interface MemoryLimit {
   readonly bytes: number;
   readonly from: 'cgroup' | 'ulimit' | 'machine';
 }
 
-/** Where a version of control groups is mounted, and which files of a group hold its limits. */
+/** For each cgroup version, the mount point and the files that contain the limits. */
 const VERSIONS = {
-  /** At `memory.max` a process is killed; from `memory.high` on it hardly runs. */
+  /** A process is killed at `memory.max` and heavily throttled above `memory.high`. */
   v2: { root: '/sys/fs/cgroup', files: ['memory.max', 'memory.high'], limit: /^(\d+)/ },
-  /** The limit that counts where groups above have one as well, also those that a container does not see. */
+  /** The hierarchical limit includes all ancestor groups, even those that a container can't see. */
   v1: { root: '/sys/fs/cgroup/memory', files: ['memory.stat'], limit: /^hierarchical_memory_limit (\d+)/m },
 } as const;
 
-/** The limits that a shell sets, and what counts towards each: also what is reserved, and takes no memory. */
+/**
+ * Each memory ulimit and the usage it applies to. That usage includes reserved address space, which takes no real
+ * memory.
+ */
 const ULIMITS = [
   [/^Max address space +(\d+)/m, /^VmSize:\s+(\d+)/m],
   [/^Max data size +(\d+)/m, /^VmData:\s+(\d+)/m],
 ] as const;
 
 /**
- * The least of what limits the memory of this process: its control groups, its ulimits, and the machine.
- * `process.constrainedMemory()` looks at no group above, and takes a soft limit for one in the oldest Node.js that is supported.
+ * Returns the lowest of the cgroup limits, the ulimits and the machine's memory. `process.constrainedMemory()` isn't
+ * used because it ignores parent cgroups and, in the oldest supported Node.js, mistakes a soft limit for a hard one.
  *
- * @param readFile throws where there is no such file, as on every system but Linux
+ * @param readFile throws if the file doesn't exist, which is always the case outside Linux
  */
 export function memoryLimit(
   readFile: (path: string) => string = (path) => readFileSync(path, 'latin1'),
@@ -61,7 +64,7 @@ function groupLimits(read: Read): readonly number[] {
     });
 }
 
-/** A group and all above it. A container may see only the last, which is its own there. */
+/** Returns a cgroup and all its ancestors. A container may see only the root, which is then its own group. */
 function upwards(path: string): readonly string[] {
   const above = path.replace(/\/[^/]*$/, '');
   return path === '' || path === '/' ? [''] : [path, ...upwards(above)];
@@ -76,7 +79,7 @@ function ulimits(read: Read): readonly number[] {
   });
 }
 
-/** Nothing where there is no such line, or no limit in it. */
+/** Returns an empty array if the line is missing or has no numeric limit. */
 function numberIn(text: string, pattern: RegExp): readonly number[] {
   const digits = pattern.exec(text)?.[1];
   return digits === undefined ? [] : [Number(digits)];

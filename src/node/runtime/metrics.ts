@@ -1,10 +1,7 @@
 import { Gauge, Counter as PromCounter, Histogram as PromHistogram, Registry } from 'prom-client';
 import type { Counter, Histogram, Metrics } from '../../gossip/ports/ports.js';
 
-/**
- * One series of a counter. It is a plain number that is read when metrics are collected, so that counting costs one
- * addition.
- */
+/** One series of a counter. It is a plain number that is read at scrape time, so counting costs a single addition. */
 class Series implements Counter {
   value = 0;
 
@@ -13,12 +10,12 @@ class Series implements Counter {
   }
 }
 
-/** The metrics port of the core rooms, with output in the Prometheus text format. */
+/** Implements the `Metrics` port and renders the Prometheus text format. */
 export class PrometheusMetrics implements Metrics {
   readonly #registry = new Registry();
-  /** By name and labels. Bounded by the code: names and labels are constants. */
+  /** Keyed by name, then by labels. Bounded, because names and labels are constants in the code. */
   readonly #series = new Map<string, Map<string, { labels: Readonly<Record<string, string>>; series: Series }>>();
-  /** By name. Bounded in the same way. */
+  /** Keyed by name. Bounded, because names are constants in the code. */
   readonly #histograms = new Map<string, PromHistogram>();
 
   get contentType(): string {
@@ -44,7 +41,7 @@ export class PrometheusMetrics implements Metrics {
     return series;
   }
 
-  /** The present value of one series of a counter; 0 where there is none. */
+  /** Returns the current value of a counter series, or 0 if it doesn't exist. */
   valueOf(name: string, labels: Readonly<Record<string, string>> = {}): number {
     return this.#series.get(name)?.get(JSON.stringify(labels))?.series.value ?? 0;
   }

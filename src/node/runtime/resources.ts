@@ -4,22 +4,22 @@ import { Ticker } from '../../gossip/timers.js';
 import { MAX_CONNECTIONS } from '../http/http-server.js';
 
 /**
- * The share of the free file descriptors at the start that incoming connections may use. The rest is for connections
- * to peers and for files.
+ * The fraction of the file descriptors free at startup that incoming connections may use. The rest is reserved for peer
+ * connections and files.
  */
 const INCOMING_SHARE = 0.75;
 
-/** Time between two checks whether a file can be opened, in milliseconds. */
+/** How often to check that a file can still be opened, in milliseconds. */
 const LOOK_PERIOD_MS = 5000;
 
-/** Shortest time between two warnings, in milliseconds. */
+/** Minimum time between warnings, in milliseconds. */
 const WARNING_INTERVAL_MS = 60_000;
 
-const REMEDY = 'raise the limit of open files (ulimit -n, LimitNOFILE= of systemd, --ulimit nofile= of docker)';
+const REMEDY = 'raise the open file limit (ulimit -n, LimitNOFILE= in systemd, --ulimit nofile= in Docker)';
 
-/** Derives the limit of incoming connections from the limit of open files, and warns when files run out. */
+/** Derives the incoming connection limit from the open file limit, and warns when file descriptors run out. */
 export class OpenFiles {
-  /** Most incoming connections that the limit of open files allows. */
+  /** Maximum number of incoming connections that the open file limit allows. */
   readonly maxIncoming: number;
   readonly #limit = readFileLimit();
   readonly #clock: Clock;
@@ -34,7 +34,7 @@ export class OpenFiles {
     const free = this.#limit === Number.POSITIVE_INFINITY ? this.#limit : this.#limit - countOpenFiles();
     this.maxIncoming = Math.max(1, Math.floor(free * INCOMING_SHARE));
     if (Number.isFinite(this.#limit)) {
-      metrics.gauge('process_max_fds', 'Most files and sockets that may be open.', () => this.#limit);
+      metrics.gauge('process_max_fds', 'Maximum number of open files and sockets.', () => this.#limit);
       metrics.gauge('process_open_fds', 'Open files and sockets.', countOpenFiles);
     }
   }
@@ -50,7 +50,7 @@ export class OpenFiles {
   /** Warns, at most once a minute, that connections are being closed because too many are open. */
   onDrop(connections: number): void {
     const remedy = this.maxIncoming < MAX_CONNECTIONS ? `; ${REMEDY}` : '';
-    this.#warn(`new connections are closed at once, as ${connections} are open${remedy}`);
+    this.#warn(`too many open connections (${connections}), dropping new ones${remedy}`);
   }
 
   #warn(message: string): void {
@@ -61,21 +61,21 @@ export class OpenFiles {
   }
 
   /**
-   * Without free descriptors, connections to peers and name lookups fail one by one, and none of their errors names
-   * the cause.
+   * Probes for a free file descriptor. Without one, peer connections and DNS lookups fail with errors that hide the
+   * real cause.
    */
   #check(): void {
     open('/', (error, fd) => {
       if (error === null) close(fd);
       else if (error.code === 'EMFILE' || error.code === 'ENFILE')
-        this.#warn(`no file descriptor is left, and other nodes cannot be reached; ${REMEDY}`);
+        this.#warn(`out of file descriptors, cannot connect to other nodes; ${REMEDY}`);
     });
   }
 }
 
 /**
- * The soft limit of open files, which Node.js raises to the hard one at its start. Only Linux has /proc; elsewhere
- * there is no known limit.
+ * Returns the soft open file limit, which Node.js raises to the hard limit at startup. Returns infinity outside Linux,
+ * since there is no /proc to read it from.
  */
 function readFileLimit(): number {
   try {

@@ -1,15 +1,15 @@
 import { readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
 
-/** One call in a stack, as V8 writes it: what comes before the place, and the place. */
+/** Matches a V8 stack frame and captures the prefix, file, line and column. */
 const CALL = /^(\s+at (?:[^(/\\]*\()?)(?:file:\/\/)?(.+):(\d+):(\d+)/gm;
 
-/** By file; `undefined` where a file has none. Bounded by the files of this program. */
+/** Source maps by file, or `undefined` for a file without one. Bounded by the number of files in this program. */
 const maps = new Map<string, SourceMap | undefined>();
 
 /**
- * The calls of an error with their places in the source. The command line is a bundle, and the maps beside it are read at the first fault:
- * Node.js would do so at each start.
+ * Maps the frames of a stack trace from the bundled CLI back to the source. Source maps are loaded on the first error,
+ * whereas Node's built-in support would load them at every start.
  */
 export function inSource(calls: string): string {
   return calls.replace(CALL, (call, before: string, file: string, line: string, column: string) => {

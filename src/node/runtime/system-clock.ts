@@ -2,10 +2,10 @@ import { getRandomValues } from 'node:crypto';
 import { uptime } from 'node:os';
 import type { Clock, Rng, Timer } from '../../gossip/ports/ports.js';
 
-/** Time awake after which the wall clock is looked at again, in milliseconds: a write asks for the time often. */
+/** Minimum awake time between wall-clock checks, in milliseconds. Every write reads the time several times. */
 const LOOK_MS = 1;
 
-/** Smallest step of the wall clock that may mean that the machine slept, in milliseconds. */
+/** The smallest wall-clock jump that may indicate system sleep, in milliseconds. */
 const STEP_MS = 500;
 
 interface Sources {
@@ -18,10 +18,9 @@ interface Sources {
 }
 
 /**
- * Monotonic time that continues while the machine sleeps, such as a laptop with its lid closed. So entries that
- * expire during the sleep are gone when it wakes. `performance.now()` stops during sleep, and the uptime of the
- * machine does not. Since the uptime is slow to read, it is read only after a step of the wall clock, which every
- * sleep causes.
+ * Returns a monotonic clock that keeps running during system sleep, so that entries expire even while a laptop's lid is
+ * closed. `performance.now()` stops during sleep, but the system uptime doesn't. Uptime is slow to read, so it is only
+ * read after the wall clock jumps, as it does after every sleep.
  */
 export function sleepAwareTime({ wallMs, awakeMs, uptimeS }: Sources): () => number {
   const asleepMs = (): number => uptimeS() * 1000 - awakeMs();
@@ -43,11 +42,11 @@ export function sleepAwareTime({ wallMs, awakeMs, uptimeS }: Sources): () => num
   };
 }
 
-/** The clock of the machine. Its timers do not keep the process alive; servers and sockets do. */
+/** The real clock. Its timers don't keep the process alive; servers and sockets do. */
 export const systemClock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: sleepAwareTime({ wallMs: () => Date.now(), awakeMs: () => performance.now(), uptimeS: uptime }),
-  /** A timer of 0 ms fires once the events at hand are dealt with; one of Node.js would take a millisecond. */
+  /** A 0 ms timer fires right after pending I/O. `setTimeout` would add a millisecond. */
   setTimer(ms: number, fn: () => void): Timer {
     if (ms === 0) {
       const immediate = setImmediate(fn);
@@ -74,7 +73,7 @@ export const systemClock: Clock = {
 const pool = new Uint32Array(256);
 let used = pool.length;
 
-/** Uniform numbers from the platform's cryptographic generator, drawn in batches. */
+/** Uniform random numbers from the system's cryptographic generator, drawn in batches. */
 export const systemRng: Rng = {
   next(): number {
     if (used === pool.length) {

@@ -6,8 +6,8 @@ import { isDeletion, isShareable } from '../../gossip/version.js';
 const hash = new EntryHash();
 
 /**
- * The entity tag of a value (RFC 9110 section 8.8.3): a hash of its key and version, the same on every node that holds
- * this version. Writes of older nodes may share a version, so that the bytes have to tell them apart.
+ * Returns a value's entity tag (RFC 9110 section 8.8.3). It is a hash of the key and version, so every replica computes
+ * the same tag. Writes from older nodes may share a version, so their bytes are hashed too.
  */
 export function entityTag(entry: Entry): string {
   const { version } = entry;
@@ -17,17 +17,17 @@ export function entityTag(entry: Entry): string {
 }
 
 /**
- * Whether an `If-None-Match` field names the entity that has this tag, by weak comparison (RFC 9110 section 13.1.2).
- * Tags of ours hold no comma, so that none is found between two others of a list.
+ * Whether an `If-None-Match` header matches the tag, by weak comparison (RFC 9110 section 13.1.2). A substring search
+ * is safe: our tags contain no comma, so a match can't span two list items.
  */
 function isNamedIn(ifNoneMatch: string, tag: string): boolean {
   return ifNoneMatch.includes(tag) || ifNoneMatch.trim() === '*';
 }
 
 /**
- * Whether there is something new to a client: a value that it does not know, or that the one that it knows was deleted.
+ * Whether the entry is news to a client: either a value it hasn't seen, or a deletion of the value it has.
  *
- * @param known the tags of what it knows
+ * @param known the client's `If-None-Match` header
  */
 export function hasNews(known: string | undefined, entry: Entry | undefined): boolean {
   if (entry === undefined) return false;
@@ -35,7 +35,7 @@ export function hasNews(known: string | undefined, entry: Entry | undefined): bo
   return known === undefined || !isNamedIn(known, entityTag(entry));
 }
 
-/** How long a value has yet to live, in whole seconds. */
+/** The remaining TTL in whole seconds. */
 export function remainingSeconds(
   { ttlSeconds, expiresAtMs }: Pick<Entry, 'ttlSeconds' | 'expiresAtMs'>,
   nowMs: number,
@@ -43,12 +43,12 @@ export function remainingSeconds(
   return Math.max(0, Math.floor(Math.min(ttlSeconds * 1000, expiresAtMs - nowMs) / 1000));
 }
 
-/** What lists and events tell of a value. */
+/** A value's metadata, as shown in listings and events. */
 export interface EntryFacts {
   readonly key: string;
   /** In bytes. */
   readonly size: number;
-  /** In seconds, like the next one. */
+  /** In seconds, like `remaining_ttl`. */
   readonly original_ttl: number;
   readonly remaining_ttl: number;
   readonly etag: string;
@@ -65,18 +65,18 @@ export function factsOf(entry: Entry, nowMs: number): EntryFacts {
   };
 }
 
-// Numbers and times as text, for the headers of every read. What JavaScript has for both takes more time than all the rest
-// of a read in this program.
+// Fast formatting of numbers and times for response headers. The built-in methods would take longer than the rest of a
+// read.
 
 const BASE = 36;
 const BASE_SQUARED = 1296;
 
-/** Two digits of base 36 each. */
+/** All two-digit base-36 strings. */
 const PAIRS: readonly string[] = Array.from({ length: BASE_SQUARED }, (_, value) =>
   value.toString(BASE).padStart(2, '0'),
 );
 
-/** `value.toString(36)` of an unsigned 32-bit integer. */
+/** A faster `value.toString(36)` for unsigned 32-bit integers. */
 export function base36(value: number): string {
   let rest = value >>> 0;
   let text = '';
@@ -90,15 +90,18 @@ export function base36(value: number): string {
 
 const DAY_MS = 86_400_000;
 
-/** Milliseconds, and so seconds, minutes and hours, with leading zeros. */
+/** Zero-padded strings: three digits for milliseconds, two for seconds, minutes and hours. */
 const THREE_DIGITS: readonly string[] = Array.from({ length: 1000 }, (_, value) => String(value).padStart(3, '0'));
 const TWO_DIGITS: readonly string[] = THREE_DIGITS.slice(0, 60).map((digits) => digits.slice(1));
 
 let dayBegins = Number.NaN;
-/** The date and `T`. */
+/** The cached date, including the trailing `T`. */
 let dayText = '';
 
-/** `new Date(ms).toISOString()` of a time from 1970 on. Throws as that does. Most values that are read are of one day. */
+/**
+ * A faster `new Date(ms).toISOString()` for times since 1970, with the same errors. Caches the date, since most values
+ * that are read date from the same day.
+ */
 export function isoTime(ms: number): string {
   let inDay = Math.floor(ms) - dayBegins;
   if (!(inDay >= 0 && inDay < DAY_MS)) {

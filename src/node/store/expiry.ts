@@ -5,17 +5,17 @@ import { NONE, SlotLists } from './slot-lists.js';
 import type { Slots } from './slots.js';
 
 /**
- * The entries that expire within one second, newest first, by the slot of the head. Buckets in the index are never
- * empty.
+ * The entries that expire in the same second, as a linked list with the newest at the head. The index never contains an
+ * empty bucket.
  */
 interface Bucket {
   head: number;
 }
 
 /**
- * Finds expired entries without looking at the others. The entries of one second form a list, and the seconds in use
- * are sorted. Adding and removing cost O(log seconds), an overwritten entry leaves nothing behind, and after a clock
- * jump no empty seconds have to be visited. Bounded by the store, whose entries it holds.
+ * Finds expired entries without scanning the others. Entries are grouped into one list per second, and the seconds in
+ * use are kept sorted. Adding and removing cost O(log seconds), an overwritten entry leaves nothing behind, and a clock
+ * jump doesn't require visiting empty seconds. The store's size bounds the index.
  */
 export class ExpiryIndex {
   readonly #slots: Slots;
@@ -41,8 +41,8 @@ export class ExpiryIndex {
   }
 
   /**
-   * The slot of an expired entry, the earliest first, or `NONE`. Entries of the present second are returned only once
-   * that second is over.
+   * Returns the slot of an entry from the earliest expired second, or `NONE`. An entry is returned only after its whole
+   * second has passed.
    */
   firstExpired(nowMs: number): number {
     const second = this.#seconds.minKey();
@@ -66,17 +66,20 @@ export class ExpiryIndex {
   }
 }
 
-/** The version of an expired entry is remembered for at least this long: as long as a message may be in transit. */
+/**
+ * Minimum time to remember the version of an expired entry. It matches the longest time a message may be in transit.
+ */
 export const EXPIRED_MEMORY_MS = 60_000;
 
 /**
- * Most expired versions that are remembered. With the longest keys they take 32 MiB, with usual ones a tenth of that.
+ * Maximum number of expired versions to remember. They take 32 MiB with the longest keys, and a tenth of that with
+ * typical keys.
  */
 export const MAX_EXPIRED_VERSIONS = 32_768;
 
 /**
- * Remembers the versions of the entries that expired last without leaving a marker. An older write of the key may still
- * arrive: it may be in transit, or wait on a node that is cut off. This is a local precaution and isn't replicated.
+ * Remembers the versions of recently expired entries that left no marker. An older write of the same key may still
+ * arrive, because it is in transit or waiting on a partitioned node. This is a local precaution and isn't replicated.
  */
 export class ExpiredVersions {
   readonly #clock: Clock;
@@ -85,13 +88,13 @@ export class ExpiredVersions {
   /** By key, in order of removal. Bounded by `MAX_EXPIRED_VERSIONS`: the oldest are forgotten first. */
   readonly #versions = new Map<string, ExpiredVersion>();
 
-  /** @param maxTtlSeconds how long an older write can live at most */
+  /** @param maxTtlSeconds the longest time an older write can live */
   constructor(ports: Pick<Ports, 'clock' | 'metrics'>, maxTtlSeconds: number) {
     this.#clock = ports.clock;
     this.#memoryMs = Math.max(EXPIRED_MEMORY_MS, maxTtlSeconds * 1000);
     this.#forgotten = ports.metrics.counter(
       'repram_expired_versions_forgotten_total',
-      'Versions of expired entries forgotten within a minute, because too many expired.',
+      'Versions of expired entries forgotten within a minute because too many entries expired.',
     );
   }
 

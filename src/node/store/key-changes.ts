@@ -5,25 +5,28 @@ import { RecentEvents, type Replay } from '../events/event-log.js';
 import { type EntryFacts, factsOf } from './entry-facts.js';
 import type { MemoryStore } from './memory-store.js';
 
-/** Most changes that are kept for readers that are behind, or come back: some 10 MB, and 45 MB with the longest keys. */
+/**
+ * Maximum number of changes kept for slow or reconnecting readers. They take about 10 MB, or 45 MB with the longest
+ * keys.
+ */
 export const MAX_KEPT_CHANGES = 16_384;
 
-/** How long changes are recorded after the last reader has gone, in milliseconds, in case it comes back. */
+/** How long to keep recording after the last reader leaves, in case it reconnects. In milliseconds. */
 export const LINGER_MS = 60_000;
 
-/** A change of what this node holds, as on the wire. */
+/** A change to this node's store, as sent to clients. */
 export type KeyChange = {
-  /** Rises by one with each change. */
+  /** Increases by one with each change. */
   readonly id: number;
-  /** ISO 8601, by the clock of this node. */
+  /** ISO 8601 timestamp from this node's clock. */
   readonly at: string;
 } & (({ readonly kind: 'written' } & EntryFacts) | { readonly kind: 'expired' | 'deleted'; readonly key: string });
 
-/** The ids of one record, and how many records differ by their first id. Ids have at most 15 digits. */
+/** Each recording starts in one of `RECORDS` id ranges of size `IDS`. Ids have at most 15 digits. */
 const IDS = 2 ** 30;
 const RECORDS = 2 ** 19;
 
-/** Records the changes of the store while somebody reads them. */
+/** Records changes to the store while a client is watching them. */
 export class KeyChanges {
   readonly #clock: Pick<ClusterClock, 'nowMs' | 'wallMs' | 'setTimer'>;
   readonly #store: Pick<MemoryStore, 'observe'>;
@@ -32,7 +35,7 @@ export class KeyChanges {
   #stopObserving: (() => void) | undefined;
   #lingering: Timer | undefined;
 
-  /** @param onChange called after each change, while the store is still being written */
+  /** @param onChange called after each change, while the store's write is still in progress */
   constructor(
     clock: Pick<ClusterClock, 'nowMs' | 'wallMs' | 'setTimer'>,
     store: Pick<MemoryStore, 'observe'>,
@@ -43,7 +46,7 @@ export class KeyChanges {
     this.#onChange = onChange;
   }
 
-  /** The id of the last change, or that before the first. */
+  /** The id of the last change. Before the first change, one less than the first id. */
   get lastId(): number {
     return this.#kept.lastId;
   }
@@ -52,7 +55,7 @@ export class KeyChanges {
     return this.#kept.after(id);
   }
 
-  /** Records from now on, if it does not yet. */
+  /** Starts recording, unless it is already running. */
   begin(): void {
     this.#lingering?.cancel();
     this.#lingering = undefined;
@@ -62,7 +65,7 @@ export class KeyChanges {
     });
   }
 
-  /** Goes on for `LINGER_MS`, unless `begin` is called before. */
+  /** Stops recording after `LINGER_MS`, unless `begin` is called first. */
   end(): void {
     this.#lingering ??= this.#clock.setTimer(LINGER_MS, () => {
       this.#lingering = undefined;
@@ -72,7 +75,7 @@ export class KeyChanges {
     });
   }
 
-  /** Field by field: this is on the path of a write, and spreading objects would take longer than the rest of it. */
+  /** Copies field by field, because an object spread would take longer than the rest of the write path. */
   #written({ key, size, original_ttl, remaining_ttl, etag }: EntryFacts): void {
     const id = this.lastId + 1;
     this.#add({ id, at: this.#now(), kind: 'written', key, size, original_ttl, remaining_ttl, etag });
@@ -89,8 +92,8 @@ export class KeyChanges {
 }
 
 /**
- * Its ids begin at random, so that whoever asks for what came after a change of another record, or of another node,
- * is told of a gap. They would otherwise be given changes with such ids.
+ * Ids start at a random value. A reader that resumes with an id from another recording or node then sees a gap, instead
+ * of unrelated changes that happen to have matching ids.
  */
 function emptyRecord(): RecentEvents<KeyChange> {
   return new RecentEvents(randomInt(1, RECORDS) * IDS, MAX_KEPT_CHANGES);

@@ -4,20 +4,20 @@ import type sortedBtree from 'sorted-btree';
 type Module = typeof sortedBtree;
 
 /**
- * A sorted map in memory (B+ tree). The package is CommonJS marked as an ES module: what `import` makes of its
- * default export differs between Node.js, Vitest and bundlers. `require` gives the same everywhere.
+ * An in-memory sorted map (B+ tree). The package is CommonJS marked as an ES module, so Node.js, Vitest and bundlers
+ * each import its default export differently. `require` behaves the same everywhere.
  */
 export const BTree: Module['default'] = (createRequire(import.meta.url)('sorted-btree') as Module).default;
 export type BTree<K, V> = sortedBtree.default<K, V>;
 
-/** Surrogates, which stand for the highest code points, and the code units that come after them. */
+/** Matches surrogates, which encode the highest code points, and the code units above them. */
 const HIGH_UNITS = /[\ud800-\uffff]/g;
 const SURROGATES = 0x800;
 const AFTER_SURROGATES = 0xe000;
 
 /**
- * JavaScript compares strings by their UTF-16 code units. What this makes of well-formed ones it orders as their UTF-8 bytes are, which is the
- * order of their code points. Most stay as they are.
+ * Remaps a well-formed string so that JavaScript's UTF-16 comparison sorts it in UTF-8 byte order, which is code point
+ * order. Most strings are returned unchanged.
  */
 export function sortable(text: string): string {
   return text.replace(HIGH_UNITS, (unit) => {
@@ -31,10 +31,10 @@ function compare(a: string, b: string): number {
   return a === b ? 0 : 1;
 }
 
-/** Most keys in a node of the tree. Larger nodes than those of the package by default take less time to write. */
+/** Maximum number of keys per tree node. Larger than the package's default, which makes writes faster. */
 const NODE_SIZE = 256;
 
-/** The slots of all keys, in ascending order of the UTF-8 bytes of these. Bounded by the store, whose keys it holds. */
+/** Maps keys to slots, sorted by the keys' UTF-8 bytes. The store's size bounds the index. */
 export class KeyIndex {
   readonly #tree: BTree<string, number> = new BTree<string, number>(undefined, compare, NODE_SIZE);
 
@@ -46,7 +46,10 @@ export class KeyIndex {
     this.#tree.delete(sortable(key));
   }
 
-  /** Slots of keys that begin with `prefix` and come after `cursor`, ascending. The first costs O(log n), each other one O(1). */
+  /**
+   * Yields the slots of the keys that start with `prefix` and come after `cursor`, in ascending order. The first costs
+   * O(log n) and each further one O(1).
+   */
   *from(prefix: string, cursor: string | undefined): Generator<number, void, undefined> {
     const [first, after] = [sortable(prefix), cursor === undefined ? undefined : sortable(cursor)];
     for (const [key, slot] of this.#tree.entries(after !== undefined && after > first ? after : first)) {

@@ -20,15 +20,15 @@ import { NONE } from './slot-lists.js';
 import { Slots } from './slots.js';
 import { type StorageCaps, StorageUse } from './storage-use.js';
 
-/** Time between two sweeps, in milliseconds. */
+/** Time between sweeps, in milliseconds. */
 const PERIOD_MS = 1000;
-/** Entries removed without a pause: about a millisecond of work. */
+/** Entries removed before yielding to the event loop. About a millisecond of work. */
 const SWEEP_SLICE = 500;
 
 /**
- * Frees expired entries once a second. It works in slices and lets the event loop run in between, so that even a
- * million expiries in one second delay no request. It only frees memory: readers never see an expired entry, swept or
- * not.
+ * Frees expired entries once a second. It works in slices and yields to the event loop in between, so even a million
+ * expiries in one second don't delay requests. Sweeping only reclaims memory: readers never see an expired entry either
+ * way.
  */
 class Sweeper {
   readonly #clock: Clock;
@@ -60,27 +60,34 @@ class Sweeper {
   }
 }
 
-/** Is told of changes while they are made: it may read the store, and must not write to it. */
+/** Called synchronously during each change. An observer may read the store but must not write to it. */
 export interface StoreObserver {
-  /** The store holds this value now, in place of any other one of its key. It may change with the next write. */
+  /** A value was stored, replacing any previous value of its key. The entry is only valid until the next write. */
   stored(entry: Entry): void;
   /**
-   * There is no value for this key any more. Of one that has expired, it is told when the memory is freed, some time later; a
-   * deletion is told of even where there was none.
+   * The key has no value any more. An expiry is reported when the memory is freed, which may be some time later. A
+   * deletion is reported even if the key had no value.
    */
   removed(key: string, why: 'expired' | 'deleted'): void;
 }
 
 /**
- * The share of the storage cap that new writes may fill. The rest is for those that other replicas have taken meanwhile: otherwise
- * each would be full of other values, and a node that restarts could not hold them all.
+ * The fraction of the storage cap that new writes may fill. The rest is reserved for writes that other replicas have
+ * already accepted. Otherwise each replica could fill up with different values, and a restarted node couldn't store
+ * them all.
  */
 const NEW_SHARE = 0.95;
 
-/** Most expired entries that are freed before digests are read: some ten milliseconds of work. */
+/** Maximum number of expired entries freed before digests are read. About ten milliseconds of work. */
 const FREED_FOR_DIGESTS = 5000;
 
-/** Entries in memory, bounded by `StorageCaps`. Its clock must not jump: see `ClusterClock`. */
+/**
+ * The node's in-memory store of values, deletions and markers, bounded by `StorageCaps`. If two writes conflict, the
+ * higher version wins.
+ *
+ * Entries live in `Slots`. `KeyIndex` orders them for listing, `ExpiryIndex` for sweeping and `RangeIndex` for
+ * anti-entropy. The clock must not jump (see `ClusterClock`).
+ */
 export class MemoryStore implements Store {
   readonly #clock: Clock;
   readonly #use: StorageUse;
@@ -94,10 +101,10 @@ export class MemoryStore implements Store {
   readonly #sweeper: Sweeper;
   readonly #expired: Counter;
   readonly #staleWrites: Counter;
-  /** How many of the entries are values, and not deletions or markers. */
+  /** The number of entries that are values rather than deletions or markers. */
   #values = 0;
   #onRelease: ((entry: Entry) => void) | undefined;
-  /** Bounded by the parts of a node that observe: one for those who wait for values, one for those who watch keys. */
+  /** At most two: one for clients waiting for a value and one for clients watching keys. */
   #observers: readonly StoreObserver[] = [];
 
   /** @param maxTtlSeconds the longest TTL of this node: see `ExpiredVersions` */
@@ -110,22 +117,25 @@ export class MemoryStore implements Store {
     this.#sweeper = new Sweeper({ clock }, (limit) => this.#sweep(limit));
     metrics.gauge(
       'repram_store_entries',
-      'Entries held, including deletions, markers and expired ones not yet swept.',
+      'Stored entries, including deletions, markers and expired entries not yet swept.',
       () => this.#entries.size,
     );
-    this.#expired = metrics.counter('repram_store_expired_total', 'Entries removed because their time was over.');
-    this.#staleWrites = metrics.counter('repram_store_stale_writes_total', 'Writes older than the version held.');
+    this.#expired = metrics.counter('repram_store_expired_total', 'Entries removed because they expired.');
+    this.#staleWrites = metrics.counter(
+      'repram_store_stale_writes_total',
+      'Writes ignored because a newer version was already stored.',
+    );
   }
 
   /**
-   * Has `listener` called with each entry that the store is about to let go of. From then on, only answers in progress
-   * use its value. The listener must not keep the entry.
+   * Calls `listener` just before the store releases an entry. After that, only responses in progress still use the
+   * value. The listener must not keep the entry.
    */
   onRelease(listener: (entry: Entry) => void): void {
     this.#onRelease = listener;
   }
 
-  /** Has `observer` told of every change, until the function that is returned is called. */
+  /** Notifies `observer` of every change. Returns a function that unsubscribes it. */
   observe(observer: StoreObserver): () => void {
     this.#observers = [...this.#observers, observer];
     return () => {
@@ -143,13 +153,13 @@ export class MemoryStore implements Store {
   }
 
   /**
-   * If two versions are equal, the one that arrives later is kept. An older implementation gives all its writes of
-   * one second the same version, and the order of arrival is then the best guess at the order of writing.
+   * If two versions are equal, the later arrival wins. Older nodes give all their writes in the same second the same
+   * version, so arrival order is the best guess at write order.
    *
-   * A write that has expired still removes the older version that it supersedes. On replicas that it reached in time
-   * it did the same and has expired since, so the old value disappears from all of them.
+   * A write that arrives already expired still removes the older version. Replicas that received it in time did the
+   * same, so the old value disappears everywhere.
    *
-   * Whichever of two versions arrives first, the newer one is kept until the older one would have ended.
+   * Regardless of arrival order, the newer version is remembered until the older one would have expired.
    */
   put(entry: Entry, isNew = false): PutOutcome {
     const nowMs = this.#clock.nowMs();
@@ -229,12 +239,15 @@ export class MemoryStore implements Store {
     return { keys };
   }
 
-  /** How many values there are, expired ones not yet swept included, and the bytes that count towards the cap: deletions and markers take some, too. */
+  /**
+   * The number of values, including expired ones not yet swept, and the bytes that count towards the cap. Deletions and
+   * markers also use bytes.
+   */
   get held(): { readonly values: number; readonly bytes: number } {
     return { values: this.#values, bytes: this.#use.bytes };
   }
 
-  /** The cap in bytes; infinite without one. */
+  /** The storage cap in bytes, or infinity if there is none. */
   get maxBytes(): number {
     return this.#use.maxBytes;
   }
@@ -261,7 +274,7 @@ export class MemoryStore implements Store {
     return known !== undefined && compareVersions(entry.version, known) < 0;
   }
 
-  /** The slot of a key, which holds a live entry or a marker. Anything else is freed first. */
+  /** Returns the key's slot if it contains a live entry or a marker. An expired entry is freed first. */
   #current(key: string, nowMs: number): number | undefined {
     const slot = this.#entries.get(key);
     if (slot === undefined || nowMs < this.#slots.dueMs(slot)) return slot;
@@ -269,7 +282,7 @@ export class MemoryStore implements Store {
     return this.#entries.get(key);
   }
 
-  /** Whether an entry has room, in place of the one in `current`. Frees as many expired entries as necessary. */
+  /** Returns whether the entry fits if it replaces the one in `current`. Frees as many expired entries as necessary. */
   #makeRoom({ key, bytes: { byteLength } }: Entry, current: number | undefined, nowMs: number, share: number): boolean {
     const keyBytes = Buffer.byteLength(key);
     const formerBytes = current === undefined ? undefined : this.#slots.lengthOf(current);
@@ -299,8 +312,8 @@ export class MemoryStore implements Store {
   }
 
   /**
-   * Remembers the version of an expired entry whose key has no slot: as a marker, if an older version may live until
-   * `keptUntilMs`. `full`: there is no room for that marker.
+   * Remembers the version of an expired entry whose key has no slot. Stores a marker if an older version may still be
+   * alive, which is possible until `keptUntilMs`. Returns `full` if the marker doesn't fit.
    */
   #remember(
     key: string,
@@ -343,7 +356,7 @@ export class MemoryStore implements Store {
     }
   }
 
-  /** Removes it from them, while it is still in its slot. */
+  /** Removes an entry from the indexes. The entry must still be in its slot. */
   #unlink(slot: number): void {
     this.#expiry.remove(slot);
     this.#ranges.remove(slot);

@@ -12,19 +12,13 @@ import { BTree } from './key-index.js';
 import { NONE, SlotLists } from './slot-lists.js';
 import type { Slots } from './slots.js';
 
-/**
- * A leaf with more entries than this is kept in order. Random keys never fill a leaf that far, but keys chosen for it
- * do.
- */
+/** A leaf with more entries than this is kept sorted. Random keys never fill a leaf that much, but crafted keys can. */
 export const MAX_UNORDERED: number = 1024;
 
-/**
- * An ordered leaf that shrinks to this size is no longer kept in order. The distance to `MAX_UNORDERED` prevents a
- * leaf from switching back and forth.
- */
+/** A sorted leaf that shrinks to this size stops being kept sorted. The gap to `MAX_UNORDERED` prevents flapping. */
 const MIN_ORDERED: number = MAX_UNORDERED / 2;
 
-/** By UTF-16 code unit, as `<` does: the order in which replicas ask for the entries of a leaf. */
+/** Compares by UTF-16 code unit, like `<`. Replicas page through a leaf's entries in this order. */
 function compareUnits(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;
@@ -34,9 +28,8 @@ function compareUnits(a: string, b: string): number {
 type Ordered = BTree<string, number>;
 
 /**
- * Keeps the entries of large leaves sorted by key, so that reading a page costs as much as the page holds, and not as
- * much as the leaf holds. Small leaves are sorted when they are read, and cost four bytes here. Bounded by the store,
- * whose entries it holds.
+ * Keeps large leaves sorted by key, so that the cost of reading a page depends on the page size rather than the leaf
+ * size. Small leaves are sorted on read and cost only four bytes here. The store's size bounds the rest.
  */
 class LeafOrder {
   readonly #slots: Slots;
@@ -85,9 +78,9 @@ function* valuesOf(ordered: Ordered, key: string): Generator<number, void, undef
 }
 
 /**
- * Digests of all key ranges, updated as entries come and go, and a list of the entries of each leaf. Reading either
- * costs as much as is read, whatever the size of the store. Bounded by the store, whose entries it holds, and 330
- * KiB.
+ * The store's index for anti-entropy: a digest for every key range, updated on each change, and a list of the entries
+ * in each leaf. The cost of a read depends on how much it returns, not on the size of the store. Uses 330 KiB plus
+ * memory proportional to the store.
  */
 export class RangeIndex implements Inventory {
   readonly #clock: Clock;
@@ -99,8 +92,8 @@ export class RangeIndex implements Inventory {
   readonly #heads = new Int32Array(LEAVES).fill(NONE);
   readonly #order: LeafOrder;
   /**
-   * The high and the low half of each digest, in turn. The digest of a branch is the XOR of its leaves, and the root
-   * is the XOR of the branches.
+   * Each digest is stored as its high half followed by its low half. A branch's digest is the XOR of its leaves, and
+   * the root is the XOR of the branches.
    */
   readonly #leaves = new Uint32Array(2 * LEAVES);
   readonly #branches = new Uint32Array(2 * BRANCHES);

@@ -1,21 +1,20 @@
-/** Not a slot: marks the end of a list, or an empty one. */
+/** The null slot. Marks an empty list or the end of a list. */
 export const NONE = -1;
 
 const FIRST_SIZE = 1024;
 
 /**
- * Doubly linked lists of entries by slot. Each entry is in one list at most. The links are numbers in typed arrays,
- * outside the JavaScript heap: if they were references between entries, the garbage collector would follow them all
- * over the memory, and a full collection would take twice as long. Bounded by the highest number of slots ever in
- * use, with eight bytes each.
+ * Doubly linked lists of slots. Each slot is in at most one list. The links are numbers in typed arrays, outside the
+ * JavaScript heap. With object references, the garbage collector would have to follow them, and a full collection would
+ * take twice as long. Uses eight bytes per slot, up to the peak number of slots.
  */
 export class SlotLists {
   #next = new Int32Array(FIRST_SIZE);
   #previous = new Int32Array(FIRST_SIZE);
 
   /**
-   * Inserts a slot before `first`, the head of a list, or starts a new list if `first` is `NONE`. The slot must be in
-   * no list.
+   * Inserts a slot before `first`, the head of a list, or starts a new list if `first` is `NONE`. The slot must not be
+   * in a list yet.
    */
   prepend(slot: number, first: number): void {
     if (slot >= this.#next.length) {
@@ -43,7 +42,7 @@ export class SlotLists {
   }
 }
 
-/** A copy that is twice as long, and has `least` elements at least. */
+/** Returns a copy of twice the length, or of length `least` if that is more. */
 export function grown<Numbers extends Uint8Array<ArrayBuffer> | Int32Array<ArrayBuffer> | Float64Array<ArrayBuffer>>(
   numbers: Numbers,
   least: number,

@@ -5,7 +5,7 @@ import { ownedText } from '../../gossip/wire/fields.js';
 import { grown } from './slot-lists.js';
 import { ValuePages, type ValuePlace } from './value-pages.js';
 
-/** What a slot has in `#numbers`. */
+/** The columns of a slot's row in `#numbers`. */
 const EXPIRES_AT_MS = 0;
 const TTL_SECONDS = 1;
 const VERSION_MS = 2;
@@ -13,18 +13,21 @@ const VERSION_LOGICAL = 3;
 const END_MS = 4;
 const NUMBERS = 5;
 
-/** Replicas differ by milliseconds on when an entry ends, so shorter markers don't show in its hash. */
+/**
+ * Markers shorter than this don't affect an entry's hash, because replicas disagree about end times by a few
+ * milliseconds.
+ */
 const KEPT_IN_DIGEST_MS = 1000;
 
 const NO_VALUE: ValuePlace = { buffer: new ArrayBuffer(0), offset: 0, length: 0 };
 
-/** Most names of writers that are shared between entries. A cluster has fewer, unless somebody makes them up. */
+/** Maximum number of interned writer names. A cluster only reaches this if names are forged. */
 const MAX_ORIGINS = 4096;
 
 /**
- * What a store holds, in numbered slots, by which the indexes refer to it. There may be millions of entries, and the
- * garbage collector visits every object. So there is no object for an entry, only rows in tables, and one is made for
- * whoever asks for it. The slots of removed entries are reused. Bounded by the highest number ever in use.
+ * Stores entries in numbered slots, which the indexes refer to. There may be millions of entries and the garbage
+ * collector visits every object, so an entry is a row in a set of arrays. `Entry` objects are created on demand. Freed
+ * slots are reused, so memory is bounded by the peak number of entries.
  */
 export class Slots {
   readonly #values = new ValuePages();
@@ -34,13 +37,13 @@ export class Slots {
   /** 1 for each slot that holds a marker: see `Entry`. */
   #markers = new Uint8Array(1024);
   readonly #free: number[] = [];
-  /** The names of writers: each message brings a copy of its own. Bounded by `MAX_ORIGINS`. */
+  /** Interned writer names, since each message brings its own copy of the string. Bounded by `MAX_ORIGINS`. */
   readonly #names = new Map<string, string>();
 
   /**
-   * Puts an entry into a slot of its own.
+   * Stores an entry in a free slot and returns the slot.
    *
-   * @param key `entry.key` in memory of its own: see `ownedText`
+   * @param key a copy of `entry.key` that shares no memory with a longer string (see `ownedText`)
    */
   add(entry: Entry, key: string, isMarker = false): number {
     const slot = this.#free.pop() ?? this.#keys.length;
@@ -51,14 +54,14 @@ export class Slots {
     return slot;
   }
 
-  /** Puts another entry of the same key into the slot. */
+  /** Replaces the slot's entry with another entry for the same key. */
   replace(slot: number, entry: Entry): void {
     this.#set(slot, entry);
     this.#markers[slot] = 0;
     this.#values.replace(slot, entry.bytes);
   }
 
-  /** Frees a slot, which must be in no list. */
+  /** Frees a slot. The slot must not be in any list. */
   remove(slot: number): void {
     this.#values.remove(slot);
     this.#keys[slot] = '';
@@ -70,7 +73,7 @@ export class Slots {
     return this.#keys[slot] as string;
   }
 
-  /** The length of its value in bytes. */
+  /** The length of the slot's value in bytes. */
   lengthOf(slot: number): number {
     return this.#values.lengthOf(slot);
   }
@@ -79,12 +82,12 @@ export class Slots {
     return this.#number(slot, EXPIRES_AT_MS);
   }
 
-  /** As `endOf`. */
+  /** See `endOf`. */
   endMs(slot: number): number {
     return this.#number(slot, END_MS);
   }
 
-  /** Moves the end later. The slot must be in no index. */
+  /** Postpones the end time. The slot must not be in any index. */
   extend(slot: number, endMs: number): void {
     this.#numbers[NUMBERS * slot + END_MS] = Math.max(endMs, this.endMs(slot));
   }
@@ -106,34 +109,36 @@ export class Slots {
     };
   }
 
-  /** Whether there is no value, but the deletion of one. */
   isDeletion(slot: number): boolean {
     return isDeletion({ origin: this.#origins[slot] as string });
   }
 
-  /** Whether it holds neither a deletion nor a marker. The value may have expired. */
+  /** Whether the slot contains a value, possibly expired, rather than a deletion or a marker. */
   isValue(slot: number): boolean {
     return !this.isMarker(slot) && !this.isDeletion(slot);
   }
 
-  /** The hash of key and version. It also shows if the entry needs a marker, because a replica may not know that. */
+  /**
+   * Hashes the key and version. The hash also covers whether the entry needs a marker, because another replica may not
+   * know that yet.
+   */
   hashInto(hash: EntryHash, slot: number): EntryHash {
     const needsMarker = this.endMs(slot) - this.expiresAtMs(slot) >= KEPT_IN_DIGEST_MS;
     const origin = needsMarker ? `${this.#origins[slot]}+` : (this.#origins[slot] as string);
     return hash.take(this.keyOf(slot)).mix(this.#number(slot, VERSION_MS), this.#number(slot, VERSION_LOGICAL), origin);
   }
 
-  /** The entry as it is now. It stays so, whatever becomes of the slot. */
+  /** Returns a snapshot of the entry that stays valid when the slot changes. */
   entryAt(slot: number): Entry {
     return this.#entry(slot, this.#values.read(slot));
   }
 
-  /** The same, but an expired value is left out, whether it has been freed or not. */
+  /** Like `entryAt`, but omits an expired value even if it hasn't been freed yet. */
   recordAt(slot: number, nowMs: number): Entry {
     return nowMs < this.expiresAtMs(slot) ? this.entryAt(slot) : this.#entry(slot, NO_VALUE);
   }
 
-  /** The same for a moment: its value may change with the next write. */
+  /** Like `entryAt`, but the value is only valid until the next write. */
   peekAt(slot: number): Entry {
     return this.#entry(slot, this.#values.peek(slot));
   }
@@ -170,7 +175,7 @@ export class Slots {
   }
 }
 
-/** An entry for those who read it. */
+/** The `Entry` object that readers receive for a slot. */
 class HeldEntry implements Entry {
   readonly key: string;
   readonly ttlSeconds: number;
@@ -203,7 +208,7 @@ class HeldEntry implements Entry {
     return this.#endMs > this.expiresAtMs ? this.#endMs : undefined;
   }
 
-  /** The value where the store has it. Nobody may write there. */
+  /** A view of the store's own memory. Callers must not modify it. */
   get bytes(): Uint8Array {
     const { buffer, offset, length } = this.#value;
     return new Uint8Array(buffer, offset, length);

@@ -4,33 +4,35 @@ import { MAX_KEY_BYTES } from '../../gossip/wire/limits.js';
 import { MAX_PAGED_BYTES } from './value-pages.js';
 
 /**
- * Memory of an entry in addition to its key and value, in bytes, as it counts towards the storage cap. It was
- * measured as the growth of resident memory on Node 20, x64 (bench/store-memory.ts): 210 bytes with a million values
- * of 10 to 100 bytes, 320 with 300,000 of 1 or 2 KiB, and 530 with a hundred thousand of 10 KiB, which have a buffer of
- * their own.
+ * Per-entry overhead in bytes that counts towards the storage cap, on top of the key and value. Measured as resident
+ * memory growth on Node 20, x64 (bench/store-memory.ts): 210 bytes with a million values of 10 to 100 bytes, 320 with
+ * 300,000 values of 1 or 2 KiB, and 530 with 100,000 values of 10 KiB, which each have their own buffer.
  */
 const ENTRY_OVERHEAD_BYTES = 256;
 const BUFFER_OVERHEAD_BYTES = 272;
 
-/** The part of it that lies in the heap of V8, as keys do. Values lie outside. Measured with entries that filled a heap. */
+/**
+ * The part of the overhead that is on the V8 heap. Keys are on the heap too, but values are not. Measured by filling a
+ * heap with entries.
+ */
 const HEAP_OVERHEAD_BYTES = 144;
 
-/** Most bytes that an entry counts in addition to its value. */
+/** The maximum footprint of an entry, excluding its value. */
 const MAX_FOOTPRINT_BESIDES = ENTRY_OVERHEAD_BYTES + BUFFER_OVERHEAD_BYTES + MAX_KEY_BYTES;
 
-/** The bytes that an entry counts towards the storage cap. */
+/** Returns how many bytes an entry counts towards the storage cap. */
 export function footprint(keyBytes: number, valueBytes: number): number {
   const buffer = valueBytes > MAX_PAGED_BYTES ? BUFFER_OVERHEAD_BYTES : 0;
   return ENTRY_OVERHEAD_BYTES + buffer + keyBytes + valueBytes;
 }
 
-/** Most bytes that V8 keeps for its young generation, which holds no entries. */
+/** Maximum size of V8's young generation, which is not available for entries. */
 const YOUNG_BYTES = 48 * 1024 * 1024;
 
-/** What entries may take of the rest. V8 ends the process where it finds too little to free. */
+/** The fraction of the old generation that entries may use. V8 aborts the process if it can't free enough memory. */
 const HEAP_SHARE = 3 / 4;
 
-/** A `Map` takes no more. */
+/** The maximum size of a `Map`. */
 const MAX_ENTRIES = 2 ** 24;
 
 function heapCap(): number {
@@ -40,22 +42,22 @@ function heapCap(): number {
 }
 
 export interface StorageCaps {
-  /** Most bytes that the entries may take, including keys and overhead; 0 = no limit. */
+  /** Maximum bytes for all entries, including keys and overhead. 0 means no limit. */
   readonly maxBytes: number;
-  /** Most bytes that they may take of the heap; left out, what V8 allows. */
+  /** Maximum heap bytes for all entries. The default is derived from V8's heap limit. */
   readonly maxHeapBytes?: number;
 }
 
-/** The share of a cap from which on there is a warning, and the share below which there may be another one. */
+/** A warning is logged at `NEARLY_FULL` of a cap. It is not repeated until usage has fallen below `RELIEVED`. */
 const NEARLY_FULL = 0.9;
 const RELIEVED = 0.8;
 
-/** Shortest time between two log lines about a full store, in milliseconds. */
+/** Minimum time between log lines about a full store, in milliseconds. */
 const FULL_LOG_PERIOD_MS = 60_000;
 
-/** Counts what the entries of a store take, and warns before it is all they may take. */
+/** Tracks the store's memory use against its caps, and warns before the store is full. */
 export class StorageUse {
-  /** Infinite without a cap. */
+  /** Infinity if there is no cap. */
   readonly maxBytes: number;
   readonly #maxHeapBytes: number;
   readonly #clock: Clock;
@@ -75,23 +77,27 @@ export class StorageUse {
     this.#log = log;
     metrics.gauge('repram_store_bytes', 'Bytes that count towards the storage cap.', () => this.#bytes);
     if (maxBytes > 0) metrics.gauge('repram_store_max_bytes', 'The storage cap in bytes.', () => maxBytes);
-    this.#rejectedFull = metrics.counter('repram_store_rejected_full_total', 'Writes refused for the storage cap.');
+    this.#rejectedFull = metrics.counter(
+      'repram_store_rejected_full_total',
+      'Writes rejected because the store was full.',
+    );
   }
 
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Most bytes that a further value may have, whatever its key. */
+  /** The size of the largest new value that would fit, even with the longest key. */
   get capacity(): number {
     if (!this.#hasHeapFor(MAX_KEY_BYTES)) return 0;
     return Math.max(0, this.maxBytes - this.#bytes - MAX_FOOTPRINT_BESIDES);
   }
 
   /**
-   * Whether an entry has room, in place of one of its key whose value has `formerBytes`, where there is one.
+   * Returns whether an entry fits.
    *
-   * @param share of the caps that it may fill
+   * @param formerBytes the size of the value that it replaces, if any
+   * @param share the fraction of the caps that may be filled
    */
   hasRoomFor(keyBytes: number, valueBytes: number, formerBytes: number | undefined, share: number): boolean {
     const isAdded = formerBytes === undefined;
@@ -108,7 +114,7 @@ export class StorageUse {
     if (share < RELIEVED) this.#isNearlyFull = false;
     if (share < NEARLY_FULL || this.#isNearlyFull) return;
     this.#isNearlyFull = true;
-    this.#log.warn('storage is nearly full: past its cap, writes are refused', this.#facts());
+    this.#log.warn('storage is nearly full; writes will be rejected once the cap is reached', this.#facts());
   }
 
   remove(keyBytes: number, valueBytes: number): void {
@@ -117,20 +123,20 @@ export class StorageUse {
     this.#heapBytes -= HEAP_OVERHEAD_BYTES + keyBytes;
   }
 
-  /** A write found no room. */
+  /** Records a write that was rejected because the store is full. */
   refuse(): void {
     this.#rejectedFull.inc();
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#fullLoggedMs < FULL_LOG_PERIOD_MS) return;
     this.#fullLoggedMs = nowMs;
-    this.#log.warn('storage cap reached: writes are refused', this.#facts());
+    this.#log.warn('storage is full, rejecting writes', this.#facts());
   }
 
   #hasHeapFor(keyBytes: number, share = 1): boolean {
     return this.#heapBytes + HEAP_OVERHEAD_BYTES + keyBytes <= this.#maxHeapBytes * share;
   }
 
-  /** Of the cap that is nearer. */
+  /** Log fields for whichever cap is closer to being reached. */
   #facts(): LogFields {
     const [entries, bytes, heapBytes] = [this.#entries, this.#bytes, this.#heapBytes];
     if (bytes / this.maxBytes >= heapBytes / this.#maxHeapBytes) return { entries, bytes, maxBytes: this.maxBytes };

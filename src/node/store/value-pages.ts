@@ -1,54 +1,53 @@
 import { grown } from './slot-lists.js';
 
-/** Bytes of a page. */
 const PAGE_BYTES = 64 * 1024;
 
-/** Longer values have a buffer of their own, which costs some 250 bytes. */
+/** Longer values get their own buffer, which costs about 250 bytes. */
 export const MAX_PAGED_BYTES = 2048;
 
-/** In front of each value in a page: its slot and its length, four bytes each. */
+/** Size of the header before each value in a page: the slot and the length, four bytes each. */
 const HEAD_BYTES = 8;
 
-/** Stands for the offset of a value that has a buffer of its own. */
+/** The offset recorded for a value that has its own buffer. */
 const OWN_BUFFER = -1;
 
-/** A page of which less than this is in use is given up, and what is in it moves. */
+/** A page with fewer live bytes than this is released, and its values are moved. */
 const LEAST_USED: number = PAGE_BYTES / 2;
 
-/** Most empty pages that are kept for the next values. */
+/** Maximum number of empty pages kept for reuse. */
 const MAX_SPARE_PAGES = 64;
 
 interface Page {
   readonly bytes: Uint8Array<ArrayBuffer>;
-  /** The same memory, for the heads. */
+  /** The same memory as `bytes`, for accessing the headers. */
   readonly words: Int32Array;
-  /** Where the next value goes. */
+  /** The offset for the next value. */
   end: number;
-  /** Bytes of values that are still held, with their heads. */
+  /** Bytes used by live values, including their headers. */
   used: number;
-  /** Whether somebody may read values in it, also after they are gone from the store. */
+  /** Whether a reader may still refer to this page, even to values that have been removed. */
   isRead: boolean;
 }
 
 /**
- * The values of a store, by slot. Short ones share pages: a buffer for each takes the memory allocator and the garbage
- * collector more room and time than a short value does.
+ * Stores values by slot. Short values share pages, because a separate buffer for each would cost more memory and GC
+ * time than the value itself.
  *
- * Readers use a value in place, for as long as they like. What they may see never changes: from the first one on, nothing
- * in their page is written over, and the garbage collector frees it when nobody refers to it. Other pages are used again.
- * Bounded by the store: pages take twice what they hold at most, and `MAX_SPARE_PAGES` more.
+ * Readers use values in place and may keep them indefinitely. Once a page has been read, it is never overwritten and is
+ * left to the garbage collector. Unread pages are reused. Pages take at most twice the size of their live data, plus
+ * `MAX_SPARE_PAGES`.
  */
 export class ValuePages {
-  /** Pages, and buffers with one value. Bounded by the values. */
+  /** Pages and single-value buffers. Bounded by the number of values. */
   readonly #places: (Page | ArrayBufferLike | undefined)[] = [];
   readonly #freePlaces: number[] = [];
-  /** By slot: the place in `#places`, the offset in it, and the length. */
+  /** Three numbers per slot: the index in `#places`, the offset and the length. */
   #where = new Int32Array(3 * 1024);
   /** Bounded by `MAX_SPARE_PAGES`. */
   readonly #spare: Page[] = [];
   #current = this.#open();
 
-  /** Copies a short value, and takes over the buffer of a long one that holds nothing else. */
+  /** Copies a short value into a page. A long value's buffer is adopted without copying if it contains nothing else. */
   set(slot: number, bytes: Uint8Array): void {
     if (3 * slot >= this.#where.length) this.#where = grown(this.#where, 3 * (slot + 1));
     if (bytes.byteLength <= MAX_PAGED_BYTES) return this.#append(slot, bytes);
@@ -61,7 +60,7 @@ export class ValuePages {
     );
   }
 
-  /** Puts another value in the place of the one that the slot has. */
+  /** Replaces the slot's value, in place if possible. */
   replace(slot: number, bytes: Uint8Array): void {
     const offset = this.#where[3 * slot + 1] as number;
     const { byteLength } = bytes;
@@ -77,7 +76,7 @@ export class ValuePages {
     this.set(slot, bytes);
   }
 
-  /** Lets go of a value. The slot must have one. */
+  /** Releases the slot's value, which must exist. */
   remove(slot: number): void {
     const at = this.#where[3 * slot] as number;
     const offset = this.#where[3 * slot + 1] as number;
@@ -92,14 +91,14 @@ export class ValuePages {
     return this.#where[3 * slot + 2] as number;
   }
 
-  /** The value in its place, where nothing changes from now on. */
+  /** Returns the value's location and guarantees that those bytes never change. */
   read(slot: number): ValuePlace {
     const page = this.#places[this.#where[3 * slot] as number];
     if (page !== undefined && 'isRead' in page) page.isRead = true;
     return this.peek(slot);
   }
 
-  /** The same for a moment: it may change with the next write. */
+  /** Like `read`, but the bytes may change with the next write. */
   peek(slot: number): ValuePlace {
     const place = this.#places[this.#where[3 * slot] as number] as Page | ArrayBufferLike;
     const length = this.lengthOf(slot);
@@ -114,7 +113,7 @@ export class ValuePages {
     if (page.end + size > PAGE_BYTES) {
       const full = this.#current;
       this.#current = this.#open();
-      // It was spared while it was filled.
+      // `remove` skips the current page, so check its usage now.
       if (page.used < LEAST_USED) this.#giveUp(full, page);
       page = this.#places[this.#current] as Page;
     }
@@ -132,7 +131,7 @@ export class ValuePages {
     this.#where[3 * slot + 2] = bytes.byteLength;
   }
 
-  /** Moves what is still held in a page to the current one. */
+  /** Moves a page's live values to the current page, then releases it. */
   #giveUp(at: number, page: Page): void {
     const { bytes, words, end } = page;
     for (let offset = 0; offset < end; ) {
@@ -177,14 +176,14 @@ export class ValuePages {
   }
 }
 
-/** Where a value is. */
+/** The location of a value in memory. */
 export interface ValuePlace {
   readonly buffer: ArrayBufferLike;
   readonly offset: number;
   readonly length: number;
 }
 
-/** What a value takes in a page. Heads begin at multiples of four bytes. */
+/** The space that a value takes in a page. Headers are aligned to four bytes. */
 function cellBytes(length: number): number {
   return (HEAD_BYTES + length + 3) & ~3;
 }

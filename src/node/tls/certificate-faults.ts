@@ -1,33 +1,39 @@
 import { printable } from '../text.js';
 
 const OTHER_CA =
-  'the certificate is of another CA, or the file of the certificate lacks one between them: add that below it';
+  'the certificate was issued by another CA, or an intermediate certificate is missing; if so, append it to the certificate file';
 
-/** What the codes of OpenSSL mean, where their own words say little. */
+/**
+ * Readable explanations for OpenSSL error codes. `refusalFor` classifies them by the phrases "certificate", "speaks
+ * HTTPS" and "not speak TLS", so keep those.
+ */
 const MEANINGS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'the certificate has expired',
-  CERT_NOT_YET_VALID: 'the certificate does not count yet: compare the clocks of both machines',
-  DEPTH_ZERO_SELF_SIGNED_CERT: 'the certificate is signed by itself, and by no CA that counts here',
-  INVALID_PURPOSE: 'the certificate is not meant for this: it has to be for servers and for clients',
-  SELF_SIGNED_CERT_IN_CHAIN: 'the certificate is of another CA',
-  UNABLE_TO_GET_ISSUER_CERT: 'the CA file has the CA of the certificate, and not the root above it: add the root',
+  CERT_NOT_YET_VALID: 'the certificate is not valid yet; check the clocks of both machines',
+  DEPTH_ZERO_SELF_SIGNED_CERT: 'the certificate is self-signed and not trusted',
+  INVALID_PURPOSE: 'the certificate must allow both server and client authentication',
+  SELF_SIGNED_CERT_IN_CHAIN: 'the certificate was issued by another CA',
+  UNABLE_TO_GET_ISSUER_CERT: "the CA file contains the certificate's issuer but not its root CA; add the root",
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: OTHER_CA,
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: OTHER_CA,
-  ERR_SSL_HTTP_REQUEST: 'it speaks plain HTTP, as older nodes do, and this port speaks HTTPS',
-  ERR_SSL_WRONG_VERSION_NUMBER: 'what answers there does not speak TLS',
-  ERR_SSL_PACKET_LENGTH_TOO_LONG: 'what answers there does not speak TLS',
-  ERR_SSL_TLSV1_ALERT_UNKNOWN_CA: 'the other side finds that the certificate of this node is of another CA',
-  ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED: 'the other side finds that the certificate of this node has expired',
+  ERR_SSL_HTTP_REQUEST: 'the client sent plain HTTP, as older nodes do, but this port speaks HTTPS',
+  ERR_SSL_WRONG_VERSION_NUMBER: 'the server does not speak TLS',
+  ERR_SSL_PACKET_LENGTH_TOO_LONG: 'the server does not speak TLS',
+  ERR_SSL_TLSV1_ALERT_UNKNOWN_CA: "the peer does not trust the CA of this node's certificate",
+  ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED: "the peer rejected this node's certificate as expired",
 };
 
-/** Codes that OpenSSL and Node.js give to certificates and to TLS itself, unlike those of sockets and timeouts. */
+/** Matches the certificate and TLS error codes of OpenSSL and Node.js, but not socket errors or timeouts. */
 const TLS_CODE =
   /^(?:ERR_SSL|ERR_TLS|CERT_|CRL_|DEPTH_|ERROR_IN_CERT|HOSTNAME_|INVALID_|PATH_LENGTH|SELF_SIGNED|UNABLE_)/;
 
-/** How OpenSSL names a fault in the message of an error whose code says no more than that it is one of the protocol. */
+/** Extracts the OpenSSL reason from the message of a generic `EPROTO` error. */
 const NAMED_FAULT = /:SSL routines:[^:]*:([^:]+):/;
 
-/** `undefined` where it was not TLS that failed. While a write waits for the handshake, the code is `EPROTO`. */
+/**
+ * Returns the TLS error code, or `undefined` for other errors. If a write was waiting for the handshake, Node.js
+ * reports only `EPROTO`.
+ */
 function tlsCodeOf(error: unknown): string | undefined {
   if (!(error instanceof Error && 'code' in error && typeof error.code === 'string')) return undefined;
   const [, name] = (error.code === 'EPROTO' && NAMED_FAULT.exec(error.message)) || [];
@@ -40,12 +46,12 @@ export function isTlsFault(error: unknown): error is Error & { readonly code: st
   return tlsCodeOf(error) !== undefined;
 }
 
-/** Whether a connection failed because no CA that counts here vouches for the other side. */
+/** Whether a connection failed because the peer's certificate isn't signed by a trusted CA. */
 export function isUntrusted(error: unknown): boolean {
   return /SELF_SIGNED|^UNABLE_/.test(tlsCodeOf(error) ?? '');
 }
 
-/** Why a certificate or a handshake is refused, from the error or its code. */
+/** Explains why a certificate or handshake was rejected, given the error or its code. */
 export function certificateFault(error: Error | string): string {
   const code = typeof error === 'string' ? error : (tlsCodeOf(error) ?? '');
   const text = typeof error === 'string' ? error : error.message;

@@ -9,44 +9,48 @@ import { type Parsed, quoted, reasonOf } from '../text.js';
 import { certificateFault } from './certificate-faults.js';
 import { type Certificates, certificatesIn, privateKeyIn } from './pem.js';
 
-/** Longest file that is read, in bytes: enough for all CAs that a browser knows. */
+/** Maximum file size in bytes. Enough for a browser's full CA bundle. */
 const MAX_FILE_BYTES: number = 1024 * 1024;
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 
 export type TlsConfig = Pick<NodeConfig, 'tlsCertFile' | 'tlsKeyFile' | 'tlsCaFile'>;
 
-/** A certificate with those between it and its CA, its key, and the CAs of others. */
+/** A certificate chain, its private key and the trusted CAs, as PEM text. */
 export interface Pems {
   readonly cert: string;
   readonly key: string;
-  /** The CAs that vouch for members; `undefined` = members need no certificate. */
+  /** The CAs that sign member certificates. If `undefined`, members need no certificate. */
   readonly ca: string | undefined;
 }
 
-/** What a node shows to others, and by what it judges what they show: all that the files hold, in plain PEM. */
+/** A node's validated TLS credentials. The inherited fields contain normalized PEM. */
 export interface Credentials extends Pems {
-  /** The text of the files. */
+  /** The raw content of the files. */
   readonly files: Pems;
-  /** For connections that this node opens. */
+  /** Used for outgoing connections. */
   readonly context: SecureContext;
-  /** The certificate of the node itself. */
+  /** The node's own (leaf) certificate. */
   readonly certificate: X509Certificate;
-  /** From when on others refuse it, in milliseconds since the epoch. */
+  /** When the certificate or the last CA expires, whichever is earlier, in milliseconds since the epoch. */
   readonly expiresMs: number;
-  /** From when on its renewal is late: in the last quarter of its time, and 30 days before its end at most. */
+  /** When renewal becomes overdue: a quarter of the validity period before expiry, but at most 30 days. */
   readonly renewByMs: number;
 }
 
-/** A file cannot be used. The message names it, and quotes nothing of what it holds. */
+/** A TLS file is unusable. The message names the file but never quotes its content. */
 export class UnusableFile extends Error {}
 
-/** Reads the files of the configuration, which must name a certificate and a key. @throws UnusableFile */
+/**
+ * Reads the configured files. The certificate and key must be set.
+ *
+ * @throws UnusableFile
+ */
 export async function readPems(config: TlsConfig, files: Pick<Files, 'read'>): Promise<Pems> {
   const read = async (name: keyof TlsConfig): Promise<string> => {
     const file = await files.read(config[name] ?? '', MAX_FILE_BYTES);
     if (file.kind === 'read') return file.text;
-    throw new UnusableFile(`${placeOf(config, name)} cannot be read: ${file.reason}`);
+    throw new UnusableFile(`cannot read ${placeOf(config, name)}: ${file.reason}`);
   };
   return {
     cert: await read('tlsCertFile'),
@@ -55,7 +59,11 @@ export async function readPems(config: TlsConfig, files: Pick<Files, 'read'>): P
   };
 }
 
-/** Checks what was read: whether it fits together, and whether others will accept it now. @throws UnusableFile */
+/**
+ * Checks that the key, certificate and CAs belong together, and that peers would accept them now.
+ *
+ * @throws UnusableFile
+ */
 export async function checkedCredentials(config: TlsConfig, files: Pems, nowMs: number): Promise<Credentials> {
   const [certPlace, keyPlace] = [placeOf(config, 'tlsCertFile'), placeOf(config, 'tlsKeyFile')];
   const certificates = heldBy(config, 'tlsCertFile', certificatesIn, files.cert);
@@ -65,14 +73,13 @@ export async function checkedCredentials(config: TlsConfig, files: Pems, nowMs: 
     const isBelow = others.some((other) => other.checkPrivateKey(key));
     throw new UnusableFile(
       isBelow
-        ? `${certPlace} holds the certificate of this key below that of a CA; it comes first: cat NODE.pem CA.pem > chain.pem`
-        : `${keyPlace} holds the key of another certificate than ${certPlace}`,
+        ? `${certPlace}: the node's certificate must come before the CA's; reorder them with: cat NODE.pem CA.pem > chain.pem`
+        : `${keyPlace} does not match the certificate in ${certPlace}`,
     );
   }
   const [beginsMs, endsMs] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
-  if (nowMs >= endsMs) throw new UnusableFile(`${certPlace}: the certificate has expired, at ${isoTime(endsMs)}`);
-  if (nowMs < beginsMs)
-    throw new UnusableFile(`${certPlace}: the certificate counts from ${isoTime(beginsMs)} on only`);
+  if (nowMs >= endsMs) throw new UnusableFile(`${certPlace}: the certificate expired at ${isoTime(endsMs)}`);
+  if (nowMs < beginsMs) throw new UnusableFile(`${certPlace}: the certificate is not valid until ${isoTime(beginsMs)}`);
   const cas = files.ca === undefined ? undefined : heldBy(config, 'tlsCaFile', certificatesIn, files.ca);
   const pems: Pems = {
     cert: certificates.join(''),
@@ -91,13 +98,13 @@ export async function checkedCredentials(config: TlsConfig, files: Pems, nowMs: 
   };
 }
 
-/** When the last CA expires. The CAs have to accept the certificate. */
+/** Returns when the last CA expires. Throws if the CAs don't accept the node's certificate. */
 async function endOfCas(config: TlsConfig, { ca, ...own }: Pems, cas: Certificates | undefined): Promise<number> {
   if (ca === undefined || cas === undefined) return Number.POSITIVE_INFINITY;
   const fault = await faultOfHandshake({ ...own, ca });
   if (fault === undefined) return Math.max(...cas.map(({ validTo }) => Date.parse(validTo)));
   const [place, caPlace] = [placeOf(config, 'tlsCertFile'), placeOf(config, 'tlsCaFile')];
-  throw new UnusableFile(`${place} does not count for a node with ${caPlace}: ${fault}`);
+  throw new UnusableFile(`${place} cannot be verified with ${caPlace}: ${fault}`);
 }
 
 function placeOf(config: TlsConfig, name: keyof TlsConfig): string {
@@ -112,15 +119,15 @@ function heldBy<T>(
 ): T {
   const held = parse(text, config[name] ?? '');
   if (held.ok) return held.value;
-  throw new UnusableFile(`${placeOf(config, name)} holds ${held.detail}`);
+  throw new UnusableFile(`${placeOf(config, name)} contains ${held.detail}`);
 }
 
-/** OpenSSL refuses short keys and old signatures. */
+/** Fails if OpenSSL rejects a short key or an outdated signature algorithm. */
 function contextOf(pems: Pems, certPlace: string): SecureContext {
   try {
     return createSecureContext(pems);
   } catch (error) {
-    throw new UnusableFile(`${certPlace} cannot be used: ${reasonOf(error)}`);
+    throw new UnusableFile(`cannot use ${certPlace}: ${reasonOf(error)}`);
   }
 }
 
@@ -129,8 +136,8 @@ export function isoTime(ms: number): string {
 }
 
 /**
- * Has a node greet itself, in memory, as it will greet its peers. Returns why one of both sides does not accept the
- * certificate of the other: it is of another CA, one in between is missing, or it is not meant for this.
+ * Runs an in-memory TLS handshake with the node's credentials on both sides. Returns the reason if either side rejects
+ * the certificate, such as an unknown CA, a missing intermediate or the wrong key usage.
  */
 function faultOfHandshake(pems: {
   readonly cert: string;
@@ -144,7 +151,7 @@ function faultOfHandshake(pems: {
       near.destroy();
       far.destroy();
     };
-    // Only a server tells whether it would accept the other side. It listens nowhere.
+    // Only a TLS server reports whether it would accept the client. This server never listens on a port.
     const server = createServer({ ...pems, requestCert: true, rejectUnauthorized: false });
     server.on('secureConnection', (socket: TLSSocket) => {
       socket.on('error', () => undefined);
@@ -152,7 +159,7 @@ function faultOfHandshake(pems: {
     });
     server.on('tlsClientError', (error) => end(certificateFault(error)));
     server.emit('connection', far);
-    // The name is another matter: it is checked by who dials.
+    // Skip the host name check. Peers do that when they dial.
     const client = connect({ ...pems, socket: near, rejectUnauthorized: true, checkServerIdentity: () => undefined });
     client.on('error', (error) => end(certificateFault(error)));
   });

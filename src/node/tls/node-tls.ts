@@ -15,7 +15,7 @@ import {
   UnusableFile,
 } from './credentials.js';
 
-/** Time between two looks at the files, in milliseconds. */
+/** How often the TLS files are checked for changes, in milliseconds. */
 export const LOOK_MS = 10_000;
 
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -27,11 +27,12 @@ export interface TlsPorts {
 }
 
 /**
- * The certificate, the key and the CAs of this node. The files are read again and again, which finds them changed
- * however that was done: written over, renamed into place, or behind a link that was turned.
+ * Holds this node's certificate, key and CAs, and warns when the certificate needs renewal. The files are polled, so a
+ * change is noticed whether they were overwritten, renamed into place or swapped behind a symlink. If the new files are
+ * unusable, the previous credentials stay in use.
  */
 export class NodeTls {
-  /** Called with new credentials. Connections that are open keep the former ones. */
+  /** Called with new credentials. Open connections keep using the previous ones. */
   onChange: ((credentials: Credentials) => void) | undefined;
   readonly mode: TlsMode;
   readonly #config: TlsConfig;
@@ -67,16 +68,19 @@ export class NodeTls {
     return this.#credentials;
   }
 
-  /** Begins to look for changes. `address` is where others dial this node, if they can. */
+  /**
+   * Starts polling the files. `address` is the advertised address, or `undefined` if the node accepts no inbound
+   * connections.
+   */
   start(ports: TlsPorts, address: string | undefined): void {
     ports.metrics.gauge(
       'repram_tls_certificate_expires_unix_seconds',
-      'When the certificate of this node expires, or the last CA that may vouch for it.',
+      'Expiry time of the node certificate or of its last trusted CA, whichever is earlier.',
       () => this.#credentials.expiresMs / 1000,
     );
     ports.metrics.gauge(
       'repram_tls_certificate_renew_by_unix_seconds',
-      'From when on the renewal of the certificate is late.',
+      'Time by which the node certificate should be renewed.',
       () => this.#credentials.renewByMs / 1000,
     );
     this.#warnOfName(ports.log, address);
@@ -106,8 +110,7 @@ export class NodeTls {
       this.#fault.end();
     } catch (error) {
       const text = errorText(error);
-      if (this.#fault.isToTell(text))
-        ports.log.warn(`the TLS files cannot be used, and the former ones stay in use: ${text}`);
+      if (this.#fault.isToTell(text)) ports.log.warn(`cannot reload the TLS files, keeping the previous ones: ${text}`);
     }
     this.#warnOfExpiry(ports);
   }
@@ -116,7 +119,7 @@ export class NodeTls {
     this.#credentials = credentials;
     this.#warnedMs = Number.NEGATIVE_INFINITY;
     this.onChange?.(credentials);
-    log.info('new TLS files are in use', { expires: isoTime(credentials.expiresMs) });
+    log.info('reloaded the TLS files', { expires: isoTime(credentials.expiresMs) });
     this.#warnOfName(log, address);
   }
 
@@ -129,8 +132,9 @@ export class NodeTls {
     if (nowMs < renewByMs || isSaid) return;
     this.#warnedMs = clock.monotonicMs();
     const expires = isoTime(expiresMs);
-    if (this.#hasExpired) log.error('the TLS certificate of this node has expired: others refuse it', { expires });
-    else log.warn('the TLS certificate of this node expires soon: renew it', { expires });
+    if (this.#hasExpired)
+      log.error("this node's TLS certificate has expired and peers will reject it; renew it", { expires });
+    else log.warn("this node's TLS certificate expires soon; renew it", { expires });
   }
 
   #warnOfName(log: Log, address: string | undefined): void {
@@ -138,7 +142,7 @@ export class NodeTls {
     if (address === undefined || checkServerIdentity(address, certificate.toLegacyObject()) === undefined) return;
     const flag = flagOf(OPTIONS.address);
     const names = certificate.subjectAltName ?? 'none';
-    log.warn(`the TLS certificate is not for the ${flag} of this node: others refuse it when they dial`, {
+    log.warn(`the TLS certificate does not match this node's ${flag}; peers will reject it when they connect`, {
       address,
       names,
     });

@@ -8,24 +8,29 @@ import { TLS_HEADER } from '../wire/paths.js';
 import { certificateFault, isTlsFault } from './certificate-faults.js';
 import type { NodeTls } from './node-tls.js';
 
-/** Shortest time between two warnings about one peer, in milliseconds. */
+/** Minimum time between warnings about the same peer, in milliseconds. */
 const WARNING_INTERVAL_MS = 60_000;
 
-/** Most peers that are remembered for that. Of further ones nothing is logged. */
+/** Maximum number of peers tracked for rate limiting. Warnings about additional peers are dropped. */
 const MAX_WARNED = 1000;
 
-/** Why a joiner could not be reached from here, by whether this node dials others with TLS. */
+/**
+ * Responses to a joiner that we couldn't dial because of a TLS mode mismatch. Joiners match "dials others with TLS" and
+ * "dials others without TLS", so keep those phrases.
+ */
 const UNREACHABLE = {
   withTls:
-    'This node dials others with TLS, and you speak none: every node needs --tls-mode allow before one has prefer',
+    'This node dials others with TLS, but your node has no TLS. Set --tls-mode allow on all nodes before any node uses prefer',
   without:
-    'This node dials others without TLS, and you take nothing else: every node needs --tls-mode prefer before one has require',
+    'This node dials others without TLS, but your node requires it. Set --tls-mode prefer on all nodes before any node uses require',
 } as const;
 
 /**
- * TLS between this node and its peers. Whoever is dialled has to show a certificate for the name or the IP address that
- * was dialled. Whoever comes over TLS needs one of the CA file where there is one, whatever names it has: a node behind
- * NAT has none that others know. Who comes without TLS, while that is allowed, can show none.
+ * Applies the TLS rules for connections between nodes, and logs and counts rejections.
+ *
+ * A node that we dial must present a certificate for the dialled name or IP address. If a CA file is set, a node that
+ * connects to us over TLS needs a certificate from one of those CAs. Its names aren't checked, because a node behind
+ * NAT has no known name. Plaintext connections, while still allowed, need no certificate.
  */
 export class PeerTls {
   readonly #clock: Clock;
@@ -34,7 +39,7 @@ export class PeerTls {
   /** Counts connections without TLS. */
   readonly unencrypted: Counter;
   readonly #tls: Pick<NodeTls, 'credentials' | 'mode'>;
-  /** When a peer was last warned of, in monotonic milliseconds. Bounded by `MAX_WARNED`. */
+  /** When each peer last caused a warning, in monotonic milliseconds. Bounded by `MAX_WARNED`. */
   readonly #warnedMs = new Map<string, number>();
 
   constructor(
@@ -46,51 +51,53 @@ export class PeerTls {
     this.#tls = tls;
     this.#refusals = metrics.counter(
       'repram_tls_refusals_total',
-      'Connections and requests that came to nothing for a certificate, or for want of TLS.',
+      'Connections and requests that failed because of a certificate problem or a TLS mismatch.',
     );
     this.unencrypted = metrics.counter(
       'repram_unencrypted_connections_total',
-      'Connections without TLS, taken for --tls-mode allow or prefer.',
+      'Plaintext connections accepted under --tls-mode allow or prefer.',
     );
   }
 
-  /** Options of `tls.connect` for a connection that is opened now. */
+  /** `tls.connect` options with the current credentials. */
   get dialOptions(): { readonly secureContext: SecureContext; readonly rejectUnauthorized: true } {
     return { secureContext: this.#tls.credentials.context, rejectUnauthorized: true };
   }
 
-  /** A peer was dialled in vain. */
+  /** Logs a failed dial if TLS was the cause. */
   dialFailed(to: HostPort, error: unknown): void {
-    if (isTlsFault(error))
-      this.#warn('a node that was dialled is not believed to be a peer', formatHostPort(to), certificateFault(error));
+    if (isTlsFault(error)) this.#warn('cannot establish TLS with a peer', formatHostPort(to), certificateFault(error));
   }
 
-  /** Why whoever is at the other end is no peer, as it is answered. */
+  /**
+   * Returns the response text if the connection isn't from a trusted peer. Joiners match the word "certificate" in it.
+   */
   refusalOf(socket: Socket): string | undefined {
     const { credentials, mode } = this.#tls;
     if (credentials.ca === undefined || hasGoodCertificate(socket)) return undefined;
     if (mode !== 'require' && !(socket instanceof TLSSocket)) return undefined;
     const fault = faultOf(socket);
-    this.#warn('a node without a good certificate is refused', nameOf(socket), fault);
-    return `No member: ${fault}. Nodes of this cluster show a certificate of its CA (--tls-cert-file, --tls-key-file)`;
+    this.#warn('rejected a node without a valid certificate', nameOf(socket), fault);
+    return `Not a member: ${fault}. Nodes need a certificate from the cluster's CA (--tls-cert-file, --tls-key-file)`;
   }
 
   /**
-   * Why a node that asks to join could not be dialled from here, as it is answered. One that names its mode takes both
-   * kinds of connections, or dials as it is to be dialled; any other takes the kind that it came by.
+   * Returns the response text if a TLS mode mismatch would prevent us from dialling a joiner. A joiner in `allow` or
+   * `prefer` mode accepts both TLS and plaintext. Any other joiner accepts only the kind of connection that it used to
+   * reach us.
    */
   refusalOfJoiner({ socket, headers }: IncomingMessage): string | undefined {
     const isDialledByTls = this.#tls.mode !== 'allow';
     const takesBoth = headers[TLS_HEADER] === 'allow' || headers[TLS_HEADER] === 'prefer';
     if (takesBoth || socket instanceof TLSSocket === isDialledByTls) return undefined;
     const why = isDialledByTls ? UNREACHABLE.withTls : UNREACHABLE.without;
-    this.#warn('a node is not let in, since it could not be dialled from here', nameOf(socket), why);
+    this.#warn('rejected a joining node because of a TLS mode mismatch', nameOf(socket), why);
     return why;
   }
 
-  /** Somebody connected, and TLS could not be established. */
+  /** Logs a failed handshake on an incoming connection. */
   handshakeFailed(address: string, error: Error): void {
-    this.#warn('a connection came to nothing', address, certificateFault(error));
+    this.#warn('TLS handshake failed on an incoming connection', address, certificateFault(error));
   }
 
   #warn(message: string, peer: string, why: string): void {
@@ -108,18 +115,21 @@ export class PeerTls {
   }
 }
 
-/** Node.js calls a client without a certificate authorized as well, where it resumes a session of TLS 1.3. */
+/**
+ * `authorized` alone isn't enough: Node.js also sets it for a client without a certificate that resumes a TLS 1.3
+ * session.
+ */
 function hasGoodCertificate(socket: Socket): boolean {
   return socket instanceof TLSSocket && socket.authorized && socket.getPeerX509Certificate() !== undefined;
 }
 
 function faultOf(socket: Socket): string {
   if (!(socket instanceof TLSSocket) || socket.getPeerX509Certificate() === undefined)
-    return 'no certificate was shown';
+    return 'no certificate was presented';
   return certificateFault(String(socket.authorizationError));
 }
 
-/** Without the port, which is another one for each connection. */
+/** Names the peer for the log. Omits the port, which differs for each connection. */
 function nameOf(socket: Socket): string {
   const subject = socket instanceof TLSSocket ? socket.getPeerX509Certificate()?.subject : undefined;
   return `${socket.remoteAddress ?? '?'}${subject === undefined ? '' : ` ${quoted(subject)}`}`;

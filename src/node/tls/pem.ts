@@ -6,13 +6,13 @@ const BEGIN = /-{0,5}BEGIN (?:TRUSTED |X509 )?CERTIFICATE-+/;
 const END = /-{0,5}END (?:TRUSTED |X509 )?CERTIFICATE-+/;
 const BASE64 = /^[A-Za-z\d+/]+=*$/;
 
-const COPY_AGAIN = 'copy it there again, from BEGIN to END';
+const COPY_AGAIN = 'copy it again, including the BEGIN and END lines';
 
 export type Certificates = readonly [X509Certificate, ...X509Certificate[]];
 
 /**
- * The certificates in a text, all of them: OpenSSL leaves out what follows a damaged one without a word. A refusal says what
- * the text holds instead, and quotes nothing of it.
+ * Parses every certificate in a PEM text. OpenSSL would silently skip everything after a corrupt one. An error detail
+ * completes the sentence "FILE contains …" and never quotes the data.
  */
 export function certificatesIn(text: string, path: string): Parsed<Certificates> {
   const blocks = unfolded(text).split(END);
@@ -23,38 +23,41 @@ export function certificatesIn(text: string, path: string): Parsed<Certificates>
     if (certificate === undefined) {
       const before = blocks.slice(0, index).join('') + block.split(BEGIN, 1)[0];
       const place = `number ${index + 1}, at line ${before.split('\n').length}`;
-      return refuse(`a certificate that cannot be read (${place}): ${COPY_AGAIN}`);
+      return refuse(`an unreadable certificate (${place}); ${COPY_AGAIN}`);
     }
     certificates.push(certificate);
   }
   const [first, ...others] = certificates;
   if (first !== undefined) return accept([first, ...others]);
-  const help = /BEGIN PKCS7-/.test(text) ? `; this writes it so: ${commandToPem('pkcs7 -print_certs', path)}` : '';
-  return refuse(`no certificate in PEM${whatElse(text)}${help}`);
+  const help = /BEGIN PKCS7-/.test(text) ? `; convert it with: ${commandToPem('pkcs7 -print_certs', path)}` : '';
+  return refuse(`no PEM certificate${whatElse(text)}${help}`);
 }
 
-/** The private key in a text. A refusal says what the text holds instead, and quotes nothing of it. */
+/**
+ * Parses the private key in a PEM text. An error detail completes the sentence "FILE contains …" and never quotes the
+ * data.
+ */
 export function privateKeyIn(text: string, path: string): Parsed<KeyObject> {
   if (/BEGIN ENCRYPTED PRIVATE KEY-|^Proc-Type:.*ENCRYPTED/m.test(text)) {
-    return refuse(`a key that is encrypted; this writes it without its password: ${commandToPem('pkey', path)}`);
+    return refuse(`an encrypted key; remove the password with: ${commandToPem('pkey', path)}`);
   }
   try {
     return accept(createPrivateKey(unfolded(text)));
   } catch {
     return refuse(
       /BEGIN (?:RSA |EC )?PRIVATE KEY-/.test(text)
-        ? `a private key that cannot be read: ${COPY_AGAIN}`
-        : `no private key in PEM${whatElse(text)}`,
+        ? `an unreadable private key; ${COPY_AGAIN}`
+        : `no PEM private key${whatElse(text)}`,
     );
   }
 }
 
-/** The lines of a text that was copied out of YAML, which indents them, or out of JSON, which writes their ends as `\n`. */
+/** Repairs PEM that was copied from YAML (indented lines) or JSON (escaped newlines). */
 function unfolded(text: string): string {
   return text.replace(/(?:\\r)?\\n|\r\n?/g, '\n').replace(/^[ \t]+/gm, '');
 }
 
-/** The certificate of a text that ends where the certificate does. */
+/** Parses the certificate in a block whose END line has been removed. */
 function certificateIn(text: string): X509Certificate | undefined {
   const [, body = '', ...others] = text.split(BEGIN);
   const base64 = body.replace(/\s/g, '');
@@ -66,8 +69,8 @@ function certificateIn(text: string): X509Certificate | undefined {
   }
 }
 
-/** What the first line of a PEM names. */
+/** Names the first PEM label in the text, for an error message. */
 function whatElse(text: string): string {
   const [, label] = /-----BEGIN ([A-Z\d ]{1,40})-----/.exec(text) ?? [];
-  return label === undefined ? '' : `, but ${quoted(label)}`;
+  return label === undefined ? '' : ` (found ${quoted(label)})`;
 }

@@ -8,19 +8,19 @@ import { platformCode } from '../platform-code.js';
 
 export type Resolve = (hostname: string, options: LookupOptions) => Promise<readonly LookupAddress[]>;
 
-/** How long a lookup waits for a silent resolver before it returns the last answer for the name, in milliseconds. */
+/** How long to wait for the resolver before falling back to the last known answer, in milliseconds. */
 export const PATIENCE_MS = 250;
 
 const MAX_NAMES = 4096;
 
 /**
- * Name resolution for a node that dials the same names again and again, even while the resolver is out of reach. The
- * platform's lookup then blocks one of a few threads for seconds. Here, concurrent lookups of a name share one call,
- * and get the last answer if the resolver is slow or fails.
+ * Resolves peer names in a way that survives a DNS outage. During an outage, each system lookup blocks one of a few
+ * threads for seconds. Concurrent lookups of a name therefore share one call, and fall back to the last known answer if
+ * the resolver is slow or temporarily failing.
  */
 export class NameLookup {
   readonly #resolve: Resolve;
-  /** Lookups in progress, by name. Bounded by the names that are dialled while a resolver is silent. */
+  /** Lookups in progress, by name. Bounded by the number of names dialled while the resolver is unresponsive. */
   readonly #pending = new Map<string, Promise<readonly LookupAddress[]>>();
   readonly #lastAnswers = new LRUCache<string, readonly LookupAddress[]>({ max: MAX_NAMES });
 
@@ -28,7 +28,7 @@ export class NameLookup {
     this.#resolve = resolve;
   }
 
-  /** @throws what the platform throws if the name cannot be resolved */
+  /** @throws the system error if the name can't be resolved */
   async resolve(hostname: string, options: LookupOptions): Promise<readonly LookupAddress[]> {
     const name = JSON.stringify([hostname, options.family, options.hints]);
     const resolving = this.#pending.get(name) ?? this.#lookUp(name, hostname, options);
@@ -56,19 +56,19 @@ export class NameLookup {
       })
       .finally(() => this.#pending.delete(name));
     this.#pending.set(name, resolving);
-    // The caller may have gone on with the last answer, and no longer handle the error.
+    // The caller may already have fallen back to the last answer, which would leave a rejection unhandled.
     resolving.catch(() => undefined);
     return resolving;
   }
 }
 
-/** One for the whole process, because all its nodes share the threads of the platform's resolver. */
+/** Shared by all nodes in the process, because they also share the resolver's thread pool. */
 const names = new NameLookup((hostname, options) => lookup(hostname, { ...options, all: true }));
 
 /**
- * Addresses that no peer has, but that somebody could name to make this node reach a service of its own machine or
- * cloud: link-local addresses (RFC 3927, RFC 4291), where clouds serve instance metadata, and the metadata addresses
- * of IPv6.
+ * Addresses that are never dialled. No real peer has one, but an attacker could advertise one to make this node call a
+ * local or cloud service. The list covers link-local addresses (RFC 3927, RFC 4291), where clouds serve instance
+ * metadata, and the IPv6 metadata addresses.
  */
 const forbidden = new BlockList();
 forbidden.addSubnet('169.254.0.0', 16, 'ipv4');
@@ -83,7 +83,7 @@ export function mayDial(ip: string): boolean {
   return !forbidden.check(ip, family === 6 ? 'ipv6' : 'ipv4');
 }
 
-/** Addresses of private networks, and of this machine (RFC 1918, RFC 4193, RFC 6598). */
+/** Private and loopback addresses (RFC 1918, RFC 4193, RFC 6598). */
 const privateNetworks = new BlockList();
 for (const [network, prefix] of [
   ['127.0.0.0', 8],
@@ -97,7 +97,7 @@ for (const [network, prefix] of [
 privateNetworks.addAddress('::1', 'ipv6');
 privateNetworks.addSubnet('fc00::', 7, 'ipv6');
 
-/** Whether an IP address belongs to a private network, or to this machine. */
+/** Whether an IP address is private or loopback. */
 export function isPrivate(ip: string): boolean {
   const family = isIP(ip);
   return family !== 0 && privateNetworks.check(ip, family === 6 ? 'ipv6' : 'ipv4');
@@ -109,7 +109,7 @@ type LookupCallback = (
   family?: number | undefined,
 ) => void;
 
-/** All addresses of a name that may be dialled: see `ResolveName`. */
+/** Resolves a name to the addresses that may be dialled. See `ResolveName`. */
 export async function resolveName(name: string): Promise<readonly string[] | undefined> {
   try {
     const addresses = await names.resolve(name, {});
@@ -120,10 +120,10 @@ export async function resolveName(name: string): Promise<readonly string[] | und
 }
 
 /**
- * Options for `net.connect` that every dialler uses.
+ * Returns the `net.connect` options shared by all dialers.
  *
  * @param attemptMs a value of `ATTEMPT_MS`
- * @param to its `ip` replaces the lookup of the name
+ * @param to if its `ip` is set, that address is used instead of resolving the name
  */
 export function connectOptions(
   attemptMs: number,
@@ -151,13 +151,13 @@ export function guardedLookup(hostname: string, options: LookupOptions, callback
 }
 
 function forbiddenAddress(hostname: string): NodeJS.ErrnoException {
-  return Object.assign(new Error(`${hostname} resolves to addresses that may not be dialled`), { code: 'EACCES' });
+  return Object.assign(new Error(`${hostname} resolves only to forbidden addresses`), { code: 'EACCES' });
 }
 
-/** How TLS is spoken with peers that are dialled. */
+/** TLS settings for outgoing peer connections. */
 export interface DialTls {
-  /** Options of `tls.connect`. They are asked for at each connection, since certificates are renewed. */
+  /** `tls.connect` options. Read for every connection, since certificates can be renewed. */
   readonly dialOptions: Readonly<Pick<ConnectionOptions, 'secureContext' | 'rejectUnauthorized'>>;
-  /** Called with the error of a connection that could not be opened, whatever it is. */
+  /** Called whenever a connection can't be opened, whether or not TLS was the cause. */
   dialFailed(to: HostPort, error: unknown): void;
 }

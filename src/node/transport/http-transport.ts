@@ -31,26 +31,26 @@ import {
   type PeerResult,
 } from './peer-link.js';
 
-/** Most peers with open connections. The least recently used are disconnected first. */
+/** Maximum number of peers with open connections. The least recently used peer is disconnected first. */
 const MAX_CONNECTED_PEERS = 4096;
 
-/** What a message expects in the HTTP answer: a message, a list of nodes, or nothing. */
+/** The reply that a message expects in the HTTP response. */
 type ReplyKind = 'none' | 'message' | 'nodes';
 
-/** Longest answer that is read, in bytes. */
+/** Maximum response size for each kind of reply, in bytes. */
 const MAX_REPLY_BYTES: Readonly<Record<ReplyKind, number>> = {
   none: 0,
   message: MAX_ANSWER_BYTES,
   nodes: MAX_BOOTSTRAP_ANSWER_BYTES,
 };
 
-/** Writes and their acknowledgements, of which there may be many. */
+/** High-volume traffic: writes and their acknowledgements. */
 const BULK: ReadonlySet<Message['type']> = new Set(['PUT', 'PUTS', 'ACK']);
 
-/** Questions of replicas that clients wait for, sooner or later. All others are repair. */
+/** Replica requests that a client is waiting for, directly or indirectly. All others are repair traffic. */
 const AWAITED: ReadonlySet<ReplicaOp> = new Set(['read', 'vote', 'change', 'voters', 'succeed', 'learn']);
 
-/** Those whose answers are short enough to travel with others. */
+/** Replica requests whose responses are small enough to share a WebSocket with other messages. */
 const SHORT: ReadonlySet<ReplicaOp> = new Set(['digest', 'vote', 'voters', 'succeed']);
 
 const JSON_TYPE = { 'content-type': 'application/json' } as const;
@@ -63,14 +63,16 @@ interface SignedBody {
 export interface TransportOptions {
   readonly keys: ClusterKeys;
   readonly ageBound: AgeBound;
-  /** Told to nodes that this one asks to join. */
+  /** Announced to seeds in join requests. */
   readonly tlsMode?: TlsMode | undefined;
 }
 
 /**
- * Makes bytes of what a node says to its peers in wire v1, signs them if the cluster has a secret, and reads the answers.
- * That is JSON; questions between replicas are CBOR, and so are writes where the peer reads them. The link to a peer brings
- * the bytes there, in a request or over a WebSocket.
+ * The gossip layer's transport for wire v1. It encodes outgoing messages, signs them if the cluster has a secret, and
+ * verifies and decodes the responses.
+ *
+ * Messages are JSON. Replica requests are CBOR, as are writes to peers that support it. Each peer has a `PeerLink`,
+ * which delivers the bytes in an HTTP request or over a WebSocket.
  */
 export class HttpTransport implements Transport {
   onConnectionLost: ((address: HostPort) => void) | undefined;
@@ -95,7 +97,7 @@ export class HttpTransport implements Transport {
     this.#dial = dial;
     const displaced = metrics.counter(
       'repram_peers_disconnected_total',
-      'Peers whose connections were closed to make room for those of others.',
+      'Peers disconnected to make room for connections to other peers.',
     );
     this.#peers = new LRUCache({
       max: MAX_CONNECTED_PEERS,
@@ -106,13 +108,13 @@ export class HttpTransport implements Transport {
     });
     this.#skippedPeers = metrics.counter(
       'repram_bootstrap_peers_skipped_total',
-      'Nodes left out of what seeds answered: malformed, or too many.',
+      'Nodes in seed responses that were skipped as malformed or over the limit.',
     );
     this.#skippedNodes = metrics.counter(
       'repram_sync_nodes_skipped_total',
-      'Nodes left out of what members answered to a SYNC: malformed, or too many.',
+      'Nodes in SYNC responses that were skipped as malformed or over the limit.',
     );
-    metrics.gauge('repram_peer_connections', 'Peers connections are kept to.', () => this.#peers.size);
+    metrics.gauge('repram_peer_connections', 'Peers in the connection pool.', () => this.#peers.size);
   }
 
   async send(to: HostPort, message: Message, timeoutMs: number): Promise<SendOutcome> {
@@ -130,8 +132,8 @@ export class HttpTransport implements Transport {
   }
 
   /**
-   * `undefined` where the message has to go as JSON: the peer has not said that it reads CBOR, or does not any more, since
-   * another version was started in its place.
+   * Returns `undefined` if the message must be sent as JSON: either the peer hasn't announced CBOR support, or it has
+   * restarted with a version that lacks it.
    */
   async #sendCbor(to: HostPort, message: PutsMessage, timeoutMs: number): Promise<SendOutcome | undefined> {
     const link = this.#peers.get(formatHostPort(to));
@@ -147,7 +149,7 @@ export class HttpTransport implements Transport {
     return reply === undefined ? outcome : { kind: 'ok', reply };
   }
 
-  /** What clients wait for travels on the lane of the writes. The traffic of repair has a lane of its own. */
+  /** Requests that clients wait for share the lane for writes. Repair traffic has its own lane. */
   async ask<Op extends ReplicaOp>(
     to: HostPort,
     request: ReplicaRequest<Op>,
@@ -188,7 +190,7 @@ export class HttpTransport implements Transport {
     const { status } = result.answer;
     if (status === 409) return { kind: 'id-taken' };
     if (status === 421) return { kind: 'self' };
-    // 426: the seed speaks TLS.
+    // 426 means that the seed requires TLS.
     if (status === 403 || status === 426)
       return { kind: 'turned-away', reason: quoted(Buffer.from(result.answer.body).toString()) };
     if (status !== 200) return { kind: 'failed', reason: `status ${status}` };
@@ -201,20 +203,20 @@ export class HttpTransport implements Transport {
     this.#skippedPeers.inc(decoded.skipped);
     const { atMs, other, ...answer } = decoded.answer;
     if (other !== undefined) {
-      // This answer can make the whole cluster join another one, so it counts only if it is signed.
+      // This response can make the whole cluster merge into another one, so it must be signed. `refusalFor` matches the
+      // reason.
       if (!this.#isGenuine(received)) return { kind: 'turned-away', reason: 'Invalid signature' };
       return { kind: 'other-cluster', cluster: other, members: answer.peers };
     }
     this.#ageBound.met(formatHostPort(seed), answer.clockMs);
-    // Any seed may say which members there are. The time moves the clock of the whole cluster, so it counts only if
-    // it is signed.
+    // We accept a member list from any seed. The timestamp moves the whole cluster's clock, so it must be signed.
     const isBelieved = atMs !== undefined && this.#isGenuine(received);
     return { kind: 'joined', answer: { ...answer, ...(isBelieved && { atMs }) } };
   }
 
   /**
-   * A seed without a secret refuses a request that is signed. Where this node believes such a seed, it asks again without
-   * a signature.
+   * A seed without a secret rejects signed requests. If this node accepts unsigned messages, it retries without a
+   * signature.
    */
   async #askToJoin(
     seed: Seed,
@@ -230,7 +232,7 @@ export class HttpTransport implements Transport {
     return !this.#keys.areRequired && saysNoSecret(result) ? post(JSON_TYPE) : result;
   }
 
-  /** An address that nothing was sent to yet is left alone. */
+  /** Does nothing if no message has been sent to the address yet. */
   keepConnected(address: HostPort): void {
     this.#peers.peek(formatHostPort(address))?.keepConnected?.();
   }
@@ -239,7 +241,7 @@ export class HttpTransport implements Transport {
     return this.#peers.delete(formatHostPort(address));
   }
 
-  /** Closes every connection. Requests in progress end as `aborted`. */
+  /** Closes every connection. Requests in progress fail as `aborted`. */
   close(): void {
     this.#closed = true;
     this.#peers.clear();
@@ -256,7 +258,7 @@ export class HttpTransport implements Transport {
     return link.post(request, keepBytes);
   }
 
-  /** Only what the message asked for is read from an answer. */
+  /** Decodes only the kind of reply that the message asked for. */
   #outcomeOf(from: HostPort, answer: PeerAnswer, replyKind: ReplyKind): SendOutcome {
     const outcome = this.#statusOf(from, answer);
     if (outcome.kind !== 'ok' || replyKind === 'none' || !this.#isGenuine(answer)) return outcome;
@@ -279,7 +281,7 @@ export class HttpTransport implements Transport {
     return outcomeOfStatus(status, headerText(headers['retry-after']));
   }
 
-  /** If the cluster has a secret, a reply counts only if the answer that carries it is signed. */
+  /** If the cluster has a secret, a reply is only trusted if its HTTP response is signed. */
   #isGenuine(answer: PeerAnswer): boolean {
     return this.#keys.verify(answer.body, headerText(answer.headers[SIGNATURE_HEADER])) === 'ok';
   }

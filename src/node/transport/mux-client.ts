@@ -12,14 +12,14 @@ import { decodeFrames, type Frame, FrameBatch, MAX_BATCH_BYTES, QUESTION, READ_L
 import { ATTEMPT_MS, MAX_QUEUED_BYTES, MAX_QUEUED_REQUESTS, type PeerRequest, type PeerResult } from './peer-link.js';
 
 /**
- * If the oldest post has waited this long for its answer, new posts use other connections, in milliseconds. It is
- * longer than TCP takes to notice one lost segment and send it again (RFC 6298 section 2.4, and less in practice).
+ * If the oldest post has waited this many milliseconds for a response, new posts use other connections. This leaves TCP
+ * enough time to retransmit one lost segment (RFC 6298 section 2.4; less in practice).
  */
 export const PROMPT_MS = 400;
 
 /**
- * A peer that owes answers and has sent none for this long is considered lost, in milliseconds. It may have gone, or
- * a device in between may have forgotten the connection. TCP alone would notice only after minutes.
+ * The connection is considered dead if the peer owes responses and has sent nothing for this many milliseconds. The
+ * peer may be gone, or a middlebox may have dropped the connection. TCP alone would take minutes to notice.
  */
 export const SILENT_MS = 2000;
 
@@ -34,20 +34,18 @@ interface Posted {
 }
 
 /**
- * Sends many posts to one peer over one WebSocket. Posts that are made together travel as one message, and so do their
- * answers.
+ * Multiplexes requests ("posts") to one peer over a single WebSocket. Posts made in the same tick are batched into one
+ * message, and so are their responses.
  */
 export class Mux {
   readonly #ws: WebSocket;
   readonly #socket: Socket | undefined;
   readonly #onLost: () => void;
   readonly #batch = new FrameBatch();
-  /** Posts without an answer by id, the oldest first. Bounded by `MAX_QUEUED_REQUESTS` and `MAX_QUEUED_BYTES`. */
+  /** Unanswered posts by id, oldest first. Bounded by `MAX_QUEUED_REQUESTS` and `MAX_QUEUED_BYTES`. */
   readonly #posted = new Map<number, Posted>();
   #bytes = 0;
-  /**
-   * Runs while the peer owes an answer, also to posts that have timed out. It restarts with each message of the peer.
-   */
+  /** Runs while the peer owes a response, even to a post that has timed out. Every message from the peer resets it. */
   #silence: NodeJS.Timeout | undefined;
   #silentSinceMs = Number.POSITIVE_INFINITY;
   #nextId = 0;
@@ -55,13 +53,13 @@ export class Mux {
   /** When the last post or PING was sent. */
   #usedMs = performance.now();
 
-  /** Whether the peer reads writes as CBOR. */
+  /** Whether the peer accepts writes encoded as CBOR. */
   readonly takesCbor: boolean;
 
   /**
    * @param ws an open WebSocket
-   * @param socket that of the WebSocket, where its messages need no mask
-   * @param onLost called once, when the connection ends other than by `close`
+   * @param socket the underlying socket, passed only if messages need no masking
+   * @param onLost called once if the connection fails or the peer closes it
    */
   constructor(ws: WebSocket, socket: Socket | undefined, onLost: () => void, takesCbor = false) {
     this.#ws = ws;
@@ -78,8 +76,8 @@ export class Mux {
   }
 
   /**
-   * Whether a post sent now is likely to be answered soon, and few enough posts are waiting to send them all again if
-   * the connection breaks.
+   * Whether a new post is likely to get a prompt response. Also false if there are too many pending posts to resend
+   * after a broken connection.
    */
   get takesMore(): boolean {
     const [oldest] = this.#posted.values();
@@ -87,12 +85,12 @@ export class Mux {
     return performance.now() - sinceMs < PROMPT_MS && this.#posted.size < MAX_WAITING_MESSAGES;
   }
 
-  /** Whether no post waits for its answer. */
+  /** Whether no posts are pending. */
   get isIdle(): boolean {
     return this.#posted.size === 0;
   }
 
-  /** Like `PeerLink.post`, but uses only what the request carries, and its timeout. */
+  /** Like `PeerLink.post`, but uses only the request's body, headers, timeout and `isQuestion`. */
   post({ isQuestion, body, headers, timeoutMs }: PeerRequest, keepBytes: number): Promise<PeerResult> {
     if (this.#isOver) return Promise.resolve(failed('aborted'));
     const bytes = body.byteLength;
@@ -114,7 +112,10 @@ export class Mux {
     });
   }
 
-  /** Keeps the connection open, also through proxies that close what carries nothing for a minute, if called every 20 s at least. */
+  /**
+   * Pings an idle connection. Call it at least every 20 s to get past proxies that close connections after a minute of
+   * inactivity.
+   */
   touch(): void {
     const nowMs = performance.now();
     if (nowMs - this.#usedMs < KEEP_ALIVE_MS) return;
@@ -186,14 +187,14 @@ function failed(kind: Extract<SendOutcome['kind'], 'aborted' | 'overflow' | 'res
 const OPTIONS = { ...READ_LIMITS, perMessageDeflate: false, followRedirects: false } as const;
 
 /**
- * Clients mask what they send, so that nobody can have them write what an HTTP proxy on the way takes for a request (RFC
- * 6455 section 10.3). That costs a pass over every byte at both ends. No proxy looks into TLS, or stands between two
- * machines of a private network: there the mask is zero, which leaves the bytes as they are.
+ * WebSocket clients mask their frames so that an attacker can't make the payload look like a request to an HTTP proxy
+ * (RFC 6455 section 10.3). Masking costs a pass over every byte at both ends. We assume no proxy inspects TLS or
+ * private-network traffic, so those connections use a zero mask, which leaves the bytes unchanged.
  */
 class Masking {
   isNeeded = true;
 
-  /** @param socket that of the WebSocket, once it is open */
+  /** @param socket the WebSocket's underlying socket, once connected */
   decide(socket: Socket): void {
     this.isNeeded = !(socket instanceof TLSSocket || isPrivate(socket.remoteAddress ?? ''));
   }
@@ -204,29 +205,29 @@ class Masking {
   };
 }
 
-/** Time limit for the whole handshake, in milliseconds. */
+/** Timeout for the whole handshake, in milliseconds. */
 const OPEN_TIMEOUT_MS = 5000;
 
 /**
- * A connection without traffic for this long is closed, in milliseconds. A probe of a member comes once in as many seconds as there are members:
- * it should not have to open one.
+ * Idle timeout in milliseconds. In a cluster of N members, each member is probed about every N seconds, and the
+ * connection should stay open between probes.
  */
 const IDLE_TIMEOUT_MS = 600_000;
-/** Time between two signs of life on an idle connection, in milliseconds: a device in between would forget it. The system sends them. */
+/** TCP keepalive interval in milliseconds. It stops middleboxes from dropping an idle connection. */
 const KEEP_ALIVE_MS = 30_000;
 
 export interface MuxDialling {
   /** A value of `ATTEMPT_MS`. */
   readonly attemptMs?: number;
   readonly tls?: DialTls | undefined;
-  /** Has an open connection to the peer that nothing uses: it becomes the WebSocket. */
+  /** An agent with an idle connection to the peer. That connection is upgraded to the WebSocket. */
   readonly agent?: Agent | undefined;
 }
 
 /**
- * Opens a WebSocket for many messages at a time to a peer that was dialled before. Returns `undefined` if that fails.
+ * Opens a multiplexed WebSocket to a peer that has been dialled before. Returns `undefined` on failure.
  *
- * @param onLost called when the connection ends other than by this side
+ * @param onLost called if the connection fails or the peer closes it
  */
 export async function openMux(
   address: HostPort,

@@ -2,29 +2,28 @@ import { parseJsonText } from '../../gossip/wire/fields.js';
 import { MAX_HEAD_BYTES, writeFrameHead } from '../wire/websocket-frame.js';
 
 /**
- * A post, or the answer to one. A WebSocket message holds one or more frames, each with a head of twelve bytes,
- * little-endian:
+ * A post or its response. A WebSocket message contains one or more frames, each with a 12-byte little-endian header:
  *
- *     id u32 | status u16, 0 in a post, or `QUESTION` | headers' length u16 | body's length u32 | headers as a JSON object | body
+ *     id u32 | status u16 (0 or `QUESTION` in a post) | headers length u16 | body length u32 | headers as JSON | body
  */
 export interface Frame {
-  /** Chosen by the sender of the post, and repeated in the answer. */
+  /** Chosen by the sender of the post and echoed in the response. */
   readonly id: number;
   readonly status: number;
-  /** Names are in lower case. The content type is left out: the body is JSON, or the text of a refusal. */
+  /** Names are lower case. The content type is not sent. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array;
 }
 
-/** Stands for the status in a post that is a question of a replica, and no message. */
+/** The `status` of a post that carries a replica request rather than a gossip message. */
 export const QUESTION = 1;
 
 const HEAD_BYTES = 12;
-/** Counted in JSON values. The object itself is one. */
+/** Counted in JSON values, including the object itself. */
 const MAX_HEADERS = 16;
 const NO_HEADERS: Frame['headers'] = {};
 
-/** Encodes frames one by one into one message. */
+/** Collects frames and encodes them as one WebSocket message. */
 export class FrameBatch {
   #parts: Uint8Array[] = [];
   #bytes = 0;
@@ -46,12 +45,12 @@ export class FrameBatch {
     this.#bytes += head.byteLength + body.byteLength;
   }
 
-  /** Returns the message, in memory of its own, and empties the batch. */
+  /** Returns the message in a new buffer and empties the batch. */
   take(): Buffer {
     return this.#takeAfter(0);
   }
 
-  /** The same as a WebSocket frame. */
+  /** Like `take`, but returns a complete WebSocket frame. */
   takeFrame(isMasked: boolean): Buffer {
     const frame = this.#takeAfter(MAX_HEAD_BYTES);
     return frame.subarray(writeFrameHead(frame, isMasked));
@@ -70,7 +69,7 @@ export class FrameBatch {
   }
 }
 
-/** The frames of a message. They share its memory. `undefined` if it is malformed. */
+/** Splits a message into frames that share its memory. Returns `undefined` if it is malformed. */
 export function decodeFrames(message: Buffer): readonly Frame[] | undefined {
   const frames: Frame[] = [];
   for (let at = 0; at < message.byteLength; ) {
@@ -103,15 +102,15 @@ function isEmpty(headers: Frame['headers']): boolean {
 }
 
 /**
- * Longest body of a post in a shared message, in bytes. A longer one would delay the others, so it travels as a
- * request of its own.
+ * Maximum body size of a batched post, in bytes. A larger post would delay the others, so it is sent as a separate HTTP
+ * request.
  */
 export const MAX_POST_BYTES: number = 64 * 1024;
 
-/** A message is sent as soon as its posts reach this size, in bytes. The last post may exceed it. */
+/** A batch is sent as soon as it reaches this many bytes. The last post may take it over the limit. */
 export const MAX_BATCH_BYTES: number = 128 * 1024;
 
-/** Longest message that is read, in bytes: a full batch, its last post, and their headers. */
+/** Maximum size of an incoming message, in bytes: a full batch, its last post and their headers. */
 export const MAX_MESSAGE_BYTES: number = 2 * (MAX_BATCH_BYTES + MAX_POST_BYTES);
 
 /**
@@ -124,5 +123,5 @@ export const READ_LIMITS: Readonly<Record<'maxPayload' | 'maxFragments' | 'maxBu
   maxBufferedChunks: 1024,
 };
 
-/** Most WebSockets of peers at a time. A peer without one sends single requests. */
+/** Maximum number of open peer WebSockets. Other peers fall back to HTTP requests. */
 export const MAX_MUXES = 256;

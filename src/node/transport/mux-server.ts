@@ -10,19 +10,19 @@ import { SIGNATURE_HEADER } from '../wire/signature.js';
 import { decodeFrames, type Frame, FrameBatch, MAX_MUXES, QUESTION, READ_LIMITS } from './mux-frames.js';
 import { type Opened, WebSocketEndpoint } from './websocket-endpoint.js';
 
-/** Most bytes of answers that a peer may leave unread. */
+/** Maximum bytes of responses that a peer may leave unread. */
 const MAX_UNREAD_BYTES: number = 1024 * 1024;
 
-/** A socket without traffic for this long is cut, in milliseconds. Peers close an unused one sooner. */
+/** Idle timeout in milliseconds. Longer than the client's, so that the client normally closes first. */
 const IDLE_TIMEOUT_MS = 660_000;
 
-/** Time limit for the closing handshake, in milliseconds. Then the socket is cut. */
+/** Timeout for the closing handshake, in milliseconds. After that, the socket is destroyed. */
 const CLOSE_TIMEOUT_MS = 1000;
 
 /** The library's types lack `closeTimeout`. */
 const OPTIONS = { ...READ_LIMITS, perMessageDeflate: false, closeTimeout: CLOSE_TIMEOUT_MS } as const;
 
-/** A WebSocket without posts for this long may be closed to make room for another, in milliseconds. */
+/** A WebSocket with no posts for this many milliseconds may be closed to make room for another. */
 export const UNUSED_MS = 10_000;
 
 /** Close codes (RFC 6455 section 7.4.1). */
@@ -31,7 +31,10 @@ const POLICY = 1008;
 
 const FAILED: PeerReply = { status: 500, headers: {}, body: Buffer.from('Internal error') };
 
-/** Serves the WebSockets on which peers send many messages at a time, on the node's own port. */
+/**
+ * The server side of `Mux`. It accepts multiplexed WebSockets from peers on the node's port, passes each post to the
+ * peer handler and returns the responses in one batch.
+ */
 export class MuxServer extends WebSocketEndpoint {
   readonly #log: Log;
   readonly #handler: Pick<PeerHandler, 'message' | 'question'>;
@@ -39,8 +42,8 @@ export class MuxServer extends WebSocketEndpoint {
   readonly #trustProxy: boolean;
   readonly #faults: Counter;
   /**
-   * The time of the last post on each WebSocket, in milliseconds of monotonic time, the oldest first. Bounded by
-   * `MAX_MUXES` and the handshakes in progress.
+   * When each WebSocket last received a post, in monotonic milliseconds, oldest first. Bounded by `MAX_MUXES` plus the
+   * handshakes in progress.
    */
   readonly #open = new Map<WebSocket, number>();
 
@@ -51,18 +54,21 @@ export class MuxServer extends WebSocketEndpoint {
     options: { readonly trustProxy: boolean },
   ) {
     super(MUX_PATH, OPTIONS, admission, {
-      accepted: metrics.counter('repram_muxes_accepted_total', 'WebSockets accepted on which peers send messages.'),
-      refused: metrics.counter('repram_muxes_refused_total', 'Handshakes for such WebSockets refused.'),
+      accepted: metrics.counter('repram_muxes_accepted_total', 'Multiplexed peer WebSockets accepted.'),
+      refused: metrics.counter('repram_muxes_refused_total', 'Multiplexed peer WebSocket handshakes rejected.'),
     });
     this.#log = log;
     this.#handler = handler;
     this.#admission = admission;
     this.#trustProxy = options.trustProxy;
-    this.#faults = metrics.counter('repram_mux_faults_total', 'WebSockets of peers ended: the peer broke the rules.');
-    metrics.gauge('repram_muxes_open', 'Open WebSockets on which peers send messages.', () => this.#open.size);
+    this.#faults = metrics.counter(
+      'repram_mux_faults_total',
+      'Multiplexed peer WebSockets closed because of a protocol violation.',
+    );
+    metrics.gauge('repram_muxes_open', 'Open multiplexed peer WebSockets.', () => this.#open.size);
   }
 
-  /** Closes every WebSocket after its outstanding answers were sent. */
+  /** Closes every WebSocket once its pending responses have been sent. */
   close(): void {
     for (const ws of this.#open.keys()) ws.close(GOING_AWAY);
   }
@@ -97,7 +103,7 @@ export class MuxServer extends WebSocketEndpoint {
     if (answers.bytes > 0 && ws.readyState === ws.OPEN) socket.write(answers.takeFrame(false));
     if (isPeer) this.#used(ws);
     if (!isPeer) this.#refuse(ws, 'not signed');
-    else if (ws.bufferedAmount > MAX_UNREAD_BYTES) this.#refuse(ws, 'answers are not read');
+    else if (ws.bufferedAmount > MAX_UNREAD_BYTES) this.#refuse(ws, 'responses are not being read');
   }
 
   #used(ws: WebSocket): void {
@@ -112,13 +118,13 @@ export class MuxServer extends WebSocketEndpoint {
     unused.terminate();
   }
 
-  /** The WebSocket to close if there is no room for another. */
+  /** The WebSocket to evict if there is no room for a new one. */
   get #unused(): WebSocket | undefined {
     const [first] = this.#open;
     return first !== undefined && performance.now() - first[1] >= UNUSED_MS ? first[0] : undefined;
   }
 
-  /** An error in one message fails that message, and not the process. */
+  /** An exception fails only this message instead of crashing the process. */
   #answer({ status, body, headers }: Frame, address: string): PeerReply {
     try {
       const refusal = this.#admission.refusalOfPeer(address);
@@ -126,12 +132,12 @@ export class MuxServer extends WebSocketEndpoint {
       const signature = headers[SIGNATURE_HEADER];
       return status === QUESTION ? this.#handler.question(body, signature) : this.#handler.message(body, signature);
     } catch (error) {
-      this.#log.error('a message failed', faultOf(error));
+      this.#log.error('failed to handle a peer message', faultOf(error));
       return FAILED;
     }
   }
 
-  /** Closes the WebSocket and ignores further messages on it. An honest peer falls back to single requests. */
+  /** Closes the WebSocket and ignores further messages on it. A well-behaved peer falls back to HTTP requests. */
   #refuse(ws: WebSocket, reason: string): void {
     this.#faults.inc();
     ws.removeAllListeners('message');

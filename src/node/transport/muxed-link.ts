@@ -7,12 +7,12 @@ import { MAX_POST_BYTES } from './mux-frames.js';
 import { PeerConnections } from './peer-connections.js';
 import { ATTEMPT_MS, type PeerLink, type PeerRequest, type PeerResult } from './peer-link.js';
 
-/** Longest time that a message waits for a WebSocket to open, in milliseconds. */
+/** Maximum time that a message waits for a WebSocket to open, in milliseconds. */
 export const HOLD_MS = 500;
-/** Most messages that wait for a WebSocket to open. */
+/** Maximum number of messages that wait for a WebSocket to open. */
 export const MAX_HELD = 256;
 
-/** Holds messages back for a moment while a WebSocket opens. */
+/** Briefly holds messages back while a WebSocket opens. */
 class HoldQueue {
   readonly #timer: NodeJS.Timeout;
   #waiting: (() => void)[] = [];
@@ -23,19 +23,19 @@ class HoldQueue {
     this.#timer.unref();
   }
 
-  /** Whether a request may wait. It must have most of its time left afterwards. */
+  /** Whether a request may wait. At least half of its timeout must remain afterwards. */
   accepts({ timeoutMs }: PeerRequest): boolean {
     return !this.#isOver && this.#waiting.length < MAX_HELD && timeoutMs >= 2 * HOLD_MS;
   }
 
-  /** Waits until the queue is released, then returns the request with the time it has left. */
+  /** Waits until the queue is released, then returns the request with its remaining timeout. */
   async wait(request: PeerRequest): Promise<PeerRequest> {
     const sinceMs = performance.now();
     await new Promise<void>((resolve) => this.#waiting.push(resolve));
     return { ...request, timeoutMs: request.timeoutMs - (performance.now() - sinceMs) };
   }
 
-  /** Releases all messages. From now on none waits. */
+  /** Releases all messages and stops accepting new ones. */
   release(): void {
     this.#isOver = true;
     clearTimeout(this.#timer);
@@ -43,33 +43,33 @@ class HoldQueue {
   }
 }
 
-/** Shortest time between two attempts to open a WebSocket to one peer, in milliseconds. */
+/** Minimum time between attempts to open a WebSocket to a peer, in milliseconds. */
 export const RETRY_MS = 1000;
 
-/** Opens a WebSocket to the peer, or returns `undefined` if the peer accepts none. Never rejects. */
+/** Opens a WebSocket to the peer, or returns `undefined` on failure. Never rejects. */
 export type OpenMux = () => Promise<Mux | undefined>;
 
 /**
- * A link that sends small messages over a shared WebSocket if the peer offers one in its answers, and everything else
- * as single requests. Small messages travel as single requests too while no WebSocket is open, or while it is slow.
+ * A peer link that sends small messages over a shared WebSocket, if the peer offers one, and everything else as HTTP
+ * requests. Small messages also fall back to HTTP while the WebSocket is closed or slow.
  *
- * Messages sent while the WebSocket opens wait for it for a moment. Otherwise a busy peer, such as a node that has
- * just joined, would get many connections from every member before the WebSocket: on libuv, a process accepts one
- * connection in each turn of its event loop.
+ * While the WebSocket is opening, messages wait for it briefly. Otherwise every member would open many connections to a
+ * busy peer, such as a node that has just joined. Those would delay the WebSocket, because libuv accepts only one
+ * connection per event loop turn.
  */
 export class MuxedLink implements PeerLink {
   readonly #requests: PeerLink;
   readonly #open: OpenMux;
   #mux: Mux | undefined;
-  /** Whether the last answer of the peer offered a WebSocket. */
+  /** Whether the peer's last response offered a WebSocket. */
   #isOffered = false;
-  /** Former versions take a question on the WebSocket for a message, and refuse it. */
+  /** Earlier releases mistake a replica request on the WebSocket for a gossip message and reject it. */
   #takesQuestions = true;
-  /** The last probe on the WebSocket was not answered. The next ones go by requests, which tell what is wrong sooner. */
+  /** Set if the last probe on the WebSocket failed. Further probes use HTTP requests, which reveal the cause sooner. */
   #isDoubted = false;
   #isOpening = false;
   #nextOpenMs = 0;
-  /** Whether the last attempt to open took long to fail. Then no message waits for the next one. */
+  /** Whether the last attempt to open failed slowly. If so, messages don't wait for the next attempt. */
   #wasSlowToFail = false;
   #hold: HoldQueue | undefined;
   #closed = false;
@@ -127,7 +127,10 @@ export class MuxedLink implements PeerLink {
     return this.#postRequest(request, keepBytes);
   }
 
-  /** It waits for no answers to writes. That the WebSocket has ended says nothing of the peer: a connection of its own does. */
+  /**
+   * Sends a probe over an idle WebSocket, so it never queues behind writes. A reset WebSocket says nothing about the
+   * peer's health, so the probe is then retried over HTTP.
+   */
   async #postProbe(mux: Mux, request: PeerRequest, keepBytes: number): Promise<PeerResult> {
     const endMs = performance.now() + request.timeoutMs;
     const result = await mux.post(request, keepBytes);
@@ -164,7 +167,7 @@ function isSmallMessage({ lane, path, isQuestion, body, signal }: PeerRequest): 
   return isShared && body.byteLength <= MAX_POST_BYTES && signal === undefined;
 }
 
-/** Creates the link to a peer: keep-alive HTTP/1.1, and a WebSocket for many small messages at a time. */
+/** Creates the link to a peer: keep-alive HTTP/1.1, plus a multiplexed WebSocket for small messages. */
 export function dialPeer(
   address: HostPort,
   onLost: () => void,

@@ -18,24 +18,29 @@ import {
 } from './peer-link.js';
 
 const IDLE_TIMEOUT_MS = 60_000;
-/** How long a handshake of TLS may take, also where the request that began it has given up, in milliseconds. */
+/** Timeout for a TLS handshake, in milliseconds. The handshake may outlive the request that started it. */
 const HANDSHAKE_TIMEOUT_MS = 5000;
 
-/** An answer that exceeds the requested length by more than this many bytes is cut off. */
+/** A response is aborted if it exceeds the requested length by more than this many bytes. */
 const MAX_DISCARDED_BYTES: number = 64 * 1024;
 
-/** The keep-alive connections to one peer. */
+/**
+ * Sends HTTP requests to one peer over keep-alive connections, with a separate pool for each lane. It limits the queued
+ * requests and calls `onLost` if an open connection breaks.
+ */
 export class PeerConnections implements PeerLink {
   readonly #address: Seed;
-  /** As requests name the peer. `undefined`: the address may not or cannot be dialled, such as `xn--a`, which decodes to nothing. */
+  /** The Host header. `undefined` if the address is forbidden or invalid, such as the malformed punycode `xn--a`. */
   readonly #host: string | undefined;
   readonly #onLost: () => void;
   readonly #attemptMs: number;
   readonly #tls: DialTls | undefined;
   readonly #agents = new Map<Lane, Agent>();
-  /** Those queued or under way. Bounded by `MAX_QUEUED_REQUESTS`. */
+  /** Requests that are queued or in progress. Bounded by `MAX_QUEUED_REQUESTS`. */
   readonly #exchanges = new Set<Exchange>();
-  /** `ending`: the peer has said that it closes the connection, or it is closed, or has become a WebSocket. */
+  /**
+   * `ending`: the peer announced that it will close the connection, or it is already closed or upgraded to a WebSocket.
+   */
   readonly #states = new WeakMap<Socket, 'opening' | 'open' | 'ending'>();
   #bytes = 0;
   #closed = false;
@@ -84,7 +89,7 @@ export class PeerConnections implements PeerLink {
     for (const agent of this.#agents.values()) agent.destroy();
   }
 
-  /** Has an open connection that no request uses, if there is one. */
+  /** An agent with an idle connection, if there is one. */
   get idle(): Agent | undefined {
     return [...this.#agents.values()].find(({ freeSockets }) => Object.keys(freeSockets).length > 0);
   }
@@ -117,7 +122,7 @@ export class PeerConnections implements PeerLink {
     return agent;
   }
 
-  /** Reports a connection that fails or that the peer ends, unless it said so in an answer. */
+  /** Calls `onLost` if the connection fails, or if the peer closes it without announcing that in a response. */
   #watch(socket: Socket): void {
     this.#states.set(socket, 'opening');
     const end = (): void => {
@@ -135,7 +140,10 @@ export class PeerConnections implements PeerLink {
   }
 }
 
-/** Opens connections that show the present certificate: none resumes a session, and what TLS takes is asked for at each one. */
+/**
+ * An agent that always presents the current certificate. It reads the TLS options for each connection and never resumes
+ * a session.
+ */
 class RenewingAgent extends TlsAgent {
   readonly #tls: DialTls;
 
@@ -152,15 +160,18 @@ class RenewingAgent extends TlsAgent {
 }
 
 interface ExchangeOwner {
-  /** Whether the peer has taken the connection of the request, and TLS is not established yet. */
+  /** Whether the TCP connection is established but the TLS handshake is still in progress. */
   isShakingHands(): boolean;
-  /** Takes the result. */
+  /** Delivers the result. */
   settle(result: PeerResult): void;
-  /** The connection is done with the request, which may be later. */
+  /** Called when the connection is done with the request, which may be after `settle`. */
   release(): void;
 }
 
-/** One request and its answer. One that is given up while queued stays in the queue, and counts, until its turn. */
+/**
+ * One request and its response. If it is aborted while queued, it stays in the queue and counts towards the limits
+ * until its turn comes.
+ */
 class Exchange {
   readonly #request: ClientRequest;
   readonly #keepBytes: number;
@@ -208,7 +219,10 @@ class Exchange {
     onTaken();
   }
 
-  /** A handshake under way is left to the next request, or each would begin anew with a busy peer. */
+  /**
+   * Handles a timeout. A TLS handshake in progress is left running for the next request. Otherwise every request to a
+   * busy peer would start a new one.
+   */
   #late(timeoutMs: number): void {
     const opened = this.#request;
     const leftMs = HANDSHAKE_TIMEOUT_MS - timeoutMs;
@@ -228,7 +242,7 @@ class Exchange {
     });
     response.on('end', () => {
       this.#finish({ answer: { status, headers, body: Buffer.concat(this.#chunks) } });
-      // The peer may read no more of the request, which would keep the connection.
+      // The peer may never read the rest of the request, which would tie up the connection.
       if (!this.#request.writableFinished) this.#request.destroy();
     });
     response.on('error', (error) => this.#fail(error));

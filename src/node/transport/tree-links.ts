@@ -7,13 +7,13 @@ import { CBOR_SUBPROTOCOL, type ChildLink, CLOSE, type CloseCode, type LinkCodec
 import { MAX_FRAME_BYTES } from '../../tree/wire/payloads.js';
 import { framesOf } from '../wire/websocket-frame.js';
 
-/** Time limit for the closing handshake, in milliseconds. Then the socket is cut. */
+/** Timeout for the closing handshake, in milliseconds. After that, the socket is destroyed. */
 const CLOSE_TIMEOUT_MS = 1000;
 
-/** Longest reason in a close frame (RFC 6455 section 5.5). */
+/** Maximum length of the reason in a close frame (RFC 6455 section 5.5). */
 const MAX_REASON_BYTES = 123;
 
-/** Options of the WebSockets on both sides. A longer frame ends the link (1009), and nothing of it is kept. */
+/** WebSocket options for both sides. An oversized frame is discarded and closes the link with code 1009. */
 export const WS_OPTIONS: Readonly<{ perMessageDeflate: false; maxPayload: number; closeTimeout: number }> = {
   perMessageDeflate: false,
   maxPayload: MAX_FRAME_BYTES,
@@ -22,32 +22,32 @@ export const WS_OPTIONS: Readonly<{ perMessageDeflate: false; maxPayload: number
 
 const pieces = new EncodedOnce(framesOf);
 
-/** Receives what happens on all links of a node. */
+/** Receives events from all of a node's links. */
 export interface LinkObserver {
   readonly log: Log;
   /**
-   * Bytes arrived. `incompleteBytes` is an upper bound for what is held of an incomplete message. Control frames
-   * count.
+   * Called when bytes arrive. `incompleteBytes` is an upper bound for the buffered part of an incomplete message. It
+   * includes control frames.
    */
   read(link: WsLink, incompleteBytes: number): void;
   /** The other end violated the protocol. */
   fault(): void;
-  /** A handler of a message or an event threw an error. */
+  /** A message or event handler threw an error. */
   failed(): void;
   closed(link: WsLink): void;
 }
 
 export interface WsLinkOptions {
-  /** Bytes that arrived on the connection before the first frame. 0 unless given. */
+  /** Bytes received on the connection before the first frame. Defaults to 0. */
   readonly bytesBefore?: number;
-  /** Most bytes that may arrive until the first message is complete. Unlimited unless given. */
+  /** Maximum bytes that may arrive before the first message is complete. Unlimited by default. */
   readonly maxFirstBytes?: number;
 }
 
 /**
- * A link over an open WebSocket. Events begin in the next turn of the event loop, so that the new owner of the link
- * has time to set its handlers. A message without a handler is dropped, and none is delivered after `terminate`. A
- * text message on a CBOR link, or a binary one on a JSON link, ends it (1008).
+ * A tree link over an open WebSocket. Events start on the next event loop turn, so that the owner has time to set its
+ * handlers. Messages are dropped if there is no handler, and after `terminate`. A text message on a CBOR link, or a
+ * binary message on a JSON link, closes the link with code 1008.
  */
 class WsLink implements ChildLink {
   readonly codec: LinkCodec;
@@ -65,7 +65,7 @@ class WsLink implements ChildLink {
   #ignoresMessages = false;
   #incompleteBytes = 0;
 
-  /** @param socket the connection under `ws` */
+  /** @param socket the socket underlying `ws` */
   constructor(observer: LinkObserver, ws: WebSocket, socket: Socket, remote: string, options: WsLinkOptions) {
     this.#observer = observer;
     this.#ws = ws;
@@ -80,7 +80,7 @@ class WsLink implements ChildLink {
     ws.on('message', (data: Buffer, isBinary) => this.#receive(data, isBinary));
     ws.on('pong', () => this.#notify(() => this.onPong?.()));
     ws.on('close', (code) => this.#ended(code));
-    // Added after the listener of the WebSocket, so that complete messages are delivered before this one runs.
+    // Added after the WebSocket's own listener, so that complete messages are delivered before this one runs.
     socket.on('data', this.#read);
   }
 
@@ -148,44 +148,50 @@ class WsLink implements ChildLink {
     this.#notify(() => this.onClose?.(code));
   }
 
-  /** An error in a handler ends this link, and not the process. */
+  /** An exception in a handler closes only this link instead of crashing the process. */
   #notify(handler: () => void): void {
     try {
       handler();
     } catch (error) {
-      this.#observer.log.error('an event of a link could not be handled', { remote: this.remote, ...faultOf(error) });
+      this.#observer.log.error('failed to handle a link event; closing the link', {
+        remote: this.remote,
+        ...faultOf(error),
+      });
       this.#observer.failed();
       this.terminate();
     }
   }
 }
 
-/** The bytes in memory of their own. A small message is a view of everything that arrived with it. */
+/**
+ * Copies the bytes unless they have their own buffer. A small message is a view that would keep its whole network chunk
+ * alive.
+ */
 function ownedBytes(data: Buffer): Uint8Array {
   return data.byteLength === data.buffer.byteLength ? data : new Uint8Array(data);
 }
 
-/** The part of a reason that fits into a close frame. */
+/** Truncates a reason to fit in a close frame. */
 function truncated(reason: string): string {
   let text = reason.slice(0, MAX_REASON_BYTES);
   while (Buffer.byteLength(text) > MAX_REASON_BYTES) text = text.slice(0, -1);
   return text;
 }
 
-/** Default of `maxHeldBytes`. */
 const MAX_HELD_BYTES: number = 256 * 1024 * 1024;
 
 export interface WsLinksOptions {
-  /** Most bytes of incomplete messages on all links together. Above it, the link that holds most is ended. */
+  /**
+   * Maximum total bytes of incomplete messages across all links. Above that, the link that buffers the most is closed.
+   */
   readonly maxHeldBytes?: number;
 }
 
-/** The open links of a node, both dialled and accepted, and the limit on their memory. */
+/**
+ * Tracks a node's open tree links, both dialled and accepted, and limits the memory used by their incomplete messages.
+ */
 export class WsLinks {
-  /**
-   * The bytes of incomplete messages on each link. Bounded by the connections that the server accepts and the tree
-   * dials.
-   */
+  /** The bytes of incomplete messages on each link. Bounded by the number of accepted and dialled connections. */
   readonly #open = new Map<WsLink, number>();
   readonly #observer: LinkObserver;
   readonly #overflows: Counter;
@@ -195,13 +201,16 @@ export class WsLinks {
   constructor(ports: Pick<Ports, 'log' | 'metrics'>, options: WsLinksOptions = {}) {
     const { log, metrics } = ports;
     this.#maxHeldBytes = options.maxHeldBytes ?? MAX_HELD_BYTES;
-    const faults = metrics.counter('repram_link_faults_total', 'Links ended: the other end broke the rules.');
-    const failures = metrics.counter('repram_link_failures_total', 'Links ended: an event could not be handled.');
+    const faults = metrics.counter('repram_link_faults_total', 'Tree links closed because of a protocol violation.');
+    const failures = metrics.counter(
+      'repram_link_failures_total',
+      'Tree links closed because an event handler failed.',
+    );
     this.#overflows = metrics.counter(
       'repram_link_overflows_total',
-      'Links ended: incomplete messages of all links took too much memory, and this one held most.',
+      'Tree links closed because incomplete messages exceeded the memory limit.',
     );
-    metrics.gauge('repram_links_open', 'Open WebSockets of the tree.', () => this.size);
+    metrics.gauge('repram_links_open', 'Open tree WebSockets.', () => this.size);
     this.#observer = {
       log,
       read: (link, bytes) => this.#read(link, bytes),

@@ -12,8 +12,8 @@ import { WS_OPTIONS, type WsLinks } from './tree-links.js';
 import { type Opened, type UpgradeLimit, WebSocketEndpoint } from './websocket-endpoint.js';
 
 /**
- * Most bytes that may arrive until the first message is complete. A hello has a few hundred. Without this limit, a
- * stranger could make the node hold a frame of the largest size.
+ * Maximum bytes that may arrive before the first message is complete. A hello takes a few hundred. Without this limit,
+ * an unauthenticated client could make the node buffer a maximum-size frame.
  */
 export const MAX_FIRST_BYTES: number = 64 * 1024;
 
@@ -22,7 +22,7 @@ const SERVER_OPTIONS = {
   handleProtocols: (offered: Set<string>): string | false => offered.has(CBOR_SUBPROTOCOL) && CBOR_SUBPROTOCOL,
 };
 
-/** Accepts the links of the tree that other nodes open. */
+/** Accepts the tree links that other nodes open. */
 export interface LinkTaker {
   /** Whether there is room for another link. */
   readonly mayAccept: boolean;
@@ -30,15 +30,15 @@ export interface LinkTaker {
   accept(link: ChildLink): void;
 }
 
-/** Accepts the WebSockets of the tree on the node's own port. */
+/** Accepts tree WebSockets on the node's port. */
 export class WsAcceptor extends WebSocketEndpoint {
   readonly #links: WsLinks;
   readonly #tree: LinkTaker;
 
   constructor({ metrics }: Pick<Ports, 'metrics'>, links: WsLinks, limit: UpgradeLimit, tree: LinkTaker) {
     super(TREE_PATH, SERVER_OPTIONS, limit, {
-      accepted: metrics.counter('repram_links_accepted_total', 'WebSockets of the tree accepted.'),
-      refused: metrics.counter('repram_links_refused_total', 'WebSocket handshakes refused.'),
+      accepted: metrics.counter('repram_links_accepted_total', 'Tree WebSockets accepted.'),
+      refused: metrics.counter('repram_links_refused_total', 'Tree WebSocket handshakes rejected.'),
     });
     this.#links = links;
     this.#tree = tree;
@@ -59,14 +59,14 @@ function remoteOf({ remoteAddress = '?', remotePort = 0 }: Socket): string {
 }
 
 /**
- * Stands for the JSON frames of older nodes, and is offered first. A server that selects the first name without
- * understanding it therefore gets JSON, and not CBOR.
+ * The subprotocol for the JSON frames of older nodes. It is offered first, so that a server that blindly picks the
+ * first name gets JSON rather than CBOR.
  */
 const JSON_SUBPROTOCOL = 'repram.tree.0';
 
 const OFFERED = [JSON_SUBPROTOCOL, CBOR_SUBPROTOCOL];
 
-/** Opens links over WebSocket. */
+/** Opens tree links over WebSocket. */
 export class WsDialer implements LinkDialer {
   readonly #links: WsLinks;
   readonly #attemptMs: number;
@@ -94,7 +94,7 @@ export class WsDialer implements LinkDialer {
   }
 }
 
-/** Whether a node that speaks TLS only has answered a plain request (RFC 2817 section 4.2). */
+/** Whether the response says that the node requires TLS (RFC 2817 section 4.2). */
 function wantsTls({ statusCode, headers }: IncomingMessage): boolean {
   return statusCode === 426 && headers.upgrade?.startsWith('TLS') === true;
 }
@@ -132,8 +132,8 @@ class Dialling {
   }
 
   /**
-   * A server need not select a subprotocol (RFC 6455 section 4.2.2), and older nodes do not. The library treats that
-   * as an error, so the JSON subprotocol is filled in. The library does check the name that a server selects.
+   * A server doesn't have to select a subprotocol (RFC 6455 section 4.2.2), and older nodes don't. The library treats
+   * that as an error, so we fill in the JSON subprotocol. The library still validates any name that a server selects.
    */
   #upgraded(answer: IncomingMessage): void {
     this.#answer = answer;
@@ -146,7 +146,9 @@ class Dialling {
     this.#end({ kind: 'open', link: this.#links.open(this.#ws, socket, this.#authority) });
   }
 
-  /** An answer that is not a WebSocket handshake means `rejected`. Without an answer, the peer is not there. */
+  /**
+   * A response that isn't a valid WebSocket handshake means `rejected`. No response means that the peer is unreachable.
+   */
   #kindOf(error: Error): 'refused' | 'timeout' | 'rejected' | 'tls' {
     if (isTlsFault(error)) return 'tls';
     const code = 'code' in error ? String(error.code) : '';

@@ -18,19 +18,19 @@ export interface Opened {
   readonly head: Buffer;
 }
 
-/** Limits how often a client may open connections. Returns the refusal, or `undefined` if it may open another. */
+/** Rate-limits new connections per client. Returns the raw error response, or `undefined` if the client may connect. */
 export interface UpgradeLimit {
   refusalOfUpgrade(req: IncomingMessage): string | undefined;
 }
 
-/** Accepts WebSockets at one path on the node's own port. */
+/** Accepts WebSockets at one path on the node's port. */
 export abstract class WebSocketEndpoint {
   readonly #path: string;
   readonly #limit: UpgradeLimit;
   readonly #server: WebSocketServer;
   readonly #accepted: Counter;
   readonly #refused: Counter;
-  /** The library's description of what is wrong with the present handshake. */
+  /** The library's error message for the current handshake. */
   #fault: string | undefined;
 
   constructor(
@@ -53,7 +53,7 @@ export abstract class WebSocketEndpoint {
   /** Whether there is room for another WebSocket. */
   protected abstract get mayAccept(): boolean;
 
-  /** What the answer to a handshake says besides. */
+  /** Extra header lines for the handshake response. */
   protected readonly headerLines: readonly string[] = [];
 
   /** Accepts a WebSocket that has just opened. It must set its handlers before it returns. */
@@ -77,7 +77,7 @@ export abstract class WebSocketEndpoint {
     }
     const tooMany = this.#limit.refusalOfUpgrade(req);
     if (tooMany !== undefined) return tooMany;
-    return this.mayAccept ? undefined : rawResponse(503, 'No room', ['Retry-After', '1']);
+    return this.mayAccept ? undefined : rawResponse(503, 'Too many connections', ['Retry-After', '1']);
   }
 
   #handshake(req: IncomingMessage, socket: Socket, head: Buffer): string | undefined {

@@ -4,21 +4,21 @@ import type { Counter, Log, Metrics } from '../../gossip/ports/ports.js';
 import type { Sent } from '../../gossip/replication/requests.js';
 import type { Message } from '../../gossip/wire/message.js';
 
-/** The header in which a node that refuses a stale message gives its time, in milliseconds. */
+/** The header in which a node reports its cluster time, in milliseconds, when it rejects a stale message. */
 export const TIME_HEADER = 'x-repram-time';
 
-/** Shortest time between two warnings, in milliseconds. A node that sends one stale message sends more. */
+/** Minimum time between warnings, in milliseconds. Stale messages tend to come in bursts. */
 const WARNING_INTERVAL_MS = 60_000;
 
-/** The difference between two wall clocks that is worth a warning, in milliseconds. */
+/** The wall-clock skew that triggers a warning, in milliseconds. */
 const CLOCKS_DIFFER_MS = 10_000;
 
 const TIME = /^\d{1,15}$/;
 
 /**
- * Checks the timestamps of other nodes of this implementation. A timestamp ahead of the cluster clock moves that
- * clock forward. A message that is too old is refused, and the refusal carries the time of this node. That keeps out
- * late data and, if the cluster has a secret, recorded messages that somebody replays.
+ * Checks the timestamps on messages from other repram-node peers. A timestamp ahead of the cluster clock advances that
+ * clock. A message that is too old is rejected, and the response carries our time so that the sender can catch up. This
+ * keeps out late data and, if the cluster has a secret, replayed messages.
  */
 export class AgeBound {
   readonly clock: ClusterClock;
@@ -27,12 +27,12 @@ export class AgeBound {
   readonly #maxAgeMs: number;
   readonly #stale: Counter;
   #warnedMs = Number.NEGATIVE_INFINITY;
-  /** Nodes that were warned of because their clocks differ. Bounded by `MAX_WARNED_PEERS`. */
+  /** Peers already reported for clock skew. Bounded by `MAX_WARNED_PEERS`. */
   readonly #warnedPeers = new Set<string>();
 
   /**
-   * @param ports.standstill what arrives after one is late for no fault of its sender, and says nothing about clocks
-   * @param options.maxAgeMs 0 = off, as for unsigned messages, whose timestamps cannot be trusted
+   * @param ports.standstill suppresses warnings after a local pause, which makes messages look late
+   * @param options.maxAgeMs 0 disables the check, as for unsigned messages, whose timestamps can't be trusted
    */
   constructor(
     ports: {
@@ -49,11 +49,11 @@ export class AgeBound {
     this.#maxAgeMs = options.maxAgeMs;
     this.#stale = ports.metrics.counter(
       'repram_stale_messages_total',
-      'Messages and replies refused as too old: they came late, or of a node that has not heard yet what time it is.',
+      'Messages and replies rejected as too old, because they were delayed or the sender had not synced its cluster clock yet.',
     );
   }
 
-  /** Whether a message or reply is recent enough. One that is not is counted, and logged with its sender. */
+  /** Whether a message or reply is recent enough. Stale ones are counted and logged with their sender. */
   admits(message: Message): boolean {
     if (message.type === 'PUT') {
       return message.sentMs === undefined || this.admitsData(message.from, message.sentMs, message.data.byteLength);
@@ -71,42 +71,39 @@ export class AgeBound {
   }
 
   /**
-   * Like `admits`, for messages that carry entries. They are checked even if they are unsigned, because the time of
-   * sending decides how long the entries live.
+   * Like `admits`, for messages that carry entries. They are checked even if unsigned, because the send time determines
+   * when the entries expire.
    */
   admitsData(sender: string, sentMs: number, bytes: number): boolean {
     return this.#admits(sender, sentMs, mostOnItsWayMs(bytes));
   }
 
   /**
-   * Like `admits`, for requests and answers between replicas. Earlier versions send only their own time, without that
-   * of the cluster.
+   * Like `admits`, for replica requests and responses. Earlier releases send only their local time, not the cluster
+   * time.
    */
   admitsReplica(sender: string, { sentMs, clusterMs }: Sent, bytes: number): boolean {
     return clusterMs === undefined ? this.admitsFrom(sender, sentMs) : this.admitsData(sender, clusterMs, bytes);
   }
 
-  /** Headers of a refusal. They tell the sender the time. */
+  /** Returns the headers that tell a rejected sender our cluster time. */
   refusalHeaders(): Readonly<Record<string, string>> {
     return { [TIME_HEADER]: String(this.clock.clusterMs()) };
   }
 
-  /** Whether a refusal with this header means that a message was stale. */
+  /** Whether a rejection with this time header means that our message was stale. */
   isStaleRefusal(by: HostPort, header: string | undefined): boolean {
     if (header === undefined || !TIME.test(header)) return false;
     const aheadMs = Number(header) - this.clock.clusterMs();
-    // The header is not signed. In a cluster with a secret, the next signed message of the peer tells the time.
+    // The header isn't signed. In a cluster with a secret, we take the time from the peer's next signed message
+    // instead.
     if (this.#maxAgeMs === 0) this.clock.follow({ ms: Number(header), logical: 0 });
-    const message =
-      'a peer refuses a message of this node as stale: it was on its way for long. Repair brings what is missing';
+    const message = 'a peer rejected a delayed message as stale; repair will resend any missing data';
     this.#warn(message, { peer: formatHostPort(by), aheadMs });
     return true;
   }
 
-  /**
-   * Compares the wall clock of a node with the one here when the two meet. A large difference is logged once for each
-   * node.
-   */
+  /** Compares a peer's wall clock with ours during a join. Large skew is logged once per peer. */
   met(peer: string, wallMs: number | undefined): void {
     const aheadMs = (wallMs ?? this.clock.wallMs()) - this.clock.wallMs();
     if (
@@ -117,7 +114,7 @@ export class AgeBound {
     )
       return;
     this.#warnedPeers.add(peer);
-    this.#log.warn('the clock of a node differs from the one here: data is safe; set the one that is wrong', {
+    this.#log.warn('clock skew with a peer; data is safe, but fix whichever clock is wrong', {
       peer,
       aheadS: Math.round(aheadMs / 1000),
     });
@@ -128,8 +125,8 @@ export class AgeBound {
     const ageMs = this.clock.sinceMs(sentMs);
     if (ageMs <= maxAgeMs) return true;
     this.#stale.inc();
-    const why = 'its sender or the network stood still, or its sender has just started';
-    this.#warn(`a message was refused as stale: ${why}. Repair brings what is missing`, { peer: sender, ageMs });
+    const why = 'the sender or the network stalled, or the sender has just started';
+    this.#warn(`rejected a stale message (${why}); repair will fetch any missing data`, { peer: sender, ageMs });
     return false;
   }
 
@@ -141,12 +138,12 @@ export class AgeBound {
   }
 }
 
-/** Most nodes that are warned of because of their clocks. */
+/** Maximum number of peers reported for clock skew. */
 const MAX_WARNED_PEERS = 1000;
 
 /**
- * Whether the timestamp of a message is checked. It is if the sender is a node of this implementation and a
- * repetition of the message would do harm.
+ * Whether a message's timestamp is checked. It is if the sender is a repram-node peer and replaying the message would
+ * do harm.
  */
 function isDated(message: Exclude<Message, { readonly type: 'PUT' }>): boolean {
   switch (message.type) {

@@ -3,35 +3,34 @@ import type { Counter, Ports } from '../../gossip/ports/ports.js';
 import type { TokenKeys } from '../../gossip/topology/join-tokens.js';
 import { type SignatureCheck, signBody, verifyBody } from './signature.js';
 
-/** What a key is derived for, besides messages. Its change makes all tokens void. */
+/** The label from which the join token key is derived. Changing it invalidates all tokens. */
 const TOKEN_PURPOSE = Buffer.from('repram join token');
 
 interface ClusterKey {
   readonly key: KeyObject;
-  /** Signs join tokens: no message passes for one, and none for a message. */
+  /** Signs join tokens. With a separate key, a message signature can never pass as a token signature, or vice versa. */
   readonly tokenKey: KeyObject;
   readonly verified: Counter;
 }
 
 /**
- * The secrets of the cluster. The first one signs, and each of them verifies. To change a secret without locking a
- * node out, the new one is given to all nodes before the first node signs with it.
+ * Signs and verifies messages and join tokens with the cluster secrets. The first secret signs, and any of them
+ * verifies. To rotate a secret without locking a node out, add the new one to all nodes before any node signs with it.
  */
 export class ClusterKeys implements TokenKeys {
   readonly #keys: readonly ClusterKey[];
-  /** Counts what came without a signature; `undefined` where none of it counts. */
+  /** Counts accepted unsigned messages. `undefined` unless `alsoUnsigned` is set. */
   readonly #unsigned: Counter | undefined;
 
   /**
-   * @param secrets none = messages are not signed, and all are accepted
-   * @param alsoUnsigned whether messages count without a signature as well, while a cluster is given its first secret, or
-   * loses its last
+   * @param secrets if empty, messages are not signed and all are accepted
+   * @param alsoUnsigned also accept unsigned messages, for adding a cluster's first secret or removing its last
    */
   constructor(ports: Pick<Ports, 'metrics'>, secrets: readonly string[], alsoUnsigned = false) {
     this.#unsigned = alsoUnsigned
       ? ports.metrics.counter(
           'repram_unsigned_messages_total',
-          'Messages and answers of peers without a signature, taken for --also-accept-unsigned.',
+          'Unsigned peer messages and responses accepted under --also-accept-unsigned.',
         )
       : undefined;
     this.#keys = secrets.map((secret, index) => ({
@@ -39,18 +38,18 @@ export class ClusterKeys implements TokenKeys {
       tokenKey: createSecretKey(Buffer.from(signBody(secret, TOKEN_PURPOSE), 'hex')),
       verified: ports.metrics.counter(
         'repram_signatures_verified_total',
-        'Messages and answers of peers with a good signature, by the secret it was made with: 1 is the one that signs.',
+        'Peer messages and responses with a valid signature, by secret. Secret 1 is the signing secret.',
         { secret: String(index + 1) },
       ),
     }));
   }
 
-  /** Whether there are any: then messages are signed, and their signatures are verified. */
+  /** Whether any secret is configured. If so, messages are signed and verified. */
   get areGiven(): boolean {
     return this.#keys.length > 0;
   }
 
-  /** Whether nothing counts without a signature. */
+  /** Whether unsigned messages are rejected. */
   get areRequired(): boolean {
     return this.areGiven && this.#unsigned === undefined;
   }
@@ -82,7 +81,7 @@ export class ClusterKeys implements TokenKeys {
     return first && signBody(first.tokenKey, Buffer.from(text));
   }
 
-  /** Every secret is tried in full, as for messages. */
+  /** Tries every secret, like `verify`, so that timing reveals nothing. */
   verifyToken(text: string, signature: string): boolean {
     const checks = this.#keys.map(({ tokenKey }) => verifyBody(tokenKey, Buffer.from(text), signature));
     return checks.includes('ok');

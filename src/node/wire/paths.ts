@@ -1,25 +1,28 @@
-/** Paths for peers: gossip messages, requests to join (both wire v1), and requests between replicas. */
+/** Peer routes: gossip messages and join requests (both wire v1), and replica requests. */
 export const MESSAGE_PATH = '/v1/gossip/message';
 export const BOOTSTRAP_PATH = '/v1/bootstrap';
 export const REPLICA_PATH = '/v1/replica';
 
-/** The WebSocket path at which a node that cannot be dialled attaches (wire v1). */
+/** The WebSocket path where transients attach (wire v1). */
 export const TREE_PATH = '/v1/ws';
 
-/** The WebSocket path for many small messages at a time, and the header of an answer that offers it. */
+/** The path of the multiplexed WebSocket, and the response header that offers it. */
 export const MUX_PATH = '/v1/gossip/mux';
 export const MUX_HEADER = 'x-repram-mux';
 
-/** What this header says in the answer to the handshake where the node also reads writes as CBOR. */
+/** The value of `MUX_HEADER` in the handshake response if the node also accepts writes encoded as CBOR. */
 export const MUX_WITH_CBOR = '2';
 
-/** The header of a request to join that says the `--tls-mode` of the joiner, where it is given. */
+/** The join request header that carries the joiner's `--tls-mode`, if set. */
 export const TLS_HEADER = 'x-repram-tls';
 
-/** Where clients and nodes ask a node for its place in the cluster. */
+/** Returns a node's view of the cluster to clients and other nodes. */
 export const TOPOLOGY_PATH = '/v1/topology';
 
-/** The paths below which operators see and change the cluster. `nodes`, `tasks`, `groups` and `migrations` may be followed by an id. */
+/**
+ * Operator routes for inspecting and changing the cluster. `nodes`, `tasks`, `groups` and `migrations` may be followed
+ * by an id.
+ */
 export const CLUSTER_PREFIX = '/v1/cluster/';
 export const NODES_PATH: string = `${CLUSTER_PREFIX}nodes`;
 export const TASKS_PATH: string = `${CLUSTER_PREFIX}tasks`;
@@ -32,7 +35,7 @@ export const BEGIN_PATH: string = `${CLUSTER_PREFIX}begin`;
 export const MERGE_PATH: string = `${CLUSTER_PREFIX}merge`;
 export const NEXT_PATH: string = `${CLUSTER_PREFIX}next`;
 
-/** `text` as one segment of a path, whatever well-formed text it is. */
+/** Encodes any well-formed string as a single path segment. */
 export function pathSegment(text: string): string {
   // A proxy would read a segment of dots as a relative path.
   return /^\.+$/.test(text) ? text.replaceAll('.', '%2E') : encodeURIComponent(text);

@@ -1,10 +1,13 @@
 import { createHmac, type KeyObject, timingSafeEqual } from 'node:crypto';
 import type { NodeConfig } from '../config/node-config.js';
 
-/** The header with the signature of a body. In lower case, as node:http gives the headers of requests. */
+/** The header that carries the body's signature. Lower case, because node:http lowercases request header names. */
 export const SIGNATURE_HEADER = 'x-repram-signature';
 
-/** What a node without a secret says to a joiner that signs, since most of these would believe none of its answers. */
+/**
+ * The response from a node without a secret to a signed join request. Most such joiners would reject its unsigned
+ * messages anyway. Joiners match this exact text, so it must not change.
+ */
 export const NO_SECRET = 'Signed, and this node has no cluster secret';
 
 export type SignatureCheck = 'ok' | 'missing' | 'invalid';
@@ -35,8 +38,9 @@ const PURPOSE = Buffer.from('repram node token');
 type SecretConfig = Pick<NodeConfig, 'clusterSecrets' | 'alsoAcceptUnsigned'>;
 
 /**
- * What nodes show where they ask each other as clients do, for each secret of the cluster; the first is that of the secret
- * which signs. Where messages count without a signature, anybody can speak as a node, and so anybody can make the last.
+ * Returns the bearer tokens that nodes use to call each other's client API, one per cluster secret, with the signing
+ * secret first. If unsigned messages are accepted, anyone can act as a node anyway, so the last token is derived from
+ * an empty secret.
  */
 export function nodeTokensOf({ clusterSecrets, alsoAcceptUnsigned }: SecretConfig): readonly string[] {
   const isOpen = clusterSecrets.length === 0 || alsoAcceptUnsigned;

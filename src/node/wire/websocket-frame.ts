@@ -1,18 +1,19 @@
-/** Longest head of a WebSocket frame, with its mask (RFC 6455 section 5.2). */
+/** Maximum size of a WebSocket frame header, including the mask (RFC 6455 section 5.2). */
 export const MAX_HEAD_BYTES = 14;
 
 const TEXT_MESSAGE = 0x81;
 const BINARY_MESSAGE = 0x82;
 const MASKED = 0x80;
 
-/** Room for one. */
+/** A placeholder that reserves space for a frame header. */
 const NO_HEAD = Buffer.alloc(MAX_HEAD_BYTES);
 
 /**
- * Writes the head of a binary message, which begins in `frame` at `MAX_HEAD_BYTES` and fills it. Returns where the head begins. The
- * library sends a head apart from its message, which takes as much time as a tenth of a replicated write.
+ * Writes a binary frame header directly before the payload, which occupies `frame` from `MAX_HEAD_BYTES` on. Returns
+ * the header's offset. The library would write the header and payload separately, which costs a tenth of the time of a
+ * replicated write.
  *
- * @param isMasked as a client has to: by zeros, which leave the message as it is
+ * @param isMasked required for clients. The mask is zero, so the payload stays unchanged.
  */
 export function writeFrameHead(frame: Buffer, isMasked = false): number {
   const bytes = frame.byteLength - MAX_HEAD_BYTES;
@@ -33,7 +34,7 @@ export function writeFrameHead(frame: Buffer, isMasked = false): number {
   return at;
 }
 
-/** Messages of a server as one piece, text ones and binary ones. */
+/** Encodes text and binary messages as unmasked (server) frames in a single buffer. */
 export function framesOf(messages: readonly (string | Uint8Array)[]): Buffer {
   return Buffer.concat(
     messages.map((message) => {
