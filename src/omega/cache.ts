@@ -4,15 +4,17 @@ import { type Files, faultText } from './ports.js';
 import { canonicalText, type RootList } from './root-list.js';
 import { MAX_DOCUMENT_BYTES } from './sources.js';
 
-/** The name of the cache file, in each of the cache directories. */
+/** The name of the cache file in each cache directory. */
 export const CACHE_FILE = 'root-list.json';
 
-/** Longest cache file, in bytes. JSON adds quotes and commas to the longest list. */
+/**
+ * Maximum size of the cache file, in bytes. Leaves room for the quotes and commas that JSON adds to the longest list.
+ */
 export const MAX_CACHE_FILE_BYTES: number = 2 * MAX_DOCUMENT_BYTES;
 
 /**
- * Keeps the newest list on disk, so that a node that starts while its sources are down still finds the network. Files
- * are not trusted: each line read here is verified like any other.
+ * Keeps the newest root list on disk, so that a node can find the network even if its sources are down at startup. The
+ * files aren't trusted: a cached list is verified like any other.
  */
 export class RootListCache {
   readonly #files: Files;
@@ -21,35 +23,34 @@ export class RootListCache {
   readonly #failures: Counter;
   #hasWarned = false;
 
-  /** @param paths cache files, in the order in which they are tried */
+  /** @param paths the cache files, in the order to try them */
   constructor(ports: Pick<Ports, 'log' | 'metrics'>, files: Files, paths: readonly string[]) {
     this.#files = files;
     this.#log = ports.log;
     this.#paths = paths;
     this.#failures = ports.metrics.counter(
       'repram_omega_cache_write_failures_total',
-      'Root lists that no cache directory could take.',
+      'Root lists that could not be written to any cache directory.',
     );
   }
 
-  /** Reads the line of each cache file that holds one. */
+  /** Returns the signed line from each usable cache file. */
   async load(): Promise<readonly string[]> {
     const lines: string[] = [];
     for (const path of this.#paths) {
       const file = await this.#files.read(path, MAX_CACHE_FILE_BYTES);
       if (file.kind === 'failed') {
-        if (file.reason !== 'ENOENT')
-          this.#log.warn('the cached root list cannot be read', { path, reason: file.reason });
+        if (file.reason !== 'ENOENT') this.#log.warn('cannot read the cached root list', { path, reason: file.reason });
         continue;
       }
       const line = lineOfCacheFile(file.text);
-      if (line === undefined) this.#log.warn('the cached root list is damaged; it is not used', { path });
+      if (line === undefined) this.#log.warn('ignoring the cached root list: the file is corrupt', { path });
       else lines.push(line);
     }
     return lines;
   }
 
-  /** Writes the list to the first path that can be written, and returns whether there was one. */
+  /** Writes the list to the first writable path. Returns false if there is none. */
   async save(list: RootList): Promise<boolean> {
     const text = cacheFileOf(list);
     const reasons: string[] = [];
@@ -61,22 +62,25 @@ export class RootListCache {
     this.#failures.inc();
     if (!this.#hasWarned) {
       this.#hasWarned = true;
-      this.#log.warn('the root list cannot be cached: a restart while its sources are down will not find the network', {
-        tried: reasons.join(', '),
-      });
+      this.#log.warn(
+        'cannot write the root list cache; after a restart, the node will not find the network if the sources are down',
+        {
+          tried: reasons.join(', '),
+        },
+      );
     }
     return false;
   }
 }
 
-/** The content of the cache file, in the format of older nodes. */
+/** Serializes a list in the cache format of older nodes. */
 export function cacheFileOf({ version, expiresS, nodes, signature }: RootList): string {
   return `${JSON.stringify({ version, expires: expiresS, nodes, signature: encodeBase64(signature) })}\n`;
 }
 
 /**
- * The signed line in a cache file, or `undefined` if the file has another shape. The fields are not checked here: the
- * line is parsed and verified later, and a field that contains a separator does not parse.
+ * Returns the signed line from a cache file, or `undefined` if the file is malformed. Field contents aren't checked
+ * here, because the line is parsed and verified later. A field that contains a separator fails to parse then.
  */
 export function lineOfCacheFile(text: string): string | undefined {
   // The second argument bounds the number of JSON values. Each value takes at least a byte.

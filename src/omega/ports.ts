@@ -1,6 +1,6 @@
 export type FileRead =
   | { readonly kind: 'read'; readonly text: string }
-  /** `reason` is the platform's code, such as `EACCES`, or says where the file is not text. */
+  /** `reason` is a system error code such as `EACCES`, or describes an encoding error. */
   | { readonly kind: 'failed'; readonly reason: string };
 
 export type FileWrite = { readonly kind: 'written' } | { readonly kind: 'failed'; readonly reason: string };
@@ -10,8 +10,8 @@ export interface Files {
   /** Reads the whole file as text. A file longer than `maxBytes` fails with `EFBIG`. */
   read(path: string, maxBytes: number): Promise<FileRead>;
   /**
-   * Replaces the whole file or nothing, even if the machine crashes meanwhile. Only the owner may read the file
-   * (0600). Creates the directory if it is missing.
+   * Replaces the file atomically, even if the machine crashes. The file is readable only by its owner (0600). Creates
+   * the directory if necessary.
    */
   writeAtomic(path: string, text: string): Promise<FileWrite>;
 }
@@ -35,14 +35,15 @@ export type TxtAnswer =
   | { readonly kind: 'none' }
   | { readonly kind: 'failed'; readonly reason: string };
 
-/** DNS as the core rooms see it. */
+/** The DNS lookups that root list sources need. */
 export interface Resolver {
   /** Never rejects. */
   txt(name: string): Promise<TxtAnswer>;
 }
 
 /**
- * Ed25519 (RFC 8032) with strict verification: each signature has one encoding, and keys of small order are refused.
+ * Ed25519 (RFC 8032) with strict verification: each signature has one valid encoding, and small-order keys are
+ * rejected.
  */
 export interface Signatures {
   /** Never throws: malformed input does not verify. */
@@ -55,30 +56,30 @@ export interface Signatures {
   isPublicKey(bytes: Uint8Array): boolean;
 }
 
-/** What keeps a file from being written, by the code of the platform. */
+/** Readable causes of write failures, by system error code. */
 const CAUSES = new Map([
   ['ENOSPC', 'the disk is full'],
-  ['EDQUOT', 'the disk quota of this user is used up'],
+  ['EDQUOT', 'the disk quota is exceeded'],
   ['EROFS', 'the file system is read-only'],
-  ['EACCES', 'this user may not write there'],
-  ['EPERM', 'this user may not write there'],
-  ['EIO', 'the disk fails'],
-  ['EMFILE', 'too many files are open'],
-  ['ENFILE', 'too many files are open'],
+  ['EACCES', 'permission denied'],
+  ['EPERM', 'permission denied'],
+  ['EIO', 'disk I/O error'],
+  ['EMFILE', 'too many open files'],
+  ['ENFILE', 'too many open files'],
 ]);
 
-/** Such as `the disk is full (ENOSPC)`; only the code where that is all there is to say. */
+/** Describes an error code, such as `the disk is full (ENOSPC)`. An unknown code is returned as is. */
 export function faultText(code: string): string {
   const cause = CAUSES.get(code);
   return cause === undefined ? code : `${cause} (${code})`;
 }
 
 /**
- * Says that something cannot be written, and why.
+ * Builds the error message for a failed write.
  *
- * @param otherwise what to say where the code explains itself only to those who know it
+ * @param otherwise the advice to show if the code has no known cause
  */
 export function unwritable(what: string, code: string, otherwise?: string): string {
   const why = CAUSES.get(code) ?? otherwise;
-  return `${what} cannot be written (${code})${why === undefined ? '' : `: ${why}`}`;
+  return `cannot write to ${what} (${code})${why === undefined ? '' : `: ${why}`}`;
 }

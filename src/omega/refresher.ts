@@ -6,18 +6,18 @@ import type { ListState, OmegaFault, RootListHolder, VerifiedRootList } from './
 import { aboutList, type SourcePoller } from './sources.js';
 
 /**
- * Shortest pause after a successful refresh, in milliseconds. Without it, the pauses would shrink to nothing as a
- * list nears its expiry.
+ * Minimum delay after a successful refresh, in milliseconds. Without it, the delay would shrink to zero as a list nears
+ * expiry.
  */
 const MIN_PAUSE_MS = 5000;
-/** Longest pause, in milliseconds: a timer of the platform runs for at most 2^31 - 1. */
+/** Maximum delay in milliseconds, just under the `setTimeout` limit of 2^31 - 1. */
 const MAX_PAUSE_MS: number = 24 * 24 * 60 * 60 * 1000;
 
 const RETRY = { baseMs: 30_000, capMs: 10 * 60 * 1000 } as const;
 
 /**
- * The pause after a successful refresh, in milliseconds: 90 % of the time until the list expires, with 10 % jitter
- * either way.
+ * Returns the delay after a successful refresh, in milliseconds: 90% of the time until the list expires, with ±10%
+ * jitter.
  */
 function refreshPauseMs(rng: Rng, leftMs: number): number {
   const pauseMs = leftMs * 0.9 * (0.9 + 0.2 * rng.next());
@@ -25,28 +25,29 @@ function refreshPauseMs(rng: Rng, leftMs: number): number {
 }
 
 /**
- * The pause after the `failures`th failed refresh in a row, in milliseconds. It doubles from 30 s to 10 min. Up to 10
- * % is taken off at random, so that nodes that failed together do not ask together.
+ * Returns the backoff after `failures` consecutive failed refreshes, in milliseconds. It doubles from 30 s to 10 min.
+ * Up to 10% is subtracted at random, so that nodes that failed together don't retry together.
  */
 function retryPauseMs(rng: Rng, failures: number): number {
   return ceilingMs(failures - 1, RETRY) * (1 - 0.1 * rng.next());
 }
 
 /**
- * Time between two checks whether the list has expired, in milliseconds. A timer for the moment of expiry would miss
- * a jump of the wall clock.
+ * How often to check whether the list has expired, in milliseconds. A single timer for the expiry time would miss
+ * wall-clock jumps.
  */
 export const EXPIRY_CHECK_MS = 30_000;
 
-/** How long the sources are not asked again by `refreshNow` after a successful refresh, in milliseconds. */
+/** How long `refreshNow` does nothing after a successful refresh, in milliseconds. */
 export const FRESH_MS = 5000;
 
-/** A time before every expiry. Lists in the cache are verified against it, since they may have expired. */
+/** A time before any expiry. Cached lists are verified at this time, so that expired ones still load. */
 const NO_TIME = Number.NEGATIVE_INFINITY;
 
 /**
- * Keeps the newest root list there is. It refreshes the list before it expires, retries when that fails, and
- * refreshes at once on request. One refresh runs at a time; a request during a refresh starts another one after it.
+ * Keeps the root list up to date. It loads the cache at startup, polls the sources before the list expires or on
+ * request, retries with backoff, and caches each new list. Only one refresh runs at a time; a request during a refresh
+ * queues another.
  */
 export class RootRefresher {
   readonly #ports: Ports;
@@ -63,7 +64,7 @@ export class RootRefresher {
   #timer: Timer | undefined;
   #failures = 0;
   #lastRefreshS = 0;
-  /** Until then `refreshNow` does nothing. Monotonic time. */
+  /** `refreshNow` does nothing until this monotonic time. */
   #freshUntilMs = Number.NEGATIVE_INFINITY;
   #state: ListState = 'none';
   #cached: VerifiedRootList | undefined;
@@ -75,23 +76,23 @@ export class RootRefresher {
     this.#cache = cache;
     this.#expiryTicker = new Ticker(ports.clock, EXPIRY_CHECK_MS, () => this.#checkExpiry());
     const refreshes = (outcome: string): Counter =>
-      ports.metrics.counter('repram_omega_refreshes_total', 'Refreshes of the root list, by outcome.', { outcome });
+      ports.metrics.counter('repram_omega_refreshes_total', 'Root list refreshes, by outcome.', { outcome });
     this.#succeeded = refreshes('ok');
     this.#failed = refreshes('failed');
     ports.metrics.gauge(
       'repram_omega_last_refresh_unix_seconds',
-      'When a source last gave a good root list; 0 = never.',
+      'Time when a source last returned a valid root list, or 0 if never.',
       () => this.#lastRefreshS,
     );
     ports.metrics.gauge(
       'repram_omega_list_expires_unix_seconds',
-      'When the newest root list expires; 0 = there is none.',
+      'Expiry time of the newest root list, or 0 if there is none.',
       () => poller.holder.newest?.expiresS ?? 0,
     );
     poller.holder.subscribe((list) => this.#onNewList(list));
   }
 
-  /** When a source last gave a good list, in Unix seconds; 0 = never. */
+  /** When a source last returned a valid list, in Unix seconds, or 0 if never. */
   get lastRefreshS(): number {
     return this.#lastRefreshS;
   }
@@ -111,7 +112,7 @@ export class RootRefresher {
     this.#poller.stop();
   }
 
-  /** Resolves when a refresh has ended that began no earlier than this call. Never rejects. */
+  /** Resolves once a refresh that started at or after this call has finished. Never rejects. */
   refresh(): Promise<void> {
     if (this.#isStopped) return Promise.resolve();
     if (this.#running === undefined) return this.#begin();
@@ -124,8 +125,8 @@ export class RootRefresher {
   }
 
   /**
-   * Asks the sources again even while a refresh runs. A question sent while the network was down may stay unanswered
-   * for seconds after its return; a new question is answered at once.
+   * Queries the sources again even if a refresh is running. A query sent during a network outage may hang for seconds
+   * after the outage ends, whereas a new one is answered immediately.
    */
   refreshNow(): void {
     if (this.#isStopped || this.#ports.clock.monotonicMs() < this.#freshUntilMs) return;
@@ -148,7 +149,7 @@ export class RootRefresher {
     for (const line of await this.#cache.load()) {
       const verdict = verifier.verify(line, NO_TIME);
       if (!verdict.ok) {
-        log.warn('the cached root list does not verify; it is not used', { code: verdict.code });
+        log.warn('ignoring the cached root list: verification failed', { code: verdict.code });
         continue;
       }
       this.#cached = verdict.list;
@@ -158,7 +159,7 @@ export class RootRefresher {
     const list = holder.newest;
     if (list === undefined) return;
     const isUsable = holder.current() !== undefined;
-    const message = isUsable ? 'root list read from the cache' : 'the cached root list has expired; it is not used';
+    const message = isUsable ? 'loaded the root list from the cache' : 'ignoring the cached root list: it has expired';
     log[isUsable ? 'info' : 'warn'](message, aboutList(list));
   }
 
@@ -194,8 +195,7 @@ export class RootRefresher {
   }
 
   /**
-   * Writes the newest list to the cache unless it is there already. A failed write is tried again after the next
-   * refresh.
+   * Writes the newest list to the cache unless it is already there. A failed write is retried after the next refresh.
    */
   #saveToCache(): void {
     const list = this.#holder.newest;
@@ -205,21 +205,21 @@ export class RootRefresher {
     });
   }
 
-  /** Logs a change of the list's state, and looks for a new list unless the present one is valid. */
+  /** Logs a change in the list's state, and starts a refresh if the list has expired. */
   #checkExpiry(): void {
     const former = this.#state;
     const state = this.#holder.state();
     this.#state = state;
     if (state === former) return;
     const { log } = this.#ports;
-    if (state === 'valid') log.info('the root list counts again: the clock was set back');
+    if (state === 'valid') log.info('the root list is valid again because the clock was set back');
     if (state === 'grace') {
-      log.warn('the root list has expired and is used for 5 min more; sign and publish a new one now');
+      log.warn('the root list has expired and will be used for 5 more minutes; sign and publish a new one now');
     }
     if (state === 'expired') {
       log.error(
-        'the root list has expired: this node serves on with the members it knows, and finds no others. Sign and ' +
-          'publish a new list; it is looked for until then',
+        'the root list has expired; this node keeps serving with its known members but cannot find new ones. Sign and ' +
+          'publish a new list; the node keeps checking for one',
       );
     }
     if (state !== 'valid') void this.refresh();
@@ -227,8 +227,8 @@ export class RootRefresher {
 }
 
 /**
- * Whether this node is a root: it is while its own address is on the list in use. The list is read each time, so that
- * the role ends when the list expires.
+ * Tracks whether this node is a root, meaning that its address is on the current list. The list is checked on every
+ * call, so the role ends when the list expires.
  */
 export class RootStatus {
   readonly #log: Log;
@@ -240,7 +240,7 @@ export class RootStatus {
     this.#log = ports.log;
     this.#self = self;
     this.#holder = holder;
-    ports.metrics.gauge('repram_omega_is_root', '1 while this node is on the root list that counts.', () =>
+    ports.metrics.gauge('repram_omega_is_root', '1 if this node is on the current root list, otherwise 0.', () =>
       Number(this.isRoot()),
     );
     holder.subscribe(() => this.#tellChange());
@@ -254,11 +254,13 @@ export class RootStatus {
     const isRoot = this.isRoot();
     if (isRoot === this.#wasRoot) return;
     this.#wasRoot = isRoot;
-    this.#log.info(isRoot ? 'this node is a root now: others may join through it' : 'this node is no root any longer');
+    this.#log.info(
+      isRoot ? 'this node is now a root; other nodes can join through it' : 'this node is no longer a root',
+    );
   }
 }
 
-/** What a node reports about its root list, in the field names of the HTTP API. */
+/** A node's root list status, with the field names of the HTTP API. */
 export interface OmegaStatus {
   readonly state: ListState;
   /** Whether this node is a root. */
@@ -272,7 +274,7 @@ export interface OmegaStatus {
     readonly nodes: readonly string[];
     readonly key: string;
   };
-  /** 0 = never. */
+  /** 0 if no refresh has succeeded yet. */
   readonly last_refresh_unix_seconds: number;
   readonly last_failure?: { readonly source: string; readonly code: OmegaFault };
 }

@@ -5,7 +5,7 @@ import type { Signatures } from './ports.js';
 
 /** The format version that this node trusts and signs. */
 export const ROOT_LIST_VERSION = 'omega-v1';
-/** Longest line, in UTF-8 bytes: the most that one DNS record holds. */
+/** Maximum line length in UTF-8 bytes, which is the size limit of a DNS record. */
 export const MAX_LINE_BYTES = 65_535;
 export const MAX_NODES = 1000;
 export const SIGNATURE_BYTES = 64;
@@ -13,13 +13,13 @@ export const SIGNATURE_BYTES = 64;
 /** The signed content of a list. */
 export interface UnsignedRootList {
   readonly version: string;
-  /** Unix seconds at which the list expires. */
+  /** The expiry time in Unix seconds. */
   readonly expiresS: number;
-  /** In the spelling and the order of the list. The signature covers the spelling and not the order. */
+  /** The addresses exactly as listed. The signature covers their spelling but not their order. */
   readonly nodes: readonly string[];
 }
 
-/** A list that was parsed and not verified. */
+/** A parsed but unverified list. */
 export interface RootList extends UnsignedRootList {
   readonly signature: Uint8Array;
 }
@@ -32,12 +32,12 @@ type Field = 'v' | 'exp' | 'nodes' | 'sig';
 type Fields = Readonly<Record<Field, string>>;
 
 const FIELDS: readonly string[] = ['v', 'exp', 'nodes', 'sig'] satisfies readonly Field[];
-/** The shortest form only, so that each time has one signed form. */
+/** No leading zeros, so that each time has exactly one signed form. */
 const CANONICAL_SECONDS = /^(0|[1-9]\d{0,15})$/;
 
 /**
- * A line as it was signed, from one that was copied: without white space around it, and without the quotes in which DNS
- * shows the strings of a record, which belong together. No list has a quote.
+ * Cleans up a pasted line: removes surrounding whitespace and the quotes that DNS tools put around each TXT segment. A
+ * valid list never contains a quote.
  */
 export function asSigned(text: string): string {
   return text.trim().replace(/^"|"\s*"|"$/g, '');
@@ -60,7 +60,7 @@ export function parseRootList(line: string): ParsedRootList {
   return { ok: true, list: { version: fields.v, expiresS, nodes, signature } };
 }
 
-/** The bytes that are signed: fields in fixed order, nodes sorted by code unit, without the signature. */
+/** Returns the bytes that the signature covers: the other fields in a fixed order, with nodes sorted by code unit. */
 function canonicalBytes(list: UnsignedRootList): Uint8Array {
   return Buffer.from(canonicalText(list));
 }
@@ -69,19 +69,19 @@ export function canonicalText({ version, expiresS, nodes }: UnsignedRootList): s
   return `v=${version};exp=${expiresS};nodes=${sorted(nodes).join(',')}`;
 }
 
-/** The line as it is published: the signed text and its signature. */
+/** Formats the published line: the signed text followed by its signature. */
 export function formatRootList(list: RootList): string {
   return `${canonicalText(list)};sig=${encodeBase64(list.signature)}`;
 }
 
-/** The addresses of a list without duplicates, in its order. */
+/** Returns a list's addresses in order, without duplicates. */
 export function rootsOf(list: UnsignedRootList): readonly HostPort[] {
   return distinctHostPorts(list.nodes.flatMap((node) => parseHostPort(node) ?? []));
 }
 
 /**
- * Whether `list` replaces `previous`: it does if it expires later. If both expire at the same time, the text that sorts
- * last wins, so that all nodes that see both agree, whatever the order.
+ * Whether `list` replaces `previous`. The later expiry wins. On a tie, the text that sorts last wins, so that all nodes
+ * agree regardless of which list they saw first.
  */
 export function isNewer(list: UnsignedRootList, previous: UnsignedRootList): boolean {
   if (list.expiresS !== previous.expiresS) return list.expiresS > previous.expiresS;
@@ -149,38 +149,38 @@ export type SourceFault = (typeof SOURCE_FAULTS)[number];
 export type OmegaFault = ListFault | SourceFault;
 export const OMEGA_FAULTS: readonly OmegaFault[] = [...LIST_FAULTS, ...SOURCE_FAULTS];
 
-/** What each fault means and how to correct it, in one line for operators. */
+/** A one-line explanation of each error for operators, with a fix if there is one. */
 export const FAULT_TEXT: Readonly<Record<OmegaFault, string>> = {
-  TOO_LONG: 'the list is longer than 65535 bytes; name fewer nodes',
-  MALFORMED: 'a part of the list is not name=value; publish the line exactly as it was signed',
-  UNKNOWN_FIELD: 'the list has a field other than v, exp, nodes and sig',
-  DUPLICATE_FIELD: 'a field of the list appears twice',
-  MISSING_FIELD: 'the list lacks one of v, exp, nodes and sig; it may have been cut off',
-  BAD_EXPIRY: 'exp is not a whole number of Unix seconds in its shortest form',
-  NO_NODES: 'the list names no node',
-  TOO_MANY_NODES: 'the list names more than 1000 nodes',
-  BAD_NODE: 'a node of the list is not host:port, IPv6 in brackets',
-  BAD_SIGNATURE_ENCODING: 'sig is not 64 bytes in standard base64 with padding',
-  WRONG_VERSION: 'the list is of a version this node does not trust',
-  EXPIRED: 'the list has expired; sign and publish a new one, and check the clock of this machine',
-  BAD_SIGNATURE: 'no trusted key has signed these bytes; check the key, and that nobody changed the list',
-  OLDER: 'the list expires before one this node has already seen; sign a new one that expires later',
-  NO_POINTER: 'the domain has no TXT record omega=<name> at _bootstrap; publish it',
-  SEVERAL_POINTERS: 'the domain has several TXT records omega=<name> at _bootstrap; leave one',
-  BAD_POINTER: 'the TXT record omega=<name> at _bootstrap names no host name',
+  TOO_LONG: 'the list is longer than 65535 bytes; list fewer nodes',
+  MALFORMED: 'the list has a field that is not name=value; publish the line exactly as it was signed',
+  UNKNOWN_FIELD: 'the list has an unknown field; expected only v, exp, nodes and sig',
+  DUPLICATE_FIELD: 'the list has a duplicate field',
+  MISSING_FIELD: 'the list is missing v, exp, nodes or sig; it may be truncated',
+  BAD_EXPIRY: 'invalid exp: expected whole Unix seconds without leading zeros',
+  NO_NODES: 'the list contains no nodes',
+  TOO_MANY_NODES: 'the list contains more than 1000 nodes',
+  BAD_NODE: 'invalid node address: expected host:port, with IPv6 addresses in brackets',
+  BAD_SIGNATURE_ENCODING: 'invalid sig: expected 64 bytes in standard base64 with padding',
+  WRONG_VERSION: 'the list has an unsupported version',
+  EXPIRED: 'the list has expired; sign and publish a new one, and check the system clock',
+  BAD_SIGNATURE: 'the signature matches no trusted key; check the key and that the list was not modified',
+  OLDER: 'this node has already seen a newer list; sign one with a later expiry',
+  NO_POINTER: 'the domain has no omega=<name> TXT record at _bootstrap; publish one',
+  SEVERAL_POINTERS: 'the domain has several omega=<name> TXT records at _bootstrap; keep only one',
+  BAD_POINTER: 'the omega=<name> TXT record at _bootstrap has an invalid host name',
   NO_RECORD: 'the name that _bootstrap points to has no TXT record; publish the signed line there',
-  DNS_FAILED: 'the resolver gave no answer; check the network and the address of the resolver',
-  HTTP_STATUS: 'the server of the URL did not answer 200',
-  HTTP_FAILED: 'the server of the URL cannot be reached',
-  ANSWER_TOO_LONG: 'the source gives more than 65536 bytes, or more than 16 lists',
-  UNREADABLE: 'the file cannot be read',
-  TIMED_OUT: 'the source took longer than 10 s',
+  DNS_FAILED: 'the DNS lookup failed; check the network and the resolver address',
+  HTTP_STATUS: 'the server did not respond with status 200',
+  HTTP_FAILED: 'cannot reach the server',
+  ANSWER_TOO_LONG: 'the source returned more than 65536 bytes or more than 16 lists',
+  UNREADABLE: 'cannot read the file',
+  TIMED_OUT: 'the source timed out after 10 s',
 };
 
-/** Length of a public key, and of the seed that is the private key. */
+/** Length of a public key and of a private key seed. */
 export const KEY_BYTES = 32;
 
-/** Most public keys that are trusted at a time. A bad list is checked against each of them. */
+/** Maximum number of trusted public keys. An invalid list costs one signature check per key. */
 export const MAX_TRUSTED_KEYS = 8;
 
 /** The seed is the private key. */
@@ -189,23 +189,23 @@ export interface KeyPair {
   readonly publicKey: Uint8Array;
 }
 
-/** Why a text is not a private key. */
+/** Why a private key failed to parse. */
 export type PrivateKeyFault = 'ENCODING' | 'MISMATCH';
 
-/** Parses a public key: base64 of 32 bytes that encode one. `undefined` if the text is something else. */
+/** Parses a base64-encoded 32-byte public key. Returns `undefined` if it is invalid. */
 export function parsePublicKey(text: string, signatures: Pick<Signatures, 'isPublicKey'>): Uint8Array | undefined {
   const bytes = decodeBase64(text, KEY_BYTES);
   return bytes?.length === KEY_BYTES && signatures.isPublicKey(bytes) ? bytes : undefined;
 }
 
-/** The public key in base64, as it is configured, shown and compared. */
+/** Formats a public key as base64, the form used for configuration, display and comparison. */
 export function formatPublicKey(publicKey: Uint8Array): string {
   return encodeBase64(publicKey);
 }
 
 /**
- * Parses a private key file: base64 of seed and public key (64 bytes), or of the seed alone (32). Surrounding white
- * space is ignored, since editors add it. A public key that does not match the seed means that the file is damaged.
+ * Parses a private key file: base64 of the seed and public key (64 bytes), or of the seed alone (32). Surrounding
+ * whitespace is ignored, since editors add it. If the public key doesn't match the seed, the file is corrupt.
  */
 export function parsePrivateKey(
   text: string,
@@ -220,7 +220,7 @@ export function parsePrivateKey(
   return { ok: true, keys: { seed, publicKey } };
 }
 
-/** The content of a private key file: seed and public key in base64, and a newline. */
+/** Formats a private key file: the seed and public key in base64, followed by a newline. */
 export function formatPrivateKey({ seed, publicKey }: KeyPair): string {
   return `${encodeBase64(Buffer.concat([seed, publicKey]))}\n`;
 }
@@ -249,8 +249,8 @@ export class RootListVerifier {
   }
 
   /**
-   * Parses a line and verifies it at the time `nowMs`. Version and expiry are checked first, since they cost no
-   * signature check.
+   * Parses a line and verifies it as of `nowMs`. The version and expiry are checked first, because they are cheaper
+   * than the signature.
    */
   verify(line: string, nowMs: number): Verdict {
     const parsed = parseRootList(line);
@@ -271,8 +271,8 @@ export function signRootList(list: UnsignedRootList, keys: KeyPair, signatures: 
 }
 
 /**
- * How long a list that was accepted while valid is used after its expiry, in milliseconds. It allows for a clock of
- * this machine that is ahead. A list from a source is refused from the moment it expires.
+ * How long an accepted list stays in use after it expires, in milliseconds. This tolerates a local clock that runs
+ * ahead. A newly fetched list gets no such grace period.
  */
 export const SKEW_MS: number = 5 * 60 * 1000;
 
@@ -284,16 +284,19 @@ export const SKEW_MS: number = 5 * 60 * 1000;
  */
 export type ListState = 'none' | 'valid' | 'grace' | 'expired';
 
-/** The result of offering a list: it is now the newest, it is the present one, or it is older. */
+/** The result of offering a list: it became the newest, it equals the current list, or it is older. */
 export type Offer = 'taken' | 'same' | 'older';
 
-/** Called synchronously with each list that is taken, in order of subscription. */
+/** Called synchronously with each accepted list, in subscription order. */
 export type HolderListener = (list: VerifiedRootList) => void;
 
-/** Holds the newest verified list that this node has seen. Only a newer list replaces it, even after it has expired. */
+/**
+ * Holds the newest verified list that this node has seen. Even after that list expires, only a newer one can replace
+ * it.
+ */
 export class RootListHolder {
   readonly #clock: Clock;
-  /** Bounded by the wiring of the node: each subscriber subscribes once, before the start. */
+  /** Stays small: each component subscribes once, before the node starts. */
   readonly #listeners: HolderListener[] = [];
   #newest: VerifiedRootList | undefined;
 
@@ -305,7 +308,7 @@ export class RootListHolder {
     this.#listeners.push(listener);
   }
 
-  /** Takes the list if it is newer than the present one. */
+  /** Accepts the list if it is newer than the current one. */
   offer(list: VerifiedRootList): Offer {
     const previous = this.#newest;
     if (previous !== undefined && isNewer(previous, list)) return 'older';
@@ -315,7 +318,7 @@ export class RootListHolder {
     return 'taken';
   }
 
-  /** The newest list, expired or not. It is for display and for the cache. */
+  /** The newest list, even if it has expired. Used for display and for the cache. */
   get newest(): VerifiedRootList | undefined {
     return this.#newest;
   }

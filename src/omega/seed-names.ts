@@ -33,7 +33,7 @@ export class SeedNames {
     this.#onChange = onChange;
   }
 
-  /** Uses the last answers, and starts new lookups for those that are old. */
+  /** Expands seeds using cached lookups, and refreshes stale ones in the background. */
   expand(seeds: readonly HostPort[]): readonly Seed[] {
     return seeds.flatMap((seed): readonly Seed[] => {
       const addresses = isIp(seed.host) ? [] : this.#nameOf(seed.host).addresses;
@@ -68,7 +68,7 @@ export class SeedNames {
     name.isResolving = true;
     const found = (await this.#resolve(host)) ?? name.addresses;
     const addresses = [...new Set(found)].sort().slice(0, MAX_ADDRESSES_OF_A_NAME);
-    // The first answer for a name with one address changes no seed.
+    // If the first lookup returns a single address, the seeds stay the same.
     const isChanged =
       addresses.join() !== name.addresses.join() && (addresses.length > 1 || name.resolvedMs !== undefined);
     Object.assign(name, { addresses, resolvedMs: this.#clock.monotonicMs(), isResolving: false });

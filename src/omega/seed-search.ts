@@ -8,8 +8,8 @@ import type { Seeds } from './seeds.js';
 
 export interface SeedSearchOptions {
   /**
-   * How long an isolated node asks its seeds without longer pauses, in milliseconds. No pause is longer than this
-   * either.
+   * How long a newly isolated node retries its seeds before it starts backing off, in milliseconds. Also the upper
+   * limit for any delay between rounds.
    */
   readonly intervalMs: number;
 }
@@ -20,10 +20,10 @@ interface GossipView {
   readonly belonging: Pick<Belonging, 'look' | 'isSettled' | 'hasSeeds' | 'places' | 'book'>;
 }
 
-/** How a recovery cycle ended: the node knows others again, or it was stopped. */
+/** How a recovery cycle ended: the node found peers again, or it was stopped. */
 export type RecoveryOutcome = 'recovered' | 'stopped';
 
-/** The beginning or the end of a recovery cycle. */
+/** The start or end of a recovery cycle. */
 export type RecoveryEvent =
   | { readonly kind: 'started' }
   | { readonly kind: 'ended'; readonly outcome: RecoveryOutcome };
@@ -31,20 +31,20 @@ export type RecoveryEvent =
 /** Called synchronously, in order of subscription. */
 export type RecoveryListener = (event: RecoveryEvent) => void;
 
-/** Upper limit of the first pause between two rounds, in milliseconds. It doubles from there. */
+/** Maximum initial delay between rounds, in milliseconds. It doubles from there. */
 export const SHORT_PAUSE_MS = 500;
-/** Longest pause between two rounds of an isolated node, in milliseconds. */
+/** Maximum delay between rounds for an isolated node, in milliseconds. */
 export const LONGEST_PAUSE_ALONE_MS = 3000;
 /**
- * Longest pause between two rounds of a node that knows others, in milliseconds. It bounds how long the two halves of
- * a healed partition take to find each other, and how long a cluster takes to find a seed that has come back and knows
- * nobody: less than that listens (`LISTEN_MS`).
+ * Maximum delay between rounds for a node that has peers, in milliseconds. It limits how long the two sides of a healed
+ * partition take to find each other. It must be less than `LISTEN_MS`, so that the cluster finds a restarted seed while
+ * that seed is still waiting to be contacted.
  */
 export const LONGEST_PAUSE_MS = 1000;
-/** The same where a member lives at every seed, in milliseconds. The loss of one ends the pause. */
+/** The delay between rounds if every seed is a live member, in milliseconds. Losing a member cuts it short. */
 const LONGEST_PAUSE_MET_MS = 10_000;
 
-/** A period in which the node knows no other. */
+/** A period during which the node has no live peers. */
 interface Cycle {
   readonly sinceMs: number;
   readonly over: Promise<void>;
@@ -54,14 +54,14 @@ interface Cycle {
 }
 
 /**
- * Asks every seed at which no member lives, for as long as the node runs. Nodes that start together join whichever
- * seed is up first, and seeds that are replaced together know only each other. Without the search, such groups would
- * never find each other. It asks where members have just stopped, too: one that starts there again with a wrong list of
- * seeds, or none, would begin a cluster of its own.
+ * Keeps sending join requests to every seed that isn't a live member, for as long as the node runs. This reunites
+ * groups that would otherwise never meet: nodes that start together join whichever seed is up first, and seeds that are
+ * replaced together know only each other. It also tries the addresses of members that stopped recently, because a node
+ * that restarts there with wrong or missing seeds would start its own cluster.
  *
- * A node that knows no other is in a recovery cycle: it asks all seeds and refreshes their sources, with short
- * pauses, and does not wait for seeds that are silent. A connection attempt that began while the network was down
- * succeeds only seconds after its return; a new one succeeds at once.
+ * A node with no live peers enters a recovery cycle. It refreshes its seed sources and retries all seeds at short
+ * intervals, without waiting for unresponsive ones. A connection attempt made during an outage succeeds only seconds
+ * after the outage ends, whereas a new one succeeds immediately.
  */
 export class SeedSearch {
   readonly #ports: Ports;
@@ -70,17 +70,17 @@ export class SeedSearch {
   readonly #seeds: Seeds;
   readonly #cycles: Counter;
   readonly #recoveries: Counter;
-  /** Bounded by the wiring of the node: each subscriber subscribes once, before the start. */
+  /** Stays small: each component subscribes once, before the node starts. */
   readonly #listeners: RecoveryListener[] = [];
   #state: 'new' | 'running' | 'stopped' = 'new';
   #cycle: Cycle | undefined;
-  /** Rounds in which a seed has neither answered nor failed yet. Bounded by the timeout of a seed. */
+  /** Rounds that are still waiting for a seed. Bounded, because every request times out. */
   readonly #rounds = new Set<AbortController>();
-  /** Seeds that a node which knows others is asking. Bounded by the seeds. */
+  /** Seeds with a request in flight outside a recovery cycle. Bounded by the number of seeds. */
   readonly #asking = new Set<string>();
-  /** Ends the present pause. */
+  /** Cuts the current delay short. */
   #wake = new AbortController();
-  /** Pauses since the last interruption. The backoff grows with them. */
+  /** The number of delays since the last interruption. Determines the backoff. */
   #pauses = 0;
 
   constructor(ports: Ports, options: SeedSearchOptions, gossip: GossipView, seeds: Seeds) {
@@ -88,8 +88,14 @@ export class SeedSearch {
     this.#options = options;
     this.#gossip = gossip;
     this.#seeds = seeds;
-    this.#cycles = ports.metrics.counter('repram_recovery_cycles_total', 'Isolation recovery cycles begun.');
-    this.#recoveries = ports.metrics.counter('repram_recoveries_total', 'Recovery cycles that ended the isolation.');
+    this.#cycles = ports.metrics.counter(
+      'repram_recovery_cycles_total',
+      'Recovery cycles started because the node had no live peers.',
+    );
+    this.#recoveries = ports.metrics.counter(
+      'repram_recoveries_total',
+      'Recovery cycles in which the node found peers.',
+    );
     seeds.subscribe(() => {
       gossip.belonging.book.endRests();
       this.#interrupt();
@@ -97,7 +103,7 @@ export class SeedSearch {
     gossip.members.subscribe(({ kind }) => {
       if (kind !== 'evicted' && kind !== 'left' && kind !== 'removed') return;
       this.#wake.abort();
-      // Deferred, so that all listeners hear of the lost member before they hear of the recovery cycle.
+      // Deferred, so that listeners see the lost member before the recovery cycle.
       queueMicrotask(() => void this.checkIsolation());
     });
   }
@@ -106,7 +112,7 @@ export class SeedSearch {
     this.#listeners.push(listener);
   }
 
-  /** Starts the search. Resolves when the node knows others, or has no seeds to ask. Does nothing after `stop`. */
+  /** Starts the search. Resolves once the node has peers, or if it has no seeds. Does nothing after `stop`. */
   start(): Promise<void> {
     if (this.#state === 'new') {
       this.#state = 'running';
@@ -121,7 +127,7 @@ export class SeedSearch {
     this.#interrupt();
   }
 
-  /** Starts or ends a recovery cycle as needed. Resolves when the node knows others, or has no seeds to ask. */
+  /** Starts or ends a recovery cycle as needed. Resolves once the node has peers, or if it has no seeds. */
   checkIsolation(): Promise<void> {
     const isAlone = this.#gossip.members.live().length === 0;
     if (!isAlone) this.#endCycle('recovered');
@@ -162,8 +168,8 @@ export class SeedSearch {
   }
 
   /**
-   * One round of an isolated node, which asks the seeds in another order each time: many that start together would all begin
-   * with the same one. Resolves when a seed has let it join, or each seed has had its time.
+   * Runs one round for an isolated node. The seeds are shuffled, so that nodes that start together don't all hit the
+   * same seed first. Resolves when a seed admits the node or every seed has had its turn.
    */
   #askAll(cycle: Cycle): Promise<void> {
     this.#seeds.refreshNow();
@@ -183,16 +189,16 @@ export class SeedSearch {
     void this.checkIsolation();
     if (this.#cycle !== cycle || !this.#seeds.areComplete) return;
     if (!cycle.hasFailed && seeds.length > 0) {
-      this.#ports.log.info('no seed has let this node join yet; serving alone and trying again');
+      this.#ports.log.info('not admitted by any seed yet; serving alone and retrying');
     }
     cycle.hasFailed = true;
     this.#gossip.belonging.look();
   }
 
   /**
-   * One round of a node that knows others. Each seed is asked on its own, since one that answers says nothing about
-   * the rest. The next round does not wait for seeds that are silent, and leaves them out: another one may have come
-   * back, and listens for a short time only.
+   * Runs one round for a node that has peers. Each seed is contacted separately, since a response from one says nothing
+   * about the others. The next round skips unresponsive seeds instead of waiting for them, because another seed may
+   * have restarted and only waits briefly to be found.
    */
   async #askEach(unmet: readonly Seed[]): Promise<void> {
     const idle = unmet.filter((seed) => !this.#asking.has(formatSeed(seed)));
@@ -206,7 +212,7 @@ export class SeedSearch {
     await within(this.#ports.clock, asked, NEXT_SEED_MS);
   }
 
-  /** The places at which no member lives. */
+  /** The addresses to try that have no live member. */
   get #unmet(): readonly Seed[] {
     const { places, book } = this.#gossip.belonging;
     book.keepOnly(places);
@@ -220,7 +226,10 @@ export class SeedSearch {
     this.#asking.delete(name);
   }
 
-  /** Pauses are short at first and grow later: most isolations end soon, and no event announces their end. */
+  /**
+   * Waits between rounds. Delays start short and then grow, because most isolations end quickly and only a retry can
+   * detect that.
+   */
   #pause(isMet: boolean): Promise<void> {
     const { clock, rng } = this.#ports;
     const longestMs = this.#cycle === undefined ? LONGEST_PAUSE_MS : LONGEST_PAUSE_ALONE_MS;
@@ -244,7 +253,7 @@ export class SeedSearch {
     return round;
   }
 
-  /** Discards the answers that are outstanding, and starts the next round at once. */
+  /** Aborts pending requests and starts the next round immediately. */
   #interrupt(): void {
     for (const round of this.#rounds) round.abort();
     this.#pauses = 0;

@@ -3,35 +3,41 @@ import type { ConfiguredSeeds, SeedGroup } from '../gossip/belonging/seed-book.j
 import type { Clock } from '../gossip/ports/ports.js';
 import { type ResolveName, SeedNames } from './seed-names.js';
 
-/** A source of seeds besides the configuration. */
+/** A dynamic source of seeds, such as DNS or a root list. */
 export interface SeedSource {
-  /** The seeds that are known now. */
+  /** The currently known seeds. */
   seeds(): readonly HostPort[];
   /** The seeds without those from `--peers`, if `seeds` includes them. */
   ownSeeds?(): readonly HostPort[];
-  /** Set if each of its seeds is a single node, so that their names need not be looked up again and again. */
+  /** Set if each seed is a single node, so that its name doesn't need to be resolved repeatedly. */
   readonly namesSingleNodes?: true;
   readonly isSigned?: true;
-  /** Looks for new seeds. Resolves when that is done. */
+  /** Looks for new seeds and resolves when done. */
   refresh(): Promise<void>;
-  /** Looks for new seeds even while a refresh runs. */
+  /** Looks for new seeds even if a refresh is already running. */
   refreshNow(): void;
   /** Calls `listener` when the seeds have changed. */
   subscribe(listener: () => void): void;
-  /** Whether one refresh has ended. Until then there may be seeds that nobody has asked. `true` unless given. */
+  /** Whether the first refresh has finished. Until then, the seed list may be incomplete. Defaults to true. */
   readonly hasRefreshed?: boolean;
-  /** What it is, for people. Given where it may know nodes that nothing else names. */
+  /**
+   * A readable name for the source. Set if the source may list nodes that can't be found any other way. It is stored in
+   * `cluster.json` as part of `options`, so it must not change between releases.
+   */
   readonly label?: string;
   stop(): void;
 }
 
-/** All seeds of a node: those in its configuration, and those of its sources. */
+/**
+ * Combines a node's seeds from its configuration, from a join request at runtime and from its sources. Names with
+ * several addresses are expanded to one seed per address.
+ */
 export class Seeds implements ConfiguredSeeds {
   readonly #configured: readonly HostPort[];
   readonly #sources: readonly SeedSource[];
   readonly #names: SeedNames | undefined;
   #invited: readonly HostPort[] = [];
-  /** Bounded by the wiring of the node: each part subscribes once. */
+  /** Stays small: each component subscribes once. */
   readonly #listeners: (() => void)[] = [];
 
   constructor(
@@ -44,7 +50,7 @@ export class Seeds implements ConfiguredSeeds {
     this.#names = dns && new SeedNames(dns.clock, dns.resolve, () => this.#changed());
   }
 
-  /** Whether the configuration names seeds or a source of seeds, or the running node was given some. */
+  /** Whether the node has any configured seeds, seed sources or seeds added at runtime. */
   get areConfigured(): boolean {
     return this.#configured.length > 0 || this.#sources.length > 0 || this.#invited.length > 0;
   }
@@ -54,7 +60,7 @@ export class Seeds implements ConfiguredSeeds {
     return [...this.#configured.map(formatHostPort).sort(), ...labels].join();
   }
 
-  /** The running node is given further seeds, in place of those it was given before. */
+  /** Sets the seeds added at runtime, replacing any that were added before. */
   invite(seeds: readonly HostPort[]): void {
     this.#invited = seeds;
     this.#changed();
@@ -67,12 +73,12 @@ export class Seeds implements ConfiguredSeeds {
     );
   }
 
-  /** A source that has named no seeds, where there may be some all the same. */
+  /** The label of a source that has returned no seeds, although some may exist. */
   get unnamed(): string | undefined {
     return this.#sources.find((source) => source.label !== undefined && source.seeds().length === 0)?.label;
   }
 
-  /** The seeds that are known now, without duplicates. */
+  /** The currently known seeds, without duplicates. */
   current(): readonly Seed[] {
     this.#names?.keepOnly(this.#named);
     return distinctHostPorts(this.bySource().flatMap(({ seeds }) => seeds));
@@ -93,7 +99,7 @@ export class Seeds implements ConfiguredSeeds {
     this.#names?.refresh();
   }
 
-  /** Looks for new seeds even while a refresh runs. */
+  /** Looks for new seeds even if a refresh is already running. */
   refreshNow(): void {
     for (const source of this.#sources) source.refreshNow();
     this.#names?.refresh();
@@ -109,7 +115,7 @@ export class Seeds implements ConfiguredSeeds {
     for (const source of this.#sources) source.stop();
   }
 
-  /** The seeds whose names may stand for several nodes. */
+  /** The seeds whose names may resolve to several nodes. */
   get #named(): readonly HostPort[] {
     const sources = this.#sources.filter(({ namesSingleNodes }) => !namesSingleNodes);
     return [...this.#configured, ...this.#invited, ...sources.flatMap(seedsOf)];
@@ -129,8 +135,8 @@ function seedsOf(source: SeedSource): readonly HostPort[] {
 }
 
 /**
- * Wraps `act` so that it runs at most once every `ms` milliseconds, for the first time after `ms`. Calls in between
- * are ignored.
+ * Wraps `act` so that it runs at most once every `ms` milliseconds. Other calls are ignored, including those in the
+ * first `ms`.
  */
 export function throttled(clock: Clock, ms: number, act: () => void): () => void {
   let actedMs = clock.monotonicMs();

@@ -15,21 +15,21 @@ import {
 } from './root-list.js';
 
 /**
- * Most lists that a source may return; more is a fault. While keys change, a source publishes two: one for each key.
+ * Maximum number of lists that a source may return. During a key rotation, a source publishes two lists, one per key.
  */
 const MAX_CANDIDATES = 16;
-/** Longest document, in bytes. */
+/** Maximum document size in bytes. */
 export const MAX_DOCUMENT_BYTES = 65_536;
 
 export type SourceAnswer =
-  /** Lines that may be root lists. They are neither parsed nor verified. */
+  /** Candidate root lists, not yet parsed or verified. */
   | { readonly kind: 'lines'; readonly lines: readonly string[] }
-  /** `reason` is a code of the platform or an HTTP status, never text from the network. */
+  /** `reason` is a system error code or an HTTP status, never text from the network. */
   | { readonly kind: 'failed'; readonly code: SourceFault; readonly reason?: string };
 
 /** A place where root lists are published. */
 export interface RootListSource {
-  /** The kind and the place of the source, for log lines. */
+  /** The source's type and location, for logs. */
   readonly name: string;
   /** Never rejects. */
   fetch(): Promise<SourceAnswer>;
@@ -39,7 +39,7 @@ export function failed(code: SourceFault, reason?: string): SourceAnswer {
   return reason === undefined ? { kind: 'failed', code } : { kind: 'failed', code, reason };
 }
 
-/** The lists in a document, one a line. Empty lines are ignored, since editors add them. */
+/** Splits a document into lists, one per line. Empty lines are ignored, since editors add them. */
 export function linesOf(text: string): SourceAnswer {
   const lines = text
     .split('\n')
@@ -54,15 +54,14 @@ export function answerOf(lines: readonly string[]): SourceAnswer {
 
 const POINTER = 'omega=';
 
-/** The name whose TXT record says where the root list of a domain is. */
+/** Returns the name of the TXT record that points to a domain's root list. */
 export function pointerName(domain: string): string {
   return `_bootstrap.${domain}`;
 }
 
 /**
- * Reads TXT records in two steps: the record at `_bootstrap.<domain>` holds a second name, and the records of that
- * name are the lists. DNS is not trusted: its answers are verified like any other text, and the worst it can do is
- * withhold the newest list.
+ * Fetches lists from DNS in two steps. The TXT record at `_bootstrap.<domain>` points to a second name, whose TXT
+ * records are the lists. DNS isn't trusted: every list is verified, so the worst it can do is withhold the newest one.
  */
 export class DnsSource implements RootListSource {
   readonly name: string;
@@ -99,7 +98,7 @@ export class UrlSource implements RootListSource {
   readonly #http: HttpGet;
   readonly #url: string;
 
-  /** @param shown the URL as logs show it: without its query, which may hold a secret */
+  /** @param shown the URL for logs, without its query string, which may contain a secret */
   constructor(http: HttpGet, url: string, shown: string) {
     this.name = `url ${shown}`;
     this.#http = http;
@@ -114,7 +113,7 @@ export class UrlSource implements RootListSource {
   }
 }
 
-/** A file that something else keeps up to date. It is read again at each refresh. */
+/** A file that another program keeps up to date. It is reread on every refresh. */
 export class FileSource implements RootListSource {
   readonly name: string;
   readonly #files: Pick<Files, 'read'>;
@@ -133,7 +132,7 @@ export class FileSource implements RootListSource {
   }
 }
 
-/** A list in the configuration itself. */
+/** A list given directly in the configuration. */
 export class InlineSource implements RootListSource {
   readonly name = 'inline';
   readonly #text: string;
@@ -147,21 +146,21 @@ export class InlineSource implements RootListSource {
   }
 }
 
-/** Time limit for one source, in milliseconds. */
+/** Timeout per source, in milliseconds. */
 export const SOURCE_TIMEOUT_MS = 10_000;
 /**
- * How long a poll waits for the other sources once one has given a good list, in milliseconds. Later answers still
- * count.
+ * How long a poll waits for the remaining sources after one returns a valid list, in milliseconds. Later responses are
+ * still used.
  */
 export const LAGGARD_MS = 500;
 
-/** The fault of a source that gave no usable list. */
+/** Why a source returned no usable list. */
 export interface SourceFailure {
   readonly source: string;
   readonly code: OmegaFault;
 }
 
-/** Asks all sources at once and offers every verified list to the holder, which keeps the newest. */
+/** Queries all sources in parallel and offers every verified list to the holder, which keeps the newest. */
 export class SourcePoller {
   readonly verifier: RootListVerifier;
   readonly holder: RootListHolder;
@@ -169,16 +168,16 @@ export class SourcePoller {
   readonly #sources: readonly RootListSource[];
   readonly #failures: Readonly<Record<OmegaFault, Counter>>;
   #isStopped = false;
-  /** Ends the present poll once a source has given a good list. */
+  /** Ends the current poll once a source has returned a valid list. */
   #onFound: () => void = () => undefined;
   #lastFailure: SourceFailure | undefined;
   /**
-   * The faults that were logged for each source since its last good list. Bounded by the number of sources and
-   * faults.
+   * The errors already logged for each source since its last valid list. Bounded by the number of sources and error
+   * codes.
    */
   readonly #reported = new Map<RootListSource, Set<OmegaFault>>();
 
-  /** @param sources at least one; bounded by the kinds of source in the configuration */
+  /** @param sources at least one, and at most one of each type */
   constructor(
     ports: Omit<Ports, 'rng'>,
     sources: readonly RootListSource[],
@@ -190,26 +189,30 @@ export class SourcePoller {
     this.verifier = verifier;
     this.holder = holder;
     const counter = (code: OmegaFault): Counter =>
-      ports.metrics.counter('repram_omega_failures_total', 'Sources that gave no usable root list, by reason.', {
-        code,
-      });
+      ports.metrics.counter(
+        'repram_omega_failures_total',
+        'Root list fetches that returned no usable list, by reason.',
+        {
+          code,
+        },
+      );
     this.#failures = Object.fromEntries(OMEGA_FAULTS.map((code) => [code, counter(code)])) as Record<
       OmegaFault,
       Counter
     >;
   }
 
-  /** The last failure of a source, until one gives a good list. */
+  /** The most recent source failure. Cleared when any source returns a valid list. */
   get lastFailure(): SourceFailure | undefined {
     return this.#lastFailure;
   }
 
-  /** Answers that arrive after this are ignored. */
+  /** Responses that arrive after this call are ignored. */
   stop(): void {
     this.#isStopped = true;
   }
 
-  /** Returns whether a source gave a verified list that is no older than the present one. Never rejects. */
+  /** Returns whether any source had a verified list at least as new as the current one. Never rejects. */
   async poll(): Promise<boolean> {
     const found = new Promise<boolean>((resolve) => {
       this.#onFound = () => resolve(true);
@@ -220,7 +223,7 @@ export class SourcePoller {
     return true;
   }
 
-  /** Asks every source again during a poll. The poll ends with the first good list, whichever question brought it. */
+  /** Queries every source again during a poll. The first valid list from either attempt ends the poll. */
   pollAgain(): void {
     this.#askAll();
   }
@@ -235,7 +238,7 @@ export class SourcePoller {
     const answer = fetched ?? failed('TIMED_OUT');
     if (answer.kind === 'failed') return this.#fail(source, answer.code, answer.reason);
     const codes = answer.lines.map((line) => this.#offer(source, line));
-    // One good list is enough: another line may be signed with a key that only other nodes trust.
+    // One valid list is enough. The other lines may be signed with a key that only other nodes trust.
     if (codes.includes(undefined)) {
       this.#reported.delete(source);
       this.#onFound();
@@ -244,14 +247,15 @@ export class SourcePoller {
     return this.#fail(source, codes.find((code) => code !== undefined) ?? 'NO_RECORD');
   }
 
-  /** Returns the fault of the line, or `undefined` if it is good. */
+  /** Returns the line's error code, or `undefined` if it is valid. */
   #offer(source: RootListSource, line: string): ListFault | undefined {
     const verdict = this.verifier.verify(line, this.#ports.clock.nowMs());
     if (!verdict.ok) return verdict.code;
     const offer = this.holder.offer(verdict.list);
     if (offer === 'older') return 'OLDER';
     this.#lastFailure = undefined;
-    if (offer === 'taken') this.#ports.log.info('root list taken', { source: source.name, ...aboutList(verdict.list) });
+    if (offer === 'taken')
+      this.#ports.log.info('accepted a new root list', { source: source.name, ...aboutList(verdict.list) });
     return undefined;
   }
 
@@ -262,12 +266,12 @@ export class SourcePoller {
     const reported = this.#reported.get(source) ?? new Set();
     const isNews = !reported.has(code);
     this.#reported.set(source, reported.add(code));
-    this.#ports.log[isNews ? 'warn' : 'debug'](`no root list from this source: ${FAULT_TEXT[code]}`, fields);
+    this.#ports.log[isNews ? 'warn' : 'debug'](`root list source failed: ${FAULT_TEXT[code]}`, fields);
     return false;
   }
 }
 
-/** The fields of a list that go into a log line. */
+/** Returns the log fields that describe a list. */
 export function aboutList({ expiresS, roots, key }: VerifiedRootList): {
   readonly expiresUnixSeconds: number;
   readonly roots: number;

@@ -21,7 +21,7 @@ import { cachePaths, systemFiles } from './files.js';
 import { DnsResolver, httpGet } from './list-sources.js';
 import { ed25519, isoTime } from './signing.js';
 
-/** The options that concern the root list. */
+/** The options related to the root list. */
 export type OmegaConfig = Pick<
   NodeConfig,
   | 'network'
@@ -36,7 +36,7 @@ export type OmegaConfig = Pick<
   | 'omegaPublicKeys'
 >;
 
-/** The parts of this machine that root lists are read from and cached in. A simulation replaces them. */
+/** The I/O used to read and cache root lists. Simulations replace it. */
 export interface OmegaMachine {
   readonly resolver?: Resolver;
   readonly http?: HttpGet;
@@ -45,22 +45,22 @@ export interface OmegaMachine {
   readonly home?: string;
 }
 
-/** Finds the network of a node through signed root lists. */
+/** Discovers a node's network through signed root lists. */
 export interface Omega {
   readonly label: string;
   /** Resolves when there is a usable list, or when the first refresh has failed. Never rejects. */
   start(): Promise<void>;
   stop(): void;
-  /** Looks for a newer list. Resolves when a refresh has ended that began no earlier than this call. */
+  /** Looks for a newer list. Resolves once a refresh that started at or after this call has finished. */
   refresh(): Promise<void>;
-  /** Looks for a newer list even while a refresh runs, unless a source has just given one. */
+  /** Looks for a newer list even if a refresh is running, unless a source has just returned one. */
   refreshNow(): void;
-  /** Calls `listener` when a new list is taken. */
+  /** Calls `listener` whenever a new list is accepted. */
   subscribe(listener: () => void): void;
-  /** The present seeds. Empty if no list is in use and no peers are configured. */
+  /** The current seeds. Empty if no list is in use and no peers are configured. */
   seeds(): readonly HostPort[];
   readonly isSigned: true;
-  /** The roots among the seeds. */
+  /** The seeds that come from the root list. */
   ownSeeds(): readonly HostPort[];
   /**
    * Whether other nodes may join through this one. On a public network only roots admit joiners; other nodes answer
@@ -70,13 +70,13 @@ export interface Omega {
   status(): OmegaStatus;
 }
 
-/** Shortest time between two refreshes that refused joiners cause, in milliseconds. */
+/** Minimum time between refreshes triggered by rejected joiners, in milliseconds. */
 const REFRESH_PAUSE_MS = 30_000;
 
 /**
- * Creates the root list of one node. Without a source for it, returns `undefined` and logs the reason.
+ * Sets up root list discovery for a node. Returns `undefined` if no source is configured.
  *
- * @throws RepramError `BAD_CONFIG` if a source is configured without a key, or with an invalid one
+ * @throws RepramError `BAD_CONFIG` if a source is configured but the public key is missing or invalid
  */
 export function createOmega(
   config: OmegaConfig,
@@ -96,7 +96,7 @@ export function createOmega(
   const poller = new SourcePoller(ports, sources, verifier, holder);
   const root = new RootStatus(ports, self, holder);
   const refresher = new RootRefresher(ports, poller, cache);
-  // A refused joiner may have a newer list, on which this node is a root.
+  // A rejected joiner may have a newer list in which this node is a root.
   const refreshThrottled = throttled(ports.clock, REFRESH_PAUSE_MS, () => void refresher.refresh());
   warnOfManualPeers(config, ports.log);
   return {
@@ -131,7 +131,7 @@ function sourcesOf(
   }
   if (url !== undefined) {
     const { origin, pathname } = new URL(url);
-    // The query of the URL stays out of the log, since it may hold a token.
+    // Keep the query string out of the log, since it may contain a token.
     sources.push(new UrlSource(http, url, origin + pathname));
   }
   if (path !== undefined) sources.push(new FileSource(files, path));
@@ -141,7 +141,10 @@ function sourcesOf(
 
 function keysOf({ omegaPublicKeys }: OmegaConfig): readonly Uint8Array[] {
   if (omegaPublicKeys.length === 0) {
-    throw new RepramError('BAD_CONFIG', 'a root list is configured and no key to verify it by; set --omega-pubkey');
+    throw new RepramError(
+      'BAD_CONFIG',
+      'a root list is configured but there is no key to verify it; set --omega-pubkey',
+    );
   }
   return omegaPublicKeys.map((text) => {
     const key = parsePublicKey(text, ed25519);
@@ -161,7 +164,7 @@ function seedsOf({ network, peers }: OmegaConfig, roots: readonly HostPort[]): r
 
 function warnOfManualPeers({ network, peers }: OmegaConfig, log: Log): void {
   if (network === 'public' && peers.length > 0) {
-    log.warn('the peers given by hand are used instead of the signed root list; leave out --peers to use the list');
+    log.warn('--peers overrides the signed root list; remove it to use the list');
   }
 }
 
@@ -169,8 +172,8 @@ function logMissingSource(config: OmegaConfig, log: Log): void {
   if (config.network !== 'public') return;
   log.info(
     hasSeeds(config)
-      ? 'no signed root list is configured: this node joins through the peers given by hand'
-      : 'no signed root list and no peers are configured: this node knows nobody; set --omega-domain and ' +
+      ? 'no signed root list is configured; joining through the configured peers'
+      : 'no signed root list or peers are configured, so this node cannot find others; set --omega-domain and ' +
           '--omega-pubkey, --seed-domain, or --peers',
   );
 }
@@ -197,9 +200,9 @@ function statusOf(
 }
 
 /**
- * The error that should end the node after its first refresh, or `undefined`. It is for a node whose only root list
- * has expired. Such a node knows no other, cannot join through any, and would take its own copy of a write for a
- * quorum. With configured peers or on a private network, the node can join without a list.
+ * Returns the error that should stop the node if its first refresh found only an expired root list. Such a node can't
+ * find any peers and would treat its own copy of a write as a quorum. A node with configured peers, or on a private
+ * network, can join without a list and gets no error.
  */
 export function refusalOf(
   config: Pick<NodeConfig, 'network' | 'peers' | 'seedDomains'>,
@@ -211,7 +214,7 @@ export function refusalOf(
   const why = failure === undefined ? '' : ` (${failure.source}: ${failure.code})`;
   return new RepramError(
     'NO_ROOT_LIST',
-    `EXPIRED: the cached root list expired at ${expiry}, and no source gives a newer one${why}; sign and publish a new ` +
-      'list, check the clock of this machine, or start with --peers',
+    `EXPIRED: the cached root list expired at ${expiry} and no source has a newer one${why}; sign and publish a new ` +
+      'list, check the system clock, or start with --peers',
   );
 }

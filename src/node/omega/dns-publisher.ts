@@ -18,46 +18,43 @@ import {
 import type { HostPort } from '../../gossip/address.js';
 import { pointerName } from '../../omega/sources.js';
 
-/** Longest string in a TXT record, in bytes (RFC 1035 section 3.3). */
+/** Maximum length of a string in a TXT record, in bytes (RFC 1035 section 3.3). */
 export const SEGMENT_BYTES = 255;
 
 const RCODE = { noError: 0, formatError: 1, notImplemented: 4, refused: 5, nameError: 3 } as const;
 const OPCODE_BITS = 0x7800;
 const HEADER_BYTES = 12;
-/**
- * Longest answer that every resolver accepts without EDNS (RFC 1035), and longest answer that is sent with it (DNS
- * flag day 2020).
- */
+/** Maximum UDP response sizes in bytes: without EDNS (RFC 1035) and with it (DNS flag day 2020). */
 const PLAIN_UDP_BYTES = 512;
 const MAX_UDP_BYTES = 1232;
 /** How long resolvers may cache a record, in seconds. */
 const TTL_S = 60;
 
-/** The published line, and the serial number of the zone. */
+/** The signed list and the zone's serial number. */
 export interface Published {
   readonly line: string;
   readonly serial: number;
 }
 
-/** A DNS zone with two TXT records: the pointer to the list, and the list. Never throws, whatever the query. */
+/** A DNS zone with two TXT records: a pointer to the list, and the list itself. Malformed queries never throw. */
 export class Zone {
   readonly #domain: string;
   readonly #published: () => Published;
 
-  /** @param domain without a dot at its end */
+  /** @param domain without a trailing dot */
   constructor(domain: string, published: () => Published) {
     this.#domain = domain.toLowerCase();
     this.#published = published;
   }
 
-  /** The name of the record with the list. */
+  /** The name of the record that contains the list. */
   get listName(): string {
     return `_roots.${this.#domain}`;
   }
 
-  /** The answer to a query, cut to what its transport carries. `undefined` if the message is not a query. */
+  /** Returns the response to a query, truncated to fit the transport, or `undefined` if the message is not a query. */
   answer(query: Buffer, transport: 'udp' | 'tcp'): Buffer | undefined {
-    // If responses were answered, two servers could send them back and forth for ever.
+    // Never answer a response, or two servers could bounce packets back and forth forever.
     if (query.length < HEADER_BYTES || (query.readUInt8(2) & 0x80) !== 0) return undefined;
     const id = query.readUInt16BE(0);
     try {
@@ -166,15 +163,15 @@ function txt(name: string, text: string): TxtAnswer {
   };
 }
 
-/** `ANY` requests all types. The library's types lack it. */
+/** `ANY` matches every type. The parameter is a string because the library's types omit `ANY`. */
 function wants(queried: string, type: 'TXT' | 'SOA'): boolean {
   return queried === type || queried === 'ANY';
 }
 
-/** Most TCP connections at a time. Further ones are closed at once. */
+/** Maximum number of concurrent TCP connections. Extra connections are closed immediately. */
 const MAX_CONNECTIONS = 100;
 const IDLE_MS = 10_000;
-/** Longest query over TCP. Queries are short, since a name has at most 255 bytes. */
+/** Maximum size of a TCP query. Queries are short, since a name has at most 255 bytes. */
 const MAX_QUERY_BYTES = 4096;
 /** Attempts to find a port that is free for both UDP and TCP. */
 const BIND_ATTEMPTS = 10;
@@ -193,9 +190,7 @@ export class DnsServer {
     this.#tcp.maxConnections = MAX_CONNECTIONS;
   }
 
-  /**
-   * Binds UDP and TCP to the same port; 0 = the operating system chooses it. Rejects with the error of the platform.
-   */
+  /** Binds UDP and TCP to the same port and returns it. Port 0 picks a free port. Rejects with the system error. */
   async listen({ host, port }: HostPort): Promise<number> {
     for (let attempt = 1; ; attempt++) {
       try {
@@ -243,7 +238,7 @@ export class DnsServer {
     socket.setTimeout(IDLE_MS, () => socket.destroy());
     socket.on('error', () => socket.destroy());
     socket.on('close', () => this.#connections.delete(socket));
-    /** Bounded by one query and one chunk: a longer query ends the connection. */
+    /** Holds at most one query plus one chunk, because an oversized query closes the connection. */
     let pending: Buffer = Buffer.alloc(0);
     socket.on('data', (chunk: Buffer) => {
       pending = Buffer.concat([pending, chunk]);
@@ -259,7 +254,7 @@ export class DnsServer {
 
   #reply(socket: Socket, query: Buffer): void {
     const answer = this.#zone.answer(query, 'tcp');
-    // A client that does not read its answers is disconnected.
+    // Disconnect a client that doesn't read its responses.
     if (answer === undefined || socket.writableNeedDrain) return void socket.destroy();
     const length = Buffer.alloc(2);
     length.writeUInt16BE(answer.length);
@@ -267,17 +262,16 @@ export class DnsServer {
   }
 }
 
-/** The path of the list. */
 export const LIST_PATH = '/omega';
 
-/** Connections are not kept, since a client returns only after days. */
+/** No keep-alive, since a client's next request is days away. */
 const HEADERS = {
   'content-type': 'text/plain; charset=utf-8',
   'x-content-type-options': 'nosniff',
   connection: 'close',
 } as const;
 
-/** Serves the signed line over HTTP. */
+/** Serves the signed list over HTTP. */
 export class ListServer {
   readonly #server: HttpServer;
 
@@ -301,7 +295,7 @@ export class ListServer {
     this.#server.on('clientError', (_error, socket) => socket.destroy());
   }
 
-  /** Binds and returns the port. Rejects with the error of the platform. */
+  /** Binds and returns the port. Rejects with the system error. */
   async listen({ host, port }: HostPort): Promise<number> {
     this.#server.listen(port, host);
     await once(this.#server, 'listening');

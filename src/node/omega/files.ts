@@ -9,18 +9,18 @@ import { platformCode } from '../platform-code.js';
 import { decodeText } from '../text.js';
 
 /**
- * Creates a directory that only its owner may read, and missing directories above it. The recursive `mkdir` of
- * Node.js never returns if a directory above cannot be created and the system reports it as missing, as in /proc.
+ * Creates a directory and any missing parents, readable only by the owner. Node's recursive `mkdir` is avoided because
+ * it hangs if creating a parent fails with ENOENT, as it does in /proc.
  */
 export async function makeDirectory(path: string): Promise<void> {
   const isMade = await tryMake(path);
   if (isMade) return;
   const above = dirname(path);
   if (above !== path) await makeDirectory(above);
-  if (!(await tryMake(path))) throw Object.assign(new Error(`${path} cannot be made`), { code: 'ENOENT' });
+  if (!(await tryMake(path))) throw Object.assign(new Error(`cannot create ${path}`), { code: 'ENOENT' });
 }
 
-/** Returns whether the directory exists now. False if the one above it is missing. */
+/** Returns true if the directory was created or already exists, and false if its parent is missing. */
 async function tryMake(path: string): Promise<boolean> {
   try {
     await mkdir(path, { mode: 0o700 });
@@ -33,14 +33,14 @@ async function tryMake(path: string): Promise<boolean> {
   }
 }
 
-/** A file that must not be there yet. */
+/** A file that must not exist yet. */
 export interface NewFile {
   readonly path: string;
   readonly text: string;
   readonly mode: number;
 }
 
-/** Writes all files, or none: what is cut off would be taken for a key. Overwrites nothing. */
+/** Writes all files or none, because a truncated file could be mistaken for a key. Never overwrites. */
 export async function writeNew(files: readonly NewFile[]): Promise<void> {
   const written: string[] = [];
   try {
@@ -49,7 +49,7 @@ export async function writeNew(files: readonly NewFile[]): Promise<void> {
       written.push(path);
       try {
         await file.writeFile(text);
-        // Some file systems find only then that there is no room.
+        // Some file systems report a full disk only on sync.
         await file.sync();
       } finally {
         await file.close();
@@ -63,7 +63,9 @@ export async function writeNew(files: readonly NewFile[]): Promise<void> {
 
 const SYSTEM_CACHE_DIR = '/var/cache/repram';
 
-/** Empty if there is none: a container may run with a user id that is not in the password file. */
+/**
+ * Returns '' if the user has no home directory. A container may run with a user id that is not in the password file.
+ */
 function homeOfUser(): string {
   try {
     return homedir();
@@ -73,8 +75,8 @@ function homeOfUser(): string {
 }
 
 /**
- * The cache files in the order in which they are tried: in `cacheDir` if it is set, else in the home directory and
- * then system-wide.
+ * Returns the cache files in the order to try them: `cacheDir` if it is set, otherwise the home directory and then the
+ * system-wide directory.
  */
 export function cachePaths({ cacheDir }: Pick<NodeConfig, 'cacheDir'>, home: string = homeOfUser()): readonly string[] {
   const atHome = home === '' ? [] : [join(home, '.repram', 'cache')];
@@ -82,7 +84,7 @@ export function cachePaths({ cacheDir }: Pick<NodeConfig, 'cacheDir'>, home: str
   return directories.map((directory) => join(directory, CACHE_FILE));
 }
 
-/** The file system of this machine. */
+/** The real file system. */
 export const systemFiles: Files = {
   async read(path: string, maxBytes: number): Promise<FileRead> {
     try {
@@ -110,8 +112,8 @@ export const systemFiles: Files = {
 };
 
 /**
- * Reads up to one byte more than allowed: then the file is too long, and the answer `undefined`. The reported size is not
- * used, since it is wrong for growing and special files.
+ * Reads the whole file, or returns `undefined` if it exceeds `maxBytes`. Doesn't rely on the reported size, which is
+ * wrong for growing and special files.
  */
 async function readStart(
   file: Pick<Awaited<ReturnType<typeof open>>, 'read'>,
@@ -129,5 +131,5 @@ async function readStart(
 
 function textOf(bytes: Uint8Array, path: string): FileRead {
   const text = decodeText(bytes, path);
-  return text.ok ? { kind: 'read', text: text.value } : { kind: 'failed', reason: text.detail ?? 'no text' };
+  return text.ok ? { kind: 'read', text: text.value } : { kind: 'failed', reason: text.detail ?? 'not a text file' };
 }

@@ -7,18 +7,18 @@ import { decodeText } from '../text.js';
 import { connectOptions, mayDial } from '../transport/dialing.js';
 import { ATTEMPT_MS } from '../transport/peer-link.js';
 
-/** Error codes of the platform for a name that does not exist or has no such record. */
+/** DNS error codes meaning that the name or the record doesn't exist. */
 export const NOTHING_THERE: readonly string[] = ['ENOTFOUND', 'ENODATA'];
 
 /**
- * Asks DNS servers one after the other until one answers, in two rounds, since a datagram may be lost. "No such
- * record" is an answer. The platform's resolver moves on only from a silent server, and takes SERVFAIL and REFUSED
- * for the answer of all.
+ * Queries DNS servers in turn until one answers. Makes two rounds, since a datagram may be lost. "No such record"
+ * counts as an answer. Node's resolver isn't enough, because it tries the next server only after a timeout and treats
+ * SERVFAIL and REFUSED as final.
  *
- * Without `servers`, those of the machine are asked. They are read at each call, since they may change while the
- * network is down.
+ * Without `servers`, the system's DNS servers are used. They are looked up on every call, since they may change during
+ * a network outage.
  *
- * @throws the error of the platform for the last server
+ * @throws the error from the last server
  */
 export async function askServers<T>(
   { servers = [], tryMs }: { readonly servers?: readonly string[]; readonly tryMs: number },
@@ -39,17 +39,17 @@ export async function askServers<T>(
   throw failure;
 }
 
-/** Short enough for two silent servers within the time limit of a source. */
+/** Short enough that two unresponsive servers fit within a source's timeout. */
 const TRY_MS = 2000;
 
-/** The resolver of the platform. It repeats a query over TCP if the answer does not fit into a datagram. */
+/** Looks up TXT records with Node's resolver, which retries over TCP if the answer doesn't fit in a datagram. */
 export class DnsResolver implements Resolver {
   readonly #servers: readonly string[];
   readonly #tryMs: number;
 
   /**
-   * @param servers DNS servers by IP address and port, in the order in which they are asked; none = those of the machine
-   * @param tryMs how long each server has to answer, in milliseconds
+   * @param servers DNS server addresses in the order to try them; if empty, the system's servers are used
+   * @param tryMs timeout per server, in milliseconds
    */
   constructor(servers: readonly HostPort[], tryMs: number = TRY_MS) {
     this.#servers = servers.map(formatHostPort);
@@ -68,12 +68,12 @@ export class DnsResolver implements Resolver {
   }
 }
 
-/** Time limit for a whole call, in milliseconds: shorter than that of a source. */
+/** Timeout for a whole request, in milliseconds. Shorter than a source's timeout. */
 const CALL_MS = 8000;
 
 /**
- * Fetches a document over a connection that is closed afterwards, since the next call follows only after days.
- * Forbidden addresses are not dialled, and redirects are not followed: the operator has named one place.
+ * Fetches a document and closes the connection, since the next request is days away. Never dials forbidden addresses or
+ * follows redirects, so only the configured URL is contacted.
  */
 export const httpGet: HttpGet = {
   async get(url: string, maxBytes: number): Promise<HttpGetAnswer> {
@@ -86,13 +86,13 @@ export const httpGet: HttpGet = {
       const signal = AbortSignal.timeout(CALL_MS);
       const answer = await agent.request({ method: 'GET', origin, path: pathname + search, signal });
       if (answer.statusCode !== 200) {
-        // The agent is destroyed below, which ends the rest of the answer with an error.
+        // Destroying the agent below makes the unread body emit an error.
         answer.body.on('error', () => undefined);
         return { kind: 'status', status: answer.statusCode };
       }
       const bytes = await readBody(answer.body, maxBytes);
       const text = decodeText(bytes);
-      // Other encodings are passed on as well: parsing then reports that this is not a list.
+      // Pass undecodable bytes on as well, so that the parser reports an invalid list.
       return { kind: 'ok', text: text.ok ? text.value : Buffer.from(bytes).toString('latin1') };
     } catch (error) {
       return error instanceof BodyTooLong ? { kind: 'too-long' } : { kind: 'failed', reason: platformCode(error) };

@@ -20,7 +20,7 @@ hashes.sha512 = (message) => new Uint8Array(createHash('sha512').update(message)
 
 const STRICT = { zip215: false } as const;
 
-/** Ed25519 with strict verification: keys of small order and non-canonical encodings are refused. */
+/** Ed25519 with strict verification: small-order keys and non-canonical encodings are rejected. */
 export const ed25519: Signatures = {
   verify(signature, message, publicKey) {
     try {
@@ -40,12 +40,12 @@ export const ed25519: Signatures = {
   },
 };
 
-/** The nodes of a list in the spelling that is signed, without duplicates, or the first text that is not a node. */
+/** The normalized, deduplicated node addresses for a list, or the first invalid entry. */
 export type NodeNames =
   | { readonly ok: true; readonly nodes: readonly string[] }
   | { readonly ok: false; readonly bad: string };
 
-/** Parses `host:port` items, separated by commas, spaces or newlines. `#` begins a comment. */
+/** Parses `host:port` items separated by commas, spaces or newlines. `#` starts a comment. */
 function readNodeNames(text: string): NodeNames {
   const words = text
     .replace(/#.*/g, '')
@@ -60,33 +60,33 @@ function readNodeNames(text: string): NodeNames {
   return { ok: true, nodes: [...nodes] };
 }
 
-/** The latest time that the platform can format as a date, in seconds. */
+/** The latest time that `Date` can represent, in Unix seconds. */
 const LAST_DATE_S = 8_640_000_000_000;
 
-/** Formats Unix seconds in ISO 8601 (UTC), or as a number if they are beyond the last date. */
+/** Formats Unix seconds as ISO 8601 (UTC), or as a number if `Date` can't represent them. */
 export function isoTime(unixSeconds: number): string {
   if (unixSeconds > LAST_DATE_S) return `${unixSeconds} (Unix seconds)`;
   return new Date(unixSeconds * 1000).toISOString().replace('.000Z', 'Z');
 }
 
-/** Time between two checks of the file of nodes, in milliseconds. */
+/** How often the nodes file is checked for changes, in milliseconds. */
 export const LOOK_MS = 5000;
 const MAX_FILE_BYTES = 262_144;
 
 export interface SigningOptions {
   readonly keyFile: string;
-  /** The nodes as text, or a file with that text, which is read again at each check. */
+  /** The node addresses, inline or in a file. The file is reread on every check. */
   readonly nodes: { readonly text: string } | { readonly file: string };
   readonly lifetimeS: number;
   readonly version: string;
 }
 
-/** A signed line, or the reason for its absence. The reason never contains any part of the key. */
+/** A signed list, or the reason why signing failed. The reason never contains any part of the key. */
 export type Signed =
   | { readonly ok: true; readonly list: RootList; readonly line: string; readonly keys: KeyPair }
   | { readonly ok: false; readonly reason: string };
 
-/** Signs a list that expires `lifetimeS` from now, and in any case later than `formerExpiresS`. */
+/** Signs a list that expires `lifetimeS` from now, but always later than `formerExpiresS`. */
 export async function signNow(
   clock: Clock,
   files: Pick<Files, 'read'>,
@@ -95,26 +95,26 @@ export async function signNow(
 ): Promise<Signed> {
   const key = await files.read(options.keyFile, 1024);
   if (key.kind === 'failed')
-    return { ok: false, reason: `the key file ${quoted(options.keyFile)} cannot be read (${key.reason})` };
+    return { ok: false, reason: `cannot read the key file ${quoted(options.keyFile)} (${key.reason})` };
   const parsedKey = parsePrivateKey(key.text, ed25519);
   if (!parsedKey.ok) {
     const why =
       parsedKey.fault === 'MISMATCH'
-        ? 'its two halves do not belong together'
-        : 'it is not base64 of 64 bytes, or of a seed of 32';
-    return { ok: false, reason: `the key file ${quoted(options.keyFile)} holds no private key: ${why}` };
+        ? 'its public half does not match its private half'
+        : 'expected a base64-encoded 64-byte key or 32-byte seed';
+    return { ok: false, reason: `invalid private key in ${quoted(options.keyFile)}: ${why}` };
   }
   const text = await nodesText(files, options);
   if (typeof text !== 'string')
     return {
       ok: false,
-      reason: `the file of nodes ${'file' in options.nodes ? quoted(options.nodes.file) : ''} cannot be read (${text.failed})`,
+      reason: `cannot read the nodes file ${'file' in options.nodes ? quoted(options.nodes.file) : ''} (${text.failed})`,
     };
   const names = readNodeNames(text);
   if (!names.ok)
     return {
       ok: false,
-      reason: `${quoted(names.bad)} is not host:port: a port is 1 to 65535, IPv6 stands in brackets`,
+      reason: `invalid address ${quoted(names.bad)}: expected host:port, with a port from 1 to 65535 and IPv6 addresses in brackets`,
     };
   const wantedS = Math.floor(clock.nowMs() / 1000) + options.lifetimeS;
   const expiresS = Math.max(wantedS, formerExpiresS + 1);
@@ -134,8 +134,8 @@ async function nodesText(
 }
 
 /**
- * Keeps a list signed: it signs a new one after half of the lifetime, and as soon as the nodes change. If signing
- * fails, the former list stays published until it expires.
+ * Keeps a signed list current. It signs again halfway through the list's lifetime and whenever the nodes change. If
+ * signing fails, the previous list stays published until it expires.
  */
 export class Signer {
   readonly #clock: Clock;
@@ -148,7 +148,7 @@ export class Signer {
   #list: RootList | undefined;
   #lastReason = '';
 
-  /** @param tell receives a line for the operator with each signed list, and when signing begins to fail */
+  /** @param tell receives a message for the operator for each signed list and each new signing error */
   constructor(clock: Clock, files: Pick<Files, 'read'>, options: SigningOptions, tell: (line: string) => void) {
     this.#clock = clock;
     this.#files = files;
@@ -161,7 +161,7 @@ export class Signer {
     return this.#published;
   }
 
-  /** Signs the first list and continues until stopped. If the first list cannot be signed, it does not continue. */
+  /** Signs the first list and, if that succeeds, keeps renewing it until stopped. */
   async start(): Promise<Signed> {
     const signed = await this.#sign();
     if (signed.ok) this.#ticker.start();
@@ -195,10 +195,10 @@ export class Signer {
       const nowS = Math.floor(this.#clock.nowMs() / 1000);
       this.#published = { line: signed.line, serial: Math.max(this.#published.serial + 1, nowS) % 2 ** 32 };
       this.#lastReason = '';
-      this.#tell(`signed a list of ${signed.list.nodes.length} nodes that expires ${isoTime(signed.list.expiresS)}`);
+      this.#tell(`signed a list of ${signed.list.nodes.length} nodes, valid until ${isoTime(signed.list.expiresS)}`);
     } else if (signed.reason !== this.#lastReason) {
       this.#lastReason = signed.reason;
-      this.#tell(`cannot sign${this.#list === undefined ? '' : ', the former list stays'}: ${signed.reason}`);
+      this.#tell(`cannot sign${this.#list === undefined ? '' : ', keeping the previous list'}: ${signed.reason}`);
     }
     return signed;
   }
