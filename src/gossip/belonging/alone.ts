@@ -9,11 +9,11 @@ import { refusalText, strangersText } from './start-rule.js';
  * Why a node has no other node to share its data with.
  *
  * - `enclave`: all other nodes are in other enclaves.
- * - `lost`: its enclave had other nodes, and none of them answers.
+ * - `lost`: its enclave had other nodes, but none of them is answering.
  * - `itself`: its only seed is the node itself.
- * - `secret`, `tls`, `cluster`, `token`, `id-taken`, `refused`: a seed rejects the node.
+ * - `secret`, `tls`, `cluster`, `token`, `id-taken`, `refused`: a seed rejected the node.
  * - `no-answer`: no seed has answered yet.
- * - `unattached`: the node can't be dialled and has no parent.
+ * - `unattached`: the node accepts no inbound connections and has no parent.
  */
 export type AloneCause = 'enclave' | 'lost' | 'itself' | 'no-answer' | 'unattached' | Refusal['cause'];
 
@@ -22,7 +22,7 @@ export interface AloneReport {
   readonly detail: string;
 }
 
-/** Whether a transient has a parent, and if not, why the last candidate rejected it. */
+/** Whether a transient has a parent and, if not, why the last candidate rejected it. */
 export interface Attachment {
   readonly isAttached: boolean;
   readonly objection?: string | undefined;
@@ -33,11 +33,11 @@ export interface AloneFacts {
   readonly members: Pick<MemberTable, 'live' | 'enclavePeers' | 'replicaCount'>;
   readonly seeds: Pick<ConfiguredSeeds, 'current'>;
   readonly book: Pick<SeedBook, 'findingOf' | 'onePerMachine'>;
-  /** `undefined` for a node that can be dialled. */
+  /** `undefined` for a node that accepts inbound connections. */
   readonly attachment: Attachment | undefined;
 }
 
-/** `undefined` if the node knows others in its enclave, or is meant to be alone. */
+/** Returns `undefined` if the node has peers in its enclave, or is meant to run alone. */
 export function whyAlone(facts: AloneFacts): AloneReport | undefined {
   const { self, members, attachment } = facts;
   if (attachment !== undefined) {
@@ -49,7 +49,7 @@ export function whyAlone(facts: AloneFacts): AloneReport | undefined {
   const rejection = live.length === 0 ? rejectionOf(facts) : undefined;
   if (rejection !== undefined) return rejection;
   const lost = members.replicaCount() - 1;
-  if (lost > 0) return { cause: 'lost', detail: `no other node of its enclave answers; there were ${lost}` };
+  if (lost > 0) return { cause: 'lost', detail: `no other node in its enclave is answering (${lost} known)` };
   return live.length > 0 ? { cause: 'enclave', detail: strangersText(self.enclave, live) } : silenceOf(facts);
 }
 
@@ -73,6 +73,6 @@ function silenceOf({ seeds, book }: AloneFacts): AloneReport | undefined {
   const [first] = all;
   if (first === undefined) return undefined;
   return all.every((seed) => book.findingOf(seed)?.state === 'itself')
-    ? { cause: 'itself', detail: `${formatSeed(first)}, its only seed, is the node itself` }
+    ? { cause: 'itself', detail: `its only seed, ${formatSeed(first)}, is the node itself` }
     : { cause: 'no-answer', detail: 'no other seed has answered yet' };
 }

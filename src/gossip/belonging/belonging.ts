@@ -24,22 +24,22 @@ import {
   isSettled,
 } from './state.js';
 
-/** How long a node that finds no cluster waits for a call. Clusters call their missing seeds every second. */
+/** How long a node that finds no cluster waits for one to contact it. Clusters retry missing seeds every second. */
 export const LISTEN_MS = 2000;
-/** How long a new node waits for its slower seeds before it joins the only cluster that has answered. */
+/** How long a new node waits for slower seeds before it joins the only cluster that has answered. */
 const ASK_MS = 500;
-/** How long writes, quorum reads and children wait for a starting node to settle. */
+/** The longest time that writes, quorum reads and attaching children wait for a starting node to settle. */
 const MAX_HOLD_MS = 1000;
-/** How long a member that shut down is expected back. */
+/** How long to keep looking for a member that shut down gracefully. */
 export const RETURN_MS: number = 60 * 1000;
-/** The time between two checks whether the node is alone. A cause is logged if two checks in a row find it. */
+/** How often to check whether the node is alone. A cause is logged once two consecutive checks find it. */
 export const CHECK_MS = 5000;
-/** The maximum number of former members that are asked besides the seeds. */
+/** Maximum number of former members to contact in addition to the seeds. */
 const MAX_FORMER = 16;
 /** The joiner and the failure detector log the other causes. */
 const LOGGED_CAUSES: ReadonlySet<AloneCause> = new Set(['enclave', 'itself']);
 
-/** What a starting node needs in order to find its cluster. */
+/** The settings that a starting node needs to find its cluster. */
 export interface BelongingStart {
   readonly seeds: ConfiguredSeeds;
   readonly network?: string;
@@ -65,22 +65,22 @@ const NO_SEEDS: ConfiguredSeeds = {
 };
 
 /**
- * Decides where this node belongs; everything else asks here.
+ * Decides which cluster this node belongs to. The rest of the node queries this class.
  *
- * It collects the evidence: the answers of seeds (`SeedBook`), the members (`Roster`), the data directory
- * (`ClusterMemory`) and dial-backs (`Reachability`). Two rules judge it. `judgeStart` says when a starting node has
- * arrived or may start a cluster, and `joinsCluster` says when a node joins another one. Their results are the events of
- * the state table in `state.ts`.
+ * It collects evidence from the seeds' answers (`SeedBook`), the members (`Roster`), the data directory
+ * (`ClusterMemory`) and dial-backs (`Reachability`). Two rules evaluate that evidence: `judgeStart` decides whether a
+ * starting node has found its cluster or may start a new one, and `joinsCluster` decides whether to join a different
+ * cluster. Their results drive the state machine in `state.ts`.
  */
 export class Belonging {
   /**
-   * Besides the actions of the table: `announce` if this node's description has changed, and `compare` if two clusters have
-   * merged and must exchange their values.
+   * Emits the state machine's actions, plus `announce` when this node's description changes, and `compare` when two
+   * clusters have merged and must exchange their values.
    */
   readonly actions: EventQueue<Exclude<BelongingAction, 'settle'> | 'announce' | 'compare'>;
   readonly book: SeedBook;
   readonly reachability: Reachability;
-  /** Resolves when this node knows where it belongs. */
+  /** Resolves when this node has found or started its cluster. */
   readonly settled: Promise<void>;
   /** Set by the tree. */
   attachment: () => Attachment | undefined = () => undefined;
@@ -98,7 +98,9 @@ export class Belonging {
   readonly #hasChosenId: boolean;
   readonly #released: Promise<void>;
   readonly #metEnclave: Promise<void>;
-  /** Members that this node removed without a majority: they may be running as a cluster. Bounded by `MAX_FORMER`. */
+  /**
+   * Members removed while this node had no majority. They may still be running as a cluster. Bounded by `MAX_FORMER`.
+   */
   #cutOff: readonly RosterEntry[] = [];
   #state: BelongingState;
   #isHolding: boolean;
@@ -109,7 +111,7 @@ export class Belonging {
   #onSettled: () => void = () => undefined;
   #onMetEnclave: () => void = () => undefined;
 
-  /** @param start without it, the node is a member from the beginning */
+  /** @param start if omitted, the node starts in the `member` state */
   constructor(ports: GossipPorts, peers: Peers, options: BelongingOptions, start?: BelongingStart) {
     const { clock, log, metrics } = ports;
     const { self, members, identity } = peers;
@@ -126,7 +128,10 @@ export class Belonging {
     this.#roster = new Roster(members);
     this.#sightings = new Sightings(ports, this.#roster);
     this.#ticker = new Ticker(clock, CHECK_MS, () => this.#checkAlone());
-    this.#merges = metrics.counter('repram_cluster_merges_total', 'Times that this node has joined another cluster.');
+    this.#merges = metrics.counter(
+      'repram_cluster_merges_total',
+      'Number of times this node has joined another cluster.',
+    );
     this.actions = new EventQueue(log, 'belonging');
     this.book = new SeedBook(clock, self, members, (id) => this.#cutOff.some((entry) => entry.id === id));
     this.reachability = new Reachability(ports, peers, {
@@ -144,7 +149,8 @@ export class Belonging {
     if (start === undefined) this.#onSettled();
     else self.seeking = true;
     this.#hadSeeds = this.hasSeeds;
-    // New seeds come first: the operator may be moving this machine to another cluster.
+    // Changed seeds take precedence over the saved cluster, because the operator may be moving this machine to another
+    // cluster.
     if (this.#memory.former?.seeds === this.#seeds.options || !this.#seeds.areConfigured) this.#recall();
     this.#isHolding = this.#hadSeeds;
     this.#released = this.#hold();
@@ -170,20 +176,21 @@ export class Belonging {
     return isSettled(this.#state);
   }
 
-  /** Whether there is anybody to look for. */
+  /** Whether there are seeds or remembered members to contact. */
   get hasSeeds(): boolean {
     return this.#seeds.areConfigured || (!this.isSettled && (this.#memory.former?.members.length ?? 0) > 0);
   }
 
-  /** The members in the data directory. Empty once this node has settled. */
+  /** The members saved in the data directory. Empty once this node has settled. */
   get remembered(): readonly RosterEntry[] {
     return this.isSettled ? [] : (this.#record?.members ?? []);
   }
 
-  /** The addresses at which this node looks for its cluster: the seeds, and former members. */
+  /** The addresses at which this node looks for its cluster: the seeds and former members. */
   get places(): readonly Seed[] {
     const seeds = this.#seeds.current();
-    // The failure detector probes lost members anyway. They are asked to admit this node if they answer as strangers.
+    // The failure detector already probes lost members. Only send one a join request if it answered with another
+    // cluster identity.
     const absent = this.#state === 'minority' ? this.#roster.absent : [];
     const lost = absent.filter(({ address }) => this.#sightings.isAt(address));
     const former = [...this.remembered, ...this.#cutOff, ...lost].slice(0, MAX_FORMER);
@@ -194,7 +201,7 @@ export class Belonging {
     ]);
   }
 
-  /** Why this node can't tell yet where it belongs, and what to do about it. */
+  /** Explains why this node is still looking for its cluster, and what the operator can do about it. */
   get doubt(): string | undefined {
     const verdict = this.#isStarting ? this.#judgeStart() : undefined;
     return verdict?.kind === 'wait' ? verdict.reason : undefined;
@@ -214,7 +221,7 @@ export class Belonging {
     return this.#sightings.recent;
   }
 
-  /** Whether writes, quorum reads and children still wait. */
+  /** Whether writes, quorum reads and attaching children are still being held back. */
   get isHolding(): boolean {
     return this.#isHolding;
   }
@@ -225,9 +232,10 @@ export class Belonging {
   }
 
   /**
-   * What a write or a quorum read has to wait for, so that its quorum includes the nodes that are there.
+   * Returns a promise if a write or quorum read must wait, so that its quorum includes the nodes that are already
+   * running.
    *
-   * @param patienceMs how long to wait for the first member of the enclave, if this node has heard of any
+   * @param patienceMs how long to wait for the first enclave member to answer, if any member is known
    */
   arrival(patienceMs: number): Promise<unknown> | undefined {
     if (!this.#isHolding && !this.#isMeeting) return undefined;
@@ -235,7 +243,7 @@ export class Belonging {
     return this.#released.then(() => (this.#isMeeting ? within(this.#ports.clock, met(), patienceMs) : undefined));
   }
 
-  /** Judges the evidence. Called after each round of requests to the seeds. */
+  /** Re-evaluates the state. Called after each round of requests to the seeds. */
   look(): void {
     if (this.#isStarting) this.#reviewStart();
     this.#reviewMembers();
@@ -246,7 +254,7 @@ export class Belonging {
     this.#save();
   }
 
-  /** An operator says that there is no cluster or enclave to find. Returns false if this node has settled already. */
+  /** Starts a new cluster or enclave at the operator's request. Returns false if this node has already settled. */
   begin(): boolean {
     if (!this.#isStarting) return false;
     const isInCluster = this.#peers.members.live().some((member) => member.verified && !member.extension?.seeking);
@@ -258,7 +266,7 @@ export class Belonging {
     this.#handle('undialable');
   }
 
-  /** A transient has a parent. It takes whichever identity that parent has, and remembers the members that it named. */
+  /** Called when a transient attaches. It adopts its parent's identity and saves the members that the parent listed. */
   attached(identity: ClusterIdentity | undefined, members: () => readonly RosterEntry[]): void {
     if (identity !== undefined && identity.id !== '') this.#peers.self.identity = identity;
     this.#handle('attached');
@@ -282,9 +290,10 @@ export class Belonging {
   }
 
   /**
-   * A node with another identity has called.
+   * Handles a request from a node with another cluster identity.
    *
-   * @returns a function to call once the caller is admitted; `undefined` if this node doesn't join its cluster
+   * @returns a function to call once the caller is admitted, or `undefined` if this node won't join the caller's
+   * cluster
    */
   called(caller: NodeInfo, links: JoinerLinks): (() => void) | undefined {
     const theirs = caller.extension?.identity;
@@ -296,7 +305,7 @@ export class Belonging {
     return undefined;
   }
 
-  /** This node has met a node with another identity and stayed separate. */
+  /** Records that this node met another cluster and did not join it. */
   sawOther({ id }: ClusterIdentity, address: HostPort): void {
     const ours = this.#peers.identity.id;
     if (id !== '' && ours !== '' && id !== ours) this.#sightings.saw(id, address, ours, this.#state === 'member');
@@ -310,7 +319,7 @@ export class Belonging {
     else if (action !== undefined) this.actions.add(action);
   }
 
-  /** Takes the identity in the data directory, and starts to look for the members that it names. */
+  /** Adopts the identity saved in the data directory and starts looking for the saved members. */
   #recall(): void {
     const { former } = this.#memory;
     if (former === undefined) return;
@@ -320,7 +329,7 @@ export class Belonging {
     this.#handle('recalled');
   }
 
-  /** The record in the data directory, if this node is in the cluster that it describes. */
+  /** The record in the data directory, if it describes this node's current cluster. */
   get #record(): ClusterRecord | undefined {
     const { former } = this.#memory;
     return former?.identity.id === this.#peers.identity.id ? former : undefined;
@@ -334,7 +343,7 @@ export class Belonging {
     );
   }
 
-  /** Only after a round, so that every seed has had the chance to object. */
+  /** Runs only after a full round of requests, so that every seed has had a chance to reject this node. */
   #reviewStart(): void {
     if (this.#peers.identity.id === '' && this.#seedsLeadNowhere) this.#recall();
     const live = this.#peers.members.live();
@@ -362,7 +371,7 @@ export class Belonging {
   #startOwn(what: string): void {
     this.#handle('started');
     const { identity, members } = this.#peers;
-    this.#ports.log.info(`this node begins ${what}`, { peers: members.live().length, clusterId: identity.id });
+    this.#ports.log.info(`starting ${what}`, { peers: members.live().length, clusterId: identity.id });
   }
 
   #settle(): void {
@@ -376,7 +385,10 @@ export class Belonging {
     this.#save();
   }
 
-  /** Instances are random. Nodes that create the identity at the same time mostly pick the same one this way. */
+  /**
+   * The oldest node's random instance name becomes the cluster id, so nodes that start a cluster together usually pick
+   * the same id.
+   */
   get #oldestInstance(): string {
     const { self, members } = this.#peers;
     let oldest: Pick<NodeExtension, 'incarnation' | 'instance'> = self;
@@ -385,7 +397,7 @@ export class Belonging {
     return oldest.instance;
   }
 
-  /** A cluster that was resumed from the data directory needs no seed to confirm it. */
+  /** A cluster restored from the data directory doesn't need confirmation from the seeds. */
   get #isConfirmed(): boolean {
     const seeds = this.book.onePerMachine(this.#seeds.current());
     const here = seeds.filter((seed) => this.book.stateOf(seed) === 'met' || this.book.stateOf(seed) === 'itself');
@@ -425,7 +437,7 @@ export class Belonging {
     if (this.isSettled) this.actions.add('announce');
   }
 
-  /** The record isn't touched during shutdown, when a whole cluster may be saying goodbye at once. */
+  /** Skips saving during shutdown, because all other members may be leaving at the same time. */
   #save(): void {
     if (!this.isSettled || this.#state === 'transient' || this.#peers.serving.isDraining) return;
     this.#memory.save(() => this.#roster.entries);
@@ -458,7 +470,7 @@ export class Belonging {
     };
   }
 
-  /** A member that comes back may have wrong seeds, or none. */
+  /** This node keeps contacting these members, because they may restart with wrong seeds or none. */
   get #recentlyLeft(): readonly Member[] {
     const sinceMs = this.#ports.clock.monotonicMs() - RETURN_MS;
     return [...this.#peers.members.all()].filter((member) => member.state === 'left' && member.sinceMs > sinceMs);
@@ -472,7 +484,7 @@ export class Belonging {
     return this.#hadSeeds && !this.isSettled;
   }
 
-  /** Whether this node has heard of others in its enclave, and none of them has answered yet. */
+  /** Whether this node knows of other nodes in its enclave, but none of them has answered yet. */
   get #isMeeting(): boolean {
     const { members } = this.#peers;
     return this.#mayLackOthers && members.replicaCount() === 1 && members.enclavePeers().length > 0;

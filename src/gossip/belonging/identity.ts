@@ -6,27 +6,27 @@ import type { Log } from '../ports/ports.js';
 import type { Self } from '../self.js';
 import type { ClusterIdentity, NodeInfo } from '../wire/message.js';
 
-/** What a node announces until it has found or started a cluster. Earlier releases announce nothing. */
+/** Announced until the node has found or started a cluster. Earlier releases announce no identity at all. */
 export const NO_IDENTITY: ClusterIdentity = { id: '', epoch: 0 };
 
-/** A total order, so that connected nodes end up with the same identity. */
+/** A total order on identities, so that connected nodes converge on the same one. */
 export function outranks(a: ClusterIdentity, b: ClusterIdentity): boolean {
   if (a.id === '' || b.id === '') return a.id !== '';
   return a.epoch === b.epoch ? a.id < b.id : a.epoch > b.epoch;
 }
 
 /**
- * The identity of this node's cluster, and the rule for who shares it.
+ * Holds this node's cluster identity and decides which nodes belong to the same cluster.
  *
- * A stranger with another identity is never a member. A process that is already a member stays one when its identity
- * changes, and both nodes take the higher identity. That is how a merge spreads, and how nodes that start a cluster
- * together agree on one identity.
+ * An unknown node with a different identity is never admitted. An existing member stays a member when its identity
+ * changes, and both nodes adopt the higher-ranking identity. This is how a merge spreads, and how nodes that start a
+ * cluster together agree on one identity.
  */
 export class Identity {
-  /** Fires with the previous identity when it changes, even if only its epoch does. */
+  /** Emits the previous identity after every change, including a change of the epoch alone. */
   readonly changes: EventQueue<ClusterIdentity>;
   readonly #self: Self;
-  /** The cluster that this node is asking to join, and the number of requests under way. */
+  /** The cluster that this node is trying to join, and the number of join requests in flight. */
   #joining: { readonly identity: ClusterIdentity; requests: number } | undefined;
 
   constructor(log: Log, self: Self) {
@@ -39,7 +39,7 @@ export class Identity {
     return this.#self.identity.id;
   }
 
-  /** The identity to put into a request to join. */
+  /** The identity to send in a join request. */
   get offered(): ClusterIdentity {
     return this.#joining?.identity ?? this.#self.identity;
   }
@@ -54,14 +54,14 @@ export class Identity {
     return !isSameNode && !isSameProcess(info, known);
   }
 
-  /** Reports the identity of a member. */
+  /** Processes the identity that a member announced. */
   seen(theirs: ClusterIdentity | undefined): void {
     if (theirs === undefined) return;
     if (theirs.id === this.#joining?.identity.id) this.take(this.#joining.identity);
     this.take(theirs);
   }
 
-  /** Ignored unless `identity` outranks the present one. */
+  /** Adopts `identity` if it outranks the current one. */
   take(identity: ClusterIdentity): void {
     if (!outranks(identity, this.#self.identity)) return;
     const previous = this.#self.identity;
@@ -70,14 +70,14 @@ export class Identity {
   }
 
   /**
-   * Admits the nodes of another cluster until the returned function is called. The first one that becomes a member
-   * makes this node take their identity, so a join that fails changes nothing.
+   * Admits the nodes of another cluster until the returned function is called. This node adopts their identity only
+   * when the first of them becomes a member, so a failed join changes nothing.
    *
    * @returns `undefined` while this node is joining a different cluster
    */
   open(theirs: ClusterIdentity): (() => void) | undefined {
     const ours = this.#self.identity;
-    // A new epoch makes this node's own members follow, and tells the other cluster that it has merged.
+    // The higher epoch makes this node's own members follow, and signals the merge to the other cluster.
     const identity =
       ours.id === ''
         ? theirs

@@ -3,25 +3,25 @@ import type { Self } from '../self.js';
 import type { ClusterIdentity } from '../wire/message.js';
 import type { RosterEntry } from './roster.js';
 
-/** What a node remembers about its cluster over a restart. */
+/** The cluster details that a node keeps across restarts. */
 export interface ClusterRecord {
   readonly identity: ClusterIdentity;
-  /** The `--cluster` name at that time. */
+  /** The value of `--cluster` when the record was saved. */
   readonly name?: string | undefined;
-  /** The `--network` at that time. */
+  /** The value of `--network` when the record was saved. */
   readonly network: string;
-  /** The seed options at that time: see `ConfiguredSeeds`. */
+  /** The seed options when the record was saved. See `ConfiguredSeeds`. */
   readonly seeds: string;
-  /** This node's own enclave at that time. */
+  /** This node's enclave when the record was saved. */
   readonly enclave: string;
-  /** Without this node. */
+  /** Excludes this node. */
   readonly members: readonly RosterEntry[];
 }
 
 export interface ClusterFile {
-  /** What the previous process wrote. */
+  /** The record written by the previous process. */
   readonly former: ClusterRecord | undefined;
-  /** Resolves with the reason if the write failed. Never rejects. */
+  /** Resolves with an error message if the write failed. Never rejects. */
   write(record: ClusterRecord): Promise<string | undefined>;
 }
 
@@ -29,7 +29,7 @@ type Settings = Pick<ClusterRecord, 'network' | 'seeds'>;
 
 /** Keeps the cluster record in the data directory up to date, one write at a time. */
 export class ClusterMemory {
-  /** `undefined` after a first start, without a data directory, and if the cluster's name or the network has changed. */
+  /** `undefined` on a first start, without a data directory, or if the cluster name or network has changed. */
   readonly former: ClusterRecord | undefined;
   readonly #log: Log;
   readonly #self: Self;
@@ -72,7 +72,7 @@ export class ClusterMemory {
       const reason = await file.write(record);
       this.#written = reason === undefined ? text : undefined;
       if (reason !== undefined && reason !== this.#fault) {
-        this.#log.warn('cannot save the cluster members: after a restart, this node may not find them', { reason });
+        this.#log.warn('cannot save the member list; this node may not find its cluster after a restart', { reason });
       }
       this.#fault = reason;
     }

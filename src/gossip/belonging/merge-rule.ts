@@ -8,31 +8,32 @@ import type { JoinerLinks, NodeInfo, OtherCluster } from '../wire/message.js';
 import type { ConfiguredSeeds, SeedBook } from './seed-book.js';
 import type { BelongingState } from './state.js';
 
-/** What a node knows when it meets a cluster with another identity. */
+/** The inputs for deciding whether to join a cluster with a different identity. */
 export interface MergeFacts {
   readonly state: BelongingState;
   readonly self: Self;
   readonly members: Pick<MemberTable, 'live' | 'get' | 'all'>;
   readonly seeds: Pick<ConfiguredSeeds, 'current' | 'bySource' | 'areComplete'>;
   readonly book: Pick<SeedBook, 'findingOf' | 'stateOf' | 'onePerMachine'>;
-  /** The members in the data directory, if this node is in the cluster that it names. */
+  /** The members saved in the data directory, if they belong to this node's current cluster. */
   readonly remembered: readonly { readonly address: HostPort }[] | undefined;
-  /** Whether slow seeds have had a moment to answer. */
+  /** Whether the short wait for slow seeds is over. */
   readonly hasAsked: boolean;
-  /** Whether this node's own cluster has had the time to answer or to call. */
+  /** Whether this node's own cluster has had time to answer or to contact this node. */
   readonly hasListened: boolean;
-  /** Whether the operator chose this node's id, so that it is the same after a restart. */
+  /** Whether the operator set this node's id, which then stays the same across restarts. */
   readonly hasChosenId: boolean;
-  /** Whether this node has seen that cluster while its own had a working majority. */
+  /** Whether this node saw that cluster while its own cluster had a working majority. */
   isSeparate(clusterId: string): boolean;
   holdsValues(): boolean;
 }
 
 /**
- * Decides whether this node joins the cluster that answered at `seed`. Its members follow it.
+ * Decides whether this node joins the cluster that answered at `seed`. If it does, its members follow.
  *
- * An address may have passed to a stranger, so a working cluster joins only a cluster that is configured for it too, or
- * that consists of its own restarted machines. A node without a working cluster needs less evidence.
+ * An address may have been reassigned to an unrelated node. A working cluster therefore joins another only if the other
+ * is configured to join it too, or consists of its own restarted machines. A node without a working cluster needs less
+ * evidence.
  *
  * @param seed a configured seed, or the address of a former member
  * @param theirs a sample of the other cluster's nodes
@@ -49,13 +50,14 @@ export function joinsCluster(
   const isOwn = runsOnFormerMachines(facts, theirs);
   const isKnown = isOwn || other.knowsYou || isSigned(facts, seed);
   const { there, all, vacant } = countSeeds(facts, other);
-  // A single address says too little to a node that remembers its cluster. A name is kept up to date.
+  // One IP address is too little evidence for a node that remembers its cluster. One DNS name is enough, because names
+  // are kept up to date.
   const isLikely = isKnown || (2 * there > all && (there > 1 || !isIp(seed.host)));
   const byState: Readonly<Record<BelongingState, () => boolean>> = {
     seeking: () => isSeed && (other.knowsYou || 2 * there > all || isOnlyChoice(facts, other)),
     returning: () => facts.hasListened && isLikely,
     provisional: () => (facts.remembered === undefined ? isSeed : isLikely),
-    // Silent seeds count against the other cluster: this node may only be cut off from them.
+    // Unresponsive seeds count against the other cluster, because this node may just be partitioned from them.
     minority: () => !facts.isSeparate(other.identity.id) && (isKnown || 2 * there > all - vacant),
     member: () => isSeed && isOwn,
     unattached: () => false,
@@ -65,10 +67,10 @@ export function joinsCluster(
 }
 
 /**
- * Decides whether this node joins a cluster that calls it. That finds a node which came back with wrong seeds or none.
- * The node's own seeds come first, because the caller may be looking for the previous owner of this address.
+ * Decides whether this node joins a cluster that contacts it. This recovers a node that restarted with wrong seeds or
+ * none. The node's own seeds take precedence, because the caller may be looking for the previous owner of this address.
  *
- * @returns `later` if the node should first give its own seeds the time to start
+ * @returns `later` if the node should first give its own seeds time to start
  */
 export function joinsCaller(facts: MergeFacts, links: JoinerLinks): 'yes' | 'later' | 'no' {
   const { state, self, members, seeds, book } = facts;
@@ -82,13 +84,15 @@ export function joinsCaller(facts: MergeFacts, links: JoinerLinks): 'yes' | 'lat
   return hasOwnSeeds && !facts.hasListened ? 'later' : 'yes';
 }
 
-/** The first node of a cluster often has no seeds. This decides whether a node without seeds is that first node. */
+/**
+ * The first node of a cluster often has no seeds. Decides whether this seedless node could be the caller's first node.
+ */
 function mayBeTheirSeed(facts: MergeFacts, { expects }: JoinerLinks): boolean {
   if (expects !== undefined) return !facts.hasChosenId;
   return facts.state === 'seeking' || !facts.holdsValues();
 }
 
-/** What this node tells a joiner that has another identity. */
+/** Describes this cluster to a joining node that has a different identity. */
 export function describeCluster(facts: MergeFacts, joiner: NodeInfo, links: JoinerLinks): OtherCluster {
   const { self, members, seeds, book } = facts;
   const address = addressOf(joiner);
@@ -108,7 +112,7 @@ export function describeCluster(facts: MergeFacts, joiner: NodeInfo, links: Join
   };
 }
 
-/** What this node says about its reasons when it asks `seed` to admit it. */
+/** Builds the part of a join request that explains why this node is contacting `seed`. */
 export function linksTo(facts: MergeFacts, seed: Seed): JoinerLinks {
   // If the seed is a name, its address is known only from its last answer.
   const finding = facts.book.findingOf(seed);
@@ -127,7 +131,7 @@ export function isConfigured({ seeds }: MergeFacts, seed: Seed): boolean {
   return seeds.current().some((known) => formatSeed(known) === name);
 }
 
-/** A starting node that is in a cluster already only has to find its enclave there. */
+/** If a starting node has already joined a cluster, it only needs to find its enclave in that cluster. */
 function hasJustJoined({ state, self, members }: MergeFacts): boolean {
   if (state === 'seeking') return self.identity.id !== '' && members.live().length > 0;
   return state === 'returning' && members.live().some(({ extension }) => extension?.seeking !== true);
@@ -138,7 +142,10 @@ function sharesSeeds(facts: MergeFacts, links: JoinerLinks): boolean {
   return seedDigests(facts).some((digest) => links.seedDigests.includes(digest));
 }
 
-/** One hash for each source of seeds. It covers the names, so pointing a name at another cluster doesn't make a match. */
+/**
+ * One hash per seed source. Hashes cover DNS names, not their addresses, so pointing a name at another cluster doesn't
+ * cause a match.
+ */
 function seedDigests({ seeds }: MergeFacts): readonly number[] {
   const sources = seeds.bySource().filter((source) => source.seeds.length > 0);
   const texts = sources.map(({ label = '', seeds: listed }) =>
@@ -147,7 +154,10 @@ function seedDigests({ seeds }: MergeFacts): readonly number[] {
   return texts.slice(0, MAX_SEED_DIGESTS).map(hashOfText);
 }
 
-/** Members that restart together without data directories come back as a new cluster. A single node proves too little. */
+/**
+ * Members that restart together without data directories come back as a new cluster. One matching address is not enough
+ * evidence.
+ */
 function runsOnFormerMachines({ members, remembered = [] }: MergeFacts, theirs: readonly NodeInfo[]): boolean {
   const former = [...members.all(), ...remembered];
   return (
@@ -159,7 +169,7 @@ function isSigned({ seeds }: MergeFacts, seed: Seed): boolean {
   return seeds.bySource().some((source) => source.isSigned && source.seeds.some((known) => seedIsAt(known, seed)));
 }
 
-/** How many seeds there are, how many of them belong to the other cluster, and how many refuse connections. */
+/** Counts all seeds, the seeds in the other cluster, and the seeds that refuse connections. */
 function countSeeds(
   { seeds, book }: MergeFacts,
   { identity }: OtherCluster,
@@ -178,7 +188,7 @@ function countSeeds(
   };
 }
 
-/** A provisional cluster is no rival: it will join whichever cluster this node picks. */
+/** A provisional cluster doesn't count as an alternative, because it will join whichever cluster this node picks. */
 function isOnlyChoice({ seeds, book, hasAsked }: MergeFacts, { identity, isProvisional }: OtherCluster): boolean {
   const findings = book.onePerMachine(seeds.current()).map((seed) => book.findingOf(seed));
   if (!hasAsked && (!seeds.areComplete || findings.includes(undefined))) return false;

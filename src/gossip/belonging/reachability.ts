@@ -4,39 +4,42 @@ import type { Peers } from '../peers.js';
 import type { Clock, Log, Ports } from '../ports/ports.js';
 import { Ticker, within } from '../timers.js';
 
-/** The number of dial-backs that must fail, with no message arriving meanwhile, before a node counts as undialable. */
+/** A node counts as unreachable after this many failed dial-backs, if no message has arrived in the meantime. */
 export const FAILED_DIAL_BACKS = 3;
-/** The minimum time between the first and the last of those failures. */
+/** Minimum time between the first and the last failed dial-back before the node counts as unreachable. */
 export const LEAST_DOUBT_MS = 2000;
-/** The pause after a failed dial-back. */
+/** Delay before retrying a failed dial-back. */
 export const DIAL_AGAIN_MS = 500;
-/** How long writes and reads wait for the result at most: a seed that has gone silent delivers none. */
+/** The longest time that reads and writes wait for the check. It never finishes if the seed stops answering. */
 export const LONGEST_DOUBT_MS = 6000;
 
-/** A silence counts if it lasts this long, and at least `SILENT_PERIODS` probe periods. */
+/**
+ * Minimum interval between checks for incoming messages. The interval also spans at least `SILENT_PERIODS` probe
+ * periods.
+ */
 export const LOOK_MS = 30_000;
 const SILENT_PERIODS = 15;
-/** One silence isn't enough for a warning: the process may have been paused. */
+/** One interval without messages isn't enough for a warning, because the process may have been paused. */
 const SILENCES = 2;
 
 export const UNREACHED_WARNING =
-  'this node reaches others, and none of them reaches it: they hold it for dead. Correct --address, or open its port';
+  'other nodes cannot reach this node and consider it dead; check --address and make sure the port is open';
 
 export interface ReachabilityOptions {
   /** Whether seeds are asked to dial this node back (`--inbound auto`). */
   readonly isChecked: boolean;
   /** The time between two probes. */
   readonly periodMs: number;
-  /** Called at most once, when the check finds that nobody can dial this node. */
+  /** Called at most once, if the check finds that no other node can dial this one. */
   readonly onUndialable: () => void;
 }
 
 /**
- * Finds out whether other nodes can dial this one. One successful dial-back or incoming message means yes. No is final
- * and costs the node its membership, so it takes several failures.
+ * Determines whether other nodes can dial this one. One successful dial-back or incoming message proves that they can.
+ * A negative result is final and ends the node's membership, so it requires several failures.
  *
- * Later it warns if no messages arrive although others answer this node. The others have evicted it by then, and dead
- * members get no news.
+ * Afterwards, this class logs a warning if other nodes answer this node but never contact it. By then they have evicted
+ * it, and they send no updates to dead members.
  */
 export class Reachability {
   readonly #clock: Clock;
@@ -73,7 +76,7 @@ export class Reachability {
     this.#ticker.stop();
   }
 
-  /** Whether the check has no result yet. */
+  /** Whether the check is still undecided. */
   get isOpen(): boolean {
     return this.#isDialable === undefined;
   }
@@ -82,29 +85,29 @@ export class Reachability {
     return this.#isDialable === false;
   }
 
-  /** Whether there are members that would call this node, and none has ever got through. */
+  /** Whether there are members that should be contacting this node, but none ever has. */
   get isUnreached(): boolean {
     return !this.#wasReached && this.#isAwaited;
   }
 
-  /** Resolves at once if no dial-back has failed. Otherwise it waits for the result, for a limited time. */
+  /** Resolves immediately if no dial-back has failed. Otherwise waits up to `LONGEST_DOUBT_MS` for the result. */
   async settled(): Promise<void> {
     if (this.isOpen && this.#failures > 0) await within(this.#clock, this.#decided, LONGEST_DOUBT_MS);
   }
 
-  /** A seed has dialled this node, or takes it for dialable. */
+  /** Called when a seed has dialled this node, or assumes that it can. */
   dialled(): void {
     this.#conclude(true);
   }
 
-  /** A message from another node has arrived. */
+  /** Called for each message from another node. */
   heard(): void {
     this.#hasHeard = true;
     this.#wasReached = true;
     this.#conclude(true);
   }
 
-  /** A seed could not dial this node. */
+  /** Called when a seed could not dial this node. */
   failed(): void {
     const nowMs = this.#clock.monotonicMs();
     if (this.#failures++ === 0) this.#firstFailureMs = nowMs;
@@ -118,7 +121,7 @@ export class Reachability {
     if (!isDialable) this.#onUndialable();
   }
 
-  /** Members of this implementation probe each other, so messages should keep arriving. */
+  /** Members that run repram-node probe each other, so messages should keep arriving. */
   get #isAwaited(): boolean {
     return this.#peers.members.live().some(isCapable);
   }

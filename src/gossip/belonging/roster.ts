@@ -9,14 +9,15 @@ export interface RosterEntry {
 }
 
 /**
- * The members that a majority is counted over, and that the data directory remembers.
+ * The members that count towards a majority. The data directory stores the same list.
  *
- * The member table also drops a member when a stranger takes its address. A node that has lost its members that way must
- * not take itself for a majority, so the roster drops such members only while a majority is left.
+ * The member table drops a member when an unrelated node takes over its address. A node that loses its members this way
+ * must not conclude that it is a majority on its own. The roster therefore drops such members only while it still has a
+ * majority.
  */
 export class Roster {
   readonly #members: MemberTable;
-  /** By node id. Bounded by the member table, plus the members that were lost along with the majority. */
+  /** Keyed by node id. Bounded by the member table, plus any members dropped from it while there was no majority. */
   readonly #entries = new Map<string, RosterEntry>();
 
   constructor(members: MemberTable) {
@@ -35,12 +36,12 @@ export class Roster {
     return this.#isMajority(() => true);
   }
 
-  /** Whether a majority has shown a sign of life after this monotonic time. */
+  /** Whether this node has heard from a majority since `sinceMs` (monotonic). */
   hasMajoritySince(sinceMs: number): boolean {
     return this.#isMajority((member) => lastSignMs(member) > sinceMs);
   }
 
-  /** Follows a change in the member table. */
+  /** Applies a change from the member table. */
   update(id: string): void {
     const member = this.#members.get(id);
     if (member === undefined) return;
@@ -48,7 +49,10 @@ export class Roster {
     else if (member.verified && isLive(member)) this.#add(member);
   }
 
-  /** Drops the members whose address was taken. Those that the table forgets after a day go too, unless this node is alone. */
+  /**
+   * Drops members whose address another node has taken over. Also drops members that the table has forgotten after a
+   * day, unless this node is alone.
+   */
   prune(): void {
     const { hasMajority } = this;
     const isAlone = this.#members.live().length === 0;
@@ -58,7 +62,7 @@ export class Roster {
     }
   }
 
-  /** This node has joined another cluster, where the members it had lost don't count. */
+  /** Called after joining another cluster, in which the lost members don't count. */
   dropAbsent(): void {
     for (const { id } of this.absent) this.#entries.delete(id);
   }
@@ -66,7 +70,7 @@ export class Roster {
   #add({ id, address, enclave }: Member): void {
     const known = this.#entries.get(id);
     if (known?.enclave === enclave && sameHostPort(known.address, address)) return;
-    // A node without a fixed id has a new one after each restart.
+    // A node without a fixed id gets a new id at every restart.
     for (const other of this.#entries.values())
       if (sameHostPort(other.address, address)) this.#entries.delete(other.id);
     this.#entries.set(id, { id, address, enclave });

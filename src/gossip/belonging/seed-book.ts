@@ -9,7 +9,7 @@ import type { NodeInfo, OtherCluster } from '../wire/message.js';
 export interface SeedGroup {
   readonly label?: string | undefined;
   readonly seeds: readonly Seed[];
-  /** A signed list with an expiry names current nodes, unlike an address in a configuration file. */
+  /** A signed list has an expiry, so its addresses are current. An address in a configuration file may be stale. */
   readonly isSigned?: boolean | undefined;
 }
 
@@ -17,12 +17,12 @@ export interface SeedGroup {
 export interface ConfiguredSeeds {
   current(): readonly Seed[];
   bySource(): readonly SeedGroup[];
-  /** A text that changes only if the operator changes the seed options. */
+  /** A string that changes only when the operator changes the seed options. */
   readonly options: string;
   readonly areConfigured: boolean;
   /** Whether every source and name has been looked up once. */
   readonly areComplete: boolean;
-  /** Describes a source that has named no seeds, although there may be some. */
+  /** Describes a source that returned no seeds, although other nodes may exist. */
   readonly unnamed: string | undefined;
 }
 
@@ -43,10 +43,10 @@ export type Finding =
 
 export type SeedState = Finding['state'];
 
-/** How much a state says about the machine. */
+/** Ranks the states by how much they reveal about the seed's machine. */
 const CERTAINTY: Readonly<Record<SeedState, number>> = { silent: 0, vacant: 1, itself: 2, met: 2, closed: 2, other: 2 };
 
-/** How often a name's addresses are asked in the IP family that doesn't count: see `onePerMachine`. */
+/** How often to contact a name's addresses in the IP family that isn't counted. See `onePerMachine`. */
 const OTHER_FAMILY_MS = 10_000;
 
 interface Page {
@@ -58,15 +58,15 @@ interface Page {
 }
 
 /**
- * What this node knows about its seeds. Each seed has one finding, and the next request replaces it, so a refusal can't
- * outlive the node that sent it.
+ * Tracks the result of the latest request to each seed. Every request replaces the previous result, so a rejection
+ * can't outlive the node that sent it.
  */
 export class SeedBook {
   readonly #clock: Clock;
   readonly #self: Self;
   readonly #members: MemberTable;
   readonly #isCutOff: (id: string) => boolean;
-  /** By `formatSeed`. Bounded by `keepOnly`. */
+  /** Keyed by `formatSeed`. Bounded by `keepOnly`. */
   readonly #pages = new Map<string, Page>();
 
   /** @param isCutOff whether a removed member may still be running in a cluster of its own */
@@ -82,7 +82,7 @@ export class SeedBook {
     this.#pages.set(formatSeed(seed), { seed, finding, notedMs, restsUntilMs: notedMs + restMs });
   }
 
-  /** `undefined` until the first request has ended. */
+  /** Returns `undefined` until the first request has finished. */
   findingOf(seed: Seed): Finding | undefined {
     if (seedIsAt(seed, this.#self.address)) return { state: 'itself' };
     const isMember = this.#members.live().some(({ verified, address }) => verified && seedIsAt(seed, address));
@@ -98,7 +98,7 @@ export class SeedBook {
     return finding?.state === 'closed' ? finding.refusal : undefined;
   }
 
-  /** Whether this node has no members, and a running seed rejects it. */
+  /** Whether this node has no members and a running seed has rejected it. */
   get isTurnedAway(): boolean {
     if (this.#members.live().length > 0) return false;
     for (const { finding } of this.#pages.values()) if (finding.state === 'closed') return true;
@@ -106,8 +106,9 @@ export class SeedBook {
   }
 
   /**
-   * The seeds to ask: a node that starts at one of them without knowing this node would start a cluster of its own.
-   * A removed node that needs a join token has to ask by itself.
+   * Returns the seeds that still need to be contacted. Otherwise a node that starts at one of these addresses, and
+   * doesn't know this node, would start its own cluster. Skips removed nodes that need a join token, since they must
+   * ask to join themselves.
    */
   unmet(seeds: readonly Seed[]): readonly Seed[] {
     const nowMs = this.#clock.monotonicMs();
@@ -128,8 +129,8 @@ export class SeedBook {
   }
 
   /**
-   * The seeds that count when this node asks whether most of them are present. A name with IPv4 and IPv6 addresses lists
-   * each machine twice, and nodes often listen on one family only. So only the family with the better answers counts.
+   * Returns the seeds that count towards a majority of seeds. A name with IPv4 and IPv6 addresses lists each machine
+   * twice, and nodes often listen on only one family. Only the family with the better answers is counted.
    */
   onePerMachine(seeds: readonly Seed[]): readonly Seed[] {
     const leads = new Map<string, { v4: number; v6: number }>();
@@ -146,7 +147,10 @@ export class SeedBook {
     });
   }
 
-  /** A member is gone. It may have been any seed that admitted this node, under another name. */
+  /**
+   * Called when a member is gone. Clears every `met` result, because any of those seeds may be another name for that
+   * member.
+   */
   memberGone(address: Seed): void {
     for (const [name, page] of this.#pages) {
       page.restsUntilMs = 0;
@@ -154,7 +158,7 @@ export class SeedBook {
     }
   }
 
-  /** The seeds have changed, so a name may lead somewhere else now. */
+  /** Clears all backoffs. Called when the seeds change, since a name may resolve to a different node. */
   endRests(): void {
     for (const page of this.#pages.values()) page.restsUntilMs = 0;
   }

@@ -2,9 +2,9 @@ import { formatHostPort, type HostPort, sameHostPort } from '../address.js';
 import type { Clock, Log, Ports } from '../ports/ports.js';
 import type { Roster } from './roster.js';
 
-/** Clusters meet for a moment during every merge and first start. Only a longer encounter is reported. */
+/** Clusters meet briefly during every merge and first start, so only encounters that last this long are reported. */
 const LASTING_MS = 2000;
-/** Longer than the pause between two probes of a dead member. */
+/** Must be longer than the interval between probes of a dead member. */
 const RECENT_MS = 30_000;
 const MAX_CLUSTERS = 16;
 
@@ -22,19 +22,19 @@ interface Encounter {
   isSeparate: boolean;
 }
 
-/** Remembers and reports the clusters with another identity that this node has met. */
+/** Tracks and reports other clusters that this node has met. */
 export class Sightings {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #roster: Pick<Roster, 'hasMajoritySince'>;
-  /** By cluster id, the least recently seen first. Bounded by `MAX_CLUSTERS`. */
+  /** Keyed by cluster id, least recently seen first. Bounded by `MAX_CLUSTERS`. */
   readonly #encounters = new Map<string, Encounter>();
 
   constructor({ clock, log, metrics }: Ports, roster: Pick<Roster, 'hasMajoritySince'>) {
     this.#clock = clock;
     this.#log = log;
     this.#roster = roster;
-    const help = 'Clusters with another identity that this node has met in the last 30 s.';
+    const help = 'Number of other clusters this node has met in the last 30 s.';
     metrics.gauge('repram_other_clusters', help, () => this.recent.length);
   }
 
@@ -44,13 +44,13 @@ export class Sightings {
     return recent.map(([id, { address }]) => ({ id, address }));
   }
 
-  /** Whether another cluster was last seen at this address, even if only briefly. */
+  /** Whether another cluster was recently seen at this address, even briefly. */
   isAt(address: HostPort): boolean {
     const sinceMs = this.#clock.monotonicMs() - RECENT_MS;
     return [...this.#encounters.values()].some((seen) => seen.lastMs > sinceMs && sameHostPort(seen.address, address));
   }
 
-  /** A cluster that existed next to this node's working cluster can't be its successor. */
+  /** A cluster that ran alongside this node's working cluster can't be its successor. */
   isSeparate(id: string): boolean {
     return this.#encounters.get(id)?.isSeparate === true;
   }
@@ -67,15 +67,16 @@ export class Sightings {
     const [oldest = id] = this.#encounters.keys();
     if (this.#encounters.size > MAX_CLUSTERS) this.#encounters.delete(oldest);
     if (nowMs - encounter.firstMs < LASTING_MS) return;
-    // After a pause of this process its members only seem alive, so they must have answered since.
+    // After this process was paused, its members may only appear alive. Require that they have answered since the
+    // encounter began.
     encounter.isSeparate ||= isWorking && this.#roster.hasMajoritySince(encounter.firstMs);
     if (encounter.isReported) return;
     encounter.isReported = true;
     const fields = { address: formatHostPort(address), theirs: id, ours };
-    this.#log.warn('met another cluster and stayed separate; to make them one, run "repram-node merge"', fields);
+    this.#log.warn('found another cluster and did not join it; to merge the two, run "repram-node merge"', fields);
   }
 
-  /** This node has joined that cluster. */
+  /** Called when this node joins that cluster. */
   forget(id: string): void {
     this.#encounters.delete(id);
   }

@@ -6,7 +6,7 @@ import type { Refusal } from '../topology/refusals.js';
 import type { ClusterRecord } from './memory.js';
 import type { ConfiguredSeeds, SeedBook } from './seed-book.js';
 
-/** What a node knows while it looks for its cluster. */
+/** The inputs for deciding whether a starting node has found its cluster. */
 export interface StartFacts {
   readonly self: Self;
   readonly members: Pick<MemberTable, 'live'>;
@@ -15,17 +15,17 @@ export interface StartFacts {
   readonly remembered: ClusterRecord | undefined;
   /** The number of copies that make a quorum in a full enclave. */
   readonly quorum: number;
-  /** Whether a running cluster has had the time to call this node. */
+  /** Whether a running cluster has had time to contact this node. */
   readonly hasListened: boolean;
-  /** Whether a cluster that this node may join has just called it. */
+  /** Whether a cluster that this node may join has just contacted it. */
   readonly isCalled: boolean;
-  /** Whether this node has had peers that were all looking for a cluster, too. */
+  /** Whether at some point all of this node's peers were also still looking for a cluster. */
   readonly cameFirst: boolean;
 }
 
 type Started = 'a cluster' | 'an enclave';
 
-/** `wait` has no reason if the answer is only a moment away. */
+/** `wait` has no reason if a decision is expected shortly. */
 export type StartVerdict =
   | { readonly kind: 'arrived' }
   | { readonly kind: 'start'; readonly what: Started }
@@ -36,8 +36,8 @@ const START_CLUSTER: StartVerdict = { kind: 'start', what: 'a cluster' };
 const MAX_NAMED = 3;
 
 /**
- * Decides whether a node has arrived in its cluster, may start one, or has to wait. It never guesses: a rollout stops the
- * next node as soon as this one is ready, so a cluster that is started by mistake loses the data.
+ * Decides whether a node has found its cluster, may start a new one, or must wait. It never guesses. A rollout stops
+ * the next node as soon as this one is ready, so starting a new cluster by mistake would lose the data.
  */
 export function judgeStart(facts: StartFacts): StartVerdict {
   const { self, members, seeds, book } = facts;
@@ -46,7 +46,7 @@ export function judgeStart(facts: StartFacts): StartVerdict {
   const live = members.live();
   const settled = live.filter(({ verified, extension }) => verified && extension?.seeking !== true);
   if (settled.some(({ enclave }) => enclave === self.enclave)) {
-    // Earlier releases don't pass identities on. One of the members that haven't answered yet may know it.
+    // Earlier releases don't forward the cluster identity. A member that hasn't answered yet may know it.
     const isOpen =
       self.identity.id === '' && live.some(({ reachable, failedProbes }) => !reachable && failedProbes === 0);
     return isOpen ? WAIT : { kind: 'arrived' };
@@ -55,7 +55,10 @@ export function judgeStart(facts: StartFacts): StartVerdict {
   return verdict.kind === 'start' && live.some(({ verified }) => !verified) ? WAIT : verdict;
 }
 
-/** In a rollout only one node at a time has a misspelt enclave, so a quorum of them means a new enclave. */
+/**
+ * A rollout restarts one node at a time, so a typo in the enclave name affects only one. A quorum of such nodes means a
+ * new enclave.
+ */
 function judgeEnclave(facts: StartFacts, settled: readonly Member[]): StartVerdict {
   const { self, members, remembered, quorum, hasListened, cameFirst } = facts;
   if (remembered?.enclave === self.enclave) return judgeReturn(facts, remembered, 'an enclave');
@@ -75,7 +78,7 @@ function judgeCluster(facts: StartFacts): StartVerdict {
   return judgeSeeds(facts);
 }
 
-/** If most seeds remember nothing, they would have started a cluster without the returning node, too. */
+/** If most seeds have no saved cluster, they would have started a new one without the returning node anyway. */
 function areMostSeedsNew({ members, seeds, book }: StartFacts): boolean {
   const returning = members.live().filter(({ extension }) => extension?.returning);
   const all = book.onePerMachine(seeds.current());
@@ -84,8 +87,8 @@ function areMostSeedsNew({ members, seeds, book }: StartFacts): boolean {
 }
 
 /**
- * If a majority of the enclave's former members is starting here, the enclave can't be running anywhere else. A node that
- * has met nobody always waits.
+ * If a majority of the enclave's former members is starting here, the enclave can't be running anywhere else. A node
+ * that has met no other node keeps waiting.
  */
 function judgeReturn(
   { self, members, book, hasListened }: StartFacts,
@@ -93,7 +96,7 @@ function judgeReturn(
   what: Started,
 ): StartVerdict {
   const met = members.live().filter(({ verified }) => verified);
-  // A member that now has another --cluster name has left for good.
+  // A member that answers with a different --cluster name has left for good.
   const former = remembered.members.filter(({ address }) => book.refusalOf(address)?.cause !== 'cluster');
   const counted = met.length === 0 ? former : former.filter(({ enclave }) => enclave === self.enclave);
   const missing = counted.filter(
@@ -104,32 +107,35 @@ function judgeReturn(
   const named = missing.slice(0, MAX_NAMED).map(({ id, address }) => `${id} at ${formatHostPort(address)}`);
   const more = missing.length > MAX_NAMED ? ` and ${missing.length - MAX_NAMED} more` : '';
   const reason =
-    `waiting for the members of cluster ${remembered.identity.id} that --data-dir remembers: ${named.join(', ')}${more}. ` +
+    `waiting for members of cluster ${remembered.identity.id} saved in --data-dir: ${named.join(', ')}${more}. ` +
     'If they are gone for good, run "repram-node begin" on this node';
   return { kind: 'wait', reason };
 }
 
-/** There is no cluster if every seed is vacant or still looking, or if most seeds are present and still looking. */
+/**
+ * No cluster exists if every seed refuses connections or is still looking, or if most seeds are running and still
+ * looking.
+ */
 function judgeSeeds({ members, seeds, book, remembered, hasListened, isCalled }: StartFacts): StartVerdict {
   const others = book.onePerMachine(seeds.current()).filter((seed) => book.stateOf(seed) !== 'itself');
   const unmet = others.filter((seed) => book.stateOf(seed) !== 'met');
   const rivals = remembered === undefined ? rivalsText(book, unmet) : undefined;
   if (rivals !== undefined) return { kind: 'wait', reason: rivals };
-  // Two seeds may be names of one machine.
+  // Two seeds may be different names for the same machine.
   const here = Math.min(others.length - unmet.length, members.live().length);
   const states = unmet.map((seed) => book.stateOf(seed));
   const isAnswered = seeds.areComplete && !states.includes(undefined);
   const isMost = here > 0 && here + 1 > unmet.length;
   const isEmpty = seeds.unnamed === undefined && !states.includes('silent');
   if (isAnswered && here > 0 && unmet.length === 0) return START_CLUSTER;
-  // A node that remembers no cluster is about to join the one that it has found.
+  // A node with no saved cluster is about to join the cluster it has found.
   const isJoining = isCalled || (remembered === undefined && states.includes('other'));
   if (isAnswered && hasListened && !isJoining && (isMost || isEmpty)) return START_CLUSTER;
   const silent = unmet.find((seed) => book.stateOf(seed) === 'silent');
   if (silent !== undefined) {
-    return orBegin('a cluster', `there may be a cluster at ${formatSeed(silent)}, which does not answer`);
+    return orBegin('a cluster', `there may be a cluster at ${formatSeed(silent)}, but that seed does not answer`);
   }
-  return seeds.unnamed === undefined ? WAIT : orBegin('a cluster', `${seeds.unnamed} names no other node`);
+  return seeds.unnamed === undefined ? WAIT : orBegin('a cluster', `${seeds.unnamed} lists no other node`);
 }
 
 function rivalsText(book: StartFacts['book'], seeds: readonly Seed[]): string | undefined {
@@ -140,7 +146,7 @@ function rivalsText(book: StartFacts['book'], seeds: readonly Seed[]): string | 
   }
   if (clusters.size < 2) return undefined;
   const named = [...clusters].slice(0, MAX_NAMED).map(([id, seed]) => `${id} at ${seed}`);
-  return `its seeds belong to different clusters: ${named.join(', ')}. Correct the seeds, or pick one with "repram-node merge"`;
+  return `its seeds belong to different clusters: ${named.join(', ')}. Fix the seeds, or choose a cluster with "repram-node merge"`;
 }
 
 function refused({ book }: StartFacts, seed: Seed): StartVerdict {
@@ -153,10 +159,10 @@ function orBegin(what: string, reason: string): StartVerdict {
 }
 
 export function refusalText(seed: Seed, { detail }: Refusal): string {
-  return `${formatSeed(seed)} turns it away: ${detail}`;
+  return `rejected by ${formatSeed(seed)}: ${detail}`;
 }
 
 export function strangersText(own: string, others: readonly Pick<Member, 'enclave'>[]): string {
   const enclaves = [...new Set(others.map(({ enclave }) => enclave))].slice(0, MAX_NAMED).join(', ');
-  return `no other node is in its enclave, ${own}; the nodes it knows are in ${enclaves}`;
+  return `no other node is in enclave ${own}; the known nodes are in ${enclaves}`;
 }

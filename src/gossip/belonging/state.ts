@@ -1,13 +1,13 @@
 /**
- * Where a node belongs.
+ * A node's relationship to its cluster.
  *
  * - `seeking`: it has just started and doesn't know its cluster.
- * - `returning`: it has just started, and its data directory names its cluster.
+ * - `returning`: it has just started, and its data directory identifies its cluster.
  * - `provisional`: it started a cluster because it found none, and most of its seeds haven't joined yet.
- * - `member`: it is in a cluster and reaches a majority of the members.
- * - `minority`: it is in a cluster and reaches at most half of the members.
- * - `unattached`: it can't be dialled and hasn't had a parent yet.
- * - `transient`: it can't be dialled. The tree keeps it attached from here on.
+ * - `member`: it is in a cluster and can reach a majority of the members.
+ * - `minority`: it is in a cluster and can reach at most half of the members.
+ * - `unattached`: it accepts no inbound connections and hasn't had a parent yet.
+ * - `transient`: it accepts no inbound connections. From here on, the tree keeps it attached.
  */
 export const BELONGING_STATES = [
   'seeking',
@@ -22,12 +22,12 @@ export type BelongingState = (typeof BELONGING_STATES)[number];
 
 /**
  * - `recalled`: the node's seeds have changed and lead to no cluster, so it falls back on its data directory.
- * - `arrived`: the node met a settled node of its enclave.
- * - `started`: the node starts a cluster or an enclave, because there can be none or an operator said so.
- * - `confirmed`: the cluster that it started now has other members, and most of the seeds are among them.
- * - `switched`: it took the identity of another cluster.
- * - `found-enclave`: it was alone in its enclave and met a node that was settled before.
- * - `majority-lost`, `majority-regained`: the share of members that it reaches has changed.
+ * - `arrived`: the node met a settled node in its enclave.
+ * - `started`: the node started a cluster or enclave, because none can exist yet or an operator requested it.
+ * - `confirmed`: the cluster that it started has gained other members, including most of the seeds.
+ * - `switched`: it adopted the identity of another cluster.
+ * - `found-enclave`: it was alone in its enclave and met a node that had already settled.
+ * - `majority-lost`, `majority-regained`: the share of members that it can reach has changed.
  * - `undialable`: other nodes can't dial it.
  * - `attached`: a parent accepted it.
  */
@@ -46,8 +46,8 @@ export const BELONGING_EVENTS = [
 export type BelongingEvent = (typeof BELONGING_EVENTS)[number];
 
 /**
- * - `settle`: tell the members that this node knows its cluster, and release the writes that waited for that.
- * - `catch-up`: compare with the enclave again before reporting ready.
+ * - `settle`: announce that this node has found its cluster, and release the writes that were held back.
+ * - `catch-up`: sync with the enclave again before reporting ready.
  * - `attach`: stop being a member and look for a parent.
  */
 export type BelongingAction = 'settle' | 'catch-up' | 'attach';
@@ -96,7 +96,7 @@ export function belongingTransition(state: BelongingState, event: BelongingEvent
   return TABLE[state][event] ?? { to: state };
 }
 
-/** Whether a node in this state knows where it belongs. Until it does, it isn't ready. */
+/** Whether a node in this state has found its cluster. The node isn't ready until it has. */
 export function isSettled(state: BelongingState): boolean {
   return state !== 'seeking' && state !== 'returning' && state !== 'unattached';
 }
