@@ -18,16 +18,16 @@ import { batches, costOf, entryCost, type LocalReplica, livesUnder } from './loc
 import type { ExpiredKey, HeldKey, QuestionOf, ReplicaOp, ReplicaReply, Terms } from './requests.js';
 
 /**
- * - `equal`: nothing differs, except perhaps what was just written and is on its way.
- * - `repaired`: everything was compared, and something was moved.
- * - `differs`: everything was compared; the differences could not be moved.
- * - `failed`: the other replica stopped answering, or this node stops. What was moved stays.
+ * - `equal`: nothing differs, except perhaps recent writes that are still in flight.
+ * - `repaired`: the comparison finished, and some entries were transferred.
+ * - `differs`: the comparison finished, but the differing entries could not be transferred.
+ * - `failed`: the peer stopped answering, or this node is stopping. Entries already transferred are kept.
  */
 export type SessionOutcome = 'equal' | 'repaired' | 'differs' | 'failed';
 
 /**
- * Asks the other replica. `undefined`: no answer came in time, and `tellWhy` is told the reason, for people. Question and
- * answer carry `bytes` of entries, which take their time. Never rejects.
+ * Sends a request to the peer. On failure or timeout, resolves with `undefined` and passes a readable reason to
+ * `tellWhy`. `bytes` is the size of the entries in the request and reply, and extends the timeout. Never rejects.
  */
 export type Ask = <Op extends ReplicaOp>(
   question: QuestionOf<Op>,
@@ -35,48 +35,50 @@ export type Ask = <Op extends ReplicaOp>(
   tellWhy?: (reason: string) => void,
 ) => Promise<ReplicaReply<Op> | undefined>;
 
-/** Entries move one way only: to this node, or from it. */
+/** Restricts a session to one direction: `take` only receives entries, `give` only sends them. */
 export type OneWay = 'take' | 'give';
 
 export interface SessionOptions {
   readonly signal: AbortSignal;
-  /** How old a difference must be to be moved, in milliseconds: `SETTLING_MS`, unless no write can be on its way. */
+  /**
+   * Minimum age of a write before it is transferred, in milliseconds. Leave it at `SETTLING_MS` unless no writes can be
+   * in flight.
+   */
   readonly settlingMs?: number;
   readonly only?: OneWay | undefined;
 }
 
-/** What is to be moved, key by key. */
+/** The result of comparing individual keys. */
 interface KeyDiff {
-  /** What is newer there. */
+  /** Keys for which the peer has a newer version. */
   readonly wanted: HeldKey[];
-  /** Keys of what is newer here. */
+  /** Keys for which this node has a newer version. */
   readonly given: string[];
-  /** What is held there, and has expired here in a newer version. */
+  /** Keys that the peer still stores, although a newer version has expired here. */
   readonly expired: ExpiredKey[];
 }
 
-/** Branches whose leaves are compared at a time. */
+/** Number of branches whose leaves are compared in one request. */
 const BRANCHES_AT_A_TIME = 32;
-/**
- * Keys of this node that are compared one by one at a time, and keys that are found to differ before they are moved.
- */
+/** Maximum number of local keys compared in one batch. Also the number of differences collected before a transfer. */
 const KEYS_AT_A_TIME = 4096;
-/** How long a write may be on its way before a replica without it counts as having missed it, in milliseconds. */
+/** A write younger than this may still be in flight, so a replica without it doesn't count as having missed it. */
 export const SETTLING_MS = 1000;
-/** A replica that takes longer for a whole session is left for another one, in milliseconds. */
+/** A session that takes longer than this is aborted, so that another replica can be tried. */
 export const MAX_SESSION_MS = 120_000;
 /**
- * The longest value that comes by `pull`, in bytes. The size of the answer is not known in advance, so its timeout is
- * for this much.
+ * The largest value transferred by `pull`. The size of the reply isn't known in advance, so the timeout assumes this
+ * size.
  */
 export const MAX_PULLED_BYTES = 500_000;
-/** Pause while the other has used up its bandwidth, in milliseconds. */
+/** How long to wait before retrying when the peer has used up its bandwidth. */
 const PAUSE_MS = 100;
 
 /**
- * An anti-entropy session with one other replica, after which both hold the newer version of everything. There is no
- * state to resume from: what was moved before an early end is equal, and costs the next session nothing. Memory is bounded
- * by the keys of this node in 32 branches, one page of the other's keys, and one batch.
+ * One anti-entropy session with a peer. Afterwards, both replicas have the newer version of every key.
+ *
+ * A session that stops early needs no resume state, because the next one finds the transferred entries equal and skips
+ * them. Memory use is bounded by the local keys in 32 branches, one page of the peer's keys, and one batch.
  */
 export class AntiEntropySession {
   readonly #clock: ClusterClock;
@@ -87,16 +89,16 @@ export class AntiEntropySession {
   readonly #options: SessionOptions;
   readonly #selection: Selection;
   readonly #deadlineMs: number;
-  /** Branches that may still differ; `undefined` until the other has said what it holds. */
+  /** Branches that may still differ. `undefined` until the peer has sent its digests. */
   #branches: readonly number[] | undefined;
   #moved = 0;
   #movedMs = Number.NEGATIVE_INFINITY;
   #stuck = 0;
-  /** Entries that the other did not take, or was not given because of that. */
+  /** Entries that the peer rejected, plus those left unsent after a rejection. */
   #refused = 0;
-  /** Entries of the other that came, and did not fit. */
+  /** Entries received from the peer that did not fit in the store. */
   #unheld = 0;
-  #failure = 'its answer does not fit the question';
+  #failure = 'its reply does not match the request';
 
   constructor(ports: Pick<GossipPorts, 'clock' | 'rng'>, local: LocalReplica, ask: Ask, options: SessionOptions) {
     this.#clock = ports.clock;
@@ -109,15 +111,12 @@ export class AntiEntropySession {
     this.#deadlineMs = ports.clock.monotonicMs() + MAX_SESSION_MS;
   }
 
-  /** Branches in which differences may be left. */
+  /** Number of branches that may still differ. */
   get branchesLeft(): number {
     return this.#branches?.length ?? 0;
   }
 
-  /**
-   * How many values of this node the other is not known to hold: those it did not take, and all in the remaining
-   * branches.
-   */
+  /** Number of local values that the peer may be missing: all that it rejected, plus all in the remaining branches. */
   get unshared(): number {
     if (this.#branches === undefined) return Number.POSITIVE_INFINITY;
     const { inventory } = this.#store;
@@ -129,27 +128,27 @@ export class AntiEntropySession {
     return unshared;
   }
 
-  /** How many values of the other this node has no room for. */
+  /** Number of the peer's values that this node has no room for. */
   get unheld(): number {
     return this.#unheld + this.#selection.unheld;
   }
 
-  /** Entries moved so far, either way. */
+  /** Entries transferred so far, in either direction. */
   get moved(): number {
     return this.#moved;
   }
 
-  /** Where the outcome is `failed`: why, for people. */
+  /** A readable reason, if the outcome is `failed`. */
   get failure(): string {
     return this.#failure;
   }
 
-  /** Monotonic time at which the last entry was moved; -Infinity before. */
+  /** Monotonic time of the last transfer, or -Infinity if there was none. */
   get movedMs(): number {
     return this.#movedMs;
   }
 
-  /** Once only. Never rejects. */
+  /** Call only once. Never rejects. */
   async run(): Promise<SessionOutcome> {
     const { inventory } = this.#store;
     const answer = await this.#ask({ op: 'digest', root: inventory.root() });
@@ -160,7 +159,7 @@ export class AntiEntropySession {
     }
     if (answer.branches.length !== BRANCHES * DIGEST_BYTES) return 'failed';
     const differing = differingPositions(inventory.branches(), answer.branches);
-    // The start is random: where sessions keep failing, it is not always the same branches that are left.
+    // Start at a random branch, so that repeatedly failing sessions don't always miss the same branches.
     const start = randomInt(this.#rng, differing.length);
     const branches = [...differing.slice(start), ...differing.slice(0, start)];
     for (let at = 0; at < branches.length; at += BRANCHES_AT_A_TIME) {
@@ -172,10 +171,7 @@ export class AntiEntropySession {
     return this.#stuck + this.#selection.leftOut > 0 ? 'differs' : 'equal';
   }
 
-  /**
-   * Makes the leaves of some branches equal. Like all methods that follow, returns `false` where the other does not
-   * answer.
-   */
+  /** Syncs the leaves of the given branches. Like the methods below, returns `false` if the peer doesn't answer. */
   async #compare(branches: readonly number[]): Promise<boolean> {
     const answer = await this.#ask({ op: 'leaves', branches });
     if (answer?.leaves.length !== branches.length * LEAVES_PER_BRANCH * DIGEST_BYTES) return false;
@@ -189,7 +185,7 @@ export class AntiEntropySession {
     return this.#give(surplus.filter((entry) => this.#selection.gives(entry)).map(keyOf));
   }
 
-  /** Takes over leaves in which this node holds nothing. Long values follow one by one. */
+  /** Copies whole leaves that are empty on this node. Large values are fetched by key afterwards. */
   async #pull(leaves: readonly number[]): Promise<boolean> {
     let areLonger = false;
     let cursor: string | undefined;
@@ -211,7 +207,10 @@ export class AntiEntropySession {
     return !areLonger || this.#exchange(leaves);
   }
 
-  /** Compares leaves in which both hold something, key by key, and moves what is newer on either side. */
+  /**
+   * Compares leaves key by key when both sides have entries in them, and transfers the newer versions in both
+   * directions.
+   */
   async #exchange(leaves: readonly number[]): Promise<boolean> {
     const { capacity: _, ...terms } = this.#local.terms;
     let diff: KeyDiff = { wanted: [], given: [], expired: [] };
@@ -232,7 +231,7 @@ export class AntiEntropySession {
     return true;
   }
 
-  /** Compares a page of the other's keys with what this node holds in the same range. */
+  /** Compares a page of the peer's keys with the local entries in the same range. */
   #addPage(diff: KeyDiff, items: readonly HeldKey[], held: Iterable<Entry>): void {
     const theirs = new Map(items.map((item) => [item.key, item]));
     diff.expired.push(...this.#local.expiredSince(items));
@@ -240,7 +239,7 @@ export class AntiEntropySession {
     for (const entry of held) if (this.#selection.gives(entry, theirs.get(entry.key))) diff.given.push(entry.key);
   }
 
-  /** What this node holds in `leaves` after the key `from`, up to `cursor` or the end. */
+  /** Yields the local entries in `leaves` after the key `from`, up to `cursor` or the end. */
   *#heldUpTo(
     cursor: string | undefined,
     leaves: readonly number[],
@@ -254,7 +253,7 @@ export class AntiEntropySession {
     }
   }
 
-  /** Tells the other of newer versions that have expired here, and that it does not know. */
+  /** Notifies the peer of newer versions that it never received and that have already expired here. */
   async #tell(expired: readonly ExpiredKey[]): Promise<boolean> {
     for (const batch of batches(expired, ({ key }) => entryCost(key, 0))) {
       if ((await this.#ask({ op: 'give', entries: [], expired: batch })) === undefined) return false;
@@ -287,7 +286,7 @@ export class AntiEntropySession {
       this.#count(stored, entries.length - taken);
       await this.#local.gave(entries, stored, this.#options.signal);
       if (taken === entries.length) continue;
-      // How much capacity is left there is known from the next answer on.
+      // The peer is full. Its next reply will report how much capacity it has left.
       this.#refused += entries.length - taken + left;
       return true;
     }
@@ -315,7 +314,7 @@ export class AntiEntropySession {
     });
   }
 
-  /** Cuts leaves into portions, so that this node does not hold too many keys in one of them. */
+  /** Splits the leaves into batches of about `KEYS_AT_A_TIME` local keys. */
   #inPortions(leaves: readonly number[]): Generator<readonly number[], void, undefined> {
     const { inventory } = this.#store;
     return batches(leaves, (leaf) => inventory.entries(leaf).length, KEYS_AT_A_TIME);
@@ -323,15 +322,15 @@ export class AntiEntropySession {
 }
 
 /**
- * Decides which entries are moved: those that are newer on one side, are not on their way already, and would stay on
- * the other side. All others would be moved in vain by each session.
+ * Decides which entries to transfer. An entry must be newer on one side, no longer in flight, and acceptable to the
+ * receiver. Without these checks, every session would resend entries that the receiver drops.
  */
 class Selection {
-  /** What the other takes. */
+  /** The peer's limits on the entries it accepts. */
   there: Terms = {};
-  /** How many values were left out because they do not fit. */
+  /** Number of values skipped because the receiver has no room for them. */
   leftOut = 0;
-  /** Those of them that the other holds. */
+  /** The part of `leftOut` that this node has no room for. */
   unheld = 0;
   readonly #clock: ClusterClock;
   readonly #store: Store;
@@ -345,7 +344,7 @@ class Selection {
     this.#only = only;
   }
 
-  /** Whether this node lacks what the other holds. */
+  /** Whether to fetch this key from the peer. */
   wants({ key, version, bytes, gone }: HeldKey): boolean {
     if (this.#only === 'give') return false;
     const held = this.#store.entryOrMarker(key);
@@ -358,18 +357,18 @@ class Selection {
     return fits;
   }
 
-  /** Whether the other lacks an entry of this node; `theirs` is what it holds of the key. */
+  /** Whether to send this entry to the peer. `theirs` is the peer's version of the key, if any. */
   gives(entry: Entry, theirs?: HeldKey): boolean {
     if (this.#only === 'take') return false;
     const { version, bytes } = entry;
     const isNewer = theirs === undefined || compareVersions(version, theirs.version) > 0;
     if (!isNewer || !this.isSettled(version)) return false;
-    // An entry that would have expired there is still given where it replaces an older value.
+    // An entry that would already be expired on the peer is sent only if it replaces an older value.
     if (theirs === undefined && !livesUnder(this.there, entry, this.#clock.nowMs())) return false;
     return this.#fits(bytes.byteLength, (this.there.capacity ?? MAX_VALUE_BYTES) + (theirs?.bytes ?? 0));
   }
 
-  /** Whether the write is not on its way any more. */
+  /** Whether the write is too old to still be in flight. */
   isSettled({ ms }: Version): boolean {
     return Math.abs(this.#clock.clusterMs() - ms) >= this.#settlingMs;
   }

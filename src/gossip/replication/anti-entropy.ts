@@ -6,79 +6,72 @@ import { AntiEntropySession, type Ask, type OneWay, type SessionOutcome } from '
 import { BRANCHES } from './key-space.js';
 import type { LocalReplica } from './local-replica.js';
 
-/** Time between two sessions while all is quiet, and while something may be missing, in milliseconds. */
+/** Interval between sessions when all is quiet. `HURRIED_PERIOD_MS` applies while writes may be missing. */
 export const QUIET_PERIOD_MS = 10_000;
 const HURRIED_PERIOD_MS = 1000;
-/**
- * How long after the last sign of a missed write sessions stay frequent, in milliseconds: time for what is missing
- * to go round.
- */
+/** How long sessions stay frequent after the last sign of a missed write, so that the write can reach every replica. */
 export const HURRY_MS = 15_000;
-/** Pause between two sessions with the same partner, in milliseconds, and how often they follow each other. */
+/** Delay between back-to-back sessions with the same partner. `MAX_IN_A_ROW` limits their number. */
 const AGAIN_MS = 50;
 const MAX_IN_A_ROW = 8;
 /**
- * After so many sessions in a row that failed, or found differences and moved none, they are no reason to hurry
- * any more. Writes may go on without end, and two nodes may never agree, because of their bounds of the TTL or a
- * clock far ahead.
+ * After this many consecutive sessions that fail, or that find differences but transfer nothing, the interval returns
+ * to normal. Two nodes may never agree, because writes keep arriving, their TTL limits differ, or one clock is far
+ * ahead.
  */
 const MAX_FRUITLESS = 15;
-/** How often a node that catches up looks whether it is done while it has no partner, in milliseconds. */
+/** How often a node that is catching up, but has no partner, checks whether it is done. */
 const LOOK_MS = 100;
 /**
- * How long after its start a node is left to catch up by itself, in milliseconds. Otherwise all members would bring
- * it everything.
+ * How long the members leave a newly started node to catch up by itself. Otherwise they would all send it everything.
  */
 export const LEFT_ALONE_MS = 60_000;
-/**
- * How long nothing may come from the remaining partners before a node that has started goes on without them, in
- * milliseconds.
- */
+/** A starting node stops waiting for its remaining partners after this long without progress. */
 export const GIVE_UP_MS = 30_000;
 
 type Settling = Pick<Belonging, 'isSettled' | 'settled'>;
 
-/** Another replica that this node can compare with. */
+/** A replica that this node can sync with. */
 export interface Partner {
   readonly id: string;
-  /** The process that the partner is now. */
+  /** Identifies the partner's current process. */
   readonly instance: string;
   readonly ask: Ask;
   /**
-   * Set while this node may have missed writes that are still on their way to others. Then even the newest
-   * differences are moved, and the next session follows after `periodMs`.
+   * Set while this node may have missed writes that are still in flight to other nodes. The session then transfers even
+   * the newest differences, and the next one starts after `periodMs`.
    */
   readonly rush?: { readonly periodMs: number; readonly only?: OneWay };
 }
 
 /**
- * How much this node may lack.
+ * How much data this node may be missing.
  *
- * - `catching-up`: it has not compared with all partners that it has to since its start.
- * - `new`: it has started lately, and has compared with none.
- * - `settled`: no more than others.
+ * - `catching-up`: since it started, it hasn't yet synced with every partner it must.
+ * - `new`: it started recently and hasn't synced with any partner.
+ * - `settled`: it is as up to date as any other node.
  */
 export type Phase = 'catching-up' | 'new' | 'settled';
 
-/** The replicas that this node can compare with: the members of its enclave, or the parent that it is attached to. */
+/** The replicas that this node can sync with: the members of its enclave, or its parent if it is a transient. */
 export interface Partners {
-  /** Whether there are partners now, or later. */
+  /** Whether there are any partners, even if none is available right now. */
   readonly exist: boolean;
-  /** Ids of the partners that this node has to compare with before it has caught up. */
+  /** Ids of the partners that this node must still sync with to catch up. */
   awaited(): readonly string[];
-  /** Whether one of them at least has to say what it holds: they can, and this node must not do without all of them. */
+  /** If true, catch-up never times out until a session with at least one partner has completed. */
   readonly mustTell: boolean;
-  /** The next partner: `again` if possible, else another one. `undefined`: none can be compared with now. */
+  /** Picks the next partner, preferring `again`. Returns `undefined` if none is available right now. */
   choose(phase: Phase, again: string | undefined): Partner | undefined;
-  /** A session with the partner has ended, which has `unheld` values that this node has no room for. */
+  /** Called after each session. `unheld` is the number of the partner's values that this node has no room for. */
   compared(partner: Partner, outcome: SessionOutcome, unheld: number): void;
 }
 
 /**
  * - `alone`: there are no partners.
- * - `catching-up`: this node is new; `branchesLeft` of 256 ranges are not compared yet.
- * - `equal`: it was equal to `memberId`, `ageMs` ago.
- * - `comparing`: everything was compared, and it was not equal to any partner yet.
+ * - `catching-up`: this node is new, and `branchesLeft` of the 256 key ranges remain to be compared.
+ * - `equal`: this node had the same data as `memberId`, `ageMs` ago.
+ * - `comparing`: all keys have been compared, but no session has found a partner equal yet.
  */
 export type RepairStatus =
   | { readonly kind: 'alone' | 'comparing' }
@@ -86,16 +79,20 @@ export type RepairStatus =
   | { readonly kind: 'equal'; readonly memberId: string; readonly ageMs: number };
 
 /**
- * - `looking`: there may be other nodes, which the seeds know.
- * - `comparing`: so many members are not compared with yet. They are given up in `givesUpMs` milliseconds unless
- *   something comes; not at all where it is absent.
- * - `over`: this node holds what its enclave holds, as far as it can find out.
+ * - `looking`: the node is still searching for other nodes through its seeds.
+ * - `comparing`: the node has yet to sync with `members` members. Without progress, it stops waiting for them in
+ *   `givesUpMs` milliseconds. If `givesUpMs` is absent, it waits indefinitely.
+ * - `over`: as far as the node can tell, it has all of its enclave's data.
  */
 export type CatchUpState =
   | { readonly kind: 'looking' | 'over' }
   | { readonly kind: 'comparing'; readonly members: number; readonly givesUpMs?: number };
 
-/** Compares with one partner after the other, one at a time, and makes equal what differs. */
+/**
+ * Schedules anti-entropy sessions, one at a time. `Partners` picks the peer, and `AntiEntropySession` does the
+ * comparison and transfer. Sessions run more often after a start or a sign of missed writes. This class also tracks
+ * whether the node has caught up since it started.
+ */
 export class AntiEntropy {
   readonly #ports: Omit<GossipPorts, 'store' | 'transport'>;
   readonly #local: LocalReplica;
@@ -106,17 +103,20 @@ export class AntiEntropy {
   #timer: Timer | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
   #session: AntiEntropySession | undefined;
-  /** Ends with the session under way. */
+  /** Resolves when the current session finishes. */
   #running: Promise<void> = Promise.resolve();
   #startedMs = 0;
   #hurriedMs = Number.NEGATIVE_INFINITY;
   #hasCompared = false;
-  /** Sessions in a row that moved something, and that failed. */
+  /** Consecutive sessions that transferred something. `#failures` counts consecutive failed sessions. */
   #inARow = 0;
   #failures = 0;
-  /** Whether the latest partner was drawn, and not asked for. */
+  /** Whether the latest partner was picked at random rather than requested. */
   #wasDrawn = false;
-  /** Sessions in a row that found differences and moved none, by id of the partner. Bounded by the partners. */
+  /**
+   * Consecutive sessions that found differences but transferred nothing, by partner id. Bounded by the number of
+   * partners.
+   */
   readonly #fruitless = new Map<string, number>();
   #last: { readonly memberId: string; readonly atMs: number } | undefined;
 
@@ -131,7 +131,7 @@ export class AntiEntropy {
     this.#partners = partners;
     this.#catchUp = new CatchUp(ports, partners, belonging);
     const counter = (outcome: SessionOutcome): Counter =>
-      ports.metrics.counter('repram_repair_sessions_total', 'Comparisons with another replica, by outcome.', {
+      ports.metrics.counter('repram_repair_sessions_total', 'Anti-entropy sessions with other replicas, by outcome.', {
         outcome,
       });
     this.#outcomes = {
@@ -142,7 +142,7 @@ export class AntiEntropy {
     };
   }
 
-  /** Compares from now on, at once if there is a partner. */
+  /** Starts the schedule. The first session runs immediately if there is a partner. */
   start(): void {
     if (this.#stopping !== undefined) return;
     this.#stopping = new AbortController();
@@ -153,7 +153,7 @@ export class AntiEntropy {
     this.#begin(undefined);
   }
 
-  /** Resolves when no session is under way any more. */
+  /** Resolves when the current session, if any, has finished. */
   stop(): Promise<void> {
     this.#stopping?.abort();
     this.#stopping = undefined;
@@ -162,12 +162,12 @@ export class AntiEntropy {
     return this.#running;
   }
 
-  /** How far this node has caught up since its start. Once it is over, it stays so. */
+  /** Catch-up progress since the start. Once `over`, it only changes through `catchUpAgain`. */
   get catchUp(): CatchUpState {
     return this.#catchUp.check(this.#session?.movedMs);
   }
 
-  /** Resolves when this node holds what its enclave holds, as far as it can find out. */
+  /** Resolves when this node has all of its enclave's data, as far as it can tell. */
   get caughtUp(): Promise<void> {
     return this.#catchUp.over;
   }
@@ -185,18 +185,18 @@ export class AntiEntropy {
 
   get phase(): Phase {
     const { kind } = this.catchUp;
-    // Who has nobody left to catch up with, and may not know where it belongs yet, compares like everybody else.
+    // A node with no partners left to catch up with syncs as usual, even if it is still looking for its cluster.
     if (kind === 'comparing' || (kind === 'looking' && !this.#hasCompared)) return 'catching-up';
-    // A node without a partner for as long as others leave it alone has nothing to catch up with.
+    // A node that found no partner within `LEFT_ALONE_MS` has nothing to catch up with.
     return !this.#hasCompared && this.ageMs < LEFT_ALONE_MS ? 'new' : 'settled';
   }
 
-  /** Ranges of keys that the session under way has not gone through. */
+  /** Number of key ranges that the current session has yet to compare. */
   get branchesLeft(): number {
     return this.#session?.branchesLeft ?? 0;
   }
 
-  /** Time since the start, in milliseconds. */
+  /** Time since `start`. */
   get ageMs(): number {
     return this.#ports.clock.monotonicMs() - this.#startedMs;
   }
@@ -205,26 +205,28 @@ export class AntiEntropy {
     if (this.#catchUp.reopen()) this.compareWithin(0);
   }
 
-  /** Writes may be missing somewhere: for a while, sessions follow each other faster; the next one with `partner`. */
+  /**
+   * Runs sessions more often for a while, because writes may be missing somewhere. The next session is with `partner`.
+   */
   hurry(partner?: string): void {
     this.#hurriedMs = this.#ports.clock.monotonicMs();
     this.compareWithin(this.#periodMs(), partner);
   }
 
   /**
-   * A partner did not take a write. That is no reason to hurry where sessions with it are fruitless. Every other session is
-   * with whoever is drawn, so that one that goes on missing writes leaves the others their turn.
+   * Called when a partner missed a write. Speeds up sessions, unless those with this partner keep transferring nothing.
+   * Every second session uses a random partner, so that a node that keeps missing writes can't starve the others.
    */
   missed(id: string): void {
     if (!this.#isFruitless(id)) this.hurry(this.#wasDrawn ? id : undefined);
   }
 
-  /** The partner has gone. */
+  /** Called when a partner is gone. */
   forget(id: string): void {
     this.#fruitless.delete(id);
   }
 
-  /** Compares after `ms`, or earlier if a session is due before; with the partner `again` if possible. */
+  /** Schedules a session within `ms`, preferably with the partner `again`. */
   compareWithin(ms: number, again?: string): void {
     const dueMs = this.#ports.clock.monotonicMs() + ms;
     if (this.#stopping === undefined || dueMs >= this.#dueMs) return;
@@ -242,7 +244,7 @@ export class AntiEntropy {
     this.#dueMs = Number.POSITIVE_INFINITY;
   }
 
-  /** A session under way starts the next one at its end. */
+  /** If a session is already running, it schedules the next one when it finishes. */
   #begin(again: string | undefined): void {
     if (this.#session === undefined) this.#running = this.#compare(again);
   }
@@ -260,7 +262,7 @@ export class AntiEntropy {
     this.#session = session;
     const outcome = await session.run();
     this.#session = undefined;
-    // It may have been started again meanwhile.
+    // `start` may have been called again since the abort.
     if (signal.aborted) return this.#compare(undefined);
     this.#catchUp.compared(session, outcome);
     this.#partners.compared(partner, outcome, session.unheld);
@@ -271,10 +273,10 @@ export class AntiEntropy {
   #count({ id, rush }: Partner, outcome: SessionOutcome, { moved: keys, failure: reason }: AntiEntropySession): void {
     const { clock, log } = this.#ports;
     this.#outcomes[outcome].inc();
-    if (outcome === 'failed') log.info('repair: failed, and goes on soon', { peer: id, keys, reason });
+    if (outcome === 'failed') log.info('repair: session failed; will retry', { peer: id, keys, reason });
     else log.debug(`repair: ${outcome}`, { peer: id, keys });
     this.#hasCompared ||= outcome !== 'failed';
-    // What moves one way only may differ the other way.
+    // A one-way session doesn't detect differences in the other direction.
     if (outcome === 'equal' && rush?.only === undefined) this.#last = { memberId: id, atMs: clock.monotonicMs() };
     this.#inARow = outcome === 'repaired' ? this.#inARow + 1 : 0;
     this.#failures = outcome === 'failed' ? this.#failures + 1 : 0;
@@ -285,7 +287,8 @@ export class AntiEntropy {
   #next({ id, rush }: Partner, outcome: SessionOutcome): void {
     const isFruitless = this.#isFruitless(id) || this.#failures >= MAX_FRUITLESS;
     if (outcome !== 'equal' && !isFruitless) this.#hurriedMs = this.#ports.clock.monotonicMs();
-    // Until both are equal: what came meanwhile, or was on its way, differs yet.
+    // Repeat until both sides are equal, because writes that were in flight or arrived during the session may still
+    // differ.
     if (outcome === 'repaired' && this.#inARow < MAX_IN_A_ROW) this.compareWithin(AGAIN_MS, id);
     else if (rush !== undefined && outcome !== 'failed') this.compareWithin(rush.periodMs);
     else this.compareWithin(outcome === 'failed' ? this.#retryMs() : this.#periodMs());
@@ -301,16 +304,16 @@ export class AntiEntropy {
     return Math.round((isHurried ? HURRIED_PERIOD_MS : QUIET_PERIOD_MS) * (0.8 + 0.4 * rng.next()));
   }
 
-  /** After a failure, a new node turns to other partners at once, and to the same ones ever later. */
+  /** After a failure, a new node retries almost immediately, then backs off exponentially. */
   #retryMs(): number {
     const periodMs = this.#periodMs();
     return this.phase === 'settled' ? periodMs : Math.min(periodMs, AGAIN_MS * 2 ** Math.min(this.#failures, 10));
   }
 }
 
-/** Whether a node that has started holds what the others hold: it has compared with every awaited partner. */
+/** Tracks whether a newly started node has caught up, meaning that it has synced with every awaited partner. */
 class CatchUp {
-  /** Resolves when it is over. */
+  /** Resolves when the node has caught up. */
   readonly over: Promise<void>;
   readonly #clock: ClusterClock;
   readonly #log: Log;
@@ -321,11 +324,14 @@ class CatchUp {
   readonly #belonging: Settling | undefined;
   #isOver = false;
   #progressedMs: number;
-  /** Entries that were lacking, of partners that were gone through. */
+  /** Number of entries transferred in finished sessions. */
   #keys = 0;
   #hasCompared = false;
 
-  /** @param belonging a node that has not looked for the others does not know that it is alone */
+  /**
+   * @param belonging delays the end of catch-up until the node has searched for its cluster and knows whether it is
+   * alone
+   */
   constructor(ports: Pick<GossipPorts, 'clock' | 'log'>, partners: Partners, belonging: Settling | undefined) {
     this.#clock = ports.clock;
     this.#log = ports.log;
@@ -346,12 +352,12 @@ class CatchUp {
     this.#progressedMs = this.#clock.monotonicMs();
   }
 
-  /** While this node takes no part, a lack of partners does not mean that it is alone. */
+  /** While this node is inactive, having no partners doesn't mean that it is alone. */
   stop(): void {
     this.#isActive = false;
   }
 
-  /** Returns false if the catch-up is still under way. */
+  /** Restarts catch-up. Returns false if it is still in progress. */
   reopen(): boolean {
     if (!this.#isOver) return false;
     this.#isOver = false;
@@ -366,9 +372,9 @@ class CatchUp {
   }
 
   /**
-   * Judges how far it is, and ends it where nothing is left to wait for.
+   * Returns the current state, and finishes catch-up if there is nothing left to wait for.
    *
-   * @param movedMs when the session under way moved something last
+   * @param movedMs when the current session last transferred an entry
    */
   check(movedMs = Number.NEGATIVE_INFINITY): CatchUpState {
     if (this.#isOver) return { kind: 'over' };
@@ -387,7 +393,10 @@ class CatchUp {
   #tell(left: readonly string[]): void {
     const seconds = Math.round((this.#clock.monotonicMs() - this.#startedMs) / 1000);
     if (left.length > 0)
-      this.#log.warn('members did not say what they hold: ready without it', { peers: left.join(), seconds });
+      this.#log.warn('repair: timed out syncing with some members; continuing without their data', {
+        peers: left.join(),
+        seconds,
+      });
     else if (this.#hasCompared) this.#log.info('repair: caught up', { keys: this.#keys, seconds });
   }
 }

@@ -1,14 +1,11 @@
 import type { Clock } from '../ports/ports.js';
 
-/**
- * How much may pass at once after a pause, in milliseconds of the rate: a node that was held up for so long loses
- * nothing.
- */
+/** Bucket size, in milliseconds at the full rate. A node that stalls for up to this long loses no throughput. */
 const BURST_MS = 250;
 
 /**
- * A token bucket over bytes (ITU-T I.371, "leaky bucket as a meter"). A transfer may take more than there is, and
- * then waits until the debt is paid: so one larger than the bucket passes as well.
+ * A token bucket over bytes (ITU-T I.371, "leaky bucket as a meter"). A transfer may overdraw the bucket and then waits
+ * until the debt is repaid, so transfers larger than the bucket still get through.
  */
 export class Bandwidth {
   readonly #clock: Clock;
@@ -20,8 +17,8 @@ export class Bandwidth {
   #paidMs: number;
 
   /**
-   * @param bytesPerSecond 0 = no limit
-   * @param warmUpMs how long the rate takes to grow to that, evenly from nothing
+   * @param bytesPerSecond 0 means no limit
+   * @param warmUpMs time over which the rate ramps up linearly from zero
    */
   constructor(clock: Clock, bytesPerSecond: number, warmUpMs = 0) {
     this.#clock = clock;
@@ -33,19 +30,19 @@ export class Bandwidth {
     this.#paidMs = 0;
   }
 
-  /** Whether something may pass at once. */
+  /** Whether a transfer may start now. */
   get isOpen(): boolean {
     this.#pay();
     return this.#balance >= 0;
   }
 
-  /** Counts what passes without waiting. */
+  /** Charges `bytes` to the bucket without waiting. */
   spend(bytes: number): void {
     this.#pay();
     this.#balance -= bytes;
   }
 
-  /** Counts what passed, and waits until more may. Ends early when `signal` aborts. */
+  /** Charges `bytes` to the bucket and waits until any debt is repaid, or until `signal` aborts. */
   async take(bytes: number, signal: AbortSignal): Promise<void> {
     this.spend(bytes);
     if (this.#balance >= 0) return;
@@ -60,12 +57,12 @@ export class Bandwidth {
     this.#paidMs = paidMs;
   }
 
-  /** What has been paid in after `ms`, in milliseconds of the full rate. */
+  /** Total credit earned `ms` after the start, in milliseconds at the full rate. */
   #paidAfter(ms: number): number {
     return ms < this.#warmUpMs ? ms ** 2 / (2 * this.#warmUpMs) : ms - this.#warmUpMs / 2;
   }
 
-  /** The inverse: after how many milliseconds that much has been paid in. */
+  /** The inverse of `#paidAfter`: the time needed to earn `paidMs` of credit. */
   #msUntil(paidMs: number): number {
     const halfMs = this.#warmUpMs / 2;
     return paidMs < halfMs ? Math.sqrt(2 * this.#warmUpMs * paidMs) : paidMs + halfMs;

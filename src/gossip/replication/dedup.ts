@@ -1,41 +1,46 @@
 import type { Clock, Counter, Ports } from '../ports/ports.js';
 
-/** How long a message id is remembered at least (wire v1), in milliseconds. */
+/** Minimum time that a message id is remembered (wire v1). */
 export const DEDUP_WINDOW_MS = 60_000;
 
-/** Most memory that the ids take, and about what each takes besides its text, in bytes. */
+/** Memory limit for the ids. `ID_BYTES` is the approximate overhead per id, excluding its text. */
 const MAX_DEDUP_BYTES: number = 32 * 1024 * 1024;
 const ID_BYTES = 64;
 
-/** Most ids remembered, which only the shortest reach. */
+/** Upper bound on the number of ids. Only very short ids come close to it. */
 export const MAX_DEDUP_IDS: number = MAX_DEDUP_BYTES / ID_BYTES;
 
 /**
- * Message ids seen lately, in two sets. Once the newer one is a window old, or takes half of the memory, it takes the place
- * of the older one. So an id stays for one window at least, unless too many come: those that go early are counted.
+ * Remembers recent message ids in two generations. The newer set replaces the older one when it is a full window old or
+ * uses half of the memory limit. An id therefore stays for at least one window unless memory runs out. A metric counts
+ * ids that are dropped early.
  */
 export class Dedup {
   readonly #clock: Clock;
   readonly #early: Counter;
-  /** Each bounded by half of `MAX_DEDUP_BYTES`. */
+  /** Each set is bounded by half of `MAX_DEDUP_BYTES`. */
   #newer = new Set<string>();
   #older = new Set<string>();
   #newerBytes = 0;
-  /** Monotonic time at which the newer set was begun: since then the older one has taken none. */
+  /** Monotonic time of the last rotation. The older set hasn't changed since. */
   #begunMs: number;
 
   /**
-   * @param metric beginning of the names of its metrics
-   * @param what beginning of their help
+   * @param metric prefix for the metric names
+   * @param what the subject of the metrics' help texts
    */
   constructor(ports: Pick<Ports, 'clock' | 'metrics'>, metric = 'repram_dedup', what = 'Message ids') {
     this.#clock = ports.clock;
     this.#begunMs = ports.clock.monotonicMs();
     this.#early = ports.metrics.counter(
       `${metric}_forgotten_early_total`,
-      `${what} forgotten before their window was over, because too many came.`,
+      `${what} dropped before the end of the deduplication window because memory ran out.`,
     );
-    ports.metrics.gauge(`${metric}_ids`, `${what} remembered.`, () => this.#newer.size + this.#older.size);
+    ports.metrics.gauge(
+      `${metric}_ids`,
+      `${what} remembered for deduplication.`,
+      () => this.#newer.size + this.#older.size,
+    );
   }
 
   /** Remembers the id. Returns whether it is new. */
@@ -49,7 +54,7 @@ export class Dedup {
     return true;
   }
 
-  /** Forgets an id that was just added, so that the same message is taken when it comes again. */
+  /** Forgets an id that was just added, so that a retry of the message is accepted. */
   remove(id: string): void {
     if (this.#newer.delete(id)) this.#newerBytes -= ID_BYTES + id.length;
   }

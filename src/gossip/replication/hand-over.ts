@@ -12,56 +12,60 @@ import { batches, costOf, type LocalReplica } from './local-replica.js';
 import { quorumSize } from './quorum.js';
 import type { ReplicaClient } from './replica-client.js';
 
-/** Members that are given to at a time: some may not answer, or lack everything. */
+/** Number of members to send to in parallel, since some may not answer or may be missing everything. */
 const AT_A_TIME = 3;
-/** A member that has taken nothing for so long is given to in addition to others, in milliseconds. */
+/** A member that has accepted nothing for this long stops counting towards `AT_A_TIME`. */
 const STALLED_MS = 2000;
-/** Pause before a member is asked again, and between two looks at the members, in milliseconds. */
+/** Initial backoff before retrying a member. Also the interval between progress checks. */
 const AGAIN_MS = 100;
-/** The longest that the first of these grows to where a member goes on taking nothing. */
+/** Maximum backoff for a member that keeps accepting nothing. */
 const MAX_AGAIN_MS = 500;
-/** Asks a member whether it stays, which has this long to answer, in milliseconds. */
+/** An empty transfer that checks whether a member is staying. The member has `STAYS_MS` to answer. */
 const OFFER = { op: 'give', entries: [] } as const;
 const STAYS_MS = 1000;
 
-/** How often a member refuses to be asked before it is brought writes instead. It may only have to get to know this node. */
+/**
+ * After this many rejected requests, send a member ordinary writes instead. The first rejections may only mean that it
+ * doesn't know this node yet.
+ */
 const REFUSALS = 3;
-/** Bytes of values that are written at a time, about. */
+/** Approximate batch size for those writes. */
 const WRITTEN_BYTES = 16 * 1024;
 
-/** Pause before others are offered again what none of them could take, in milliseconds. */
+/** Delay before retrying when no other node could accept the remaining values. */
 const OFFERED_AGAIN_MS = 1000;
 
-/** How far the values of this node are on others. */
+/** How well this node's values are replicated on other nodes. */
 export interface Copies {
   readonly values: number;
-  /** Members that stay and hold everything. */
+  /** Number of members that are staying and have all the values. */
   readonly holders: number;
-  /** How many of them a quorum takes once this node is gone. */
+  /** Number of such members needed for a quorum once this node is gone. */
   readonly wanted: number;
 }
 
-/** What is known of a member that is to take values. */
+/** The state of the handover to one member. */
 interface Taker {
-  /** It stops too, and takes nothing. */
+  /** The member is stopping too, and accepts nothing. */
   isLeaving: boolean;
-  /** It has taken what it has capacity for. */
+  /** The member has no room for more values. */
   isFull: boolean;
-  /** How often it was given nothing though it lacks something. */
+  /** Number of attempts that transferred nothing although the member is missing values. */
   failures: number;
-  /** How many values it may lack, by the sessions with it that have ended; all, before the first. */
+  /** Upper bound on the values that the member is missing, from finished sessions. Infinity before the first. */
   lacked: number;
-  /** Ends when it is not being given to any more. */
+  /** Resolves when the current attempt finishes. */
   giving?: Promise<void> | undefined;
-  /** When that began. */
+  /** When the current attempt started. */
   sinceMs: number;
-  /** Set while it is compared with. */
+  /** Set while a session with the member is running. */
   session?: AntiEntropySession | undefined;
 }
 
 /**
- * Makes sure that a node that stops leaves its values on a quorum of those that stay. A write that was acknowledged
- * then survives the loss of another node right after.
+ * Copies a stopping node's values to a quorum of the remaining nodes, so that an acknowledged write survives even if
+ * another node fails right afterwards. It runs send-only anti-entropy sessions with several members in parallel, and
+ * flushes the hints for older nodes.
  */
 export class HandOver {
   readonly #ports: GossipPorts;
@@ -71,19 +75,19 @@ export class HandOver {
   readonly #client: ReplicaClient;
   readonly #hints: HintedHandoff;
   readonly #replication: number;
-  /** By id. Bounded by the enclave. */
+  /** Keyed by member id. Bounded by the size of the enclave. */
   readonly #takers = new Map<string, Taker>();
-  /** Whether it is settled what this node holds. */
+  /** Whether all writes have finished, so that this node's data is final. */
   #isSettled = false;
-  /** Whether dead members have been asked, too: they may be back. */
+  /** Whether dead members have been tried too, in case they are back. */
   #hasAskedDead = false;
-  /** Entries, deletions and markers included: those are given as well. */
+  /** Number of entries to hand over, including deletions and markers. */
   #held: number;
   #values: number;
-  /** What the most complete of the older nodes lacks. */
+  /** Number of writes that the most up-to-date older node is missing. */
   #missed = Number.POSITIVE_INFINITY;
 
-  /** @param replication copies that the operator wants of each value */
+  /** @param replication the configured number of copies of each value */
   constructor(
     ports: GossipPorts,
     local: LocalReplica,
@@ -103,7 +107,7 @@ export class HandOver {
     this.#values = this.#countValues();
   }
 
-  /** How many values no other node that stays is known to hold. */
+  /** Number of values with no known copy on a node that is staying. */
   get unshared(): number {
     if (!this.#isSettled) return this.#countValues();
     const underWay = [...this.#takers.values()].map(({ session }) => session?.unshared ?? this.#held);
@@ -119,18 +123,19 @@ export class HandOver {
   }
 
   /**
-   * Gives others what they lack, until a quorum of those that stay holds everything, the others can take no more, or
-   * `signal` aborts. A last copy is offered as long as there is anybody. Once it is `settled` what this node holds,
-   * all are compared with again, for what came meanwhile. Call it once only.
+   * Sends other nodes the values they are missing. Stops when a quorum of the remaining nodes has everything, the
+   * others are full, or `signal` aborts. If this node has the only copy of a value, it keeps trying as long as any
+   * member remains. After `settled` resolves, it syncs with the members again to cover writes that arrived in the
+   * meantime. Call only once.
    *
-   * Older nodes cannot be asked what they hold. They have everything but what they are known to have missed.
+   * Older nodes can't be queried. They are assumed to have everything except the writes they are known to have missed.
    */
   async run(settled: Promise<unknown>, signal: AbortSignal): Promise<void> {
     void this.#askDead();
     const settling = new AbortController();
     void settled.then(() => settling.abort());
     const early = AbortSignal.any([signal, settling.signal]);
-    // Mostly there is nothing to wait for, and one session is enough.
+    // `settled` usually resolves right away. Waiting briefly for it saves a second session.
     await this.#ports.clock.sleep(AGAIN_MS, early);
     await this.#share(early);
     await settled;
@@ -147,7 +152,7 @@ export class HandOver {
     await flushed;
   }
 
-  /** One that answers counts as alive again, and is given to as others are. */
+  /** A dead member that answers becomes alive again and receives values like any other. */
   async #askDead(): Promise<void> {
     const { enclave } = this.#peers.self;
     const dead = this.#members.dead().filter((member) => member.enclave === enclave && speaksExtension(member));
@@ -175,15 +180,15 @@ export class HandOver {
     return holders >= wanted || !staying.some(mayTake);
   }
 
-  /** Live members that do not stop. */
+  /** Live members that are not stopping. */
   #staying(): readonly Member[] {
     const isStaying = (member: Member): boolean => speaksExtension(member) && !this.#takerOf(member).isLeaving;
     return this.#members.enclavePeers().filter(isStaying);
   }
 
   /**
-   * Members to begin with now. Those that have run for longest come first: they lack least. One that is full is only
-   * asked again for the sake of last copies.
+   * Picks the members to send to next. The longest-running come first, because they are missing the least. A full
+   * member is retried only if this node has the last copy of a value.
    */
   #next(): readonly Member[] {
     const stalledMs = this.#ports.clock.monotonicMs() - STALLED_MS;
@@ -211,7 +216,8 @@ export class HandOver {
   }
 
   async #give(member: Member, taker: Taker, signal: AbortSignal): Promise<void> {
-    // A member that stops is busy and takes nothing. So it is asked first, even where it is equal.
+    // A stopping member answers `busy`. Check this first, because a member that is already in sync would otherwise
+    // count as a copy.
     const offer = await this.#client.ask(member, OFFER, STAYS_MS);
     if (offer.kind === 'busy') taker.isLeaving = true;
     if (offer.kind === 'busy' || signal.aborted) return;
@@ -222,8 +228,8 @@ export class HandOver {
   }
 
   /**
-   * Brings a member all values as writes. Former versions answer no questions of a removed node, and take its writes.
-   * Returns whether the member has taken them.
+   * Sends a member all values as ordinary writes. Earlier releases reject replica requests from a removed node, but
+   * still accept its writes. Returns whether the member accepted them all.
    */
   async #write(member: Member, signal: AbortSignal): Promise<boolean> {
     const { clock } = this.#ports;
@@ -242,18 +248,18 @@ export class HandOver {
     return true;
   }
 
-  /** Returns whether that was of use. */
+  /** Returns whether the session made progress. */
   async #compare(member: Member, taker: Taker, signal: AbortSignal): Promise<boolean> {
     const session = new AntiEntropySession(
       this.#ports,
       this.#local,
       (question, bytes) => this.#client.askForRepair(member, question, bytes),
-      // Writes that are still on their way are left alone until no more can come.
+      // Skip writes that may still be in flight, until no more can arrive.
       { signal, settlingMs: this.#isSettled ? 0 : SETTLING_MS, only: 'give' },
     );
     taker.session = session;
     const outcome = await session.run();
-    // It may have begun before it was settled what this node holds.
+    // Ignore the result of a session that started before this node's data was final.
     if (taker.session === undefined) return true;
     const { unshared, moved } = session;
     taker.lacked = Math.min(unshared, taker.lacked);
@@ -295,8 +301,9 @@ export class HandOver {
 }
 
 /**
- * What a node has still to do that an operator removed: to give others what only it holds. It may have been cut off when it
- * was removed, and have acknowledged writes since. However long it takes, it goes on until others hold everything.
+ * Hands over the values that exist only on this node after an operator has removed it. The node may have been
+ * partitioned at the time and may have acknowledged writes since. Retries indefinitely, until other nodes have
+ * everything.
  */
 export class LastDuty {
   readonly #ports: Pick<Ports, 'clock' | 'log'>;
@@ -305,7 +312,7 @@ export class LastDuty {
   #handOver: HandOver;
   #isDone = false;
 
-  /** @param begin makes what compares with others, anew for each attempt */
+  /** @param begin creates a fresh `HandOver` for each attempt */
   constructor(ports: Pick<Ports, 'clock' | 'log'>, begin: () => HandOver) {
     this.#ports = ports;
     this.#begin = begin;
@@ -316,23 +323,23 @@ export class LastDuty {
     return this.#isDone;
   }
 
-  /** How many values nobody else is known to hold. */
+  /** Number of values with no known copy on another node. */
   get left(): number {
     return this.#isDone ? 0 : this.#handOver.unshared;
   }
 
-  /** Resolves with whether it is done, once it is or has been stopped. */
+  /** Resolves with true when the handover is complete, or with false if it was stopped. */
   async run(): Promise<boolean> {
     const { clock, log } = this.#ports;
     const { signal } = this.#stopping;
     for (let isFirst = true; ; isFirst = false) {
-      // Clients have been turned away since the removal: nothing comes any more.
+      // The node has rejected clients since its removal, so there are no writes to wait for.
       await this.#handOver.run(Promise.resolve(), signal);
       if (signal.aborted) return false;
       this.#isDone = this.#handOver.unshared === 0;
       if (this.#isDone) return true;
       const { left: values } = this;
-      if (isFirst) log.warn('no other node takes what only this one holds: it goes on trying', { values });
+      if (isFirst) log.warn('no other node has accepted the values that exist only on this node; retrying', { values });
       await clock.sleep(OFFERED_AGAIN_MS, signal);
       this.#handOver = this.#begin();
     }

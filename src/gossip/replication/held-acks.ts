@@ -4,20 +4,26 @@ import { VOTE_TIMEOUT_MS } from '../voting/polls.js';
 import { bothRemarks, type Remark } from './remarks.js';
 import type { Waiter } from './write-batcher.js';
 
-/** A voter that stops takes no writes, so it can't say whether it has decided something past them. */
+/**
+ * A stopping voter accepts no writes, so it can't report whether one of its decisions has overtaken them. Assume that
+ * one has.
+ */
 const UNSAID: Remark = { isOvertaken: true, clusterMs: 0 };
 
-/** Holds back the ACKs of a write until certain voters have answered, so that their remarks don't come after the quorum. */
+/**
+ * Holds back a write's ACKs until the given voters have answered, so that their remarks arrive before the quorum is
+ * reached.
+ */
 export class HeldAcks {
   readonly #clock: Clock;
-  /** With the ids of the voters that each still waits for. Bounded by the writes of `VOTE_TIMEOUT_MS`. */
+  /** Maps each held write to the ids of the voters it is waiting for. Entries last at most `VOTE_TIMEOUT_MS`. */
   readonly #waiting = new Map<Waiter, Set<string>>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Returns the waiter to use in place of `waiter`. A silent voter is waited for as long as in a vote. */
+  /** Returns a waiter to use in place of `waiter`. An unresponsive voter gets the same timeout as in a vote. */
   hold(waiter: Waiter, voters: readonly Member[]): Waiter {
     const silent = new Set(voters.map(({ id }) => id));
     const acks: (readonly [Member, boolean])[] = [];

@@ -6,35 +6,35 @@ import type { Entry } from '../ports/store.js';
 import { Ticker } from '../timers.js';
 import { compareVersions, type Version } from '../version.js';
 
-/** Most writes that are remembered for all older nodes together. */
+/** Maximum number of hints, across all older nodes. */
 export const MAX_HINTS = 65_536;
 
-/** Time between two attempts to send an older node what it missed, in milliseconds. */
+/** Interval between attempts to resend missed writes. */
 const PERIOD_MS = 1000;
 /**
- * How long a write may be sent to an older node again, in milliseconds: as long as all nodes know its id. Later,
- * nodes that it is forwarded to would take it for a new write, and an older node would keep the value for another
- * whole TTL.
+ * How long a write may be resent to an older node. All nodes must still remember its id. Otherwise they would treat a
+ * forwarded copy as a new write, and older nodes would keep the value for another full TTL.
  */
 export const RESEND_TO_OLDER_MS = 55_000;
 const RESEND_TIMEOUT_MS = 5000;
 
-/** What one older node missed: the version of each key. */
+/** The writes that one older node missed, as a version per key. */
 interface Hints {
   readonly versions: Map<string, Version>;
-  /** Ends with the attempt under way. */
+  /** Resolves when the current attempt finishes. */
   sending?: Promise<void>;
 }
 
 /**
- * Sends older nodes again what they did not take, while it counts. They compare nothing, so nobody else brings it. All others
- * find what they missed by comparing, within seconds (`npm run sim:measure`, the spread of writes).
+ * Resends missed writes to older nodes, for up to `RESEND_TO_OLDER_MS`. Older nodes have no anti-entropy, so they would
+ * never get these writes otherwise. All other nodes recover missed writes through anti-entropy within seconds (measured
+ * by `npm run sim:measure`).
  */
 export class HintedHandoff {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #ticker: Ticker;
-  /** By member. Bounded by `MAX_HINTS` in all. */
+  /** Keyed by member id. Bounded by `MAX_HINTS` in total. */
   readonly #hints = new Map<string, Hints>();
   #count = 0;
   readonly #kept: Counter;
@@ -46,28 +46,29 @@ export class HintedHandoff {
     this.#ports = ports;
     this.#peers = peers;
     this.#ticker = new Ticker(clock, PERIOD_MS, () => this.#resendAll());
-    this.#kept = metrics.counter('repram_hints_kept_total', 'Writes remembered for an older node that missed them.');
-    this.#delivered = metrics.counter('repram_hints_delivered_total', 'Writes that an older node took later.');
+    this.#kept = metrics.counter('repram_hints_kept_total', 'Hints stored for writes that an older node missed.');
+    this.#delivered = metrics.counter('repram_hints_delivered_total', 'Hints delivered to older nodes.');
     this.#dropped = metrics.counter(
       'repram_hints_dropped_total',
-      'Writes that an older node goes without: too many, or it did not take them in time.',
+      'Hints dropped because there were too many or they were not delivered in time.',
     );
-    metrics.gauge('repram_hints', 'Writes remembered for older nodes that missed them.', () => this.#count);
+    metrics.gauge('repram_hints', 'Hints waiting to be delivered to older nodes.', () => this.#count);
   }
 
   start(): void {
     this.#ticker.start();
   }
 
-  /** Forgets all that was missed. */
+  /** Discards all hints. */
   stop(): void {
     this.#ticker.stop();
     for (const id of this.#hints.keys()) this.forget(id);
   }
 
   /**
-   * The older node did not take the newest write of a key. One that has just joined may not be verified yet; nor are nodes
-   * known by hearsay alone, of which there may be many. They get half of the room at most.
+   * Records that an older node missed the latest write of a key. Unverified members get hints too, since a node that
+   * has just joined may not be verified yet. They may use only half of `MAX_HINTS`, because many nodes may be known
+   * only by hearsay.
    */
   add(member: Member, key: string): void {
     const { id, verified } = member;
@@ -77,18 +78,17 @@ export class HintedHandoff {
     const hints = this.#hints.get(id) ?? { versions: new Map<string, Version>() };
     this.#hints.set(id, hints);
     this.#remove(hints, key);
-    // The key as the store holds it: that of the message may keep the text of a whole request alive.
+    // Use the store's copy of the key. The message's copy may be a string slice that keeps the whole request in memory.
     hints.versions.set(held.key, held.version);
     this.#count++;
     this.#kept.inc();
   }
 
-  /** How many writes are kept for a member. */
   keptFor(memberId: string): number {
     return this.#hints.get(memberId)?.versions.size ?? 0;
   }
 
-  /** The member is gone, or needs no hints. Ends an attempt under way, too. */
+  /** Drops the hints for a member that is gone or doesn't need them. Also stops any attempt in progress. */
   forget(memberId: string): void {
     this.#count -= this.keptFor(memberId);
     this.#hints.get(memberId)?.versions.clear();
@@ -96,8 +96,8 @@ export class HintedHandoff {
   }
 
   /**
-   * Sends all older nodes now what they missed, because no other node does once this one is gone. Returns how many writes
-   * the most complete of them still lacks; Infinity where there is none.
+   * Sends all hints immediately, because no other node will once this one is gone. Returns the number of writes that
+   * the most up-to-date older node is still missing, or Infinity if there are no older nodes.
    */
   async flush(): Promise<number> {
     const older = this.#peers.members
@@ -107,7 +107,9 @@ export class HintedHandoff {
     return Math.min(...older.map(({ id }) => this.keptFor(id)));
   }
 
-  /** What others say of a node of ours may look like an older one, until it answers. */
+  /**
+   * A repram-node peer known only by hearsay can look like an older node until it answers. Its hints are dropped here.
+   */
   #resendAll(): void {
     for (const id of this.#hints.keys()) {
       const member = this.#peers.members.get(id);
@@ -126,7 +128,7 @@ export class HintedHandoff {
     return hints.sending;
   }
 
-  /** Ends with the first write that the member does not take. What it missed meanwhile is sent, too. */
+  /** Stops at the first write that the member doesn't accept. Hints added during the loop are sent too. */
   async #send(member: Member, hints: Hints): Promise<void> {
     const { composer, sender } = this.#peers;
     for (const [key, version] of hints.versions) {
@@ -143,7 +145,10 @@ export class HintedHandoff {
     }
   }
 
-  /** The entry, unless a newer one has taken its place: an older node keeps what comes last. */
+  /**
+   * Returns the entry unless it has been overwritten. An older node keeps whichever write arrives last, so never resend
+   * a stale one.
+   */
   #stillHeld(key: string, version: Version): Entry | undefined {
     const entry = this.#ports.store.entry(key);
     return entry !== undefined && compareVersions(entry.version, version) === 0 ? entry : undefined;

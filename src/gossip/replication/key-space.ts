@@ -1,16 +1,15 @@
 import type { Entry, Inventory } from '../ports/store.js';
 
 /**
- * How keys are divided for comparing replicas, and what a range of them is compared by. Part of the protocol: two nodes
- * find the same differences only if both divide and digest alike.
+ * Defines how keys are divided into ranges, and how ranges are hashed, for comparing replicas. This is part of the
+ * protocol: two nodes can only compare their data if they partition and hash it identically.
  */
 
-/** Ranges the keys are divided into at the first level. */
+/** Number of top-level key ranges. */
 export const BRANCHES = 256;
-/** Ranges a branch is divided into. */
 export const LEAVES_PER_BRANCH = 64;
 export const LEAVES: number = BRANCHES * LEAVES_PER_BRANCH;
-/** Bytes of one digest: two 32-bit halves, big-endian. */
+/** A digest is two 32-bit halves, big-endian. */
 export const DIGEST_BYTES = 8;
 
 const LEAF_SHIFT = 18;
@@ -21,20 +20,21 @@ const SECOND_MULTIPLIER = 0x5bd1e995;
 const TWO_TO_32 = 2 ** 32;
 
 /**
- * The hash of an entry, by which ranges are digested: 64 bits over key and version, and the leaf the key belongs to.
+ * Computes an entry's 64-bit hash of key and version, and the leaf that its key belongs to. Range digests are built
+ * from these hashes.
  *
  * Both halves fold in the UTF-16 code units of the key, then the version: the high and low 32 bits of `ms`, `logical`,
- * and the code units of `origin`; each by `h = (h ^ unit) * multiplier` modulo 2^32. The first half is FNV-1a (Fowler,
- * Noll, Vo) but for the width of the units; the second begins with another number and multiplies by the constant of
- * MurmurHash2 (Appleby). Each half is finished with `fmix32` of MurmurHash3. The leaf is the upper 14 bits of the first
- * half of the key alone.
+ * and the code units of `origin`. Each step is `h = (h ^ unit) * multiplier` modulo 2^32. The first half is FNV-1a
+ * (Fowler, Noll, Vo) with wider units. The second half uses a different offset and the multiplier from MurmurHash2
+ * (Appleby). Both are finalised with `fmix32` from MurmurHash3. The leaf is the top 14 bits of the first half, computed
+ * over the key alone.
  *
- * One object serves for many entries, since this runs in the way of every write: `take` a key, then `mix` a version.
+ * This runs on every write, so one object is reused for many entries: `take` a key, then `mix` a version.
  */
 export class EntryHash {
-  /** Of the key taken last. */
+  /** The leaf of the key last passed to `take`. */
   leaf = 0;
-  /** Of that key and the version mixed in last, as unsigned 32-bit integers. */
+  /** `high` and `low` are the hash of that key and the version last passed to `mix`, as unsigned 32-bit integers. */
   high = 0;
   low = 0;
   #keyHigh = 0;
@@ -69,17 +69,16 @@ export class EntryHash {
   }
 }
 
-/** The leaf a key belongs to, counted through all branches. */
+/** Returns the key's leaf. Leaves are numbered consecutively across all branches. */
 export function leafOf(key: string): number {
   return new EntryHash().take(key).leaf;
 }
 
-/** The branch a leaf belongs to. */
 export function branchOf(leaf: number): number {
   return Math.floor(leaf / LEAVES_PER_BRANCH);
 }
 
-/** Whether the `at`-th digests of two rows of digests are the same. */
+/** Whether two arrays of digests have the same digest at index `at`. */
 export function sameDigest(a: Uint8Array, b: Uint8Array, at: number): boolean {
   for (let byte = at * DIGEST_BYTES; byte < (at + 1) * DIGEST_BYTES; byte++) {
     if (a[byte] !== b[byte]) return false;
@@ -87,7 +86,7 @@ export function sameDigest(a: Uint8Array, b: Uint8Array, at: number): boolean {
   return true;
 }
 
-/** The positions at which two rows of digests differ. */
+/** Returns the indexes at which two arrays of digests differ. */
 export function differingPositions(own: Uint8Array, theirs: Uint8Array): readonly number[] {
   const positions: number[] = [];
   for (let at = 0; at * DIGEST_BYTES < own.length; at++) if (!sameDigest(own, theirs, at)) positions.push(at);
@@ -96,15 +95,15 @@ export function differingPositions(own: Uint8Array, theirs: Uint8Array): readonl
 
 /** The leaves in which two replicas differ. */
 export interface LeafDiff {
-  /** Only the other replica holds something. */
+  /** Leaves that are empty on this node. */
   readonly lacking: readonly number[];
-  /** Only this node holds something. */
+  /** Leaves that are empty on the peer. */
   readonly surplus: readonly number[];
-  /** Both hold something. */
+  /** Leaves that have entries on both sides. */
   readonly differing: readonly number[];
 }
 
-/** Compares the leaves of `branches`: `own` and `theirs` are their digests, joined. */
+/** Compares the leaves of `branches`. `own` and `theirs` are the concatenated leaf digests. */
 export function diffLeaves(branches: readonly number[], theirs: Uint8Array, own: Uint8Array): LeafDiff {
   const lacking: number[] = [];
   const surplus: number[] = [];
@@ -124,8 +123,8 @@ function isEmpty(digests: Uint8Array, position: number): boolean {
 }
 
 /**
- * The entries of `leaves`, leaf by leaf in the order given, and by key within each leaf. With a cursor, only those
- * after that key: a key tells its place even when its entry is gone. A cursor of another leaf leads to the beginning.
+ * Yields the entries of `leaves` in the given leaf order, sorted by key within each leaf. With a cursor, it resumes
+ * after that key, even if the key's entry is gone. A cursor outside `leaves` starts from the beginning.
  */
 export function* walkLeaves(
   inventory: Inventory,
@@ -139,7 +138,9 @@ export function* walkLeaves(
   }
 }
 
-/** Whether `cursor` comes after `former` in a walk through `leaves`. A walk along such cursors comes to an end. */
+/**
+ * Whether `cursor` comes after `former` in a walk through `leaves`. Checking this guarantees that paging terminates.
+ */
 export function leadsOn(leaves: readonly number[], cursor: string, former: string | undefined): boolean {
   const at = leaves.indexOf(leafOf(cursor));
   if (at < 0 || former === undefined) return at >= 0;
@@ -147,15 +148,15 @@ export function leadsOn(leaves: readonly number[], cursor: string, former: strin
   return at > formerAt || (at === formerAt && cursor > former);
 }
 
-/** Bitwise operators take `ms` modulo 2^32, which is its lower half. */
+/** Bitwise operators truncate `ms` to its lower 32 bits. */
 function fold(start: number, multiplier: number, upper: number, ms: number, logical: number): number {
-  // The upper half is mixed well before the lower one meets it: multiplying alone carries no bit downward.
+  // Mix the upper half thoroughly before adding the lower one, because multiplication never carries bits downward.
   let hash = fmix32(start ^ upper);
   hash = fmix32(Math.imul(hash ^ ms, multiplier));
   return fmix32(Math.imul(hash ^ logical, multiplier));
 }
 
-/** The finishing step of MurmurHash3 (Appleby, public domain): every bit of the input changes each of the result. */
+/** The finaliser of MurmurHash3 (Appleby, public domain). Every input bit affects every output bit. */
 export function fmix32(hash: number): number {
   let mixed = hash;
   mixed = Math.imul(mixed ^ (mixed >>> 16), 0x85ebca6b);

@@ -8,31 +8,34 @@ import type { TtlRange } from './receiver.js';
 import type { ExpiredKey, HeldKey, KeyVersion, Terms } from './requests.js';
 
 /**
- * Most bytes that repair puts into one request or answer, by `entryCost`; a single larger entry travels alone.
- * Encoding, decoding or storing so much holds up a node's other work for a few milliseconds only.
+ * Maximum size of one repair request or reply, measured by `entryCost`. A larger entry is sent on its own. Encoding,
+ * decoding or storing a batch of this size blocks the node for only a few milliseconds.
  */
 export const MAX_BATCH_BYTES: number = 128 * 1024;
 
-/** Cost of an entry besides key and value, on the wire and in work, in bytes. */
+/** Per-entry overhead in bytes, on top of key and value. It covers both framing and processing. */
 const ENTRY_COST = 128;
 
 /**
- * How long after its start a node takes to receive at the full rate, in milliseconds. Its code is not compiled yet
- * and needs several times the processor, which it may share with a node that clients write to.
+ * Time over which a new node ramps up to the full inbound rate. Until its code is JIT-compiled it needs several times
+ * more CPU, which it may share with a node that is serving writes.
  */
 export const WARM_UP_MS = 5000;
 
-/** Merges an entry of another replica into the store, if it is newer. */
+/** Merges an entry from another replica into the store, if it is newer. */
 export type MergeEntry = (entry: Entry) => PutOutcome;
 
 export interface LocalReplicaOptions {
-  /** The TTLs that this node lets values live. */
+  /** The range of TTLs that this node allows. */
   readonly ttl: TtlRange;
-  /** Bytes of entries a second that repair moves at most, each way; 0 = no limit. */
+  /** Repair bandwidth limit in bytes per second, for each direction. 0 means no limit. */
   readonly repairBandwidth: number;
 }
 
-/** What this node holds, as repair sees it: what it takes from others, and how fast entries come and go. */
+/**
+ * Repair's view of the local store. It merges entries from other replicas, reports which entries this node accepts, and
+ * enforces the repair bandwidth limit in both directions.
+ */
 export class LocalReplica {
   readonly store: Store;
   readonly #clock: Clock;
@@ -58,25 +61,25 @@ export class LocalReplica {
     this.#given = flow(ports.metrics, 'given');
   }
 
-  /** What this node takes now. */
+  /** This node's current limits on the entries it accepts. */
   get terms(): Terms {
     const { capacity } = this.store;
     return { ...(capacity < MAX_VALUE_BYTES && { capacity }), maxTtl: this.#ttl.maxSeconds, markers: true };
   }
 
-  /** Whether the bandwidth allows another answer with entries. */
+  /** Whether the bandwidth limit allows another reply with entries. */
   get maySend(): boolean {
     return this.#outbound.isOpen;
   }
 
-  /** Counts the entries of an answer against the bandwidth. */
+  /** Charges the entries of a reply to the bandwidth limit. */
   sent(entries: readonly Entry[]): void {
     this.#outbound.spend(costOf(entries));
   }
 
   /**
-   * Merges entries of another replica, and waits until the bandwidth allows more or `signal` aborts. Returns how many
-   * of them this node lacked and has stored, and how many it had no room for.
+   * Merges entries from another replica, then waits until the bandwidth limit allows more or `signal` aborts. Returns
+   * how many entries were stored and how many didn't fit.
    */
   async receive(entries: readonly Entry[], signal: AbortSignal): Promise<{ readonly stored: number; full: number }> {
     const outcomes = entries.map((entry) => this.#merge(entry));
@@ -86,13 +89,19 @@ export class LocalReplica {
     return { stored, full: outcomes.filter((outcome) => outcome === 'full').length };
   }
 
-  /** Counts entries given to another replica, which lacked `stored` of them, and waits as `receive` does. */
+  /**
+   * Records entries sent to another replica, which stored `stored` of them. Then waits for the bandwidth limit, like
+   * `receive`.
+   */
   async gave(entries: readonly Entry[], stored: number, signal: AbortSignal): Promise<void> {
     count(this.#given, entries, stored);
     await this.#outbound.take(costOf(entries), signal);
   }
 
-  /** Learns which keys need a marker. Writes don't say so, and this node may never have held the older value. */
+  /**
+   * Learns from a peer's listing which keys need a marker. Writes don't carry that information, and this node may never
+   * have seen the older value.
+   */
   keepVersions(held: readonly HeldKey[]): void {
     for (const { key, keptMs } of held) {
       if (keptMs !== undefined)
@@ -100,7 +109,10 @@ export class LocalReplica {
     }
   }
 
-  /** Newer versions that have expired here, of what another replica holds. It has to be told of them. */
+  /**
+   * Finds the keys in `held` for which a newer version has already expired here. The other replica must be notified of
+   * them.
+   */
   expiredSince(held: readonly KeyVersion[]): readonly ExpiredKey[] {
     return held.flatMap(({ key, version }) => {
       const known = this.store.expired(key);
@@ -110,7 +122,7 @@ export class LocalReplica {
   }
 }
 
-/** What moving an entry costs, in bytes. */
+/** The cost of transferring an entry, in bytes. */
 export function entryCost(key: string, valueBytes: number): number {
   return ENTRY_COST + key.length + valueBytes;
 }
@@ -121,7 +133,7 @@ export function costOf(entries: readonly Entry[]): number {
   return bytes;
 }
 
-/** Cuts `items` into batches that cost at most `most`, or have one item. */
+/** Splits `items` into batches that cost at most `most`. A more expensive item gets a batch of its own. */
 export function* batches<T>(
   items: Iterable<T>,
   cost: (item: T) => number,
@@ -158,8 +170,8 @@ interface Flow {
 
 function flow(metrics: Metrics, direction: string): Flow {
   return {
-    keys: metrics.counter('repram_repair_keys_total', 'Keys that repair brought up to date.', { direction }),
-    bytes: metrics.counter('repram_repair_bytes_total', 'Bytes of entries that repair moved.', { direction }),
+    keys: metrics.counter('repram_repair_keys_total', 'Keys brought up to date by repair.', { direction }),
+    bytes: metrics.counter('repram_repair_bytes_total', 'Bytes of entries transferred by repair.', { direction }),
   };
 }
 

@@ -9,16 +9,16 @@ import { withRemark } from './remarks.js';
 import type { Spreader } from './spreader.js';
 import type { Waiter } from './write-batcher.js';
 
-/** Most proxied writes whose acknowledgements are awaited at a time. */
+/** Maximum number of proxied writes that can be waiting for ACKs. */
 export const MAX_PROXIED_WRITES = 65_536;
 
 /**
- * What became of a proxied write.
+ * The result of a proxied write.
  *
- * - `held`: this node holds it, or a newer one of the key, and has sent it on.
- * - `repeated`: this node held it before, and has sent it on again.
- * - `passed`: this node has sent it on and does not hold it: it is of another enclave, or the store has no capacity.
- * - `dropped`: it has expired. Nothing was sent.
+ * - `held`: this node stores the write, or a newer one for the key, and has forwarded it.
+ * - `repeated`: this node already had the write and has forwarded it again.
+ * - `passed`: this node forwarded the write without storing it, because it is for another enclave or the store is full.
+ * - `dropped`: the write has expired. Nothing was sent.
  */
 export type ProxyOutcome = 'held' | 'repeated' | 'passed' | 'dropped';
 
@@ -26,16 +26,16 @@ interface Proxied {
   readonly enclave: string;
   readonly onAck: OnAck;
   /**
-   * Members whose acknowledgement was passed on. Each counts once, since older children count every one. Bounded by
-   * the enclave.
+   * Members whose ACK has been passed on. Each is passed on only once, because children that are older nodes would
+   * count duplicates. Bounded by the size of the enclave.
    */
   readonly acked: Set<string>;
   readonly timer: Timer;
 }
 
 /**
- * Sends on the writes of nodes that are no members, in this node's name. Members acknowledge to this node, which
- * passes the acknowledgements on. The message id stays, and with it the version.
+ * Forwards writes from non-members, such as attached children, with this node as the sender. Members send their ACKs to
+ * this node, which passes them back. The message id is preserved, and so is the version that it encodes.
  */
 export class ProxyWriter {
   readonly #ports: GossipPorts;
@@ -43,7 +43,7 @@ export class ProxyWriter {
   readonly #applier: Applier;
   readonly #spreader: Spreader;
   readonly #options: QuorumOptions;
-  /** By message id. Bounded by `MAX_PROXIED_WRITES`: the one that has waited for longest is dropped first. */
+  /** Keyed by message id. Bounded by `MAX_PROXIED_WRITES`; the oldest entry is evicted first. */
   readonly #proxied = new Map<string, Proxied>();
   readonly #writes: Counter;
   readonly #displaced: Counter;
@@ -54,23 +54,23 @@ export class ProxyWriter {
     this.#applier = applier;
     this.#spreader = spreader;
     this.#options = options;
-    this.#writes = ports.metrics.counter('repram_relayed_writes_total', 'Writes of attached nodes that were sent on.');
+    this.#writes = ports.metrics.counter('repram_relayed_writes_total', 'Writes forwarded for attached nodes.');
     this.#displaced = ports.metrics.counter(
       'repram_relayed_writes_displaced_total',
-      'Writes of attached nodes whose acknowledgements are waited for no more, because too many were.',
+      'Forwarded writes whose acknowledgements were abandoned because too many writes were pending.',
     );
   }
 
   /**
-   * Takes in a write and sends it on. `onAck` is called for each distinct verified member of the enclave that
-   * acknowledges within the write timeout, never from within this call.
+   * Applies a write and forwards it. `onAck` is called once for each verified enclave member that acknowledges within
+   * the write timeout. It is never called synchronously.
    */
   write({ wantsReply: _, ...put }: PutMessage, enclave: string, onAck: OnAck): ProxyOutcome {
     const { self } = this.#peers;
     const { dedup } = this.#applier;
     const message: PutMessage = { ...put, ...this.#sentNow(put), from: self.id, enclave };
     const isOurs = enclave === self.enclave;
-    // Members bring writes that are recognised by their version alone.
+    // A write that arrived from a member may not be in the dedup set, so check the stored version too.
     const isNew = dedup.add(message.messageId) && !this.#applier.holds(message);
     const entry = this.#applier.entryOf(message, false);
     const outcome = isOurs && isNew ? this.#applier.apply(entry) : undefined;
@@ -101,7 +101,7 @@ export class ProxyWriter {
     this.#spreader.begin({ message, waiter }, acks);
   }
 
-  /** Members of another enclave pass the write on among themselves. */
+  /** The other enclave's members spread the write among themselves. */
   #sendElsewhere(message: PutMessage, enclave: string): void {
     const peers = this.#peers.members.live().filter((member) => member.enclave === enclave);
     for (const member of writeTargets(this.#ports.rng, peers)) {
@@ -109,7 +109,7 @@ export class ProxyWriter {
     }
   }
 
-  /** An acknowledgement came in. It may be of a proxied write. */
+  /** Handles an incoming ACK. Ignores it unless it belongs to a proxied write. */
   receiveAck(ack: AckMessage): void {
     const proxied = this.#proxied.get(ack.messageId);
     const member = this.#peers.members.get(ack.from);
@@ -119,7 +119,10 @@ export class ProxyWriter {
     proxied.onAck(ack);
   }
 
-  /** The age of a write includes its way to this node. From here on it does not count as a late message. */
+  /**
+   * Adds the transit time so far to the write's age and resets `sentMs`, so that later hops don't treat the message as
+   * late.
+   */
   #sentNow({ sentMs, ageMs = 0 }: PutMessage): Pick<PutMessage, 'sentMs' | 'ageMs'> {
     const { clock } = this.#ports;
     return sentMs === undefined ? {} : { sentMs: clock.clusterMs(), ageMs: ageMs + clock.sinceMs(sentMs) };

@@ -13,17 +13,18 @@ import type { Repair } from './repair.js';
 import type { ReplicaClient } from './replica-client.js';
 import type { ReplicaReply } from './requests.js';
 
-/** Most reads that ask other replicas at a time. */
+/** Maximum number of concurrent quorum reads. */
 export const MAX_PENDING_READS = 1000;
 
-const NO_VOTERS = "no majority of the voters answers, or this node doesn't know them yet";
-const CATCHING_UP = 'a replica is still catching up, and another does not answer';
+const NO_VOTERS = 'no majority of the voters is answering, or this node does not know the voters yet';
+const CATCHING_UP = 'one replica is still catching up and another is not answering';
 
 /**
- * - `found`: the newest version that the quorum knows.
- * - `absent`: the quorum knows none, or the newest, `version`, has expired or was deleted.
- * - `unreached`: too few replicas answered in time, or there are too few. `why` is set if the numbers don't explain it.
- * - `overloaded`: too many reads are waiting.
+ * - `found`: the newest version known to the quorum.
+ * - `absent`: the quorum knows no version, or the newest one (`version`) has expired or was deleted.
+ * - `unreached`: too few replicas exist or answered in time. `why` is set if the counts alone don't explain the
+ *   failure.
+ * - `overloaded`: too many reads are pending.
  */
 export type ReadOutcome =
   | { readonly kind: 'found'; readonly entry: Entry }
@@ -33,35 +34,34 @@ export type ReadOutcome =
 
 type Known = Extract<ReadOutcome, { readonly kind: 'found' | 'absent' }>;
 
-/** Knows what voters have decided. */
+/** Looks up the voters' decision for a key. */
 export type Decisions = Pick<ConditionalWriter, 'recall'>;
 
 type Arrival = Pick<Belonging, 'arrival' | 'mayBeAlone' | 'isSettled' | 'settled'>;
 
-/** A read under way. */
+/** The state of one read in progress. */
 interface Round {
   readonly key: string;
   readonly reading: Reading;
-  /** Rises if a member counts more replicas than this node does. */
+  /** Increases if a member reports more replicas than this node knows of. */
   needed: number;
-  /** Whether a live member can't be asked, or hasn't answered. */
+  /** Whether some live member couldn't be queried or didn't answer. */
   hasGaps: boolean;
-  /** Members that may still be asked, taken from the end. */
+  /** Members not yet queried, used as a stack. */
   readonly waiting: Member[];
   readonly deadlineMs: number;
   readonly askTimeoutMs: number;
   readonly settle: (failure: ReadOutcome | undefined) => void;
-  /** Questions under way. */
+  /** Number of requests in flight. */
   open: number;
 }
 
 /**
- * Reads the newest version of a key that a quorum of replicas knows, so that it sees every write that was answered
- * with 201. Replicas that turn out to be behind are brought up to date: this node at once, the others after the
- * answer.
+ * Reads the newest version of a key from a quorum of replicas, so that the read sees every write that returned 201. It
+ * also repairs stale replicas: this node immediately, and the others after the client has its answer.
  *
- * A replica that is still catching up may have lost a write in its restart. Its answer counts only if every live member
- * has answered: for this key, that is as good as having caught up.
+ * A replica that is still catching up may have lost a write when it restarted. Its answer therefore counts only if
+ * every live member has answered, which is equivalent to having caught up on this key.
  */
 export class QuorumReader {
   readonly #ports: GossipPorts;
@@ -77,9 +77,7 @@ export class QuorumReader {
   #uplink: Uplink | undefined;
   #pending = 0;
 
-  /**
-   * @param belonging reads wait for its word: this node does not take itself for the only replica before
-   */
+  /** @param belonging delays reads on a starting node, so that the node doesn't mistake itself for the only replica */
   constructor(
     ports: GossipPorts,
     options: QuorumOptions,
@@ -100,7 +98,7 @@ export class QuorumReader {
     this.#belonging = belonging;
     const { metrics } = ports;
     const outcome = (name: ReadOutcome['kind']) =>
-      metrics.counter('repram_quorum_reads_total', 'Reads of clients on quorum, by outcome.', { outcome: name });
+      metrics.counter('repram_quorum_reads_total', 'Quorum reads by clients, by outcome.', { outcome: name });
     this.#outcomes = {
       found: outcome('found'),
       absent: outcome('absent'),
@@ -109,12 +107,12 @@ export class QuorumReader {
     };
     this.#repaired = metrics.counter(
       'repram_read_repairs_total',
-      'Entries given to replicas that a read on quorum found behind.',
+      'Entries sent to replicas that a quorum read found to be stale.',
     );
-    metrics.gauge('repram_quorum_reads_pending', 'Reads that ask other replicas.', () => this.#pending);
+    metrics.gauge('repram_quorum_reads_pending', 'Quorum reads in progress.', () => this.#pending);
   }
 
-  /** This node is no member any more. From now on its reads on quorum reach the members through the uplink. */
+  /** Routes all further quorum reads through the uplink. Called when this node stops being a member. */
   goThrough(uplink: Uplink): void {
     this.#uplink = uplink;
   }
@@ -136,10 +134,10 @@ export class QuorumReader {
     return outcome;
   }
 
-  /** What voters have decided may not have come to the replicas yet. */
+  /** Queries the voters as well as the replicas, because a decision may not have reached the replicas yet. */
   async #askAll(key: string): Promise<ReadOutcome> {
     const { isSettled, mayBeAlone, settled } = this.#belonging;
-    // A node without seeds listens for a moment, because it may be a restarted member of a cluster.
+    // A node without seeds waits briefly to be contacted, because it may be a restarted member of a cluster.
     if (!isSettled && mayBeAlone) await within(this.#ports.clock, settled, this.#options.timeoutMs);
     const [outcome, recalled] = await Promise.all([this.#ask(key), this.#decisions.recall(key)]);
     if (outcome.kind !== 'found' && outcome.kind !== 'absent') return outcome;
@@ -147,15 +145,15 @@ export class QuorumReader {
     if (recalled?.version === undefined) return outcome;
     const version = versionIn(outcome);
     const order = version === undefined ? -1 : compareVersions(version, recalled.version);
-    // A replica may find that the value has expired before the voters do, who are right.
+    // A replica may consider a value expired before the voters do. In that case the voters' answer wins.
     if (order > 0 || (order === 0 && outcome.kind === 'found')) return outcome;
     const { entry } = recalled;
     return entry === undefined ? { kind: 'absent', version: recalled.version } : { kind: 'found', entry };
   }
 
   /**
-   * Asks all of up to ten peers, as a write is sent to all. Of more peers, it asks as many at random as the quorum
-   * takes. Older nodes cannot be asked, and do not count.
+   * Queries all peers if there are at most ten, just as a write goes to all of them. With more peers, it queries a
+   * random subset large enough for the quorum. Older nodes can't be queried and don't count.
    */
   async #ask(key: string): Promise<ReadOutcome> {
     const members = this.#members;
@@ -177,7 +175,7 @@ export class QuorumReader {
         settle,
         waiting: asksSome ? shuffled(this.#ports.rng, askable) : [...askable],
         deadlineMs: this.#ports.clock.monotonicMs() + timeoutMs,
-        // A silent member must leave time to ask another.
+        // Leave time to query another member if this one doesn't answer.
         askTimeoutMs: asksSome ? timeoutMs / 2 : timeoutMs,
         open: 0,
       });
@@ -185,7 +183,10 @@ export class QuorumReader {
     return failure ?? this.#conclude(key, reading);
   }
 
-  /** What a quorum of the mesh knows, or this node's own copy where that is newer: it may be on its way there. */
+  /**
+   * Reads through the parent. The local copy wins if it is newer, because that write may not have reached the members
+   * yet.
+   */
   async #askUplink(uplink: Uplink, key: string): Promise<ReadOutcome> {
     const { store } = this.#ports;
     const outcome = await uplink.read(key);
@@ -193,18 +194,23 @@ export class QuorumReader {
     if (outcome.kind === 'found') this.#applier.merge(outcome.entry);
     const [held, version] = [store.entry(key), versionIn(outcome)];
     if (held && (version === undefined || compareVersions(held.version, version) > 0)) return outcomeOf(held);
-    // Parents of former versions take a deletion for a value.
+    // A parent running an earlier release returns a deletion as if it were a value.
     return outcome.kind === 'found' ? outcomeOf(outcome.entry) : outcome;
   }
 
-  /** Asks `width` members at a time, another one for each that fails. Repairs once all have answered. */
+  /**
+   * Queries `width` members in parallel and replaces each one that fails. Runs read repair once all requests have
+   * finished.
+   */
   async #poll(width: number, round: Round): Promise<void> {
     round.open = Math.min(width, round.waiting.length);
     await Promise.all(Array.from({ length: round.open }, () => this.#askOne(round)));
     this.#repair(round);
   }
 
-  /** Asks one member after the other, until the answers and the other open questions can make the quorum. */
+  /**
+   * Queries members one at a time, until the answers so far plus the other pending requests are enough for a quorum.
+   */
   async #askOne(round: Round): Promise<void> {
     const { reading, waiting } = round;
     for (let member = waiting.pop(); member !== undefined; member = waiting.pop()) {
@@ -222,7 +228,7 @@ export class QuorumReader {
     else if (open === 0) round.settle({ kind: 'unreached', answered, needed, why: CATCHING_UP });
   }
 
-  /** Returns whether the member has answered in time. */
+  /** Returns whether the member answered in time. */
   async #askMember(round: Round, member: Member): Promise<boolean> {
     const { key, reading } = round;
     const remainingMs = round.deadlineMs - this.#ports.clock.monotonicMs();
@@ -236,13 +242,13 @@ export class QuorumReader {
     return true;
   }
 
-  /** Merges a newer version first. Where this node has no capacity for it, the client gets it as it came. */
+  /** Stores a newer version locally first. If the store is full, the client still gets the entry as received. */
   #conclude(key: string, reading: Reading): ReadOutcome {
     const entry = this.#newestOf(key, reading);
     return entry === undefined ? { kind: 'absent', version: reading.newest } : outcomeOf(entry);
   }
 
-  /** The entry of the newest known version; `undefined` where there is none, or it has expired. */
+  /** Returns the entry with the newest known version, or `undefined` if there is none or it has expired. */
   #newestOf(key: string, reading: Reading): Entry | undefined {
     const { newest, entry: found, expiredMs } = reading;
     const { store, clock } = this.#ports;
@@ -264,7 +270,7 @@ export class QuorumReader {
   }
 }
 
-/** A deletion is nothing to whoever reads. */
+/** Readers see a deleted key as absent. */
 function outcomeOf(entry: Entry): Known {
   return isDeletion(entry.version) ? { kind: 'absent', version: entry.version } : { kind: 'found', entry };
 }
@@ -277,21 +283,21 @@ function stillAlive(entry: Entry | undefined, nowMs: number): Entry | undefined 
   return entry !== undefined && nowMs < entry.expiresAtMs ? entry : undefined;
 }
 
-/** What the replicas that have answered know of one key. */
+/** Collects the replicas' answers for one key. */
 class Reading {
   readonly #own: Version | undefined;
   readonly #ownCopies: 0 | 1;
   #caughtUp: number;
-  /** The newest version that any replica knows so far, and its entry if another replica gave it. */
+  /** The newest version seen so far. `#entry` holds its entry, if another replica sent it. */
   #newest: Version | undefined;
   #entry: Entry | undefined;
   #expiredMs: number | undefined;
-  /** One for each member that answered. Bounded by the enclave. */
+  /** One item per member that answered. Bounded by the size of the enclave. */
   readonly #copies: { readonly member: Member; readonly version: Version | undefined }[] = [];
 
   /**
-   * @param own the version this node knows of
-   * @param ownCopies whether this node itself counts
+   * @param own this node's version of the key
+   * @param ownCopies 1 if this node counts towards the quorum
    */
   constructor(own: Version | undefined, ownCopies: 0 | 1, hasCaughtUp: boolean) {
     this.#caughtUp = hasCaughtUp ? ownCopies : 0;
@@ -300,12 +306,12 @@ class Reading {
     this.#newest = own;
   }
 
-  /** Replicas that have answered, this node included where it counts. */
+  /** Number of replicas that have answered, including this node if it counts. */
   get answered(): number {
     return this.#copies.length + this.#ownCopies;
   }
 
-  /** How many of them have caught up since their start. */
+  /** Number of answers from replicas that have caught up since they started. */
   get caughtUp(): number {
     return this.#caughtUp;
   }
@@ -315,22 +321,22 @@ class Reading {
   }
 
   /**
-   * The version that the next replicas need not send again. Never one that has expired elsewhere: the next replica
-   * may still hold it.
+   * The version whose value the remaining replicas don't need to send. It is never a version that another replica
+   * reported as expired, because the next replica may still have that value.
    */
   get known(): Version | undefined {
     return this.#entry?.version ?? this.#own;
   }
 
   /**
-   * The entry of the newest version, if another replica gave it. A newer version without its entry has expired where
-   * it came from.
+   * The entry of the newest version, if another replica sent it. If a replica reports a newer version without an entry,
+   * the value has expired on that replica.
    */
   get entry(): Entry | undefined {
     return this.#entry;
   }
 
-  /** When the newest version expired on the replica that told of it. Nodes of former versions do not say so. */
+  /** When the newest version expired on the replica that reported it. Earlier releases don't send this. */
   get expiredMs(): number | undefined {
     return this.#expiredMs;
   }
@@ -341,14 +347,14 @@ class Reading {
     this.#copies.push({ member, version });
     if (version === undefined) return;
     const order = this.#newest === undefined ? 1 : compareVersions(version, this.#newest);
-    // Of one version that has expired on one replica and lives on another, the one that gives its entry is right.
+    // If the same version has expired on one replica but not on another, the live entry wins.
     if (order < 0 || (order === 0 && entry === undefined)) return;
     this.#newest = version;
     this.#entry = entry;
     this.#expiredMs = expiredMs;
   }
 
-  /** The members that answered and know only older versions. */
+  /** Returns the members that answered with an older version, or with none. */
   lacking(version: Version): readonly Member[] {
     return this.#copies.filter((copy) => isOlder(copy.version, version)).map(({ member }) => member);
   }

@@ -1,40 +1,41 @@
 import type { Member } from '../membership/member.js';
 import { type Rng, sample } from '../ports/ports.js';
 
-/** What a quorum is taken by, of reads and of writes. */
+/** Quorum settings for reads and writes. */
 export interface QuorumOptions {
-  /** Copies wanted of every value. */
+  /** The configured number of copies of each value. */
   readonly replication: number;
-  /** How long a quorum is waited for, in milliseconds. */
+  /** How long to wait for a quorum. */
   readonly timeoutMs: number;
 }
 
 /**
- * How many copies make a write durable, the writer's own included: a majority of the replicas, floor(min(replicas,
- * replication) / 2) + 1.
+ * Returns the number of copies that make a write durable, including the writer's own: floor(min(replicas, replication)
+ * / 2) + 1.
  *
- * @param replicas nodes of the enclave that count, this one included
- * @param replication copies that the operator wants
+ * @param replicas number of nodes in the enclave that count towards a quorum, including this one
+ * @param replication the configured number of copies
  */
 export function quorumSize(replicas: number, replication: number): number {
   return Math.floor(Math.min(replicas, replication) / 2) + 1;
 }
 
 /**
- * How many copies a read looks at, the reader's own included, so that one of them has every durable write: one more
- * than can lack it, replicas - quorumSize + 1, and never fewer than a write takes. That is a majority where all nodes
- * are replicas that count. It is more where the operator wants fewer copies than there are nodes, because a write may
- * then rest on any few of them.
+ * Returns the number of copies that a read must check to see every durable write, including the reader's own copy. That
+ * is replicas - quorumSize + 1, but never less than the write quorum. If `replication` covers all nodes, this is a
+ * majority. If `replication` is lower, it is more, because a write may then be on any small subset of the nodes.
  */
 export function readQuorumSize(replicas: number, replication: number): number {
   const written = quorumSize(replicas, replication);
   return Math.max(written, replicas - written + 1);
 }
 
-/** With up to so many enclave peers, the origin sends a write to all of them, and nobody forwards it (wire v1). */
+/** With up to this many enclave peers, the origin sends a write to all of them and no node forwards it (wire v1). */
 export const FULL_FAN_OUT = 10;
 
-/** How many of `peers` enclave peers a node sends a write to: all up to ten, ceil(sqrt(n)) above (wire v1). */
+/**
+ * Returns how many enclave peers get a write directly: all of them up to ten, otherwise ceil(sqrt(peers)) (wire v1).
+ */
 export function fanOutSize(peers: number): number {
   return peers <= FULL_FAN_OUT ? peers : Math.ceil(Math.sqrt(peers));
 }
@@ -45,18 +46,18 @@ export function forwards(peers: number): boolean {
 }
 
 /**
- * The peers that a write is sent to: all `candidates`, or a random sample of them, as large as the rule says for
- * `peers`. `candidates` are the peers that do not have the write yet.
+ * Picks the peers to send a write to: all `candidates`, or a random sample of `fanOutSize(peers.length)`. `candidates`
+ * are the peers that don't have the write yet.
  */
 export function fanOut<T>(rng: Rng, peers: readonly T[], candidates: readonly T[] = peers): readonly T[] {
   return forwards(peers.length) ? sample(rng, candidates, fanOutSize(peers.length)) : candidates;
 }
 
 /**
- * The members of the enclave that a write is sent to. Unverified members are sent it too, unless a probe of them has
- * failed. They are sampled apart, so that hearsay never takes the place of a verified member.
+ * Picks the enclave members to send a write to. Unverified members are included unless they have failed a probe. They
+ * are sampled separately, so that a member known only by hearsay never displaces a verified one.
  *
- * @param origin the node that has the write already; it counts as a peer, and is left out
+ * @param origin the node that already has the write; it counts towards the fan-out size but is not a target
  */
 export function writeTargets(rng: Rng, enclave: readonly Member[], origin?: string): readonly Member[] {
   const lacksIt = (member: Member) => member.id !== origin;

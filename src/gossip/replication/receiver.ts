@@ -14,30 +14,29 @@ import { forwards, writeTargets } from './quorum.js';
 import type { Remark } from './remarks.js';
 import type { ExpiredKey } from './requests.js';
 
-/** How long a write of an older node may be on its way, in milliseconds: older nodes give a request so long. */
+/** How long a write from an older node can be in flight. This is the request timeout of older nodes. */
 const ON_ITS_WAY_MS = 5000;
 
-/** The TTLs a node keeps values for, in seconds. */
+/** The range of TTLs that a node allows. */
 export interface TtlRange {
   readonly minSeconds: number;
   readonly maxSeconds: number;
 }
 
-/** `ttlSeconds` held within the range: what every way in does to a TTL. */
 function clampTtl(ttlSeconds: number, range: TtlRange): number {
   return Math.min(range.maxSeconds, Math.max(range.minSeconds, ttlSeconds));
 }
 
 /**
- * Puts writes into the store, whichever way they come: from clients, from members, or by repair. Each gets the version
- * and the expiry that it has here. The newest version wins, and no value outlives the longest TTL of this node.
+ * Applies writes to the store, whether they come from clients, members or repair, and determines each write's version
+ * and local expiry. The newest version wins, and no value outlives this node's maximum TTL.
  */
 export class Applier {
-  /** The writes that are known here, by message id. */
+  /** Message ids of the writes that this node has seen. */
   readonly dedup: Dedup;
   /**
-   * Each write, own or of a member, that was stored here as it came in; and each write of a member that the store had
-   * no capacity for.
+   * Emits each write from a client or member that was stored on arrival. Also emits writes from members that didn't fit
+   * in the store.
    */
   readonly writes: EventQueue<PutMessage>;
   readonly #clock: ClusterClock;
@@ -53,13 +52,12 @@ export class Applier {
     this.#ttl = ttl;
     this.#merged = ports.metrics.counter(
       'repram_replica_entries_adopted_total',
-      'Entries taken from other replicas because they were newer than what was held here.',
+      'Entries adopted from other replicas because they were newer than the local copy.',
     );
   }
 
   /**
-   * Stores a value that a client writes to this node, `origin`, in a new version. `undefined`: the store has no
-   * capacity for it.
+   * Stores a client's write under a new version. `origin` is this node's id. Returns `undefined` if the store is full.
    */
   create(origin: string, key: string, bytes: Uint8Array, ttlSeconds: number): Entry | undefined {
     const ttl = clampTtl(ttlSeconds, this.#ttl);
@@ -69,25 +67,27 @@ export class Applier {
     return this.#store.put(entry, true) === 'full' ? undefined : entry;
   }
 
-  /** Applies a write. It expires when it says, or earlier; never later. */
+  /** Applies a write. Its expiry may be shortened, but is never extended. */
   apply(entry: Entry): PutOutcome {
     this.#clock.follow(entry.version);
     return this.#store.put(this.#bounded(entry));
   }
 
-  /** Whether the value held is of this very write. Older nodes do not say which write it is. */
+  /**
+   * Whether the stored value came from this exact write. Always false for older nodes, whose writes carry no version.
+   */
   holds(message: PutMessage): boolean {
     const { key } = message;
     const known = this.#store.lastVersion(key);
     const id = known && writeIdOf(message);
     if (known === undefined || id === undefined || compareVersions(known, id.version) !== 0) return false;
-    // Only now: the store cannot write over a value that was read.
+    // Read the entry last, because the store can't overwrite a value in place once it has been read.
     return this.#store.entry(key) !== undefined;
   }
 
   /**
-   * Merges an entry or a marker of another replica. If this node knows the same version or a later one, expired ones
-   * included, it only learns how long to keep that version. A new marker counts as `stored`.
+   * Merges an entry or marker from another replica. If this node already knows the same or a later version, even an
+   * expired one, it only updates how long to remember that version. A new marker counts as `stored`.
    */
   merge(entry: Entry): PutOutcome {
     const known = this.#store.lastVersion(entry.key);
@@ -104,8 +104,8 @@ export class Applier {
   }
 
   /**
-   * Merges a version that has expired on another replica. An older value that is held here goes: every node that got
-   * the newer version in time has replaced it.
+   * Merges a version that has expired on another replica. This removes any older local value, to match the nodes that
+   * received the newer version in time.
    */
   mergeExpired(expired: ExpiredKey): void {
     const known = this.#store.lastVersion(expired.key);
@@ -114,17 +114,17 @@ export class Applier {
   }
 
   /**
-   * The entry that a write of another node makes. A node of this implementation says when it was made, and every copy
-   * expires at the same moment. Older nodes count the TTL from arrival, and so does this node for their writes.
+   * Builds the entry for a write from another node. Writes from repram-node carry their creation time, so all copies
+   * expire together. Older nodes count the TTL from arrival, and this node does the same for their writes.
    *
-   * @param isFromOlder whether the sender is an older node, and not one of this implementation that passes on what an
-   * older one wrote
+   * @param isFromOlder true if the sender itself is an older node, false if a repram-node peer forwarded an older
+   * node's write
    */
   entryOf(message: PutMessage, isFromOlder: boolean): Entry {
     const stamped = versionOf(message);
     const version = stamped.exact ? stamped.version : this.#afterHeld(message, stamped.version, isFromOlder);
-    // A node of this implementation has clamped the TTL to its own range. Raising it again would let copies expire at
-    // different times.
+    // A repram-node writer has already clamped the TTL to its own range. Raising it here would make the copies expire
+    // at different times.
     const ttlSeconds = stamped.exact
       ? Math.min(message.ttlSeconds, this.#ttl.maxSeconds)
       : clampTtl(message.ttlSeconds, this.#ttl);
@@ -134,8 +134,9 @@ export class Applier {
   }
 
   /**
-   * When the write was made. One that an older node passed on does not say when it was sent, nor does one of an earlier
-   * version of this implementation. Then the copy that is known here tells, else the time in its version has to do.
+   * Returns when the write was created, in local time. `sentMs` is missing if an older node forwarded the write or an
+   * earlier release sent it. In that case, use the local copy of the same write if there is one, and otherwise the time
+   * in the version.
    */
   #createdMs({ key, sentMs, ageMs = 0 }: PutMessage, version: Version, ttlSeconds: number): number {
     const nowMs = this.#clock.nowMs();
@@ -146,17 +147,17 @@ export class Applier {
   }
 
   /**
-   * The version of an older node's write. Older nodes know no versions and keep what comes last, so the write counts
-   * as newer than what is held here, unless that was made while the write was on its way. How long that took is
-   * judged by its timestamp, as far as its clock may be right. Two writes that one older node sent itself have stamps
-   * of one clock, and the later one stays in whatever order they come.
+   * Chooses a version for a write from an older node. Older nodes have no versions and keep whichever write arrives
+   * last. The write therefore beats the local value, unless that value was created while the write was in flight. The
+   * transit time is estimated from the write's timestamp, if the timestamp is plausible. Two writes sent directly by
+   * the same older node share a clock, so the later one wins regardless of arrival order.
    */
   #afterHeld({ key, timestampS }: PutMessage, derived: Version, isFromOlder: boolean): Version {
     const known = this.#store.lastVersion(key);
     if (known === undefined || compareVersions(derived, known) > 0) return derived;
     const heldForMs = this.#clock.nowMs() - (this.#store.entry(key)?.createdMs ?? Number.NEGATIVE_INFINITY);
     const isOwn = isFromOlder && isStampedBy(derived, known);
-    // The timestamp is a whole second: the write was made by its end, which may be yet to come.
+    // Timestamps are whole seconds, so assume the end of that second. It may still be in the future.
     const sinceMs = this.#clock.wallMs() - (timestampS * 1000 + 999);
     const onItsWayMs = isOwn ? ON_ITS_WAY_MS : sinceMs <= ON_ITS_WAY_MS ? sinceMs : 0;
     return heldForMs < onItsWayMs ? derived : raisedAbove(known, derived);
@@ -172,7 +173,7 @@ export class Applier {
   }
 }
 
-/** Whether both versions are by the clock of one writer, so that they show the order of its writes. */
+/** Whether both versions come from the same writer's clock, and so reflect the order of its writes. */
 function isStampedBy({ origin }: Version, known: Version): boolean {
   return known.origin === origin && known.logical < RAISED;
 }
@@ -182,15 +183,18 @@ function raisedAbove({ ms, logical }: Version, { origin }: Version): Version {
 }
 
 /**
- * - `applied`: this node holds the write; its origin should know.
- * - `outdated`: the same, but this node holds a newer version of the key.
- * - `repeated`: it was applied when it came before.
- * - `ignored`: the node's own, expired, meant for another enclave or cluster.
- * - `full`: the store has no capacity for it. The write may come again.
+ * - `applied`: this node has stored the write and should acknowledge it.
+ * - `outdated`: like `applied`, but this node has a newer version of the key.
+ * - `repeated`: the write is a duplicate and was already applied.
+ * - `ignored`: the write is this node's own, has expired, or is for another enclave or cluster.
+ * - `full`: the store has no room. The write may be retried.
  */
 export type ReceiveOutcome = 'applied' | 'outdated' | 'repeated' | 'ignored' | 'full';
 
-/** Takes in writes of other nodes: applies each once, and forwards those that their origin does not send to all. */
+/**
+ * Handles writes from other nodes. It applies each write once through `Applier`, and forwards the write if its origin
+ * doesn't send it to the whole enclave.
+ */
 export class Receiver {
   readonly #ports: Pick<GossipPorts, 'clock' | 'rng' | 'metrics'>;
   readonly #peers: Peers;
@@ -211,15 +215,18 @@ export class Receiver {
     this.#peers = peers;
     this.#applier = applier;
     const { metrics } = ports;
-    this.#applied = metrics.counter('repram_writes_received_total', 'Writes of other nodes that were applied.');
-    this.#repeated = metrics.counter('repram_writes_repeated_total', 'Writes of other nodes that had come before.');
+    this.#applied = metrics.counter('repram_writes_received_total', 'Writes from other nodes that were applied.');
+    this.#repeated = metrics.counter('repram_writes_repeated_total', 'Duplicate writes received from other nodes.');
     this.#foreign = metrics.counter(
       'repram_writes_foreign_total',
-      'Writes dropped: they are of another enclave or cluster.',
+      'Writes dropped because they were for another enclave or cluster.',
     );
   }
 
-  /** Applies several writes, and returns what their ACK has to say. `undefined`: they are of another enclave or cluster. */
+  /**
+   * Applies a batch of writes and returns the notes for its ACK. Returns `undefined` if the batch is for another
+   * enclave or cluster.
+   */
   receiveAll({ from, puts }: PutsMessage): AckNotes | undefined {
     const { self, members } = this.#peers;
     const lacking: number[] = [];
@@ -244,7 +251,7 @@ export class Receiver {
     };
   }
 
-  /** What this node has to remark on a write that it has applied for an attached node. */
+  /** Returns this node's remark on a write that it applied for an attached node. */
   remarkOn(put: PutMessage): Remark {
     const isOutdated = writeIdOf(put) !== undefined && !this.#applier.holds(put);
     return { isOvertaken: this.#mayBeOvertaken(put), clusterMs: isOutdated ? this.#ports.clock.clusterMs() : 0 };
@@ -255,7 +262,7 @@ export class Receiver {
     return id !== undefined && this.#registers.mayOvertake(put.key, id.version);
   }
 
-  /** Takes in a write, and passes it on where its origin relies on that. */
+  /** Applies a write, and forwards it if its origin relies on forwarding. */
   receive(message: PutMessage): ReceiveOutcome {
     const { self, members } = this.#peers;
     const origin = members.get(message.from);
@@ -264,8 +271,8 @@ export class Receiver {
       this.#foreign.inc();
       return 'ignored';
     }
-    // Only the origin asks for a reply, so a write with that wish is a sign of life, even a repeated one. A forwarded
-    // write is none.
+    // Only the origin sets `wantsReply`, so the flag proves that the origin is alive, even on a duplicate. A forwarded
+    // write doesn't.
     if (message.wantsReply) members.heard(message.from);
     const outcome = this.#take(message, origin);
     if ((outcome === 'applied' || outcome === 'outdated') && !this.isSpread(message)) this.#forward(message);
@@ -273,8 +280,8 @@ export class Receiver {
   }
 
   /**
-   * A write with a known version is recognised by that: its id need not be remembered. One of an older node has to be, as
-   * older nodes pass writes on to each other for as long as somebody takes them for new.
+   * A write with an exact version is deduplicated by that version, so its id isn't stored. Ids of writes from older
+   * nodes must be stored, because those nodes keep forwarding a write as long as any node treats it as new.
    */
   #take(message: PutMessage, origin: Member | undefined): ReceiveOutcome {
     const { dedup, writes } = this.#applier;
@@ -299,7 +306,7 @@ export class Receiver {
     return 'applied';
   }
 
-  /** Whether the write reaches the whole enclave without this node's help. Older nodes rely on it. */
+  /** Whether the write reaches the whole enclave without this node forwarding it. Writes from older nodes don't. */
   isSpread({ from }: PutMessage): boolean {
     const { self, members } = this.#peers;
     const origin = members.get(from);
@@ -307,8 +314,8 @@ export class Receiver {
   }
 
   /**
-   * Whether the write is of another enclave or cluster. The write itself says where it belongs: this process may have
-   * come up at the address of a node from elsewhere.
+   * Whether the write is for another enclave or cluster. The message's own fields decide, because this process may have
+   * started at an address that belonged to a node of another enclave or cluster.
    */
   #isForeign(message: PutMessage, origin: Member | undefined): boolean {
     const { self } = this.#peers;
@@ -317,7 +324,7 @@ export class Receiver {
   }
 
   /**
-   * A forwarded write asks for no reply. Its receivers acknowledge to the origin, not to the node that forwarded it.
+   * A forwarded write doesn't ask for a reply. Its receivers send their ACKs to the origin, not to the forwarding node.
    */
   #forward(message: PutMessage): void {
     const peers = this.#peers.members.enclavePeers();

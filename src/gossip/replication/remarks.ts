@@ -5,31 +5,32 @@ import { MAX_FORMER } from '../voting/register.js';
 import type { AckMessage } from '../wire/message.js';
 
 /**
- * A replica acknowledges a write even if a higher version beats it. Usually that is right: the two writes overlap, and
- * either may come last. In two cases the write would be lost although it has to come last, so the ACK carries a remark:
+ * A replica acknowledges a write even if it has a higher version. That is usually correct, because the two writes are
+ * concurrent and either may win. In two cases, however, the write should win but would be lost, so the ACK carries a
+ * remark:
  *
- * - A conditional write took a higher version without having seen this write.
- * - The writer's clock was behind the cluster's, so an earlier write has the higher version.
+ * - A conditional write got a higher version without having seen this write.
+ * - The writer's clock was behind cluster time, so an earlier write has the higher version.
  *
- * The writer then finds out whether that has happened, and if so repeats the write under a new version.
+ * The writer then checks whether the write was lost, and if so repeats it under a new version.
  */
 export interface Remark {
-  /** A voter may have let a conditional write pass this one. */
+  /** A voter may have ordered a conditional write after this write without seeing it. */
   readonly isOvertaken: boolean;
-  /** The cluster's time at a replica that holds a higher version; 0 if none does. */
+  /** Cluster time at a replica that has a higher version, or 0 if no replica has one. */
   readonly clusterMs: number;
 }
 
-/** Clocks count whole milliseconds, so a smaller difference proves nothing. */
+/** Clocks have millisecond resolution, so a smaller difference may be rounding. */
 const ROUNDING_MS = 2;
 
-/** @param position of the write in the message that is acknowledged */
+/** @param position the write's index in the acknowledged batch */
 export function remarkIn({ overtaken, clusterMs = 0 }: AckMessage, position = 0): Remark | undefined {
   const isOvertaken = overtaken?.includes(position) === true;
   return isOvertaken || clusterMs > 0 ? { isOvertaken, clusterMs } : undefined;
 }
 
-/** The reverse of `remarkIn`, for the ACK of a single write. */
+/** The inverse of `remarkIn`, for the ACK of a single write. */
 export function withRemark(ack: AckMessage, remark: Remark | undefined): AckMessage {
   if (remark === undefined) return ack;
   const { isOvertaken, clusterMs } = remark;
@@ -41,24 +42,30 @@ export function bothRemarks(a: Remark | undefined, b: Remark | undefined): Remar
   return { isOvertaken: a.isOvertaken || b.isOvertaken, clusterMs: Math.max(a.clusterMs, b.clusterMs) };
 }
 
-/** The versions that the voters have decided for a key, newest first. `undefined` if they can't tell. */
+/**
+ * Returns the versions that the voters have decided for a key, newest first, or `undefined` if they can't be
+ * determined.
+ */
 export type Lineage = (key: string) => Promise<readonly Version[] | undefined>;
 
 /**
- * - `stands`: the write has its place in the order.
- * - `lost`: it has to be repeated.
- * - `unknown`: the voters didn't answer, or have decided too often since to remember it.
+ * - `stands`: the write is correctly ordered.
+ * - `lost`: the write must be repeated.
+ * - `unknown`: the voters didn't answer, or their history no longer reaches back to the write.
  */
 type Fate = 'stands' | 'lost' | 'unknown';
 
-/** What has become of a write that a quorum acknowledged with a remark. Moves the clock past whatever beat the write. */
+/**
+ * Determines whether a write that was acknowledged with a remark was lost. Advances the clock past any version that
+ * beat the write.
+ */
 export async function fateOf(clock: ClusterClock, entry: Entry, remark: Remark, lineageOf: Lineage): Promise<Fate> {
   const { key, version, createdMs } = entry;
   const wasBehind = remark.clusterMs > version.ms + (clock.nowMs() - createdMs) + ROUNDING_MS;
   clock.follow({ ms: remark.clusterMs, logical: 0 });
   const lineage = remark.isOvertaken ? await lineageOf(key) : [];
   if (lineage === undefined) return 'unknown';
-  // A conditional write has seen and replaced it. Repeating it would bring it back.
+  // A conditional write saw this write and replaced it. Repeating the write would bring the old value back.
   if (lineage.some((each) => compareVersions(each, version) === 0)) return 'stands';
   const later = lineage.filter((each) => compareVersions(each, version) > 0);
   if (later[0] === undefined) return wasBehind ? 'lost' : 'stands';

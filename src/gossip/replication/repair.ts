@@ -28,25 +28,30 @@ import type { LocalReplica } from './local-replica.js';
 import { FULL_FAN_OUT } from './quorum.js';
 import type { ReplicaClient } from './replica-client.js';
 
-/** Changes after which a member may have missed writes. */
+/** Member events after which a member may have missed writes. */
 const ALARMING: ReadonlySet<MemberEventKind> = new Set(['suspected', 'cleared', 'evicted', 'returned', 'restarted']);
 /**
- * How long the first session with a new or returned member waits, in milliseconds: of many that come at once, one
- * is chosen.
+ * Delay before the first session with a new or returned member, so that many members arriving at once trigger only one
+ * session.
  */
 const SOON_MS = 300;
-/** In a large enclave that time is longer, by up to this much for each member. */
+/** Maximum random delay added per enclave member, to spread out sessions in a large enclave. */
 const SPREAD_MS = 5;
 /**
- * For so long after its own start, a node takes no member for a newcomer, in milliseconds: they all start together.
+ * For this long after it starts, a node treats no member as a newcomer, because the whole cluster may be starting
+ * together.
  */
 const YOUNG_MS = 15_000;
-/** How long the two sides of a merge are given to exchange their values, before a rollout may go on. */
+/** Time for the two sides of a merge to exchange their values before a rollout may continue. */
 const MERGING_MS = 30_000;
 
-/** Makes the members of an enclave equal again, by comparing. Older nodes, which do not compare, are sent again what they missed. */
+/**
+ * Brings the replicas of an enclave back in sync after missed writes. It runs `AntiEntropy` against the members, and
+ * uses `HintedHandoff` for older nodes, which have no anti-entropy. It also creates the `HandOver` when this node stops
+ * or is removed.
+ */
 export class Repair {
-  /** What older nodes missed. */
+  /** Writes that older nodes missed. */
   readonly hints: HintedHandoff;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
@@ -59,7 +64,7 @@ export class Repair {
   #isStopping = false;
   #mergedMs = Number.NEGATIVE_INFINITY;
 
-  /** @param replication copies that the operator wants of each value */
+  /** @param replication the configured number of copies of each value */
   constructor(
     ports: GossipPorts,
     peers: Peers,
@@ -78,12 +83,12 @@ export class Repair {
     this.hints = new HintedHandoff(ports, peers);
     ports.metrics.gauge(
       'repram_repair_ranges_left',
-      'Ranges of keys that the comparison under way has not gone through.',
+      'Key ranges that the current anti-entropy session has yet to compare.',
       () => this.#antiEntropy.branchesLeft,
     );
     ports.metrics.gauge(
       'repram_repair_equal_age_seconds',
-      'Time since this replica was equal to another; -1 before.',
+      'Time since this replica was last found equal to another, or -1 if it never was.',
       () => (this.status.kind === 'equal' ? this.status.ageMs / 1000 : -1),
     );
     peers.members.subscribe((event) => this.#memberChanged(event));
@@ -93,55 +98,58 @@ export class Repair {
     return this.#antiEntropy.status;
   }
 
-  /** How far this node has caught up since its start. */
+  /** Catch-up progress since this node started. */
   get catchUp(): CatchUpState {
     return this.#antiEntropy.catchUp;
   }
 
-  /** False while this node may still lack writes that its previous process acknowledged. */
+  /** False while this node may still be missing writes that it acknowledged before it restarted. */
   get hasCaughtUp(): boolean {
     return this.catchUp.kind === 'over';
   }
 
-  /** How many values of its enclave this node has had no room for since its start. 0 for good once it has held all. */
+  /** Number of the enclave's values that this node has had no room for. Stays 0 once the node has held them all. */
   get unheld(): number {
     return this.#partners.unheld;
   }
 
-  /** Resolves when this node holds what its enclave holds, as far as it can find out. */
+  /** Resolves when this node has all of its enclave's data, as far as it can tell. */
   get caughtUp(): Promise<void> {
     return this.#antiEntropy.caughtUp;
   }
 
-  /** This node was alone and has found its enclave. It isn't ready until it holds that enclave's values. */
+  /** Called when a node that was alone finds its enclave. The node isn't ready until it has that enclave's values. */
   catchUpAgain(): void {
     this.#antiEntropy.catchUpAgain();
   }
 
-  /** Whether two clusters, or two halves of one, have just merged and may not hold each other's values yet. */
+  /** Whether two clusters, or two halves of one, have just merged and may still be exchanging values. */
   get isMerging(): boolean {
     return this.#ports.clock.monotonicMs() - this.#mergedMs < MERGING_MS;
   }
 
-  /** The members that join after a merge aren't catching up, so they aren't left alone as newcomers are. */
+  /**
+   * Members that join through a merge aren't catching up, so sync with them right away instead of treating them as
+   * newcomers.
+   */
   merged(): void {
     this.#mergedMs = this.#ports.clock.monotonicMs();
     this.#partners.forgetNewcomers();
     this.#antiEntropy.hurry();
   }
 
-  /** For a while, sessions follow each other faster. */
+  /** Runs sessions more often for a while. */
   hurry(): void {
     this.#antiEntropy.hurry();
   }
 
-  /** The member did not take a write of its enclave. */
+  /** Called when an enclave member missed a write. */
   missed(member: Member, key: string): void {
     if (speaksExtension(member)) this.#antiEntropy.missed(member.id);
     else this.hints.add(member, key);
   }
 
-  /** This node stops, and has to give others what they lack. */
+  /** Stops anti-entropy and returns the handover for a node that is shutting down. */
   handOver(): HandOver {
     this.#isStopping = true;
     this.#lastDuty?.stop();
@@ -153,7 +161,10 @@ export class Repair {
     return this.#lastDuty;
   }
 
-  /** This node was removed. Resolves with whether others hold all that it holds, once they do or this node stops. */
+  /**
+   * Hands over all values after this node was removed. Resolves with true once other nodes have them, or with false if
+   * this node stops first.
+   */
   giveAll(): Promise<boolean> {
     if (this.#isStopping) return Promise.resolve(false);
     this.#lastDuty = new LastDuty(this.#ports, () => this.#handOver());
@@ -196,24 +207,26 @@ export class Repair {
 }
 
 /**
- * How long a member that has run for longer than `LEFT_ALONE_MS` is left alone after it joined, in milliseconds. It
- * has nothing to catch up with, and may hold what others lack.
+ * Minimum delay before syncing with a member that has just joined. A member that has run for longer than
+ * `LEFT_ALONE_MS` waits only this long, because it isn't catching up and may have values that others are missing.
  */
 export const MET_MS = 15_000;
-/** While this node catches up, it compares with each member once, and only takes. */
+/** While catching up, this node syncs with each member once and only receives entries. */
 const CATCH_UP = { periodMs: 50, only: 'take' } as const;
 
-/** The members of the enclave as partners for anti-entropy. */
+/** Picks anti-entropy partners from the members of the enclave. */
 class MemberPartners implements Partners {
   readonly #clock: Clock;
   readonly #rng: Rng;
   readonly #members: MemberTable;
   readonly #client: ReplicaClient;
-  /** Until when a newcomer is left alone, by id. Bounded by the enclave. */
+  /** Time until which each newcomer is not picked, by member id. Bounded by the size of the enclave. */
   readonly #newcomers = new Map<string, number>();
-  /** Processes that this node has compared with since its start. Bounded by `FULL_FAN_OUT`. */
+  /** Instances that this node has synced with since it started. Bounded by `FULL_FAN_OUT`. */
   readonly #through = new Set<string>();
-  /** How many values of a member this node had no room for, by id. Bounded by the enclave. */
+  /**
+   * Number of each member's values that this node had no room for, by member id. Bounded by the size of the enclave.
+   */
   readonly #unheld = new Map<string, number>();
   #hasHeldAll = false;
 
@@ -236,7 +249,7 @@ class MemberPartners implements Partners {
     return this.#hasHeldAll ? 0 : Math.max(0, ...this.#unheld.values());
   }
 
-  /** Where there are more than ten members, ten are enough, as each write is forwarded to all. */
+  /** Syncing with ten members is enough in a larger enclave, because every write is forwarded to all members. */
   awaited(): readonly string[] {
     return this.#members
       .enclavePeers()
@@ -245,7 +258,7 @@ class MemberPartners implements Partners {
       .map(({ id }) => id);
   }
 
-  /** Any of the verified live members. */
+  /** Picks `again` or a random verified, live member. */
   choose(phase: Phase, again: string | undefined): Partner | undefined {
     const nowMs = this.#clock.monotonicMs();
     for (const [id, untilMs] of this.#newcomers) if (untilMs <= nowMs) this.#newcomers.delete(id);
@@ -270,7 +283,9 @@ class MemberPartners implements Partners {
     this.#hasHeldAll ||= this.unheld === 0 && this.awaited().length === 0;
   }
 
-  /** @param isYoung whether this node has started or merged lately: then all members join, and none is a newcomer */
+  /**
+   * @param isYoung whether this node recently started or merged, in which case joining members don't count as newcomers
+   */
   memberChanged({ kind, member }: MemberEvent, isYoung: boolean): void {
     if (!isYoung && (kind === 'joined' || kind === 'restarted')) {
       this.#newcomers.set(member.id, this.#clock.monotonicMs() + this.#leftAloneMs(member));
@@ -284,14 +299,16 @@ class MemberPartners implements Partners {
     this.#newcomers.clear();
   }
 
-  /** Whether this node still has to compare with the member. */
+  /** Whether this node must still sync with the member. */
   #awaits(member: Member): boolean {
     if (speaksExtension(member)) return !this.#through.has(member.extension.instance);
-    // An older node cannot be compared with. What others say of one of ours looks the same, until it has answered.
+    // Older nodes can't be synced with, but a repram-node peer known only by hearsay looks like one until it answers.
     return member.state === 'alive' && !member.reachable && member.failedProbes === 0;
   }
 
-  /** An incarnation starts as the time of the process start, by the member's own clock. */
+  /**
+   * The incarnation starts out as the process's start time on the member's own clock, so it gives the member's uptime.
+   */
   #leftAloneMs(member: Member): number {
     const sinceStartMs = Math.max(0, this.#clock.nowMs() - incarnationOf(member));
     return Math.max(MET_MS, LEFT_ALONE_MS - sinceStartMs);

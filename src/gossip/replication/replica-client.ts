@@ -7,36 +7,36 @@ import type { ReplicaOutcome } from '../ports/transport.js';
 import type { Applier } from './receiver.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply, ReplicaRequest } from './requests.js';
 
-/** How often a question of repair is asked when it times out, while its member is not even suspect. */
+/** Maximum number of attempts for a repair request that times out. Only members that are still `alive` are retried. */
 const MAX_ATTEMPTS = 3;
 
-/** The slowest connection that questions of repair wait for, in bytes a millisecond. */
+/** The lowest throughput that repair timeouts allow for. */
 const SLOWEST_BYTES_PER_MS = 250;
 
-/** The timeout of a question that carries so many bytes of entries, there or back, in milliseconds. */
+/** Returns the timeout for a request that transfers `bytes` of entries in either direction. */
 export function askTimeoutMs(answerTimeoutMs: number, bytes: number): number {
   return answerTimeoutMs + bytes / SLOWEST_BYTES_PER_MS;
 }
 
 const REASONS = {
-  refused: 'nothing listens at its address, or the network does not lead there',
-  reset: 'the connection broke',
-  timeout: 'it did not answer in time',
-  aborted: 'this node has closed the connection',
-  overflow: 'too much is on its way there already',
-  misdirected: 'another node answers at its address',
-  foreign: 'a node of another cluster answers at its address',
-  stale: 'its answer came too late to count',
-  busy: 'it has too much to do',
-  unreadable: 'its answer cannot be read, or is not signed with a secret of this node',
+  refused: 'connection refused or address unreachable',
+  reset: 'connection reset',
+  timeout: 'request timed out',
+  aborted: 'this node closed the connection',
+  overflow: 'too much data is already queued for the peer',
+  misdirected: "a different node answered at the peer's address",
+  foreign: "a node from another cluster answered at the peer's address",
+  stale: 'the reply arrived too late',
+  busy: 'the peer is busy',
+  unreadable: "the reply is malformed or not signed with one of this node's secrets",
 } as const;
 
-/** Why a question was not answered, for people. */
+/** Returns a readable reason for a failed request. */
 function reasonOf(outcome: Exclude<ReplicaOutcome, { readonly kind: 'ok' }>): string {
-  return outcome.kind === 'rejected' ? `it answers with status ${outcome.status}` : REASONS[outcome.kind];
+  return outcome.kind === 'rejected' ? `the peer returned status ${outcome.status}` : REASONS[outcome.kind];
 }
 
-/** Asks members of the enclave what they hold. Only members that know the extension can be asked. */
+/** Sends requests to enclave members over the replica channel. Older nodes don't support it. */
 export class ReplicaClient {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
@@ -44,7 +44,7 @@ export class ReplicaClient {
   readonly #answerTimeoutMs: number;
   readonly #failed: Counter;
 
-  /** @param timing a question of repair has twice the time of a probe */
+  /** @param timing repair requests get twice the probe timeout */
   constructor(ports: GossipPorts, peers: Peers, applier: Applier, timing: DetectorTiming) {
     this.#ports = ports;
     this.#peers = peers;
@@ -52,13 +52,13 @@ export class ReplicaClient {
     this.#answerTimeoutMs = 2 * timing.timeoutMs;
     this.#failed = ports.metrics.counter(
       'repram_replica_questions_failed_total',
-      'Questions to other replicas that were not answered.',
+      'Requests to other replicas that failed.',
     );
   }
 
   /**
-   * Asks one question and waits for its answer. Where the connection breaks, it asks once more over a new one:
-   * questions may safely come twice. Never rejects.
+   * Sends one request and waits for the reply. Requests are idempotent, so it retries once if the connection is reset.
+   * Never rejects.
    */
   async ask<Op extends ReplicaOp>(
     member: Member,
@@ -75,9 +75,9 @@ export class ReplicaClient {
   }
 
   /**
-   * Asks a question of repair, which carries `bytes` of entries there or back. One lost message must not end a
-   * session of many, so it asks again after a timeout. `undefined`: no answer came, and `tellWhy` is told the reason.
-   * Never rejects.
+   * Sends a repair request that transfers `bytes` of entries in either direction. Retries after a timeout, so that one
+   * lost message doesn't abort a long session. On failure, it resolves with `undefined` and passes the reason to
+   * `tellWhy`. Never rejects.
    */
   async askForRepair<Op extends ReplicaOp>(
     member: Member,
@@ -95,7 +95,7 @@ export class ReplicaClient {
     }
   }
 
-  /** Another node may have come up at the address of the member. Its answer is not that of the member. */
+  /** Checks who replied, because a different node may have started at the member's address. */
   async #once<Op extends ReplicaOp>(
     member: Member,
     question: QuestionOf<Op>,
@@ -110,7 +110,7 @@ export class ReplicaClient {
     if (outcome.kind !== 'ok') return outcome;
     const { answer } = outcome;
     if (answer.from !== member.id) return { kind: 'misdirected' };
-    // The answer tells of newer versions, now expired, of the entries that were given.
+    // The reply may report that newer versions of the entries we sent have already expired.
     const expired = 'expired' in answer ? (answer.expired ?? []) : [];
     for (const version of expired) this.#applier.mergeExpired(version);
     members.heard(member.id);

@@ -13,20 +13,20 @@ import type { Applier } from './receiver.js';
 import type { Repair } from './repair.js';
 import type { HeldKey, QuestionOf, ReplicaAnswer, ReplicaOp, ReplicaReply, ReplicaRequest } from './requests.js';
 
-/** Most entries in one answer, and most that are looked at for it. */
+/** Maximum number of entries scanned for one reply, and therefore also returned. */
 const MAX_ENTRIES = 4096;
-/** What a listed key takes besides its name, in bytes. */
+/** Overhead of one listed key in bytes, excluding the key itself. */
 const LISTED_COST = 64;
 
-/** What a removed node asks to give others what only it holds. It gets no values. */
+/** The requests that a removed node needs to hand over its values. None of them returns values. */
 const OF_REMOVED: ReadonlySet<ReplicaOp> = new Set(['digest', 'leaves', 'list', 'give']);
 
-/** The questions by which replicas find out what they lack. */
+/** The requests that replicas use to find and fetch missing entries. */
 type RepairOp = Exclude<ReplicaOp, 'read' | 'give' | VoteOp>;
 
 type VoteOp = 'vote' | 'change' | 'voters' | 'succeed' | 'learn';
 
-/** Answers what voters ask each other. */
+/** Handles requests between voters. */
 export interface VoteAnswers {
   receiveVote(question: ReplicaRequest<'vote'>): ReplicaReply<'vote'>;
   receiveList(question: QuestionOf<'voters'>): ReplicaReply<'voters'>;
@@ -35,15 +35,18 @@ export interface VoteAnswers {
 }
 
 /**
- * - `ok`: answered.
- * - `foreign`: the asker is of another enclave or cluster, and may not have this data.
- * - `stranger`: the asker is no member here, or has gone. It may ask again once it has introduced itself.
+ * - `ok`: the request was answered.
+ * - `foreign`: the sender is in another enclave or cluster and must not see this data.
+ * - `stranger`: the sender is unknown or no longer a member. It may retry once it has introduced itself.
  */
 export type ReplicaReceipt =
   | { readonly kind: 'ok'; readonly answer: ReplicaAnswer }
   | { readonly kind: 'foreign' | 'stranger' };
 
-/** Answers what members of the enclave ask on the replica channel. */
+/**
+ * Serves the replica channel. It checks that the sender is a member of the enclave, answers `read` and `give` itself,
+ * and passes other requests to `RepairAnswers` or the voters.
+ */
 export class ReplicaHandler {
   readonly #clock: ClusterClock;
   readonly #store: Store;
@@ -73,7 +76,7 @@ export class ReplicaHandler {
     this.#voters = voters;
     this.#repair = new RepairAnswers(ports.clock, local);
     const asked = (op: ReplicaOp) =>
-      ports.metrics.counter('repram_replica_questions_total', 'Questions of other replicas that were answered.', {
+      ports.metrics.counter('repram_replica_questions_total', 'Requests from other replicas that were answered.', {
         op,
       });
     this.#asked = {
@@ -92,11 +95,11 @@ export class ReplicaHandler {
     };
     this.#refused = ports.metrics.counter(
       'repram_replica_questions_refused_total',
-      'Questions refused: the asker is no member, or is of another enclave.',
+      'Replica requests rejected because the sender is not a member of this enclave.',
     );
   }
 
-  /** Answers one question. Never throws. */
+  /** Never throws. */
   receive(request: ReplicaRequest): ReplicaReceipt {
     const { self, members } = this.#peers;
     const { enclave } = self;
@@ -112,14 +115,17 @@ export class ReplicaHandler {
     return { kind: 'ok', answer: this.#answer(request) };
   }
 
-  /** Whether a removed node has something left to give. One that was removed before this node came is known by that alone. */
+  /**
+   * Whether this is a handover request from a removed node. A node removed before this one joined is known only by its
+   * tombstone.
+   */
   #isParting({ from, op }: ReplicaRequest, asker: Member | undefined): boolean {
     const { tombstones } = this.#peers.members;
     const isRemoved = asker === undefined ? tombstones.get(from) !== undefined : asker.state === 'removed';
     return isRemoved && OF_REMOVED.has(op);
   }
 
-  /** Answers an attached node, which may ask though it is no member. Never throws. */
+  /** Answers an attached node, which may send requests although it isn't a member. Never throws. */
   receiveOfAttached(request: ReplicaRequest): ReplicaReceipt {
     if (request.enclave !== this.#peers.self.enclave) {
       this.#refused.inc();
@@ -168,7 +174,7 @@ export class ReplicaHandler {
       case 'vote':
         return this.#voters.receiveVote(question);
       case 'change':
-        return { op: 'change', outcome: { kind: 'undecided', why: 'members ask the voters themselves' } };
+        return { op: 'change', outcome: { kind: 'undecided', why: 'members must contact the voters directly' } };
       case 'voters':
         return this.#voters.receiveList(question);
       case 'succeed':
@@ -181,7 +187,10 @@ export class ReplicaHandler {
   }
 }
 
-/** Answers the questions of replicas that compare with this one. An answer is bounded, and says where it ends. */
+/**
+ * Answers anti-entropy requests from other replicas. Replies are limited in size, and include a cursor if there is
+ * more.
+ */
 export class RepairAnswers {
   readonly #clock: ClusterClock;
   readonly #local: LocalReplica;
@@ -230,7 +239,7 @@ export class RepairAnswers {
     return { op: 'list', items, ...next };
   }
 
-  /** Leaves out keys that are not held, and entries that do not fit into the answer. */
+  /** Omits unknown keys, and entries that don't fit in the reply. */
   #fetch({ keys }: QuestionOf<'fetch'>): ReplicaReply<'fetch'> {
     const entries: Entry[] = [];
     let bytes = 0;
@@ -245,9 +254,7 @@ export class RepairAnswers {
     return { op: 'fetch', entries };
   }
 
-  /**
-   * Where the bandwidth is used up, the answer is empty and has the cursor of the question: the asker has to wait.
-   */
+  /** If the bandwidth is used up, returns no entries and the same cursor, which tells the sender to wait. */
   #pull(question: QuestionOf<'pull'>): ReplicaReply<'pull'> {
     const { cursor, capacity = MAX_VALUE_BYTES } = question;
     if (cursor !== undefined && !this.#local.maySend) return { op: 'pull', entries: [], cursor };
@@ -262,7 +269,10 @@ export class RepairAnswers {
     return { op: 'pull', entries, ...next, ...(longer && ({ longer: true } as const)) };
   }
 
-  /** The entries that `isTaken` selects and that fit into a batch, at least one; with a cursor where more follow. */
+  /**
+   * Returns one batch of the entries selected by `isTaken`, with a cursor if there are more. A single oversized entry
+   * is still returned.
+   */
   #page(
     { leaves, cursor }: { readonly leaves: readonly number[]; readonly cursor?: string },
     cost: (entry: Entry) => number,

@@ -6,64 +6,67 @@ import type { RegisterPage } from '../voting/registers.js';
 import type { VoterList } from '../voting/voter-list.js';
 
 /**
- * The replica channel: one question of a member of the enclave, one answer. It carries what keeps replicas equal, and
- * is spoken only between nodes of this implementation.
+ * Types for the replica channel, a request-reply protocol between members of an enclave. It carries the traffic that
+ * keeps replicas in sync. Older nodes don't support it.
  *
- * Digests are eight bytes each, joined in the order of what they are of.
+ * Digests are eight bytes each, concatenated in the order of their key ranges.
  */
 
 /**
- * What a replica takes of the values that others hold. It may lack the capacity for some, and others would be gone
- * there.
+ * A replica's limits on the entries it accepts. Some values may not fit, and others would already be expired under its
+ * maximum TTL.
  */
 export interface Terms {
-  /** The longest value that fits, in bytes; absent = any. */
+  /** The largest value that fits, in bytes. Absent means no limit. */
   readonly capacity?: number;
-  /** The longest TTL that it lets values live, in seconds; any, where this is not said. */
+  /** The replica's maximum TTL in seconds. Absent means no limit. */
   readonly maxTtl?: number;
-  /** It keeps markers. Earlier releases don't, and get one only to replace an older value. */
+  /** The replica stores markers. Earlier releases don't, and are sent a marker only to replace an older value. */
   readonly markers?: true;
 }
 
-/** A key, the version of its value that has expired, and when it did. */
+/** An expired version of a key, with its expiry time. */
 export interface ExpiredKey extends KeyVersion {
   readonly expiresAtMs: number;
 }
 
-/** A key, and a version of its value. */
 export interface KeyVersion {
   readonly key: string;
   readonly version: Version;
 }
 
-/** A key that a replica holds, and what of it. */
+/** One item in a replica's listing of its keys. */
 export interface HeldKey extends KeyVersion {
-  /** Length of the value. */
+  /** Size of the value. */
   readonly bytes: number;
-  /** It would be gone at the asker: there it counts only in the place of something older. */
+  /** The entry would already be expired on the requester, so it only matters there if it replaces an older value. */
   readonly gone?: true;
-  /** For how long from now its version is kept, if it has a `keptUntilMs`. */
+  /** How much longer the version is remembered, if the entry has a `keptUntilMs`. */
   readonly keptMs?: number;
 }
 
 /**
- * What a member may ask.
+ * The requests that a member can send.
  *
- * - `read`: what do you hold of this key? `held` is the version the asker knows of. An attached node may ask for the
- *   `lineage` instead: see `Lineage`.
- * - `give`: take these; and of what you hold, newer versions have `expired` here lately.
- * - `digest`: do we hold the same? `root` is the digest of all that the asker holds.
- * - `leaves`: the digests of the leaves of these branches.
- * - `list`: what do you hold in these leaves? With `maxTtl`, what would be gone here is marked.
- * - `fetch`: the entries of these keys.
- * - `pull`: the entries in these leaves that would live here, and fit.
- * - `vote`: take these steps towards conditional writes, as a voter of this list.
- * - `change`: make this conditional write for me; of attached nodes only, which cannot ask the voters.
- * - `voters`: this list of voters is the latest that the asker knows.
- * - `succeed`: agree to `next` as the list after that one; without `next`, promise to agree to nothing below the ballot.
- * - `learn`: what was decided, for a new voter of `list`.
+ * - `read`: returns the receiver's copy of a key. `held` is the version that the sender already has. An attached node
+ *   can request the `lineage` instead; see `Lineage`.
+ * - `give`: stores the entries. `expired` lists newer versions of the receiver's keys that recently expired on the
+ *   sender.
+ * - `digest`: checks whether both sides have the same data. `root` is the digest of all the sender's entries.
+ * - `leaves`: returns the leaf digests of the given branches.
+ * - `list`: lists the keys in the given leaves. With `maxTtl`, keys that would be expired on the sender are marked
+ *   `gone`.
+ * - `fetch`: returns the entries for the given keys.
+ * - `pull`: returns the entries in the given leaves that the sender's terms allow.
+ * - `vote`: runs steps of conditional writes on a voter of the named list.
+ * - `change`: makes a conditional write for the sender. Only attached nodes send it, because they can't contact the
+ *   voters.
+ * - `voters`: announces the latest voter list that the sender knows.
+ * - `succeed`: proposes `next` as the list that follows `after`. Without `next`, it requests a promise to reject lower
+ *   ballots.
+ * - `learn`: returns past decisions to a new voter of `list`.
  *
- * `cursor` is what the last answer gave, where it said that more follows.
+ * `cursor` comes from the previous reply, if that reply had more results.
  */
 export type ReplicaQuestion =
   | { readonly op: 'read'; readonly key: string; readonly held?: Version; readonly lineage?: true }
@@ -79,86 +82,88 @@ export type ReplicaQuestion =
   | { readonly op: 'succeed'; readonly after: ListName; readonly ballot: Ballot; readonly next?: VoterList }
   | { readonly op: 'learn'; readonly list: VoterList; readonly position?: number };
 
-/** What tells one list of voters from another. */
+/** Identifies a voter list. */
 export type ListName = Pick<VoterList, 'era' | 'number'>;
 
 export type ReplicaOp = ReplicaQuestion['op'];
 
-/** The question that asks for `Op`. */
 export type QuestionOf<Op extends ReplicaOp> = ReplicaQuestion & { readonly op: Op };
 
-/** When something was sent. */
+/** The time at which a request or reply was sent. */
 export interface Sent {
-  /** By the sender's own time, as all moments that come along: see `ClusterClock`. */
+  /** In the sender's local time, like all other times in the message. See `ClusterClock`. */
   readonly sentMs: number;
-  /** By that of the cluster; nodes of former versions do not say it. */
+  /** In cluster time. Earlier releases don't send it. */
   readonly clusterMs: number | undefined;
 }
 
-/** A question, and its author. */
+/** A request together with its sender. */
 export type ReplicaRequest<Op extends ReplicaOp = ReplicaOp> = QuestionOf<Op> &
   Sent & {
     readonly from: string;
-    /** The asker's process. Earlier releases and transients don't send it. */
+    /** The sender's process. Earlier releases and transients don't send it. */
     readonly instance?: string;
     readonly enclave: string;
-    /** The name of the asker's cluster, where it has one. */
+    /** The sender's cluster name, if it has one. */
     readonly cluster?: string;
   };
 
-/** What answers each question. */
+/** The reply to each request. */
 interface Replies {
   /**
-   * `entry` is there where it is newer than what the asker knows of. Otherwise `version` says what is held here, or has
-   * expired here lately: one that is newer than the asker's and comes without its entry has expired, at `expiredMs`.
+   * `entry` is set if it is newer than the sender's version. Otherwise `version` is the stored or recently expired
+   * version. If `version` is newer than the sender's but comes without an entry, it expired at `expiredMs`.
    */
   readonly read: {
     readonly entry?: Entry;
     readonly version?: Version;
     readonly expiredMs?: number;
-    /** How many replicas the answerer counts. It may know dead ones that the asker has never met. */
+    /** The responder's replica count. It may include dead replicas that the sender has never met. */
     readonly replicas?: number;
-    /** The answerer has just started, and may lack what its previous process acknowledged. */
+    /** The responder has just started, and may be missing writes that it acknowledged before the restart. */
     readonly isCatchingUp?: true;
     readonly lineage?: readonly Version[];
   };
   readonly give: {
-    /** How many of the entries given need not be given again: all but those that did not fit. */
+    /** Number of entries that don't need to be resent, which is all except those that didn't fit. */
     readonly taken: number;
-    /** How many were lacking here. */
+    /** Number of entries that the responder was missing. */
     readonly stored?: number;
-    /** Newer versions of what was given, which have expired lately: what was given counts no more, on either side. */
+    /** Recently expired versions that are newer than the entries sent. Both sides drop those entries. */
     readonly expired?: readonly ExpiredKey[];
   };
-  /** `branches` is there where the roots differ: the digests of all branches. */
+  /** `branches` holds the digests of all branches, and is only set if the roots differ. */
   readonly digest: { readonly branches?: Uint8Array };
-  /** The digests of the leaves of each branch asked for, in the order asked, and what would be taken here. */
+  /** The leaf digests of the requested branches, in request order, and the responder's terms. */
   readonly leaves: { readonly leaves: Uint8Array } & Terms;
   readonly list: { readonly items: readonly HeldKey[]; readonly cursor?: string };
   readonly fetch: { readonly entries: readonly Entry[] };
-  /** `longer`: values were left out that do not fit at the asker. */
+  /** `longer` is set if values were omitted because they exceed the sender's capacity. */
   readonly pull: { readonly entries: readonly Entry[]; readonly cursor?: string; readonly longer?: true };
-  /** A result for each step; or the list that counts here, where it is another one. */
+  /** One result per step, or the responder's voter list if it differs from the sender's. */
   readonly vote: { readonly results?: readonly StepResult[]; readonly list?: VoterList; readonly isCatchingUp?: true };
   readonly change: { readonly outcome: ChangeOutcome };
   readonly voters: { readonly isReady: boolean; readonly list?: VoterList; readonly gone: readonly string[] };
-  /** The highest ballot that was promised, and what was agreed to before; or the list that counts here. */
+  /** The highest promised ballot and any previously accepted proposal, or the responder's current voter list. */
   readonly succeed: {
     readonly promised?: Ballot;
     readonly accepted?: Ballot;
     readonly next?: VoterList;
     readonly list?: VoterList;
   };
-  /** Nothing where whoever answers does not know. */
+  /** `page` is absent if the responder doesn't know the decisions. */
   readonly learn: { readonly page?: RegisterPage };
 }
 
-/** The answer to a question, without its author. */
+/** A reply without its sender. */
 export type ReplicaReply<Op extends ReplicaOp = ReplicaOp> = {
   [Each in Op]: { readonly op: Each } & Replies[Each];
 }[Op];
 
-/** An answer, and which process of which node gives it: another may have come up at the address that was asked. */
+/**
+ * A reply together with the node and process that sent it, since a different node may have started at the requested
+ * address.
+ */
 export type ReplicaAnswer<Op extends ReplicaOp = ReplicaOp> = ReplicaReply<Op> & {
   readonly from: string;
   readonly instance: string;

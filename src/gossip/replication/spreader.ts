@@ -10,18 +10,19 @@ import { FULL_FAN_OUT, fanOut, type QuorumOptions } from './quorum.js';
 import type { Repair } from './repair.js';
 import { type Batch, type BatchListener, type Pace, type Write, WriteBatcher } from './write-batcher.js';
 
-/** How long a member that did not take its writes is not asked to pass any on, in milliseconds. */
+/** How long a member that missed writes is skipped as a relay. */
 const PASSED_OVER_MS = 5000;
-/** Time between two looks at the connections on which writes travel, in milliseconds: idle ones are closed later. */
+/** Interval for refreshing the connections used for writes. It is shorter than the idle timeout. */
 const KEEP_MS = 20_000;
-/** How long after the last change of the members they are looked at, in milliseconds: changes come in crowds. */
+/** Delay between the last membership change and refreshing the connections, since changes come in bursts. */
 const SETTLED_MS = 1000;
 
 /**
- * Brings writes to all members of the enclave, to each about once.
+ * Delivers writes to every member of the enclave, about once each. `WriteBatcher` does the sending, and missed writes
+ * go to `Repair`.
  *
- * Where there is more than one group, each has a relay, its first member that can. A node hands its writes to the relay of
- * its group. The relay passes them on to its group, and to the other relays for theirs.
+ * A large enclave is split into groups. Each group's relay is its first member that is able to relay. A node sends its
+ * writes to its own group's relay, which forwards them to the rest of that group and to the relays of the other groups.
  */
 export class Spreader implements BatchListener {
   readonly #ports: GossipPorts;
@@ -34,9 +35,9 @@ export class Spreader implements BatchListener {
   readonly #heldAcks: HeldAcks;
   readonly #ticker: Ticker;
   #connecting: Timer | undefined;
-  /** Bounded by what is decided in one turn of the event loop. */
+  /** Decided writes waiting to be announced. Flushed on the next turn of the event loop. */
   #decided: Write[] = [];
-  /** Until when members are passed over, by id. Bounded by the enclave. */
+  /** Time until which each member is skipped as a relay, by member id. Bounded by the size of the enclave. */
   readonly #passedOver = new Map<string, number>();
   #known: { readonly enclave: readonly Member[]; readonly place: Place } | undefined;
 
@@ -63,7 +64,7 @@ export class Spreader implements BatchListener {
     this.#ticker.start();
   }
 
-  /** Sends at once what waits. */
+  /** Also flushes all queued writes. */
   stop(): void {
     this.#ticker.stop();
     this.#connecting?.cancel();
@@ -73,8 +74,8 @@ export class Spreader implements BatchListener {
   }
 
   /**
-   * Sends a write of this node to the enclave: at once to as many members as have to acknowledge it. The message asks for
-   * no reply of its own.
+   * Sends one of this node's writes to the enclave. The first `acks` members get it immediately. The message itself
+   * doesn't set `wantsReply`.
    */
   begin(write: Write, acks: number): void {
     const { message, waiter } = write;
@@ -84,15 +85,18 @@ export class Spreader implements BatchListener {
     this.#start([{ message, waiter: this.#heldAcks.hold(waiter, awaited) }], members.length);
   }
 
-  /** Sends the enclave what voters have decided. Whoever asked for it is answered first, and can go on meanwhile. */
+  /**
+   * Sends a decision of the voters to the enclave. Sending is deferred by one turn, so that the client gets its answer
+   * first.
+   */
   announce(message: PutMessage): void {
     this.#decided.push({ message });
     if (this.#decided.length === 1) this.#ports.clock.setTimer(0, () => this.#announce());
   }
 
-  /** Passes writes on as the member asks that sent them. */
+  /** Relays writes to the part of the enclave that the sender specified. */
   passOn({ from, puts }: PutsMessage, part: Part): void {
-    // The writer and this node have it.
+    // The writer and this node already have a copy.
     const soon = this.#options.replication - 2;
     const writes = puts.map((message) => ({ message }));
     this.#cover(part, writes, 0, soon, from);
@@ -111,7 +115,9 @@ export class Spreader implements BatchListener {
     else this.#handOn(part, writes, 'later');
   }
 
-  /** Members that have failed no probe count here from the first, so that a node that has just started reaches all. */
+  /**
+   * Includes unverified members that haven't failed a probe, so that a node that has just started reaches all members.
+   */
   get #place(): Place {
     const enclave = this.#peers.members.enclavePeers();
     if (this.#known?.enclave !== enclave) {
@@ -121,7 +127,7 @@ export class Spreader implements BatchListener {
     return this.#known.place;
   }
 
-  /** The relay of this node's group, where that is another node. */
+  /** The relay of this node's group, or `undefined` if this node is the relay or there is only one group. */
   get #relay(): Member | undefined {
     const { group, otherGroups } = this.#place;
     if (otherGroups.length === 0) return undefined;
@@ -160,7 +166,7 @@ export class Spreader implements BatchListener {
     }
   }
 
-  /** Sends a write to `count` more members, for their acknowledgements. The relay brings it to them once more. */
+  /** Sends a write directly to `count` more members to get their ACKs. They will also receive it from the relay. */
   #ask(write: Write, count: number): void {
     write.asked ??= [];
     const { asked } = write;
@@ -172,11 +178,12 @@ export class Spreader implements BatchListener {
   }
 
   /**
-   * Sends writes to each member of the part; where that is the whole enclave, to the members of this node's group, and
-   * to the other relays.
+   * Sends writes to each member in `part`. If `part` is the whole enclave, sends them to this node's group and to the
+   * other groups' relays.
    *
-   * @param acks how many members get them now, and `soon` how many more soon
-   * @param except a member that has them
+   * @param acks number of members that get the writes at pace `now`
+   * @param soon number of further members that get them at pace `soon`
+   * @param except a member that already has them
    */
   #cover(part: Part, writes: readonly Write[], acks = 0, soon = 0, except?: string): void {
     const { members, group, otherGroups } = this.#place;
@@ -192,14 +199,14 @@ export class Spreader implements BatchListener {
     if (older.length > 0) for (const write of writes) this.#sendToOlder(older, write);
   }
 
-  /** Lets the relay of another group pass the writes on, or does it where there is none. */
+  /** Sends the writes to another group's relay, or directly to the group's members if it has no relay. */
   #handOn(part: Part, writes: readonly Write[], pace: Pace): void {
     const relay = this.#relayOf(part);
     if (relay === undefined) this.#cover(part, writes);
     else this.#batcher.add(relay, part, writes, pace);
   }
 
-  /** Older nodes take one write at a time. Each is sent it, as others do not pass it on to them. */
+  /** Older nodes don't accept batches, and relays don't forward writes to them, so each gets every write directly. */
   #sendToOlder(members: readonly Member[], { message, waiter }: Write): void {
     const isOwn = message.from === this.#peers.self.id;
     const put: PutMessage = isOwn ? { ...message, wantsReply: true } : message;
@@ -221,7 +228,7 @@ export class Spreader implements BatchListener {
     this.#connecting = this.#ports.clock.setTimer(SETTLED_MS, () => this.#connect());
   }
 
-  /** Keeps connections to those that this node sends writes to, so that none waits for one. */
+  /** Keeps connections open to the members that this node sends writes to, so that no write waits for a handshake. */
   #connect(): void {
     const relay = this.#relay;
     const relays = this.#place.otherGroups.flatMap((part) => this.#relayOf(part) ?? []);
@@ -230,25 +237,25 @@ export class Spreader implements BatchListener {
   }
 }
 
-/** @param rank of a member among those that get a write, from 0 */
+/** @param rank the member's position among the recipients, starting at 0 */
 function paceOf(rank: number, acks: number, soon: number): Pace {
   if (rank < acks) return 'now';
   return rank < acks + soon ? 'soon' : 'later';
 }
 
-/** Where a node stands in its enclave, whose members are taken in the order of their ids, the first after the last. */
+/** A node's position in its enclave. The members form a ring, sorted by id. */
 export interface Place {
-  /** All other members. They begin with the one that follows the node. */
+  /** All other members in ring order, starting with the one after this node. */
   readonly members: readonly Member[];
-  /** Those of its own group. */
+  /** The other members of this node's group. */
   readonly group: readonly Member[];
-  /** The parts that the other groups are. */
+  /** The id ranges of the other groups. */
   readonly otherGroups: readonly Part[];
 }
 
 /**
- * Cuts the enclave into groups of equal size: of up to eleven nodes, so that smaller enclaves are one group, or √n where
- * that is more.
+ * Splits the enclave into groups of equal size. A group has up to 11 nodes, or √n if that is larger, so a small enclave
+ * is one group.
  */
 export function placeOf(selfId: string, others: readonly Member[]): Place {
   const ids = [selfId, ...others.map(({ id }) => id)].sort();

@@ -7,48 +7,56 @@ import { type Remark, remarkIn } from './remarks.js';
 import { askTimeoutMs } from './replica-client.js';
 
 /**
- * - `now`: a client waits for the copy. It goes with all that the node does until it next waits for something.
- * - `soon`: the copy is one of those that the operator wants.
- * - `later`: it is a further one.
+ * How urgently a member needs a write.
+ *
+ * - `now`: a client is waiting for this copy. It is sent at the end of the current event loop turn.
+ * - `soon`: the copy is needed to reach the configured replication.
+ * - `later`: the copy is an extra one.
  */
 export type Pace = 'now' | 'soon' | 'later';
 
-/** Pause between two messages to a member that gets its copies soon, in milliseconds. */
+/** Interval between messages to a member at pace `soon`. */
 const SOON_MS = 2;
 /**
- * Pause between two messages to any other member, in milliseconds. A longer one saves nothing to speak of: the writes
- * gathered in it then keep their receiver busy at once, and clients wait.
+ * Interval between messages to a member at pace `later`. A longer interval saves little, and the larger batches would
+ * block the receiver long enough to delay its clients.
  */
 const LATER_MS = 150;
-/** After a rest, so many messages go without a pause: who writes a few values can read them everywhere at once. */
+/**
+ * After an idle period, this many messages are sent without delay, so that a client that writes a few values can read
+ * them on any node immediately.
+ */
 const PROMPT_MESSAGES = 32;
-/** Most bytes of writes in one message, unless a single write is longer: such a message travels with others. */
+/**
+ * Maximum size of the writes in one message, unless a single write is larger. Much larger messages need their own
+ * connection.
+ */
 const MAX_BATCH_BYTES: number = 48 * 1024;
-/** How long a member has to take a message, in milliseconds, before it is sent again. */
+/** How long to wait for a member's ACK before resending a message. */
 const PATIENCE_MS = 500;
 
-/** Who waits for a write to be acknowledged. */
+/** Waits for the ACKs of a write. */
 export interface Waiter {
-  /** Whether more acknowledgements are wanted. */
+  /** Whether more ACKs are needed. */
   readonly isWaiting: boolean;
-  /** The member has taken the write from this node, or has not. */
+  /** Called when a member has accepted the write from this node, or has failed to. */
   settled(member: Member, isTaken: boolean, remark?: Remark): void;
 }
 
-/** A write on its way to others. */
+/** A write being sent to other members. */
 export interface Write {
   readonly message: PutMessage;
   readonly waiter?: Waiter;
-  /** Ids of the members that were asked for an acknowledgement. Bounded by the enclave. */
+  /** Ids of the members that were asked for an ACK. Bounded by the size of the enclave. */
   asked?: string[];
-  /** The message that brings this write alone. One for all members, as it may be long. */
+  /** Caches the message that carries only this write. It may be large, so all members share it. */
   alone?: PutsMessage;
 }
 
-/** Writes that go to one member in one message. */
+/** Writes sent to one member in one message. */
 export interface Batch {
   readonly member: Member;
-  /** What the member is to pass them on to. */
+  /** The part of the enclave that the member should relay the writes to. */
   readonly part: Part | undefined;
   readonly writes: readonly Write[];
 }
@@ -56,43 +64,46 @@ export interface Batch {
 interface Gathered extends Batch {
   readonly writes: Write[];
   bytes: number;
-  /** Whether it goes out with the next ones that do. */
+  /** Whether the batch goes out with the next send. */
   isDue: boolean;
 }
 
-/** What goes to one member, for one part. */
+/** The send queue for one member and part. */
 interface Line {
-  /** What goes out next. */
+  /** The batch being filled. */
   gathered: Gathered | undefined;
-  /** Whether a pause is under way. */
+  /** Whether the line is waiting out the interval between two messages. */
   isPausing: boolean;
 }
 
-/** Told of what goes wrong. */
+/** Is notified of delivery problems. */
 export interface BatchListener {
-  /** The member has not taken these writes at the first attempt. */
+  /** Called when the member didn't accept these writes on the first attempt. */
   late(batch: Batch): void;
-  /** The member has not taken these writes. With a `part`, they have to reach that another way. */
+  /** Called when delivery has failed. If the batch has a `part`, the writes must reach that part by another route. */
   missed(batch: Batch): void;
 }
 
-/** Gathers writes for each member, and sends them as one message. */
+/**
+ * Collects the writes for each member and sends them in batches. Each write's `Pace` sets how long it may wait. ACKs go
+ * to the write's `Waiter`, and failures to the `BatchListener`.
+ */
 export class WriteBatcher {
   readonly #ports: Pick<Ports, 'clock' | 'rng'>;
   readonly #peers: Peers;
   readonly #writeTimeoutMs: number;
   readonly #listener: BatchListener;
   /**
-   * By member and part. Bounded by the members: once they change, lines that are not in use are dropped. A `Map` that is filled
-   * and emptied with every message leaves tables behind, which keep their former entries alive until V8 collects the whole heap.
+   * Keyed by member and part. Idle lines are dropped only when the membership changes. Adding and deleting an entry for
+   * every message would leave old hash tables behind, and V8 keeps their entries alive until a full garbage collection.
    */
   readonly #lines = new Map<string, Line>();
-  /** Lines with a pause under way. */
+  /** Number of lines that are pausing. */
   #pauses = 0;
   #prompt = PROMPT_MESSAGES;
-  /** Full messages, which go out next. Bounded by the writes of one turn of the event loop. */
+  /** Full batches waiting to be sent on the next turn of the event loop. */
   #full: Gathered[] = [];
-  /** Set while something is due. */
+  /** Set while a send is scheduled. */
   #departure: Timer | undefined;
 
   constructor(ports: Pick<Ports, 'clock' | 'rng'>, peers: Peers, writeTimeoutMs: number, listener: BatchListener) {
@@ -103,7 +114,9 @@ export class WriteBatcher {
     peers.members.subscribe(() => this.#dropUnused());
   }
 
-  /** Sends writes to the member: soonest, or with those that come until the pause after the last message is over. */
+  /**
+   * Queues writes for a member. They go out on the next turn, or when the interval since the last message has passed.
+   */
   add(member: Member, part: Part | undefined, writes: readonly Write[], pace: Pace): void {
     const line = this.#lineOf(part === undefined ? member.id : `${member.id} ${part.from} ${part.until}`);
     for (const write of writes) this.#gather(line, member, part, write);
@@ -118,7 +131,7 @@ export class WriteBatcher {
     }
   }
 
-  /** Sends at once what waits. */
+  /** Sends all queued writes immediately. */
   flush(): void {
     this.#sendFull();
     for (const line of this.#lines.values()) this.#sendNow(line);
@@ -158,7 +171,7 @@ export class WriteBatcher {
     this.#departSoon();
   }
 
-  /** Has what is due go once the events at hand are dealt with: all messages to a member leave as one. */
+  /** Defers sending until the pending events are handled, so that all messages to a member go out together. */
   #departSoon(): void {
     this.#departure ??= this.#ports.clock.setTimer(0, () => {
       this.#departure = undefined;
@@ -167,7 +180,7 @@ export class WriteBatcher {
     });
   }
 
-  /** Pauses differ, so that not all members get their messages at the same moment. */
+  /** The interval is jittered, so that members don't all get their messages at the same moment. */
   #pause(line: Line, pace: Pace): void {
     const { clock, rng } = this.#ports;
     const pauseMs = pace === 'soon' ? SOON_MS : LATER_MS;
@@ -204,7 +217,7 @@ export class WriteBatcher {
     const isAwaited = part === undefined && writes.some(({ waiter }) => waiter?.isWaiting);
     const withinMs = isAwaited ? Math.max(this.#writeTimeoutMs, patienceMs) : 2 * patienceMs;
     const onLate = (): void => this.#listener.late(batch);
-    // A message that comes twice is known by its id.
+    // Resending is safe, because receivers detect duplicates by id.
     const patience = { ms: patienceMs, onLate };
     const outcome = await this.#peers.sender.send(member, this.#messageOf(batch), withinMs, patience);
     const ack = ackOf(member, outcome);
@@ -231,13 +244,13 @@ export class WriteBatcher {
   }
 }
 
-/** Another process may have come up at the address of the member: its answer does not count. */
+/** Ignores a reply from a different node, which may have started at the member's address. */
 function ackOf(member: Member, outcome: SendOutcome): AckMessage | undefined {
   const reply = outcome.kind === 'ok' ? outcome.reply : undefined;
   return reply?.type === 'ACK' && reply.from === member.id ? reply : undefined;
 }
 
-/** About what a write takes in a message, in bytes. */
+/** Approximate encoded size of a write, in bytes. */
 function sizeOf({ key, data, from }: PutMessage): number {
   return 320 + 2 * from.length + key.length + Math.ceil(data.byteLength / 3) * 4;
 }

@@ -25,20 +25,23 @@ import type { Spreader } from './spreader.js';
 import type { Waiter } from './write-batcher.js';
 
 /**
- * A write that waits for its quorum: counts the distinct members that have acknowledged it. Lists, as sets would cost more
- * than all else here: a write is acknowledged by a few members.
+ * A write waiting for its quorum. Counts the distinct members that have acknowledged it. It uses arrays because only a
+ * few members acknowledge a write, and allocating sets would dominate the cost.
  */
 export class PendingWrite implements Waiter {
-  /** What the members have remarked so far. */
+  /** The members' remarks so far, combined. */
   remark: Remark | undefined;
-  /** ACKs wanted besides the writer's own copy. */
+  /** Number of ACKs needed in addition to the writer's own copy. */
   #needed: number;
   #onSettled: ((reached: boolean) => void) | undefined;
-  /** Bounded by the enclave, as the others. */
+  /** Bounded by the size of the enclave, like the other arrays. */
   readonly #acked: string[] = [];
-  /** Members that might acknowledge at first. `undefined` where members forward the write, so that any may. */
+  /**
+   * The members that can acknowledge the write. `undefined` if the write is forwarded, since any member may then
+   * acknowledge it.
+   */
   readonly #asked: readonly string[] | undefined;
-  /** Those that cannot any more. */
+  /** Members that can no longer acknowledge the write. */
   readonly #lost: string[] = [];
 
   /** @param onSettled called once */
@@ -52,26 +55,26 @@ export class PendingWrite implements Waiter {
     return this.#onSettled !== undefined;
   }
 
-  /** Only the copies of verified members count, and not those of learners. */
+  /** Only ACKs from verified members that aren't learners count. */
   settled(member: Member, isTaken: boolean, remark?: Remark): void {
     this.remark = bothRemarks(this.remark, remark);
     if (!isTaken) this.lose(member.id);
     else if (countsForQuorum(member)) this.ack(member.id);
   }
 
-  /** A member acknowledged. Acknowledging twice counts once. */
+  /** Counts a member's ACK. Duplicates are ignored. */
   ack(memberId: string): void {
     if (!this.#acked.includes(memberId)) this.#acked.push(memberId);
     if (this.#acked.length >= this.#needed) this.settle(true);
   }
 
-  /** The enclave has become smaller, and so has its quorum. */
+  /** Lowers the quorum after the enclave has shrunk. */
   needOnly(needed: number): void {
     this.#needed = Math.min(needed, this.#needed);
     if (this.#acked.length >= this.#needed) this.settle(true);
   }
 
-  /** A member lost the copy that it had acknowledged. */
+  /** Withdraws the ACK of a member that has lost its copy. */
   revoke(memberId: string): void {
     const at = this.#acked.indexOf(memberId);
     if (at < 0) return;
@@ -79,51 +82,52 @@ export class PendingWrite implements Waiter {
     this.lose(memberId);
   }
 
-  /** A member cannot acknowledge any more. The write is settled where the others cannot make the quorum. */
+  /** Records that a member can no longer acknowledge. Fails the write if the remaining members can't make a quorum. */
   lose(memberId: string): void {
     if (!this.#lost.includes(memberId)) this.#lost.push(memberId);
     const hopeful = this.#asked?.filter((id) => !this.#acked.includes(id) && !this.#lost.includes(id));
     if (hopeful !== undefined && this.#acked.length + hopeful.length < this.#needed) this.settle(false);
   }
 
-  /** It is over, with a quorum or without. Only the first call counts. */
+  /** Finishes the write, with or without a quorum. Only the first call has an effect. */
   settle(reached: boolean): void {
     const onSettled = this.#onSettled;
-    // The write is on its way to further members for a while, and is not to keep alive whoever waited.
+    // The write stays queued for other members for a while. Drop the callback so that the client's request can be
+    // garbage collected.
     this.#onSettled = undefined;
     onSettled?.(reached);
   }
 }
 
-/** How many writes waited for their quorum when a member was removed, and how many were answered at once. */
+/** How many writes were waiting for a quorum when a member was removed, and how many of them the removal completed. */
 export interface Verdict {
   readonly memberId: string;
   readonly waited: number;
   readonly answered: number;
 }
 
-/** Most writes that wait for their quorum at a time. */
+/** Maximum number of writes that can be waiting for a quorum. */
 export const MAX_PENDING_WRITES = 10_000;
 
 export interface WriterOptions {
-  /** Copies wanted of every value. */
+  /** The configured number of copies of each value. */
   readonly replication: number;
-  /** How long a write waits for its quorum, in milliseconds; 0 = not at all. It is sent to the members all the same. */
+  /** How long a write waits for its quorum. With 0 it doesn't wait, but is still sent to the members. */
   readonly writeTimeoutMs: number;
 }
 
 /**
- * - `quorum`: a majority of the replicas hold the value.
- * - `pending`: this node holds it. The quorum was not reached in time, or cannot be.
- * - `full`: the store has no capacity for it; nothing was written.
- * - `overloaded`: too many writes are waiting; nothing was written.
+ * - `quorum`: a majority of the replicas has the value.
+ * - `pending`: this node has the value, but a quorum wasn't reached in time or is impossible.
+ * - `full`: the store has no room. Nothing was written.
+ * - `overloaded`: too many writes are pending. Nothing was written.
  */
 export type WriteOutcome = 'quorum' | 'pending' | 'full' | 'overloaded';
 
-/** @param entry what was written; `undefined` where nothing was */
+/** @param entry the stored entry, or `undefined` if nothing was written */
 export type OnWritten = (outcome: WriteOutcome, entry: Entry | undefined) => void;
 
-/** How one attempt to write ended. */
+/** Receives the result of one write attempt. */
 type OnAttempt = (outcome: WriteOutcome, entry: Entry | undefined, remark?: Remark) => void;
 
 /** A client's write. */
@@ -134,8 +138,9 @@ interface Value {
 }
 
 /**
- * Writes in this node's own name: stores, sends to the enclave, and counts the ACKs of distinct members. If an ACK has a
- * `Remark`, the write is confirmed before the client is answered.
+ * Coordinates clients' writes. It stores the value locally, passes it to `Spreader` (or the uplink, on a transient),
+ * and counts ACKs from distinct members until there is a quorum. If an ACK has a `Remark`, it confirms that the write
+ * wasn't lost before answering the client.
  */
 export class Writer {
   readonly #clock: ClusterClock;
@@ -149,17 +154,19 @@ export class Writer {
   readonly #decisions: Pick<ConditionalWriter, 'lineage'>;
   /** Bounded by `MAX_PENDING_WRITES`. */
   readonly #pending: Deadlines<PendingWrite>;
-  /** Those of them that older members are sent too, who acknowledge by the id of the write. */
+  /**
+   * Pending writes by message id, because older nodes acknowledge by id. Only filled if the enclave has older nodes.
+   */
   readonly #byId = new Map<string, PendingWrite>();
   #known: Known | undefined;
-  /** Writes that wait until this node has met others, or for their confirmation. Bounded by `MAX_PENDING_WRITES`. */
+  /** Number of writes waiting for this node to find its peers, or for confirmation. Bounded by `MAX_PENDING_WRITES`. */
   #held = 0;
   #verdict: Verdict | undefined;
   #uplink: Uplink | undefined;
   readonly #outcomes: Readonly<Record<WriteOutcome, Counter>>;
   readonly #repeated: Counter;
 
-  /** @param belonging knows whether others are there: without them this node's own copy is no quorum */
+  /** @param belonging decides whether this node's own copy may count as a quorum */
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'log' | 'metrics'>,
     options: WriterOptions,
@@ -181,7 +188,7 @@ export class Writer {
     this.#belonging = belonging;
     this.#pending = new Deadlines(ports.clock, options.writeTimeoutMs, (write) => write.settle(false));
     const outcome = (name: WriteOutcome) =>
-      ports.metrics.counter('repram_writes_total', 'Writes of clients, by outcome.', { outcome: name });
+      ports.metrics.counter('repram_writes_total', 'Client writes, by outcome.', { outcome: name });
     this.#outcomes = {
       quorum: outcome('quorum'),
       pending: outcome('pending'),
@@ -190,26 +197,30 @@ export class Writer {
     };
     this.#repeated = ports.metrics.counter(
       'repram_writes_rewritten_total',
-      'Writes repeated under a new version, because a conditional write or a clock that was behind would have lost them.',
+      'Writes repeated under a new version because a conditional write or a lagging clock would have discarded them.',
     );
-    ports.metrics.gauge('repram_writes_pending', 'Writes waiting for their quorum.', () => this.#pending.size);
+    ports.metrics.gauge('repram_writes_pending', 'Writes waiting for a quorum.', () => this.#pending.size);
     peers.members.subscribe((event) => this.#memberChanged(event));
   }
 
-  /** What became of the writes that waited when a member was removed; `undefined` unless it was the last one. */
+  /**
+   * Reports how removing a member affected the pending writes. Returns `undefined` unless it was the most recent
+   * removal.
+   */
   verdictAfter(memberId: string): Verdict | undefined {
     return this.#verdict?.memberId === memberId ? this.#verdict : undefined;
   }
 
-  /** This node is no member any more. From now on its writes reach the members through the uplink. */
+  /** Routes all further writes through the uplink. Called when this node stops being a member. */
   goThrough(uplink: Uplink): void {
     this.#uplink = uplink;
   }
 
   /**
-   * Sends what voters have decided to all replicas.
+   * Sends a decision of the voters to all replicas.
    *
-   * @param isOnlyCopy the decision would end with the only voter. The promise then resolves once a quorum holds it, or doesn't answer
+   * @param isOnlyCopy true if there is only one voter, so the decision would be lost with it. The returned promise then
+   * resolves when a quorum has the entry, or on failure or timeout
    */
   spread(entry: Entry, isOnlyCopy: boolean): Promise<unknown> | undefined {
     const { key, bytes, ttlSeconds, version } = entry;
@@ -223,16 +234,16 @@ export class Writer {
     return undefined;
   }
 
-  /** As `begin`, for those who write now and then. Never rejects. */
+  /** Promise version of `begin`, for callers off the hot path. Never rejects. */
   write(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<WriteOutcome> {
     return new Promise((resolve) => this.begin(key, bytes, ttlSeconds, resolve));
   }
 
   /**
-   * Writes one value. Nobody may write over `bytes` from now on, which may be part of something longer. `ttlSeconds` is
-   * clamped.
+   * Writes one value. The caller must not modify `bytes` afterwards. `bytes` may be a view of a larger buffer.
+   * `ttlSeconds` is clamped to the allowed range.
    *
-   * @param onDone called once, which may be before this returns
+   * @param onDone called once, possibly synchronously
    */
   begin(key: string, bytes: Uint8Array, ttlSeconds: number, onDone: OnWritten): void {
     const done: OnWritten = (outcome, entry) => {
@@ -240,8 +251,8 @@ export class Writer {
       try {
         onDone(outcome, entry);
       } catch (error) {
-        // Other writes are being settled at the same time.
-        this.#log.error('what follows a write failed', faultOf(error));
+        // Don't let one callback stop the other writes that are completing in the same loop.
+        this.#log.error('a write callback threw an error', faultOf(error));
       }
     };
     if (this.#pending.size + this.#held >= MAX_PENDING_WRITES) return done('overloaded', undefined);
@@ -262,8 +273,8 @@ export class Writer {
   }
 
   /**
-   * Counts an acknowledgement of a verified member of the enclave. Unverified members are not among the replicas of the
-   * quorum, so their copies do not count.
+   * Counts an ACK from a verified enclave member. Unverified members aren't replicas, so their copies don't count
+   * towards the quorum.
    */
   receiveAck(message: AckMessage): void {
     const { self, members } = this.#peers;
@@ -275,9 +286,9 @@ export class Writer {
   }
 
   /**
-   * A member that restarted lost its copies, and one that is gone acknowledges nothing: pending writes are judged
-   * anew. They need less only where an operator has removed the member: one that leaves hands over what it holds, and
-   * may not have had the write.
+   * Re-evaluates the pending writes, because a restarted member has lost its copies and a member that is gone sends no
+   * ACKs. The quorum only shrinks if an operator removed the member. A member that leaves hands over its data, but may
+   * not have received the write.
    */
   #memberChanged(event: MemberEvent): void {
     const { kind, member } = event;
@@ -306,7 +317,7 @@ export class Writer {
     this.#held--;
   }
 
-  /** Returns the entry of the attempt that stands, or `undefined` if none is known to. */
+  /** Returns the entry of the attempt that succeeded, or `undefined` if no attempt is known to have. */
   async #repeatIfLost(value: Value, entry: Entry, remark: Remark, deadlineMs: number): Promise<Entry | undefined> {
     const fate = await fateOf(this.#clock, entry, remark, (key) => this.#decisions.lineage(key));
     if (fate === 'stands') return entry;
@@ -325,7 +336,7 @@ export class Writer {
     const { self, composer } = this.#peers;
     const entry = this.#applier.create(self.id, key, bytes, ttlSeconds);
     if (entry === undefined) return done('full', undefined);
-    // What goes through the uplink is kept until a quorum is known to hold it.
+    // Copy the bytes, because the uplink keeps the write until a quorum is known to have it.
     const data = this.#uplink === undefined ? bytes : new Uint8Array(bytes);
     const message = composer.put(key, data, entry.ttlSeconds, entry.version);
     this.#applier.writes.add(message);
@@ -358,7 +369,7 @@ export class Writer {
     this.#spreader.begin({ message, waiter: write }, needed);
   }
 
-  /** What a write needs to know of the members, until they change. */
+  /** Member data needed for each write, cached until the membership changes. */
   get #enclave(): Known {
     const peers = this.#peers.members.enclavePeers();
     if (this.#known?.peers !== peers) {
@@ -375,9 +386,9 @@ export class Writer {
 
 interface Known {
   readonly peers: readonly Member[];
-  /** Ids of those whose copies count. */
+  /** Ids of the members whose copies count towards a quorum. */
   readonly voters: readonly string[];
-  /** Those that have just joined and have not answered yet: they get the write once they answer. */
+  /** Members that have just joined and haven't answered yet. Repair sends them the write once they do. */
   readonly newcomers: readonly Member[];
   readonly hasOlder: boolean;
 }
