@@ -1,57 +1,63 @@
 import type { ClusterClock } from '../cluster-clock.js';
 
-/** A node that voted. It may come back under another id, and by its address at least shows that the former process has ended. */
+/**
+ * A node that was a voter. It may restart under a different id, but a new process at its address proves that the old
+ * one has exited.
+ */
 export interface FormerVoter {
   readonly id: string;
   /** As `host:port`. */
   readonly address: string;
 }
 
-/** What a node remembers over a restart of its part in the voting. */
+/** The voting state that a node keeps across restarts. */
 export interface ClaimsRecord {
-  /** For how long the last conditional write may last that it has voted for, in milliseconds from now. */
+  /** Time from now until the last conditional write that this node voted for expires. */
   readonly leftMs: number;
-  /** The last voters that it knew. */
+  /** The last known voters. */
   readonly voters: readonly FormerVoter[];
 }
 
-/** What a machine's clocks show, in milliseconds. The wall clock may be set. */
+/** A reading of the machine's clocks. The wall clock can jump. */
 export interface Clocks {
   readonly wallMs: number;
-  /** Since the machine started. */
+  /** Time since the machine booted. */
   readonly upMs: number;
 }
 
-/** What is left of a time that was written down `then`. Of the two clocks the one counts that shows less time since. */
+/** Returns how much remains of a duration that was recorded at `then`. Uses whichever clock shows less elapsed time. */
 export function leftSince(leftMs: number, then: Clocks, now: Clocks): number {
-  // A machine that has restarted counts anew.
+  // Uptime resets when the machine reboots.
   const upMs = now.upMs < then.upMs ? Number.POSITIVE_INFINITY : now.upMs - then.upMs;
   const passedMs = Math.max(0, Math.min(now.wallMs - then.wallMs, upMs));
   return Math.max(0, leftMs - passedMs);
 }
 
 export interface ClaimsFile {
-  /** As of the start of this process; `undefined` where nothing is remembered. */
+  /** The record found at startup, or `undefined` if there was none. */
   readonly former: ClaimsRecord | undefined;
-  /** Never rejects: what cannot be written is forgotten with the process. */
+  /** Never rejects. If the write fails, the record is lost when the process exits. */
   write(record: ClaimsRecord): Promise<void>;
 }
 
-/** How much further than asked for the record goes, so that it is written now and then only, in milliseconds. */
+/** The saved record covers this much extra time, so that it doesn't need rewriting after every vote. */
 const AHEAD_MS = 10_000;
 
 /**
- * A process has forgotten what its predecessor voted for. Where nobody can tell it, nothing may be decided until all of that has ended, or
- * somebody would be granted what another one holds; nor while the others may go on without it.
+ * Saves the voters and the expiry of this node's votes in the data directory.
+ *
+ * A restarted process has forgotten its earlier votes. If no other node can supply them, nothing may be decided until
+ * they have all expired, or a claim could be granted twice. The same applies while the other voters may still be
+ * running without this node.
  */
 export class ClaimsMemory {
   readonly #clock: Pick<ClusterClock, 'monotonicMs' | 'wallMs'>;
   readonly #file: ClaimsFile | undefined;
   #former: ClaimsRecord | undefined;
-  /** Monotonic times, as the next one. */
+  /** Monotonic time, like `#coveredMs`. */
   readonly #startedMs: number;
   #coveredMs = Number.NEGATIVE_INFINITY;
-  /** By how much the wall clock was ahead of the monotonic time when that was written. */
+  /** Offset of the wall clock from monotonic time when the record was last written. */
   #leadMs = 0;
   #voters: readonly FormerVoter[];
   #isWriting = false;
@@ -64,22 +70,22 @@ export class ClaimsMemory {
     this.#startedMs = clock.monotonicMs();
   }
 
-  /** Whether it is certain that no process of this node has voted before. */
+  /** True only if this node has certainly never voted before. */
   get isNew(): boolean {
     return this.#file !== undefined && this.#file.former === undefined;
   }
 
-  /** How long what the former process has voted for may last, in milliseconds. */
+  /** Time until everything that the previous process voted for has expired. */
   get leftMs(): number {
     return Math.max(0, this.#startedMs + (this.#former?.leftMs ?? 0) - this.#clock.monotonicMs());
   }
 
-  /** The last voters that the former process knew. They may go on. */
+  /** The last voters known to the previous process. They may still be running. */
   get formerVoters(): readonly FormerVoter[] {
     return this.#former?.voters ?? [];
   }
 
-  /** An operator says that nothing of that counts any more. */
+  /** Discards the previous process's record at the operator's request. */
   forget(): void {
     this.#former = undefined;
   }
@@ -90,8 +96,8 @@ export class ClaimsMemory {
   }
 
   /**
-   * Whether it is on disk that something may last for so long. If not, it soon is. The record ends by the wall clock, and so too early where that was
-   * set ahead since.
+   * Whether the saved record already covers a vote that lasts `leftMs`. Starts a write if it doesn't, or soon won't.
+   * The record expires by the wall clock, so it covers less if that clock has since jumped forward.
    */
   covers(leftMs: number): boolean {
     if (this.#file === undefined) return true;
@@ -106,7 +112,7 @@ export class ClaimsMemory {
     if (this.#isWriting || this.#file === undefined) return;
     this.#isWriting = true;
     const nowMs = this.#clock.monotonicMs();
-    // What the former process voted for stays written down: this one may end before that does.
+    // Keep covering the previous process's votes, because this process may exit before they expire.
     const untilMs = Math.max(nowMs + leftMs, nowMs + this.leftMs, this.#coveredMs);
     const voters = this.#voters;
     const leadMs = this.#clock.wallMs() - nowMs;

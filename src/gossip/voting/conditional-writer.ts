@@ -8,23 +8,27 @@ import { entryOf, isLive } from './register.js';
 import type { VoterKeeper } from './voter-keeper.js';
 import type { Voters } from './voters.js';
 
-/** Most conditional writes under way at a time. */
+/** Maximum number of concurrent conditional writes. */
 export const MAX_PENDING_CHANGES = 10_000;
 
 export interface ConditionalOptions {
-  /** The longest lifetime, in seconds. */
+  /** The maximum TTL. */
   readonly maxSeconds: number;
-  /** The entity tag of a value. Its bytes are given where its version does not tell it from others. */
+  /** Returns a value's entity tag. The entry includes its bytes if the version alone isn't unique. */
   readonly tagOf: (entry: Entry) => string;
 }
 
-/** What voters know of a key: the version of what is there or was, and the value where there is one. */
+/** The voters' view of a key: its current or last version, and its value if it has one. */
 export interface Recalled {
   readonly version: Version | undefined;
   readonly entry?: Entry | undefined;
 }
 
-/** Writes and deletes values under a condition: of all that name the same state of a key, at most one succeeds. */
+/**
+ * Handles conditional writes and deletes. If several of them expect the same state of a key, at most one succeeds. This
+ * class checks the condition and queues the proposals for each key, and `Decider` runs the vote. A transient forwards
+ * the change to its parent instead.
+ */
 export class ConditionalWriter {
   readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
   readonly #options: ConditionalOptions;
@@ -32,9 +36,9 @@ export class ConditionalWriter {
   readonly #keeper: Pick<VoterKeeper, 'allow' | 'search'>;
   readonly #decider: Decider;
   readonly #outcomes: Readonly<Record<ChangeOutcome['kind'], Counter>>;
-  /** Ends when the last proposal of this node for the key does, by key. Bounded by `MAX_PENDING_CHANGES`. */
+  /** Resolves when this node's latest proposal for the key finishes. Bounded by `MAX_PENDING_CHANGES`. */
   readonly #turns = new Map<string, Promise<unknown>>();
-  /** The `CONCLUDE` that waits for its turn, by key. Bounded by `MAX_PENDING_WRITES`. */
+  /** The queued `CONCLUDE` proposal for each key. Bounded by `MAX_PENDING_WRITES`. */
   readonly #conclusions = new Map<string, Promise<Verdict>>();
   #pending = 0;
   #uplink: Uplink | undefined;
@@ -54,7 +58,7 @@ export class ConditionalWriter {
     const outcome = (name: ChangeOutcome['kind']): Counter =>
       ports.metrics.counter(
         'repram_conditional_writes_total',
-        'Conditional writes and deletions of clients, by outcome.',
+        'Conditional writes and deletes by clients, by outcome.',
         {
           outcome: name,
         },
@@ -72,21 +76,21 @@ export class ConditionalWriter {
   }
 
   /**
-   * Writes a value if the condition holds. Nobody may write over `bytes` from now on. Never rejects.
+   * Writes a value if the condition holds. The caller must not modify `bytes` afterwards. Never rejects.
    *
-   * @param ttlSeconds from one second on; cut to the longest lifetime of this node
+   * @param ttlSeconds clamped between one second and this node's maximum TTL
    */
   write(key: string, bytes: Uint8Array, ttlSeconds: number, condition: Condition): Promise<ChangeOutcome> {
     const lifetime = Math.min(Math.max(1, ttlSeconds), this.#options.maxSeconds);
     return this.make({ key, condition, value: { bytes, ttlSeconds: lifetime } });
   }
 
-  /** Deletes the value, if the condition holds. Never rejects. */
+  /** Deletes the value if the condition holds. Never rejects. */
   delete(key: string, condition: Condition = {}): Promise<ChangeOutcome> {
     return this.make({ key, condition });
   }
 
-  /** The same for a change of any kind. */
+  /** Applies a write or delete if its condition holds. */
   async make(change: Change): Promise<ChangeOutcome> {
     const isTooMuch = this.#pending >= MAX_PENDING_CHANGES;
     this.#pending++;
@@ -96,14 +100,15 @@ export class ConditionalWriter {
     return outcome;
   }
 
-  /** This node is no member any more. From now on the voters are asked through the uplink. */
+  /** Routes all further requests for the voters through the uplink. Called when this node stops being a member. */
   goThrough(uplink: Uplink): void {
     this.#uplink = uplink;
   }
 
   /**
-   * The newest that the voters know of a key, for a read on quorum. `undefined`: there are no voters, or most have gone
-   * for good. `undecided`: too few answer, or this node doesn't know them yet. Never rejects.
+   * Returns the voters' newest state of a key, for a quorum read. Returns `undefined` if there are no voters or a
+   * majority is permanently gone. Returns `undecided` if too few answer or this node doesn't know them yet. Never
+   * rejects.
    */
   async recall(key: string): Promise<Recalled | 'undecided' | undefined> {
     const voters = await this.#keeper.search();
@@ -118,7 +123,7 @@ export class ConditionalWriter {
     return verdict.kind === 'kept' ? { version: verdict.version, entry: verdict.present } : 'undecided';
   }
 
-  /** See `Lineage`. Conditional writes that are under way are decided or void afterwards. Never rejects. */
+  /** See `Lineage`. Any conditional write in progress is either completed or aborted first. Never rejects. */
   async lineage(key: string): Promise<readonly Version[] | undefined> {
     if (this.#uplink !== undefined) return this.#uplink.lineage(key);
     const voters = await this.#keeper.search();
@@ -127,7 +132,7 @@ export class ConditionalWriter {
     return verdict.kind === 'kept' ? verdict.lineage : undefined;
   }
 
-  /** One proposal serves all writes that have asked before it starts. */
+  /** All callers that arrive before the proposal starts share its result. */
   #conclude(key: string): Promise<Verdict> {
     const concluded = (this.#turns.get(key) ?? Promise.resolve()).then(() => {
       this.#conclusions.delete(key);
@@ -151,12 +156,15 @@ export class ConditionalWriter {
     const { list } = this.#voters;
     if (list === undefined) {
       const isWaiting = this.#voters.waitsMs > 0;
-      return undecided(isWaiting ? 'what was granted before a restart has to end first' : 'there are no voters yet');
+      return undecided(
+        isWaiting ? 'waiting for claims granted before the restart to expire' : 'there are no voters yet',
+      );
     }
-    if (this.#voters.isLost) return undecided('most voters are gone for good, and what they granted has to end first');
+    if (this.#voters.isLost)
+      return undecided('a majority of the voters is permanently gone; waiting for their claims to expire');
     const isLonger = value !== undefined && value.ttlSeconds > list.longestSeconds;
     if (isLonger && !(await this.#keeper.allow(value.ttlSeconds))) {
-      return undecided('no majority of the voters answers');
+      return undecided('no majority of the voters is answering');
     }
     const held = this.#ports.store.get(key);
     const unmet = held && !this.#holds(condition, held) ? await this.#unmetNow(key, condition) : undefined;
@@ -165,7 +173,10 @@ export class ConditionalWriter {
     return this.#outcomeOf(await this.#inTurn(key, { plan }), value === undefined && isEmpty(condition));
   }
 
-  /** Many may want the same key. Those who come too late are told so without a vote, which would hold up the others. */
+  /**
+   * Rejects a write whose condition has already failed without running a vote. On a contended key, those votes would
+   * delay other writers.
+   */
   async #unmetNow(key: string, condition: Condition): Promise<ChangeOutcome | undefined> {
     const seen = await this.#decider.look(key);
     if (seen === undefined) return undefined;
@@ -174,7 +185,7 @@ export class ConditionalWriter {
     return this.#holds(condition, present) ? undefined : { kind: 'unmet', present: this.#factsOf(present) };
   }
 
-  /** One at a time for each key. */
+  /** Runs proposals for the same key one at a time. */
   async #inTurn(key: string, proposal: Proposal): Promise<Verdict> {
     const before = this.#turns.get(key);
     const turn =
@@ -195,7 +206,7 @@ export class ConditionalWriter {
       case 'kept':
         return isPlainDeletion ? { kind: 'absent' } : { kind: 'unmet', present: this.#factsOf(verdict.present) };
       case 'undecided':
-        return undecided('no majority of the voters answers');
+        return undecided('no majority of the voters is answering');
       default:
         return { kind: verdict.kind };
     }
@@ -221,7 +232,10 @@ function isEmpty({ ifMatch, ifNoneMatch }: Condition): boolean {
   return ifMatch === undefined && ifNoneMatch === undefined;
 }
 
-/** Whether a field names what has this tag; `undefined`: nothing is there. Tags of ours hold no comma. */
+/**
+ * Whether an `If-Match` or `If-None-Match` field matches `tag`, which is `undefined` if the key is absent. Our tags
+ * never contain commas.
+ */
 function names(field: string, tag: string | undefined): boolean {
   return tag !== undefined && (field.trim() === '*' || field.split(',').some((each) => each.trim() === tag));
 }

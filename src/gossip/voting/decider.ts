@@ -15,40 +15,41 @@ import {
   type StepResult,
 } from './register.js';
 
-/** Pause before a further attempt: others may want the same key. */
+/** Backoff between attempts, since other proposers may be competing for the key. */
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
 
-/** What is there now, as far as a majority of the voters knows. */
+/** The key's current value according to a majority of the voters. */
 export type Present = Entry | undefined;
 
-/** What somebody wants to become of a key. */
+/** A proposed change to a key. */
 export interface Proposal {
   /**
-   * What is to take the place of what is there: a value, nothing at all, or `keep`.
+   * Chooses what replaces the current value: a new value, `nothing` to delete it, or `keep` to leave it unchanged.
    *
-   * @param present its `bytes` are empty, unless an older node wrote them
+   * @param present its `bytes` are empty, unless an older node wrote the value
    */
   plan(present: Present): Plan;
-  /** Whether all nodes are to be told what was decided, as whoever had it decided may be gone. */
+  /** Whether to announce the existing decision to all nodes, because its proposer may have died before doing so. */
   readonly isToBeTold?: true;
-  /** It only finishes or voids what others have started, and never makes a new version. */
+  /** The proposal only completes or aborts other proposals, and never creates a new version. */
   readonly isConcluding?: true;
 }
 
-/** Afterwards, no earlier proposal can be decided any more. */
+/** Ensures that no earlier proposal can still be decided. */
 export const CONCLUDE: Proposal = { plan: () => 'keep', isConcluding: true };
 
-/** Has everybody told what was decided. */
+/** Announces the latest decision to all nodes. */
 export const RECALL: Proposal = { plan: () => 'keep', isToBeTold: true };
 
 export type Plan = { readonly bytes: Uint8Array; readonly ttlSeconds: number } | 'nothing' | 'keep';
 
 /**
- * - `changed`: so it was decided; `entry` is the value, or the deletion.
- * - `kept`: nothing was to be changed. `version` is that of what is there, or of its end. `lineage`: the last decisions, newest first.
- * - `undecided`: no majority could be asked, and nothing has changed.
- * - `unknown`: voters were asked to accept it, and it is not known whether a majority has.
- * - `full`: voters have no capacity, and nothing has changed.
+ * - `changed`: the change was decided. `entry` is the new value or the deletion.
+ * - `kept`: no change was needed. `version` identifies the current value or its deletion. `lineage` lists the latest
+ *   decisions, newest first.
+ * - `undecided`: no majority was reachable. Nothing has changed.
+ * - `unknown`: the voters were asked to accept the change, but it isn't known whether a majority did.
+ * - `full`: the voters have no room. Nothing has changed.
  */
 export type Verdict =
   | { readonly kind: 'changed'; readonly entry: Entry; readonly former: Present }
@@ -62,17 +63,17 @@ export type Verdict =
 
 type Told = Extract<StepResult, { readonly kind: 'told' }>;
 
-/** What the voters have said. */
+/** The voters' replies, combined. */
 interface Knowledge {
-  /** What was accepted last. It may have been decided. */
+  /** The most recently accepted proposal. It may or may not have reached a majority. */
   readonly decided: Decided | undefined;
-  /** Whether it was decided, as all have accepted it, or one knows: and nothing since. */
+  /** Whether `decided` is known to be final: every reply has accepted it, or one reports that a majority has. */
   readonly isAgreed: boolean;
-  /** The newest that there is: what was decided, or a plain write since. */
+  /** The key's newest state: `decided`, or a later plain write. */
   readonly newest: Decided | undefined;
 }
 
-/** Spreads a value or a deletion that was decided. If it returns a promise, the verdict waits for that. */
+/** Replicates a decided value or deletion. If it returns a promise, the verdict is delayed until that resolves. */
 type OnDecided = (entry: Entry) => Promise<unknown> | undefined;
 
 interface DeciderPorts extends Pick<Ports, 'rng'> {
@@ -81,8 +82,9 @@ interface DeciderPorts extends Pick<Ports, 'rng'> {
 }
 
 /**
- * Has the voters decide what a key holds: a proposer of CASPaxos. Of a majority it asks what was accepted last, applies the change to that, and
- * asks a majority to accept the result. Whatever others have begun meanwhile is finished or made void first.
+ * The CASPaxos proposer. It asks a majority of the voters for their last accepted value, applies the change to it, and
+ * asks a majority to accept the result. Unfinished proposals from other nodes are completed or aborted first. `Polls`
+ * carries the messages, and `Registers` is the acceptor on each voter.
  */
 export class Decider {
   readonly #ports: DeciderPorts;
@@ -100,7 +102,8 @@ export class Decider {
   }
 
   /**
-   * Has it decided. Only one proposal of this node for a key should be under way: several would only hold each other up. Never rejects.
+   * Runs a proposal, retrying until it is decided or times out. Run only one per key at a time, since concurrent
+   * proposals just delay each other. Never rejects.
    */
   async decide(key: string, proposal: Proposal): Promise<Verdict> {
     const attempt = new Attempt(this.#ports, this.#self, this.#polls, key, proposal);
@@ -120,7 +123,8 @@ export class Decider {
   }
 
   /**
-   * What is there. `undefined`: that is not certain without a vote. It costs one question, and changes nothing.
+   * Reads the key's state in one round trip, without changing anything. Returns `undefined` if only a full vote can
+   * tell.
    */
   async look(key: string): Promise<{ readonly newest: Decided | undefined } | undefined> {
     const { clock } = this.#ports;
@@ -134,27 +138,27 @@ export class Decider {
 
 const LOWEST: Ballot = { ms: 0, logical: 0, origin: 'look' };
 
-/** Why an attempt has to be followed by another one; `at-once`: nothing stands against that. */
+/** Why another attempt is needed. `at-once` means retry without backoff. */
 type Again = PollOutcome['kind'] | 'at-once';
 
-/** What voters were asked to accept for a proposal, and what there was before. */
+/** A value that the voters were asked to accept, and the value that it replaces. */
 interface Asked {
   readonly decided: Decided;
   readonly former: Present;
 }
 
-/** One proposal, through all its attempts. */
+/** The state of one proposal across all its attempts. */
 class Attempt {
-  /** What somebody else had begun, and this proposal has finished. */
+  /** Another proposer's unfinished write, if this proposal completed one. */
   finished: Entry | undefined;
   readonly #ports: DeciderPorts;
   readonly #self: Self;
   readonly #polls: Polls;
   readonly #key: string;
   readonly #proposal: Proposal;
-  /** Bounded by the time limit. */
+  /** Bounded by the number of attempts that fit in the timeout. */
   readonly #asked: Asked[] = [];
-  /** The next ballot comes after this. */
+  /** The next ballot must be higher than this. */
   #above: Reading | undefined;
   #needsValue = false;
   #isFull = false;
@@ -167,7 +171,7 @@ class Attempt {
     this.#proposal = proposal;
   }
 
-  /** Whether voters may have accepted something, or may yet. */
+  /** Whether a voter may have accepted one of this proposal's values, or still might. */
   get isOpen(): boolean {
     return this.#asked.length > 0;
   }
@@ -180,7 +184,7 @@ class Attempt {
     const promises = this.#heard(await this.#polls.ask({ kind: 'prepare', key: this.#key, ballot, withValue }));
     if (promises.kind === 'full' && !this.isOpen) return { kind: 'full' };
     if (promises.kind !== 'majority') return promises.kind;
-    // New voters learn what was accepted, but not what was promised.
+    // Start over if the list changed, because new voters learn accepted values but not promises.
     if (this.#polls.list !== list) return 'at-once';
     const knowledge = knowledgeOf(promises.told);
     const { decided, newest } = knowledge;
@@ -195,20 +199,24 @@ class Attempt {
   }
 
   /**
-   * Whether an earlier attempt of this proposal has been decided: what was accepted last is its own, or has taken the place of that.
+   * Returns the earlier attempt of this proposal that succeeded, if any. An attempt succeeded if it is the last
+   * accepted value or one of that value's predecessors.
    */
   #fateOfEarlier(decided: Decided | undefined): Asked | 'unknown' | undefined {
     const [first] = this.#asked;
     if (decided === undefined || first === undefined) return undefined;
     const { version, former } = decided;
     const own = this.#asked.find((each) => [version, ...former].some((known) => isSame(known, each.decided.version)));
-    // Before what is remembered, it may have been decided.
+    // If the history doesn't reach back to the first attempt, that attempt may have succeeded.
     const oldest = former.length === MAX_FORMER ? former.at(-1) : undefined;
     const isBeyond = oldest !== undefined && compareVersions(oldest, first.decided.version) > 0;
     return own ?? (isBeyond ? 'unknown' : undefined);
   }
 
-  /** What is there has to be certain before anybody is told of it: a later question must not find something older. */
+  /**
+   * Makes sure that the current state is decided before reporting it, so that a later read can't return something
+   * older.
+   */
   async #keep(ballot: Ballot, { decided, isAgreed, newest }: Knowledge, present: Present): Promise<Verdict | Again> {
     const { isToBeTold, isConcluding } = this.#proposal;
     const isWhole = present === undefined || newest?.bytes !== undefined;
@@ -228,14 +236,16 @@ class Attempt {
     return votes.kind === 'majority' ? verdict : votes.kind;
   }
 
-  /** Voters were not asked for the value yet, or none of those that answered has it. */
+  /**
+   * Retries with a request for the value. Backs off if the value was already requested and no responding voter had it.
+   */
   #askForValue(): Again {
     const again = this.#needsValue ? 'silent' : 'at-once';
     this.#needsValue = true;
     return again;
   }
 
-  /** Has the voters accept once more what was accepted last. `undefined` once that is decided. */
+  /** Asks the voters to accept the last accepted value again under this ballot. Returns `undefined` on success. */
   async #finish(ballot: Ballot, decided: Decided | undefined): Promise<Again | undefined> {
     const own = this.#asked.find((each) => isSame(each.decided.version, decided?.version));
     const whole = own?.decided ?? decided;
@@ -257,12 +267,13 @@ class Attempt {
     present: Present,
     plan: Exclude<Plan, 'keep'>,
   ): Promise<Verdict | Again> {
-    // Versions of a key rise by a millisecond at least, so that this time alone is a fencing number.
+    // Each version of a key must be at least one millisecond later than the last, so that `ms` alone works as a fencing
+    // number.
     if (newest !== undefined && ballot.ms <= newest.version.ms) {
       this.#above = { ms: newest.version.ms + 1, logical: 0 };
       return 'at-once';
     }
-    // The tag of such a version is also that of the bytes, which voters do not tell.
+    // Skip versions whose entity tag also depends on the value's bytes, because voters don't return the bytes.
     if (isShareable(ballot)) {
       this.#above = ballot;
       return 'at-once';
@@ -277,14 +288,14 @@ class Attempt {
   }
 
   #value({ ms, logical }: Ballot, newest: Decided | undefined, { bytes, ttlSeconds }: Exclude<Plan, string>): Decided {
-    // The clock counts whole milliseconds, and the one that has begun may be nearly over.
+    // Add 1 ms because the current millisecond may be almost over, and the value must not expire early.
     const expiresAtMs = this.#ports.clock.nowMs() + 1 + ttlSeconds * 1000;
     const version = { ms, logical, origin: this.#self.id };
     const untilMs = Math.max(expiresAtMs, newest?.untilMs ?? 0);
     return { version, former: formerOf(newest), ttlSeconds, expiresAtMs, untilMs, bytes };
   }
 
-  /** It lives for as long as anybody may hold what it deletes. */
+  /** A deletion lives as long as any replica may still have the deleted value. */
   #deletion({ ms, logical, origin }: Ballot, newest: Decided | undefined): Decided {
     const nowMs = this.#ports.clock.nowMs();
     const ttlSeconds = Math.max(1, Math.ceil(((newest?.untilMs ?? nowMs) - nowMs) / 1000));
@@ -336,7 +347,7 @@ function knowledgeOf(told: readonly Told[]): Knowledge {
     accepted === undefined ? each.accepted === undefined : isSame(accepted, each.accepted),
   );
   const isDecided = told.some((each) => each.isDecided && accepted !== undefined && isSame(accepted, each.accepted));
-  // Of the lifetimes that voters count for one decision, the one that ends first counts: none ends too early.
+  // Voters may compute different expiry times for the same decision. None of them is too early, so use the earliest.
   const same = told.filter((each) => accepted !== undefined && isSame(accepted, each.accepted));
   const decided = same.map((each) => each.decided).reduce(soonest, undefined);
   newest = decided;
@@ -347,7 +358,7 @@ function knowledgeOf(told: readonly Told[]): Knowledge {
   return { decided, isAgreed: isAgreed || isDecided, newest };
 }
 
-/** With the value, where either has it. */
+/** Returns the decision that expires first, with the value if either one has it. */
 function soonest(a: Decided | undefined, b: Decided | undefined): Decided | undefined {
   if (a === undefined || b === undefined) return a ?? b;
   const bytes = a.bytes ?? b.bytes;

@@ -1,41 +1,42 @@
 import type { Entry } from '../ports/store.js';
 
 /**
- * What has to hold for a write to pass: `If-Match` and `If-None-Match` (RFC 9110 section 13.1), with entity tags as they are written
- * there. Both have to hold where both are given.
+ * The precondition of a write: `If-Match` and `If-None-Match`, in the syntax of RFC 9110 section 13.1. If both are set,
+ * both must hold.
  */
 export interface Condition {
   readonly ifMatch?: string | undefined;
   readonly ifNoneMatch?: string | undefined;
 }
 
-/** Only if there is nothing. */
+/** Holds only if the key has no value. */
 export const IF_ABSENT: Condition = { ifNoneMatch: '*' };
 
-/** A conditional write; without a `value` a deletion. */
+/** A conditional write, or a conditional delete if `value` is absent. */
 export interface Change {
   readonly key: string;
   readonly condition: Condition;
   readonly value?: { readonly bytes: Uint8Array; readonly ttlSeconds: number } | undefined;
 }
 
-/** What is told of a value that a condition did not hold for. */
+/** Metadata of the current value, returned when a condition fails. */
 export interface PresentValue extends Pick<Entry, 'createdMs' | 'ttlSeconds' | 'expiresAtMs'> {
   readonly tag: string;
 }
 
 /**
- * How a conditional write, or a deletion, ended.
+ * The result of a conditional write or delete.
  *
- * - `written`: a majority of the voters has decided so, and so it is. `isNew`: there was nothing before. The fencing number is
- *   `entry.version.ms`: it rises with each conditional write of a key.
- * - `deleted`: so is this; `entry` is the deletion.
+ * - `written`: a majority of the voters accepted the write. `isNew` is true if the key had no value. The fencing number
+ *   is `entry.version.ms`, which increases with every conditional write of the key.
+ * - `deleted`: a majority accepted the delete. `entry` is the deletion.
  * - `absent`: there was nothing to delete.
- * - `unmet`: the condition did not hold; `present` is what is there, if anything.
- * - `undecided`: no majority of the voters can decide now. Nothing has changed.
- * - `unknown`: the write may have happened, or may yet happen: voters were asked to take it, and a majority did not answer.
- * - `full`: there is no capacity for it. Nothing has changed.
- * - `overloaded`: too many writes are waiting. Nothing has changed.
+ * - `unmet`: the condition failed. `present` describes the current value, if any.
+ * - `undecided`: no majority of the voters is available. Nothing has changed.
+ * - `unknown`: the voters were asked to accept the write, but no majority answered. It may have taken effect, or still
+ *   might.
+ * - `full`: there is no room for the value. Nothing has changed.
+ * - `overloaded`: too many writes are pending. Nothing has changed.
  */
 export type ChangeOutcome =
   | { readonly kind: 'written'; readonly entry: Entry; readonly isNew: boolean }

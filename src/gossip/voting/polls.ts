@@ -6,45 +6,48 @@ import { compareVersions } from '../version.js';
 import type { Ballot, Step, StepResult } from './register.js';
 import { majorityOf, type Voter, type VoterList } from './voter-list.js';
 
-/** How long a voter has to answer, in milliseconds. */
+/** How long to wait for a voter's reply. */
 export const VOTE_TIMEOUT_MS = 1000;
-/** After this time without a majority, in milliseconds, all others are asked as well. */
+/** If a poll has no majority after this long, it asks all remaining voters too. */
 const LATE_MS = 50;
-/** How long a voter that has not answered comes last, in milliseconds. */
+/** How long a voter that failed to answer is asked last. */
 const SILENT_MS = 5000;
-/** Most steps in one question, and most bytes of values, but for the last one: longer messages need a connection of their own. */
+/**
+ * Limits on the steps and value bytes per request, since larger messages need their own connection. The last step may
+ * exceed `bytes`.
+ */
 const BATCH = { steps: 1024, bytes: 48 * 1024 } as const;
 
 type Told = Extract<StepResult, { readonly kind: 'told' }>;
 
 /**
- * - `majority`: so many have taken the step; `told` is what they said.
- * - `refused`: a higher ballot was promised.
- * - `full`: voters have no capacity for the value.
- * - `silent`: too few have answered.
- * - `none`: there is no list of voters yet.
+ * - `majority`: a majority performed the step. `told` holds their replies.
+ * - `refused`: a voter has promised a higher ballot.
+ * - `full`: the voters have no room for the value.
+ * - `silent`: too few voters answered.
+ * - `none`: there is no voter list yet.
  */
 export type PollOutcome =
   | { readonly kind: 'majority'; readonly told: readonly Told[] }
   | { readonly kind: 'refused'; readonly promised: Ballot }
   | { readonly kind: 'full' | 'silent' | 'none' };
 
-/** What polls need of the list of voters. */
+/** The part of `Voters` that polls use. */
 export interface VotersView {
   readonly list: VoterList | undefined;
-  /** Whether this node may still lack plain writes that its previous process acknowledged. */
+  /** Whether this node may still be missing plain writes that it acknowledged before it restarted. */
   readonly isCatchingUp: boolean;
-  /** This node's own vote; `undefined` where it may not vote now. */
+  /** Casts this node's own vote. Returns `undefined` if it can't vote right now. */
   vote(step: Step): StepResult | undefined;
-  /** Asks a process. `undefined` where that has ended, or does not answer. */
+  /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
   ask(voter: Voter, question: QuestionOf<'vote'>): Promise<ReplicaAnswer<'vote'> | undefined>;
-  /** A voter knows another list. */
+  /** Called when a voter reports a different list. */
   heard(list: VoterList): void;
-  /** A voter is another process by now, or says nothing. */
+  /** Called when a voter has restarted or doesn't answer. */
   doubted(): void;
 }
 
-/** Counts the votes for one step, and asks another voter for each that has not taken it. */
+/** Counts the votes for one step. For each voter that fails or refuses, it asks another. */
 class Poll {
   /** The other voters, in the order in which they are asked. */
   readonly #others: readonly VoteSender[];
@@ -56,7 +59,7 @@ class Poll {
   #open: number;
   #promised: Ballot | undefined;
   #isFull = false;
-  /** A voter that is catching up may lack a plain write, so the others are heard too, until the poll is late. */
+  /** A voter that is catching up may be missing a plain write. The poll then waits for all voters, up to `LATE_MS`. */
   #hearsAll = false;
   #isLate = false;
   #settle: ((outcome: PollOutcome) => void) | undefined;
@@ -73,12 +76,12 @@ class Poll {
     return this.#settle === undefined;
   }
 
-  /** Asks so many as a majority takes, besides those who have taken it. */
+  /** Asks just enough voters to complete a majority. */
   begin(): void {
     for (let left = this.#needed - this.#taken; left > 0; left--) this.#askNext();
   }
 
-  /** Somebody takes long. */
+  /** Called when `LATE_MS` has passed without a result. */
   late(): void {
     this.#isLate = true;
     if (this.#taken >= this.#needed) this.#end({ kind: 'majority', told: this.#told });
@@ -89,7 +92,7 @@ class Poll {
     while (!this.isOver && this.#asked < this.#others.length) this.#askNext();
   }
 
-  /** @param result `undefined` where the voter has not voted */
+  /** @param result `undefined` if the voter didn't vote */
   add(result: StepResult | undefined, isCatchingUp: boolean): void {
     if (this.isOver) return;
     this.#open--;
@@ -130,14 +133,17 @@ function higher(known: Ballot | undefined, ballot: Ballot): Ballot {
   return known !== undefined && compareVersions(known, ballot) > 0 ? known : ballot;
 }
 
-/** Asks the voters, each for many keys at a time. */
+/**
+ * Sends the steps of a vote to the voters and collects a majority of replies. Steps for different keys are batched per
+ * voter.
+ */
 export class Polls {
   readonly #clock: ClusterClock;
   readonly #peers: Peers;
   readonly #voters: VotersView;
-  /** Polls that ask further voters when their time is over. Bounded by the decisions under way. */
+  /** Running polls, which ask more voters after `LATE_MS`. Bounded by the number of decisions in progress. */
   readonly #late: Deadlines<Poll>;
-  /** Of the present list. */
+  /** One sender for each other voter in the current list. */
   #senders: readonly VoteSender[] = [];
   #list: VoterList | undefined;
 
@@ -152,7 +158,7 @@ export class Polls {
     return this.#voters.list;
   }
 
-  /** Asks no more voters than a majority takes, unless one of them does not answer soon. Never rejects. */
+  /** Asks only a majority of the voters, unless one of them is slow to answer. Never rejects. */
   ask(step: Step): Promise<PollOutcome> {
     const { list } = this.#voters;
     if (list === undefined) return Promise.resolve({ kind: 'none' });
@@ -169,7 +175,9 @@ export class Polls {
     });
   }
 
-  /** Whoever has been silent lately comes last. Else the ones after this node come first, so that all are asked equally often. */
+  /**
+   * Orders the voters by id, starting after this node, to spread the load evenly. Recently unresponsive voters go last.
+   */
   #sendersOf(list: VoterList): readonly VoteSender[] {
     if (list !== this.#list) {
       const { self } = this.#peers;
@@ -191,18 +199,18 @@ interface Item {
   readonly poll: Poll;
 }
 
-/** Brings steps to one voter. */
+/** Sends steps to one voter in batches. */
 class VoteSender {
   readonly #clock: ClusterClock;
   readonly #voters: VotersView;
   readonly #list: VoterList;
   readonly #voter: Voter;
-  /** Bounded by the decisions under way. */
+  /** Bounded by the number of decisions in progress. */
   #queue: Item[] = [];
   #isBusy = false;
-  /** As of the voter's last answer. */
+  /** Taken from the voter's last reply. */
   #isCatchingUp = false;
-  /** Monotonic time of the last question that was not answered. */
+  /** Monotonic time of the last unanswered request. */
   #silentMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: ClusterClock, voters: VotersView, list: VoterList, voter: Voter) {
@@ -221,7 +229,10 @@ class VoteSender {
     this.#arm();
   }
 
-  /** One question at a time, with all that has come until then: also what follows from the answer to the last one. */
+  /**
+   * Keeps one round of requests in flight at a time. Sending is deferred by one turn, so that it includes the steps
+   * triggered by the last reply.
+   */
   #arm(): void {
     if (this.#isBusy || this.#queue.length === 0) return;
     this.#isBusy = true;
@@ -241,7 +252,7 @@ class VoteSender {
     for (const [at, { poll }] of items.entries()) poll.add(results[at], this.#isCatchingUp);
   }
 
-  /** The others have decided some by now without this voter: those are left out. */
+  /** Takes the next batch from the queue. Skips steps whose poll has already finished, except for `accept`. */
   #next(): readonly Item[] {
     const items: Item[] = [];
     let [taken, bytes] = [0, 0];
@@ -267,7 +278,8 @@ class VoteSender {
     const { results = [], list, clusterMs, isCatchingUp = false } = answer;
     this.#isCatchingUp = isCatchingUp;
     if (list !== undefined) this.#voters.heard(list);
-    // What it tells of lifetimes was so when it answered: this process may have stood still since.
+    // Discard a late reply. Its remaining TTLs were correct when it was sent, but this process may have been paused
+    // since.
     const isLate = clusterMs !== undefined && this.#clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS;
     return results.length === steps.length && !isLate ? results : [];
   }

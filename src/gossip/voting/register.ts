@@ -1,39 +1,42 @@
 import type { Entry } from '../ports/store.js';
 import { isDeletion, type Version } from '../version.js';
 
-/** The number of an attempt to decide: a reading of the cluster's time, and the instance that makes it. */
+/** Identifies and orders an attempt to decide a key. It consists of a cluster time and the proposer's instance. */
 export type Ballot = Version;
 
-/** Suffix of a ballot's origin: its proposer won't make a new version. Earlier releases would reject a new field in a step. */
+/**
+ * Appended to a ballot's origin if the proposer won't create a new version. It is a suffix because earlier releases
+ * would reject a new field.
+ */
 export const NO_CHANGE_SUFFIX = '=';
 
-/** How many of the versions before are remembered. */
+/** Number of previous versions that a decision records. */
 export const MAX_FORMER = 8;
 
-/** What is decided for a key: a value, or that there is none. Moments are by this node's own time. */
+/** A decision for a key: a value or a deletion. Times are in this node's local time. */
 export interface Decided {
   readonly version: Version;
   /**
-   * What was decided before, the latest first, up to `MAX_FORMER`. So a proposer learns whether its own has been decided meanwhile, however many
-   * have followed.
+   * Up to `MAX_FORMER` previous versions, newest first. They let a proposer find out that its own write was decided,
+   * even if other writes have followed.
    */
   readonly former: readonly Version[];
   readonly ttlSeconds: number;
   readonly expiresAtMs: number;
-  /** Until when any replica may hold something of the key. */
+  /** The latest time at which any replica may still have a value for the key. */
   readonly untilMs: number;
-  /** Left out where the store of whoever says it has the value. */
+  /** Omitted once the value is in the sender's store. */
   readonly bytes?: Uint8Array | undefined;
 }
 
 /**
- * What a voter is asked for one key:
+ * A request to a voter about one key.
  *
- * - `look`: what has it accepted?
- * - `prepare`: the same, and to accept nothing below this ballot any more.
- * - `accept`: to accept this, which is nothing where there is no `decided`.
+ * - `look`: return the last accepted value.
+ * - `prepare`: do the same, and promise to reject lower ballots.
+ * - `accept`: accept `decided`, or an empty state if `decided` is absent.
  *
- * `withValue`: the value is wanted as well.
+ * With `withValue`, the reply includes the value's bytes.
  */
 export interface Step {
   readonly kind: 'look' | 'prepare' | 'accept';
@@ -44,10 +47,10 @@ export interface Step {
 }
 
 /**
- * - `told`: what it has accepted, and `held`, what its store has, where that is newer.
- * - `accepted`
- * - `refused`: it has promised a higher ballot.
- * - `full`: it has no capacity for the value, or remembers as many keys as it can.
+ * - `told`: the voter's last accepted value. `held` is the value in its store, if that is newer.
+ * - `accepted`: the voter accepted the value.
+ * - `refused`: the voter has promised a higher ballot.
+ * - `full`: the voter has no room for the value, or has reached its limit on keys.
  */
 export type StepResult =
   | {
@@ -55,27 +58,27 @@ export type StepResult =
       readonly accepted?: Ballot | undefined;
       readonly decided?: Decided | undefined;
       readonly held?: Decided | undefined;
-      /** It is known that a majority has accepted that. */
+      /** Set if the voter knows that a majority has accepted `decided`. */
       readonly isDecided?: boolean | undefined;
     }
   | { readonly kind: 'refused'; readonly promised: Ballot }
   | { readonly kind: 'accepted' | 'full' };
 
-/** What a voter remembers of a key, on its way to one that learns. */
+/** A voter's state for one key, as sent to a new voter. */
 export interface RegisterRecord {
   readonly key: string;
   readonly accepted?: Ballot | undefined;
   readonly decided?: Decided | undefined;
 }
 
-/** Whether there is a value at that moment. */
+/** Whether the decision is a value that hasn't expired by `nowMs`. */
 export function isLive({ version, expiresAtMs }: Pick<Decided, 'version' | 'expiresAtMs'>, nowMs: number): boolean {
   return !isDeletion(version) && nowMs < expiresAtMs;
 }
 
 const EMPTY = new Uint8Array(0);
 
-/** The same as an entry of the store. */
+/** Converts a decision to a store entry. */
 export function entryOf(key: string, { version, ttlSeconds, expiresAtMs, bytes = EMPTY }: Decided): Entry {
   return { key, bytes, createdMs: expiresAtMs - ttlSeconds * 1000, ttlSeconds, expiresAtMs, version };
 }

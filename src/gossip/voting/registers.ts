@@ -12,26 +12,26 @@ import {
   type StepResult,
 } from './register.js';
 
-/** Most keys that a voter remembers decisions of. A record takes some 500 bytes. */
+/** Maximum number of keys that a voter keeps state for. Each takes about 500 bytes. */
 export const MAX_REGISTERS = 250_000;
 /**
- * How long a voter remembers a key after everything of it has expired, in milliseconds. Another voter may count a lifetime from later, or
- * have stood still.
+ * How long a voter remembers a key after all its values have expired. Another voter may have a later expiry time, or
+ * may have been paused.
  */
 export const REMEMBERED_MS = 60_000;
-/** Time between two looks at what can be forgotten, in milliseconds. */
+/** Interval between sweeps for keys that can be forgotten. */
 const FORGET_MS = 30_000;
-/** How long what was accepted has time to reach the store, in milliseconds. */
+/** How long an accepted value may take to reach the store before `onUnshared` is called. */
 const SHARED_MS = 1000;
-/** Most records in one answer to a voter that learns, and most bytes of values. */
+/** Limits on the records and value bytes in one reply to a new voter. */
 const PAGE = { records: 2048, bytes: 1024 * 1024 } as const;
 
-/** How long whoever has prepared a key has it to itself, in milliseconds. */
+/** After a `prepare`, other proposers are refused for this long, so that the first one can finish. */
 const COURTESY_MS = 25;
 
 const LOWEST: Ballot = { ms: 0, logical: 0, origin: '' };
 
-/** What a voter is told that learns. */
+/** One page of a voter's state, as sent to a new voter. */
 export interface RegisterPage {
   readonly records: readonly RegisterRecord[];
   readonly floor: Ballot;
@@ -41,34 +41,34 @@ export interface RegisterPage {
 
 interface Register {
   readonly key: string;
-  /** Rises with each change of any register. */
+  /** Sequence number of this register's last change, from a counter shared by all registers. */
   serial: number;
   promised: Ballot;
-  /** The highest version that a proposer has given to the key, or may still give. */
+  /** The highest version that a proposer has assigned to the key, or may still assign. */
   highest: Version;
   accepted: Ballot | undefined;
   decided: Decided | undefined;
   /** Monotonic time of the last step. */
   steppedMs: number;
   untilMs: number;
-  /** Its decision has not been seen in the store. */
+  /** Whether the accepted value has yet to appear in the store. */
   isUnshared: boolean;
 }
 
 /**
- * What a voter has promised and accepted, for each key: the memory of an acceptor of Paxos, with a register for each key and no log
+ * The CASPaxos acceptor. It stores this voter's promises and accepted values, with one register per key and no log
  * (Rystsov, "CASPaxos: Replicated State Machines without logs", arXiv 1802.07000).
  *
- * A key is forgotten once nothing of it can be left anywhere. What was promised for it then counts for all keys that are not known, so that
- * forgetting never takes back a promise.
+ * A key is forgotten once it has expired on every replica. Its promise then becomes the floor for all unknown keys, so
+ * forgetting a key never breaks a promise.
  */
 export class Registers {
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #onUnshared: (key: string) => void;
-  /** By key. Bounded by `MAX_REGISTERS`. */
+  /** Bounded by `MAX_REGISTERS`. */
   readonly #registers = new Map<string, Node<Register>>();
-  /** The same, those that were changed last at the end. */
+  /** The same registers, ordered by last change, oldest first. */
   readonly #changes = new Yallist<Register>();
   #floor = LOWEST;
   #serials = 1;
@@ -77,7 +77,9 @@ export class Registers {
   #forgetting: Timer | undefined;
   #sharing: Timer | undefined;
 
-  /** @param onUnshared told of a key whose decision does not reach the store: whoever made it may be gone */
+  /**
+   * @param onUnshared called if a key's accepted value doesn't reach the store, for example because its proposer died
+   */
   constructor(
     ports: { readonly clock: ClusterClock; readonly store: Store; readonly metrics: Metrics },
     onUnshared: (key: string) => void,
@@ -85,7 +87,7 @@ export class Registers {
     this.#clock = ports.clock;
     this.#store = ports.store;
     this.#onUnshared = onUnshared;
-    ports.metrics.gauge('repram_registers', 'Keys that this voter remembers decisions of.', () => this.#registers.size);
+    ports.metrics.gauge('repram_registers', 'Keys for which this voter stores decisions.', () => this.#registers.size);
   }
 
   take(step: Step): StepResult {
@@ -100,8 +102,8 @@ export class Registers {
   }
 
   /**
-   * Whether a conditional write may take a higher version than this plain write without having seen it. That needs a
-   * promise that was made before the write arrived, by this process or by the previous one.
+   * Whether a conditional write could get a higher version than this plain write without having seen it. That is only
+   * possible if this process, or the previous one, made a promise before the write arrived.
    */
   mayOvertake(key: string, version: Version): boolean {
     if (version.ms < this.#clock.startMs) return true;
@@ -112,8 +114,8 @@ export class Registers {
   }
 
   /**
-   * Some of the records, for a voter that learns: those that were changed after `from`, the first of them first. `next` is where to go on, and
-   * `isLast` says that no more follow for now.
+   * Returns a page of the records changed after serial `from`, oldest change first, for a new voter. `next` is the
+   * position to resume from, and `isLast` is true if there are currently no more.
    */
   page(from = 0): RegisterPage {
     const records: RegisterRecord[] = [];
@@ -129,7 +131,7 @@ export class Registers {
     return { records, next: last, isLast: true, floor: this.#floor };
   }
 
-  /** Takes in what another voter remembers. */
+  /** Merges records from another voter. */
   learn(records: readonly RegisterRecord[], floor: Ballot): void {
     if (compareVersions(floor, this.#floor) > 0) this.#floor = floor;
     for (const { key, accepted, decided } of records) {
@@ -146,7 +148,10 @@ export class Registers {
     this.#sharing = undefined;
   }
 
-  /** Whether somebody else is about to ask for what it prepared. Several that want one key would otherwise hold each other up. */
+  /**
+   * Whether another proposer has just prepared this key and is about to send its `accept`. Letting it finish stops
+   * competing proposers from blocking each other.
+   */
   #isAwaited({ promised, accepted, steppedMs }: Register, { origin }: Ballot): boolean {
     const isOpen = accepted === undefined || compareVersions(promised, accepted) > 0;
     return isOpen && promised.origin !== origin && this.#clock.monotonicMs() - steppedMs < COURTESY_MS;
@@ -164,7 +169,7 @@ export class Registers {
 
   #raise(register: Register, version: Version): void {
     if (compareVersions(version, register.highest) > 0) register.highest = version;
-    // This node's own plain writes get higher versions from now on, so they need no remark.
+    // Advance the clock so that this node's later plain writes get higher versions and need no remark.
     this.#clock.follow(version);
   }
 
@@ -214,7 +219,7 @@ export class Registers {
     const known = this.#store.lastVersion(key);
     const order = known && decided ? compareVersions(known, decided.version) : 1;
     const held = known && order > 0 ? this.#heldAs(known, key, withValue) : undefined;
-    // Only what was decided reaches a store.
+    // Only decided values reach the store, so a matching version proves that this one was decided.
     const isDecided = order === 0;
     return {
       kind: 'told',
@@ -225,7 +230,7 @@ export class Registers {
     };
   }
 
-  /** What the store has under a version that is newer: a plain write has taken the place of what was decided. */
+  /** Describes a plain write in the store that has replaced the decided value. */
   #heldAs(version: Version, key: string, withValue: boolean | undefined): Decided {
     const entry = this.#store.entry(key);
     if (entry === undefined) {
@@ -233,7 +238,7 @@ export class Registers {
       return { version, former: [], ttlSeconds: 1, expiresAtMs: nowMs, untilMs: nowMs };
     }
     const { ttlSeconds, expiresAtMs, bytes } = entry;
-    // Writes of older nodes may share a version, and are told apart by their bytes.
+    // Writes from older nodes can share a version, so their bytes are needed to tell them apart.
     const isWanted = withValue || isShareable(version);
     return { version, former: [], ttlSeconds, expiresAtMs, untilMs: expiresAtMs, ...(isWanted && { bytes }) };
   }
@@ -245,7 +250,10 @@ export class Registers {
     return { ...decided, bytes: entry.bytes };
   }
 
-  /** Sees to it that what was accepted reaches the store, and does not keep its value twice. */
+  /**
+   * Checks that accepted values have reached the store. Drops the register's copy of each value that has, and reports
+   * the overdue ones.
+   */
   readonly #share = (): void => {
     this.#sharing = undefined;
     const monotonicMs = this.#clock.monotonicMs();

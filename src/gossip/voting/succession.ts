@@ -9,24 +9,26 @@ import { compareEras, compareLists, isIn, majorityOf, type Voter, type VoterList
 type Question = QuestionOf<'succeed'>;
 type Reply = ReplicaReply<'succeed'>;
 
-/** What a node needs to judge whether it may elect. */
+/** The part of `Voters` that decides whether this node may vote on a new list. */
 export interface ElectorView {
   readonly list: VoterList | undefined;
-  /** Whether this node knows what was decided under its list. */
+  /** Whether this node knows all decisions that it needs to vote under its current list. */
   readonly knowsAll: boolean;
-  /** Whether a majority of the voters of its list has gone for good. */
+  /** Whether a majority of the current voters is permanently gone. */
   readonly isLost: boolean;
-  /** Whether this node has asked others for a list since its start. */
+  /** Whether this node has asked other members for a list since it started. */
   readonly hasAsked: boolean;
-  /** For how long it may not elect a first list, in milliseconds. */
+  /** Time until this node may vote on a first list. */
   readonly waitsMs: number;
-  /** Whether the voters that it once knew cannot go on without those that are here. */
+  /**
+   * Whether a majority of the voters from before the restart is present, so that the rest can't be deciding elsewhere.
+   */
   readonly hasFormerVoters: boolean;
-  /** Asks a process. `undefined` where that has ended, or does not answer. */
+  /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
   ask(voter: Voter, question: Question): Promise<Reply | undefined>;
 }
 
-/** What this node has promised and accepted for the list that follows one. */
+/** This node's promise and accepted proposal for the successor of one list. */
 interface Promised {
   readonly after: Pick<VoterList, 'era' | 'number'>;
   ballot: Ballot;
@@ -34,8 +36,8 @@ interface Promised {
 }
 
 /**
- * Decides which list of voters follows another. Its voters decide that by majority, as they decide what a key holds. The first list of an
- * era follows none, and a majority of all replicas decides on it.
+ * Runs Paxos to choose the next voter list. A majority of the current voters decides, just as for a key. The first list
+ * of an era has no predecessor, so a majority of all replicas decides it.
  */
 export class Succession {
   readonly #ports: GossipPorts;
@@ -49,14 +51,14 @@ export class Succession {
     this.#view = view;
   }
 
-  /** Set once this node has agreed to a list after its own. Under its own it votes no more. */
+  /** True once this node has accepted a successor to its list. It then stops voting under the current list. */
   get isClosed(): boolean {
     const { list } = this.#view;
     const accepted = this.#promised?.accepted;
     return list !== undefined && accepted !== undefined && compareLists(accepted.next, list) > 0;
   }
 
-  /** Answers one who would have another list follow `after`. */
+  /** Handles a prepare or accept request for the successor of `after`. */
   receive({ after, ballot, next }: Question): Reply {
     if (!this.#mayElect(after)) {
       const { list } = this.#view;
@@ -71,8 +73,8 @@ export class Succession {
   }
 
   /**
-   * Has `next` follow `before`, or what others have agreed to already. Returns the list that was decided, or one that is known to
-   * another node; `undefined` where no majority was found.
+   * Proposes `next` as the successor of `before`. A proposal that was already accepted takes precedence. Returns the
+   * decided list, a later list that another node reports, or `undefined` if there was no majority.
    */
   async decide(before: VoterList | undefined, next: VoterList): Promise<VoterList | undefined> {
     const after = before ?? { era: { losses: next.era.losses, sinceMs: 0, by: '' }, number: 0 };
@@ -106,7 +108,7 @@ export class Succession {
     return this.#promised as Promised;
   }
 
-  /** Resolves as soon as a majority has agreed, somebody knows a later list, or all have answered. */
+  /** Resolves as soon as a majority agrees, a node reports a later list, or all nodes have answered. */
   #ask(before: VoterList | undefined, question: Question): Promise<Votes> {
     const { self, members } = this.#peers;
     const voters = before?.voters;
@@ -133,7 +135,7 @@ export class Succession {
     });
   }
 
-  /** A list that was lost is no news to those who begin anew. */
+  /** When starting a new era, ignore the lost list that the era replaces. */
   #isLater(list: VoterList, before: VoterList | undefined, { after }: Question): boolean {
     return before === undefined ? list.era.losses >= after.era.losses : compareLists(list, before) > 0;
   }
@@ -151,6 +153,6 @@ export class Succession {
 interface Votes {
   readonly replies: readonly Reply[];
   readonly isMajority: boolean;
-  /** A later list that somebody knows. */
+  /** A later list that another node reported. */
   readonly known: VoterList | undefined;
 }

@@ -6,15 +6,18 @@ import type { QuestionOf } from '../replication/requests.js';
 import { isIn, type Voter, type VoterList, voterOf, votersFor } from './voter-list.js';
 import type { Voters } from './voters.js';
 
-/** How long a node has to say whether it can become a voter, in milliseconds. One that stands still is not waited for. */
+/**
+ * How long a candidate has to confirm that it is ready. The timeout is short so that a stalled node doesn't delay the
+ * change.
+ */
 const READY_MS = 200;
 
-/** Knows who should be a voter. */
+/** Chooses which nodes should be voters. `VoterKeeper` then proposes the change. */
 export class VoterChoice {
   readonly #peers: Peers;
   readonly #client: ReplicaClient;
   readonly #voters: Voters;
-  /** Members that know no lists of voters, by id. Bounded by the enclave. */
+  /** Ids of members that reject voter list requests. Bounded by the size of the enclave. */
   readonly #silent = new Set<string>();
 
   constructor(peers: Peers, client: ReplicaClient, voters: Voters) {
@@ -23,18 +26,19 @@ export class VoterChoice {
     this.#voters = voters;
   }
 
-  /** Whether the member is of a version that knows no voters. */
+  /** Whether the member runs a release without voting. */
   isOlder({ id }: Member): boolean {
     return this.#silent.has(id);
   }
 
   /**
-   * Whom the list should have, if others than it has. Whoever is there keeps the place, and so do those who are not, until another replica can take
-   * it. `isLater`: somebody soon may.
+   * Returns the desired voters, if they differ from the current ones. Live voters keep their seats, and absent voters
+   * keep theirs until another replica is ready. `isLater` is true if another replica may become ready soon.
    */
   async wanted({ voters }: VoterList): Promise<{ readonly voters?: readonly Voter[]; readonly isLater?: boolean }> {
     const { self, members } = this.#peers;
-    // One that has restarted is no replica until it has answered. For that moment the list does not become shorter.
+    // A restarted node doesn't count as a replica until it answers. Count its seat anyway, so that the list doesn't
+    // shrink in the meantime.
     const seats = voters.filter(({ id }) => {
       const member = members.get(id);
       return id === self.id ? !this.#voters.isLeaving : member !== undefined && !isGone(member);
@@ -47,10 +51,10 @@ export class VoterChoice {
     const away = voters.filter((voter) => !live.includes(voter) && voter.instance !== self.instance);
     const gone = away.filter((voter) => this.#voters.isGoneForGood(voter));
     const all = [...able, ...away.filter((voter) => !gone.includes(voter)), ...gone].slice(0, size);
-    // An even number survives no more than the next lower one.
+    // An even number of voters tolerates no more failures than the odd number below it.
     const wanted = all.slice(0, all.length - (all.length % 2 === 0 ? 1 : 0));
     const isSame = wanted.length === voters.length && wanted.every((voter) => isIn(voters, voter));
-    // Whoever has answered and is no replica of this kind will not be one before it starts again.
+    // A verified member without voting support can't become a voter until it restarts, so don't wait for it.
     const others = members
       .enclavePeers()
       .filter((member) => speaksExtension(member) || !member.verified)
@@ -59,7 +63,7 @@ export class VoterChoice {
     return { ...(!isSame && wanted.length > 0 && { voters: wanted }), isLater };
   }
 
-  /** Those that could become voters. Whoever has run for longest comes first. */
+  /** Returns the nodes that could become voters, longest-running first. */
   #candidates(voters: readonly Voter[]): readonly Voter[] {
     const { self, members } = this.#peers;
     const others = members
@@ -79,7 +83,7 @@ export class VoterChoice {
 
   async ask(member: Member, question: QuestionOf<'voters'>, timeoutMs: number): Promise<ReplicaOutcome<'voters'>> {
     const outcome = await this.#client.ask<'voters'>(member, question, timeoutMs);
-    // Nodes of former versions know no such question.
+    // Earlier releases reject this request because they don't know it.
     if (outcome.kind === 'rejected') this.#silent.add(member.id);
     else this.#silent.delete(member.id);
     return outcome;
@@ -99,7 +103,10 @@ export class VoterChoice {
     return voter.instance === self.instance || isMember;
   }
 
-  /** This node's place among the voters that are present: the first one changes the list, the others if it does not. */
+  /**
+   * Returns this node's rank among the live voters. The first one changes the list, and the others step in if it
+   * doesn't.
+   */
   rankIn({ voters }: VoterList): number | undefined {
     if (this.#voters.isLeaving) return 0;
     const rank = voters

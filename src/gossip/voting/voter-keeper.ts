@@ -21,31 +21,31 @@ import {
 } from './voter-list.js';
 import type { Voters } from './voters.js';
 
-/** Pause before the list is looked at again while something is left to do, in milliseconds. */
+/** Initial delay between reviews of the list while there is work left. */
 const AGAIN_MS = 100;
-/** Changes of members come in crowds: how long one waits for the others, in milliseconds. */
+/** Delay between a membership change and the review, since changes come in bursts. */
 const SETTLED_MS = 20;
-/** How much longer each further voter waits before it changes the list, in milliseconds. */
+/** Extra delay per rank before a voter changes the list, so that the voters don't compete. */
 const TURN_MS = 200;
-/** How long a voter that stops waits for one that could take its place, in milliseconds. All may be about to stop. */
+/** How long a stopping voter waits for a replacement. The wait is limited because the whole cluster may be stopping. */
 const LEAVE_MS = 2000;
-/** Members that are asked at a time whether they know a list. */
+/** Number of random members to ask for the list, or to announce it to. */
 const ASKED = 3;
-/** Of the looks at which a node begins an era although it is not the first that could. */
+/** Probability per review that a node starts a new era although it isn't first in line. */
 const LATER_SHARE = 0.1;
 /**
- * How long a node that is alone listens before it takes itself for the only voter, in milliseconds. It may have been restarted, and members of its
- * cluster that knew it call within that time.
+ * How long a lone node waits before making itself the only voter. If it was restarted, its former cluster will contact
+ * it within this time.
  */
 const ALONE_MS = 3000;
-/** How often they are asked while no list counts, in milliseconds. */
+/** Interval for asking members for a list while there is no usable one. */
 const LOST_MS = 1000;
-/** After how many of these again, where that takes long. */
+/** During a long wait, the interval grows to at most this multiple of `LOST_MS`. */
 const MOST_PAUSES = 5;
 
 const NOBODY: readonly Member[] = [];
 
-/** Changes of a member after which the list may have to be another one. */
+/** Member events that may require a new voter list. */
 const CHANGES: ReadonlySet<MemberEvent['kind']> = new Set([
   'joined',
   'verified',
@@ -56,39 +56,43 @@ const CHANGES: ReadonlySet<MemberEvent['kind']> = new Set([
   'removed',
 ]);
 
-/** What one node knows of the voters of its enclave. */
+/** One node's view of its enclave's voters. */
 export interface VotersReport {
-  /** Tells one list from another. Empty if the node knows no voters that can decide. */
+  /** Identifies the list. Empty if the node knows no voters that can decide. */
   readonly list: string;
   readonly seats: number;
-  /** The ids of the voters whose processes still run. */
+  /** Ids of the voters whose processes are still running. */
   readonly running: readonly string[];
-  /** Whether the node itself is a voter, and has learnt what it needs to vote. */
+  /** Whether the node is a voter and has learned enough to vote. */
   readonly canVote: boolean;
 }
 
-/** Sees to it that there are voters: finds their list, begins it where there is none, and has those replaced that are gone. */
+/**
+ * Keeps the enclave supplied with voters. It finds the current list, creates the first list if there is none, and
+ * replaces voters that are gone. `VoterChoice` picks the nodes, `Succession` decides each change, and `Voters` holds
+ * the result.
+ */
 export class VoterKeeper {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #client: ReplicaClient;
   readonly #voters: Voters;
   readonly #choice: VoterChoice;
-  /** Monotonic time since which a majority of the voters is known to have gone for good. */
+  /** Monotonic time at which this node learned that a majority of the voters is permanently gone. */
   #lostMs: number | undefined;
-  /** Monotonic time from which on this node changes the list, if those before it have not. */
+  /** Monotonic time at which this node changes the list, unless a voter ahead of it already has. */
   #turnMs: number | undefined;
   #raising: Promise<void> | undefined;
   #timer: Timer | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
-  /** Monotonic time at which others were asked last, as the list may be an old one. */
+  /** Monotonic time at which this node last asked whether its list is outdated. */
   #askedMs = Number.NEGATIVE_INFINITY;
-  /** Whether voters have not answered as such. */
+  /** Set when the list may be outdated, for example because a voter didn't answer. */
   #isDoubtful = false;
   /** Monotonic time of the first start. */
   #startedMs: number | undefined;
   #isReviewing = false;
-  /** In a row that left something to do, while nothing else changed. */
+  /** Consecutive reviews that left work to do while nothing changed. Used for backoff. */
   #looks = 0;
   #isWaiting = false;
   #isStopped = true;
@@ -128,14 +132,15 @@ export class VoterKeeper {
     return this.#voters.list;
   }
 
-  /** Whether this node knows voters that can decide, as far as it knows. */
+  /** Whether this node has a voter list and believes that a majority of it still exists. */
   get areThere(): boolean {
     return this.#voters.list !== undefined && !this.#voters.isLost;
   }
 
   /**
-   * The members whose ACK a plain write needs besides its quorum. Normally there are none. While a small enclave has fewer
-   * voters than it should, a quorum need not include one, so all voters are needed. Earlier releases make no remarks.
+   * The members whose ACK a plain write needs in addition to its quorum. Normally there are none. While a small enclave
+   * has too few voters, a quorum might not include any voter, so the write waits for all of them. Earlier releases are
+   * skipped because they send no remarks.
    */
   get awaited(): readonly Member[] {
     const { members } = this.#peers;
@@ -157,8 +162,8 @@ export class VoterKeeper {
   }
 
   /**
-   * Finds out whether the enclave has voters. If this node knows none, it asks the members: it may have just started,
-   * or its list may be an old one. Never rejects.
+   * Finds out whether the enclave has voters. If this node knows none, it asks the members, because it may have just
+   * started or its list may be outdated. Never rejects.
    */
   async search(): Promise<'found' | 'none' | 'unknown'> {
     if (this.areThere) return 'found';
@@ -170,7 +175,7 @@ export class VoterKeeper {
     return mayBeElsewhere || !outcomes.every(isAnswer) ? 'unknown' : 'none';
   }
 
-  /** Has the list allow conditional writes of a longer lifetime. Resolves with whether it does. */
+  /** Raises the list's TTL limit to allow `ttlSeconds`. Resolves with whether the list then allows it. */
   async allow(ttlSeconds: number): Promise<boolean> {
     const { list } = this.#voters;
     if (list === undefined) return false;
@@ -181,7 +186,7 @@ export class VoterKeeper {
     return (this.#voters.list?.longestSeconds ?? 0) >= ttlSeconds;
   }
 
-  /** This node is about to stop: others become voters in its place, where there are any. Never rejects. */
+  /** Hands this node's seat to another node, if there is one, before shutdown. Never rejects. */
   async leave(signal: AbortSignal): Promise<void> {
     this.#voters.isLeaving = true;
     const { clock } = this.#ports;
@@ -191,11 +196,11 @@ export class VoterKeeper {
     }
   }
 
-  /** @param isLate whether nobody is waited for any more */
+  /** @param isLate true once the wait for a replacement has timed out */
   async #hasHandedOn(isLate: boolean): Promise<boolean> {
     const { list, isLost } = this.#voters;
     if (list === undefined || isLost) return true;
-    // Those who are new may still have to learn from this node.
+    // The new voters may still need to learn from this node, so wait until they can vote.
     if (!isIn(list.voters, this.#peers.self)) return this.#canVote(list);
     const { voters, isLater } = await this.#choice.wanted(list);
     if (voters === undefined) return !isLater || isLate;
@@ -210,20 +215,20 @@ export class VoterKeeper {
     return areEnough(voters.map(canVote), majorityOf(voters.length));
   }
 
-  /** An earlier look takes the place of a later one. */
+  /** Schedules a review within `ms`, unless an earlier one is already scheduled. */
   #lookWithin(ms: number): void {
     const dueMs = this.#ports.clock.monotonicMs() + ms;
     if (this.#isStopped || (this.#timer !== undefined && this.#dueMs <= dueMs)) return;
     this.#timer?.cancel();
     this.#dueMs = dueMs;
-    // Else the rounding of a time may have it fall due at once, again and again.
+    // Round up, or a fractional delay could make the timer fire immediately in a loop.
     this.#timer = this.#ports.clock.setTimer(Math.ceil(ms), () => {
       this.#timer = undefined;
       void this.#review();
     });
   }
 
-  /** Looks at the list, and at itself again for as long as there is something to do. */
+  /** Reviews the list, and schedules another review if there is work left. */
   async #review(): Promise<void> {
     if (this.#isReviewing) return;
     this.#isReviewing = true;
@@ -231,12 +236,12 @@ export class VoterKeeper {
     const againMs = await this.#improve();
     this.#isReviewing = false;
     if (this.#voters.list !== list) this.#looks = 0;
-    // What does not work may not work for long.
+    // Back off, because the problem may last a long time.
     const pauseMs = againMs === AGAIN_MS ? Math.min(LOST_MS, AGAIN_MS * 2 ** this.#looks++) : againMs;
     if (pauseMs !== undefined) this.#lookWithin(pauseMs);
   }
 
-  /** Returns when to look again, in milliseconds. */
+  /** Returns the delay until the next review in milliseconds, or `undefined` if none is needed. */
   async #improve(): Promise<number | undefined> {
     if (!this.#voters.isSettled) return AGAIN_MS;
     if (this.#voters.list === undefined) await this.#askForList();
@@ -245,7 +250,7 @@ export class VoterKeeper {
     return this.#voters.isLost ? this.#beginAnew(list) : this.#complete(list);
   }
 
-  /** Has voters replaced that are gone. */
+  /** Replaces voters that are gone and fills empty seats. */
   async #complete(list: VoterList): Promise<number | undefined> {
     this.#lostMs = undefined;
     const rank = this.#choice.rankIn(list);
@@ -262,7 +267,10 @@ export class VoterKeeper {
     return AGAIN_MS;
   }
 
-  /** The list may be an old one, and all that are on it gone. Each write that finds no majority raises that doubt. */
+  /**
+   * Asks the members for a newer list, because all voters in this one may have been replaced. Any write that finds no
+   * majority triggers this.
+   */
   async #askAnew(): Promise<number | undefined> {
     const nowMs = this.#ports.clock.monotonicMs();
     const leftMs = this.#askedMs + LOST_MS - nowMs;
@@ -276,14 +284,14 @@ export class VoterKeeper {
   async #change(before: VoterList, change: Partial<Pick<VoterList, 'voters' | 'longestSeconds'>>): Promise<void> {
     const next: VoterList = { ...before, ...change, number: before.number + 1, former: before.voters };
     const decided = await this.#voters.succession.decide(before, next);
-    // Some of its voters may never have heard of the present list.
+    // The change may have failed because some voters never received the current list, so resend it.
     if (decided === undefined) this.#tell(before);
     else this.#decided(decided);
   }
 
   /**
-   * An operator says that no claim is held any more, and that no voters go on but those that are here: what waits for that is done at once. Returns
-   * whether there was anything.
+   * Ends any wait for lost voters. The operator asserts that no claims are still held and that no absent voter is still
+   * running. Returns whether this node was waiting.
    */
   beginNow(): boolean {
     const { list, isWaiting } = this.#voters;
@@ -297,7 +305,7 @@ export class VoterKeeper {
     return true;
   }
 
-  /** How long to wait with a first list, in milliseconds, or until that is judged again. */
+  /** Time until this node may create the first list, or until it should check again. */
   get #firstWaitMs(): number {
     const { waitsMs, hasFormerVoters, isNew } = this.#voters;
     if (waitsMs > 0) this.#tellOfWait(waitsMs);
@@ -306,13 +314,14 @@ export class VoterKeeper {
     return Math.max(0, (this.#startedMs ?? 0) + ALONE_MS - this.#ports.clock.monotonicMs());
   }
 
-  /** Begins an era, if nobody else is to. */
+  /** Starts a new era, unless another node is responsible for it. */
   async #begin(losses: number, longestSeconds = FIRST_LONGEST_S): Promise<number> {
     const { self, members } = this.#peers;
     const isFirst = !members
       .enclavePeers()
       .some((member) => isCapable(member) && member.id < self.id && !this.#choice.isOlder(member));
-    // Whoever started later may not know that voters are lost.
+    // After a loss, any node tries occasionally, because the first in line may have started later and not know about
+    // the loss.
     const isOthers = losses === 0 ? !isFirst : !isFirst && this.#ports.rng.next() > LATER_SHARE;
     if (isOthers || this.#voters.isLeaving || members.ownCopies === 0) return AGAIN_MS;
     const waitMs = losses === 0 ? this.#firstWaitMs : 0;
@@ -323,7 +332,10 @@ export class VoterKeeper {
     return AGAIN_MS;
   }
 
-  /** Whoever held something under the lost list may hold it for as long as that allowed. */
+  /**
+   * Starts a new era once the lost list's TTL limit has passed, because claims granted under that list may last until
+   * then.
+   */
   async #beginAnew(list: VoterList): Promise<number> {
     const nowMs = this.#ports.clock.monotonicMs();
     if (this.#lostMs === undefined) {
@@ -334,18 +346,21 @@ export class VoterKeeper {
     if (this.#voters.list !== list) return 0;
     const leftMs = this.#lostMs + list.longestSeconds * 1000 - nowMs;
     if (leftMs <= 0) return this.#begin(list.era.losses + 1);
-    // All have heard of it after the first few.
+    // Slow down, since all members know of the loss after the first few rounds.
     return Math.min(leftMs, LOST_MS * Math.min(MOST_PAUSES, ++this.#looks));
   }
 
-  /** Once for each wait. */
+  /** Logs once per wait. */
   #tellOfWait(waitsMs: number): void {
     if (this.#isWaiting) return;
     this.#isWaiting = true;
     const seconds = Math.ceil(waitsMs / 1000);
-    this.#ports.log.warn('most voters are gone for good: conditional writes wait until all claims have ended', {
-      seconds,
-    });
+    this.#ports.log.warn(
+      'a majority of the voters is permanently gone; conditional writes are unavailable until all claims expire',
+      {
+        seconds,
+      },
+    );
   }
 
   #decided(list: VoterList | undefined): void {
@@ -355,7 +370,7 @@ export class VoterKeeper {
     this.#tell(list);
   }
 
-  /** To all whom it concerns, and to some others. */
+  /** Announces the list to its current and former voters, and to a few random members. */
   #tell(list: VoterList): void {
     const { members, self } = this.#peers;
     const capable = members.enclavePeers().filter(isCapable);
@@ -389,7 +404,10 @@ export class VoterKeeper {
   }
 }
 
-/** A release without voters rejects the question with 400. A 403 only says that the member doesn't know this process yet. */
+/**
+ * A release without voting rejects the request with 400. A 403 only means that the member doesn't know this process
+ * yet.
+ */
 function isAnswer(outcome: ReplicaOutcome<'voters'>): boolean {
   return outcome.kind === 'ok' || (outcome.kind === 'rejected' && outcome.status === 400);
 }

@@ -1,39 +1,42 @@
 import { formatHostPort, type HostPort } from '../address.js';
 
-/** One process that votes. A node that has restarted has forgotten what it promised, and is another process. */
+/** A voting process. A restarted node has forgotten its promises, so it counts as a different voter. */
 export interface Voter {
   readonly id: string;
-  /** The name of the process start. */
+  /** Random name that identifies the process. */
   readonly instance: string;
-  /** That of the process when it became a voter. A later one of another instance shows that the process has ended. */
+  /**
+   * The incarnation when the process became a voter. A different instance with a higher incarnation proves that this
+   * process has exited.
+   */
   readonly incarnation: number;
-  /** As `host:port`. Another process there shows the same, whatever id it has. */
+  /** As `host:port`. A different process at this address, with any id, also proves that this one has exited. */
   readonly address: string;
 }
 
-/** Who decides conditional writes. All with the same era and number are the same list. */
+/** The processes that decide conditional writes. A list is identified by its era and number. */
 export interface VoterList {
   readonly era: Era;
-  /** Rises by one with each change, which a majority of the voters before decides. */
+  /** Increases by one with each change. A majority of the previous voters decides each change. */
   readonly number: number;
   readonly voters: readonly Voter[];
-  /** The voters before. Those that are new learn from a majority of them what was decided. */
+  /** The previous voters. New voters read past decisions from a majority of them. */
   readonly former: readonly Voter[];
-  /** The longest lifetime that a conditional write has under this list, in seconds. */
+  /** The maximum TTL of a conditional write under this list. */
   readonly longestSeconds: number;
 }
 
-/** What begins with a first list. */
+/** A sequence of voter lists that descend from the same first list. */
 export interface Era {
-  /** How often a majority of the voters was lost for good. */
+  /** Number of times that a majority of the voters was permanently lost. */
   readonly losses: number;
-  /** When it began, by the time of the cluster, in milliseconds. */
+  /** When the era started, in cluster time. */
   readonly sinceMs: number;
-  /** The instance that began it. */
+  /** The instance that started the era. */
   readonly by: string;
 }
 
-/** The process that bears this id now, as a voter. */
+/** Describes a node's current process as a voter. */
 export function voterOf(
   { id, address }: { readonly id: string; readonly address: HostPort },
   { instance, incarnation }: Pick<Voter, 'instance' | 'incarnation'>,
@@ -41,12 +44,14 @@ export function voterOf(
   return { id, instance, incarnation, address: formatHostPort(address) };
 }
 
-/** How many of so many make a majority. */
 export function majorityOf(count: number): number {
   return Math.floor(count / 2) + 1;
 }
 
-/** Whether so many of them say yes. Resolves as soon as that is certain: one that stands still holds up nobody. */
+/**
+ * Whether at least `needed` answers are true. Resolves as soon as the result is certain, so a stalled node doesn't
+ * delay it.
+ */
 export function areEnough(answers: readonly Promise<boolean>[], needed: number): Promise<boolean> {
   return new Promise((resolve) => {
     let [yes, open] = [0, answers.length];
@@ -61,13 +66,14 @@ export function areEnough(answers: readonly Promise<boolean>[], needed: number):
 }
 
 /**
- * Positive where `a` counts and `b` does not any more. Of two clusters that meet, the one keeps its list that began it earlier.
+ * Returns a positive number if `a` supersedes `b`. The era with more losses wins. Otherwise, as when two clusters
+ * merge, the earlier era wins.
  */
 export function compareEras(a: Era, b: Era): number {
   return a.losses - b.losses || b.sinceMs - a.sinceMs || (a.by === b.by ? 0 : a.by < b.by ? 1 : -1);
 }
 
-/** As `compareEras`; within one era the higher number counts. */
+/** Like `compareEras`. Within an era, the higher number wins. */
 export function compareLists(a: VoterList, b: VoterList): number {
   return compareEras(a.era, b.era) || a.number - b.number;
 }
@@ -77,8 +83,8 @@ export function isIn(voters: readonly Voter[], { instance }: Pick<Voter, 'instan
 }
 
 /**
- * Whether this voter may vote in `next` with what it knows from `before`, in which it has voted. A majority of `next` without one
- * that is new has to share a voter with each majority of `before`. If it does not, all have to learn.
+ * Whether a voter from `before` may vote in `next` without first learning from the others. Any majority of `next` that
+ * has no new voter must overlap every majority of `before`. If it might not, all voters must learn.
  */
 export function keepsMemory(before: VoterList, next: VoterList, voter: Pick<Voter, 'instance'>): boolean {
   const follows = compareEras(before.era, next.era) === 0 && next.number === before.number + 1;
@@ -92,17 +98,23 @@ export function keepsMemory(before: VoterList, next: VoterList, voter: Pick<Vote
 
 export const MAX_SEATS = 5;
 
-/** How many voters an enclave of so many replicas has: enough to lose one, or two, and few enough to be asked at once. */
+/**
+ * Returns the number of voters for an enclave: enough to tolerate one or two failures, and few enough to keep votes
+ * fast.
+ */
 export function votersFor(replicas: number): number {
   if (replicas >= MAX_SEATS) return MAX_SEATS;
   return replicas >= 3 ? 3 : 1;
 }
 
-/** The lifetimes up to which lists go, in seconds: after the loss of a majority, conditional writes have to wait for so long. */
+/**
+ * The TTL limits that a list can have, in seconds. After a majority is lost, conditional writes are unavailable for
+ * this long.
+ */
 const STEPS_S: readonly number[] = [60, 600, 3600, 86_400];
 export const FIRST_LONGEST_S = 60;
 
-/** The least of these steps that allows such a lifetime. */
+/** Returns the smallest limit that allows this TTL. */
 export function longestFor(seconds: number): number {
   return STEPS_S.find((step) => step >= seconds) ?? seconds;
 }

@@ -22,27 +22,29 @@ import {
   type VoterList,
 } from './voter-list.js';
 
-/** Pause before the voters of a former list are asked again what was decided, in milliseconds. */
+/** Delay before retrying to learn from a previous voter. */
 const AGAIN_MS = 100;
-/** How long after it has learnt a node is ready to become a voter, in milliseconds. */
+/** How long a node counts as ready to become a voter after it has learned the past decisions. */
 const PREPARED_MS = 5000;
 
 /**
- * This node's part in the voting: the list of voters that counts here, and its own vote where it is on it.
+ * Holds this node's current voter list, and casts its votes if it is on that list.
  *
- * 1. The first list is decided by a majority of all replicas that know of none.
- * 2. Each next one is decided by a majority of the voters before. They vote no more under the old list once they have agreed.
- * 3. A voter is a process. One that is new learns from a majority of those before what was decided, and votes then.
- * 4. Where a majority has gone for good, nothing can be decided for as long as a conditional write may live. Then a new era begins.
+ * 1. A majority of all replicas decides the first list. Only replicas that know no list take part.
+ * 2. A majority of the current voters decides each later list. Once a voter accepts it, it stops voting under the old
+ *    list.
+ * 3. A voter is a process. A new voter reads past decisions from a majority of the previous voters before it votes.
+ * 4. If a majority is permanently gone, nothing is decided until every conditional write has expired. Then a new era
+ *    starts.
  *
- * `VoterKeeper` sees to it that there are voters.
+ * `VoterKeeper` initiates these changes.
  */
 export class Voters implements VotersView, ElectorView {
-  /** This node is about to stop, and becomes no voter. */
+  /** Set when this node is about to stop, so that it doesn't become a voter. */
   isLeaving = false;
-  /** This node has asked others for a list since its start. */
+  /** Whether this node has asked other members for a list since it started. */
   hasAsked = false;
-  /** Set by the keeper: called when the list may need a look, and how soon, in milliseconds. */
+  /** Set by `VoterKeeper`. Called to request a review of the list within `withinMs`. */
   onDoubt: ((withinMs: number) => void) | undefined;
   readonly succession: Succession;
   readonly #ports: GossipPorts;
@@ -52,21 +54,21 @@ export class Voters implements VotersView, ElectorView {
   readonly #memory: ClaimsMemory;
   readonly #belonging: Pick<Belonging, 'isSettled'>;
   readonly #repair: Pick<Repair, 'hasCaughtUp'>;
-  /** This node's own, as voters have it. */
+  /** This node's address, in the format of `Voter.address`. */
   readonly #address: string;
   #list: VoterList | undefined;
   #knowsAll = false;
   #isStopped = false;
-  /** How far this node has learnt from others, by instance. Bounded by the voters of a list and of the one before. */
+  /** Position reached in each voter's records, by instance. Bounded by the current and previous voters. */
   readonly #learnt = new Map<string, number>();
-  /** Instances that others say have gone for good. Bounded as well. */
+  /** Instances that other nodes report as permanently gone. Bounded like `#learnt`. */
   readonly #gone = new Set<string>();
   #isPreparing = false;
   /** Monotonic time. */
   #preparedMs = Number.NEGATIVE_INFINITY;
-  /** Whether an operator has said that nothing is held any more. */
+  /** Whether an operator has declared that no claims are still held. */
   #isTold = false;
-  /** The last list under which this node could vote. It remembers all that was decided until then. */
+  /** The last list under which this node could vote. The node knows all decisions up to that list. */
   #lastVoted: VoterList | undefined;
 
   constructor(
@@ -89,7 +91,7 @@ export class Voters implements VotersView, ElectorView {
     this.succession = new Succession(ports, peers, this);
     ports.metrics.gauge(
       'repram_voters',
-      'Nodes that decide conditional writes; 0 where none is known.',
+      'Number of nodes that decide conditional writes, or 0 if none is known.',
       () => this.#list?.voters.length ?? 0,
     );
   }
@@ -98,7 +100,7 @@ export class Voters implements VotersView, ElectorView {
     return this.#list;
   }
 
-  /** A node that doesn't know its cluster yet neither votes nor starts a list. */
+  /** A node that hasn't found its cluster yet neither votes nor creates a list. */
   get isSettled(): boolean {
     return this.#belonging.isSettled;
   }
@@ -118,11 +120,12 @@ export class Voters implements VotersView, ElectorView {
     return voters.length - gone.length < majorityOf(voters.length);
   }
 
-  /** Whether the process has ended, or has left. */
+  /** Whether the voter's process has exited or left the cluster. */
   isGoneForGood({ id, instance, incarnation, address }: Voter): boolean {
     const { self, members } = this.#peers;
     if (instance === self.instance) return false;
-    // The clock of this machine may have been ahead when that process started, so that its incarnation is later.
+    // A voter at this node's own address must have exited. Its incarnation may still be higher if the clock was ahead
+    // when it started.
     if (address === this.#address) return true;
     const member = members.get(id);
     const known = id === self.id ? self : member?.extension;
@@ -131,7 +134,10 @@ export class Voters implements VotersView, ElectorView {
     return member !== undefined && (isLive(member) || isGone(member)) ? isGone(member) : this.#gone.has(instance);
   }
 
-  /** The voters, and those before, that have gone for good. Whoever starts later has never known them, and is told so. */
+  /**
+   * Current and previous voters that are permanently gone. This is sent to other nodes, because nodes that started
+   * later never knew them.
+   */
   get gone(): readonly string[] {
     const { voters = [], former = [] } = this.#list ?? {};
     return [...voters, ...former].filter((voter) => this.isGoneForGood(voter)).map(({ instance }) => instance);
@@ -146,17 +152,21 @@ export class Voters implements VotersView, ElectorView {
     if (news.length > 0) this.onDoubt?.(0);
   }
 
-  /** For how long this node may not begin a list, as what its former process voted for may last, in milliseconds. */
+  /**
+   * Time until this node may create a list. Until then, writes that its previous process voted for may still be live.
+   */
   get waitsMs(): number {
     return this.#memory.leftMs;
   }
 
-  /** Whether it is certain that no process of this node has voted before. */
+  /** True only if this node has certainly never voted before. */
   get isNew(): boolean {
     return this.#memory.isNew;
   }
 
-  /** Whether so many of the voters that the former process knew are here that the others cannot go on without them. */
+  /**
+   * Whether a majority of the voters from before the restart is present, so that the rest can't be deciding elsewhere.
+   */
   get hasFormerVoters(): boolean {
     const { self, members } = this.#peers;
     const former = this.#memory.formerVoters;
@@ -166,13 +176,13 @@ export class Voters implements VotersView, ElectorView {
     return former.length === 0 || former.filter(isHere).length >= majorityOf(former.length);
   }
 
-  /** Whether this node waits for others, who may be gone, before it begins a list, or votes. */
+  /** Whether this node can't yet create a list or vote, because it is waiting on voters that may be gone. */
   get isWaiting(): boolean {
     if (this.#list === undefined) return this.waitsMs > 0 || !this.hasFormerVoters;
     return isIn(this.#list.voters, this.#peers.self) && !this.#knowsAll;
   }
 
-  /** An operator says that nothing is held any more, and that no other voters go on. */
+  /** Called when an operator declares that no claims are still held and no other voters are running. */
   forgetFormer(): void {
     this.#memory.forget();
     this.#isTold = true;
@@ -182,7 +192,7 @@ export class Voters implements VotersView, ElectorView {
     return this.mayVote && this.#isCovered([step]) ? this.#registers.take(step) : undefined;
   }
 
-  /** Takes a list over that counts, if it is later than the one known. */
+  /** Adopts a decided list, if it is later than the current one. */
   heard(list: VoterList): void {
     const before = this.#list;
     if (before !== undefined && compareLists(list, before) <= 0) return;
@@ -200,7 +210,7 @@ export class Voters implements VotersView, ElectorView {
     else if (isVoter) void this.#learn(list);
     const ids = list.voters.map(({ id }) => id);
     this.#memory.knows(list.voters.map(({ id, address }) => ({ id, address })));
-    this.#ports.log.info('conditional writes have new voters', { number: list.number, voters: ids.join(', ') });
+    this.#ports.log.info('voter list changed', { number: list.number, voters: ids.join(', ') });
     this.onDoubt?.(0);
   }
 
@@ -208,7 +218,7 @@ export class Voters implements VotersView, ElectorView {
     this.onDoubt?.(0);
   }
 
-  /** Starts again after `stop` as well. */
+  /** May be called again after `stop`. */
   start(): void {
     this.#isStopped = false;
   }
@@ -219,8 +229,8 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /**
-   * Answers a question for votes. One that has waited for longer than its asker does would have lifetimes count from too late. Whoever is only
-   * behind the time of the cluster hears it with the answer, and asks again.
+   * Handles a vote request. Ignores a request older than the vote timeout, because its TTLs would start too late. If
+   * the sender's clock is merely behind, the reply carries the cluster time and the sender retries.
    */
   receiveVote({ era, number, steps, clusterMs }: ReplicaRequest<'vote'>): ReplicaReply<'vote'> {
     const list = this.#list;
@@ -235,7 +245,7 @@ export class Voters implements VotersView, ElectorView {
     return { op: 'vote', ...(list && !isSame && { list }) };
   }
 
-  /** Another node tells the list that it knows, or asks for it. */
+  /** Handles another node's announcement of, or request for, the voter list. */
   receiveList({ list, gone }: QuestionOf<'voters'>): ReplicaReply<'voters'> {
     if (list !== undefined) this.heard(list);
     this.heardGone(gone);
@@ -250,12 +260,15 @@ export class Voters implements VotersView, ElectorView {
 
   receiveSuccession(question: QuestionOf<'succeed'>): ReplicaReply<'succeed'> {
     const reply = this.succession.receive(question);
-    // Whoever began the change may be gone before it is done.
+    // Review the list later, in case the proposer dies before finishing the change.
     if (question.next !== undefined) this.onDoubt?.(VOTE_TIMEOUT_MS);
     return reply;
   }
 
-  /** A new voter learns. It is told everything once this node votes no more under the list before. */
+  /**
+   * Returns past decisions to a new voter. Adopting `list` first ends voting under the previous list, so the records
+   * are complete.
+   */
   receiveLearner({ list, position }: QuestionOf<'learn'>): ReplicaReply<'learn'> {
     this.heard(list);
     const voted = this.#lastVoted;
@@ -264,8 +277,8 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /**
-   * Whether this node could become a voter at once: it has learnt most of what was decided before. If it hasn't, it starts
-   * to. It may still lack values: a seat that stays empty until it has caught up could cost the majority.
+   * Whether this node could become a voter immediately, because it has learned most past decisions. If not, it starts
+   * learning. It doesn't wait for catch-up, because leaving a seat empty that long could cost the majority.
    */
   isPrepared(): boolean {
     const list = this.#list;
@@ -287,7 +300,7 @@ export class Voters implements VotersView, ElectorView {
     if (isPrepared) this.#preparedMs = this.#ports.clock.monotonicMs();
   }
 
-  /** Asks a process. `undefined` where that has ended, or does not answer. */
+  /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
   async ask<Op extends 'learn' | 'succeed' | 'vote'>(
     { id, instance }: Voter,
     question: QuestionOf<Op>,
@@ -308,8 +321,8 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /**
-   * Learns from a majority of the voters before what was decided under them. Where most of those have gone for good, nobody can tell it. Then it
-   * votes once all of that has ended.
+   * Reads past decisions from a majority of the previous voters. If a majority of them is permanently gone, it waits
+   * for those decisions to expire before voting.
    */
   async #learn(list: VoterList): Promise<void> {
     const { self } = this.#peers;
@@ -321,7 +334,7 @@ export class Voters implements VotersView, ElectorView {
     const isOver = (): boolean => this.#list !== list || this.#isStopped || this.#knowsAll;
     const judge = (): void => {
       const needed = majorityOf(list.former.length);
-      // This node may have been a voter before, and have heard of that only now.
+      // This node may be a previous voter that never received that list, in which case it has nothing to contribute.
       const mayTell = (voter: Voter): boolean => voter.instance !== self.instance && !this.isGoneForGood(voter);
       const canTell = list.former.filter((voter) => known.has(voter.instance) || mayTell(voter)).length;
       const hasEnded = clock.monotonicMs() - sinceMs >= list.longestSeconds * 1000 || this.#isTold;

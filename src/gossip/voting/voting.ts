@@ -17,7 +17,10 @@ export interface VotingOptions extends ConditionalOptions {
   readonly claimsFile: ClaimsFile | undefined;
 }
 
-/** The parts that decide conditional writes. */
+/**
+ * Wires together the components that decide conditional writes. `ConditionalWriter` is the entry point, `Decider` and
+ * `Registers` are the CASPaxos proposer and acceptor, and `Voters` and `VoterKeeper` maintain the voter list.
+ */
 export class Voting {
   readonly registers: Registers;
   readonly voters: Voters;
@@ -25,7 +28,10 @@ export class Voting {
   readonly writer: ConditionalWriter;
   readonly decider: Decider;
 
-  /** @param spread sends a decision to all replicas. If only one voter has it, the client waits for the promise */
+  /**
+   * @param spread sends a decision to all replicas. If there is only one voter, the client waits for the returned
+   * promise
+   */
   constructor(
     ports: GossipPorts,
     peers: Peers,
