@@ -4,7 +4,7 @@ import { flagOf, formatValue, type SettingName, variableOf } from './value-types
 
 type NumericField = 'minTtlSeconds' | 'maxTtlSeconds' | 'pingTimeoutMs' | 'pingIntervalMs';
 
-/** Pairs of options of which the first must not exceed the second. */
+/** In each pair, the first option must not exceed the second. */
 const ORDERED: readonly (readonly [NumericField, NumericField])[] = [
   ['minTtlSeconds', 'maxTtlSeconds'],
   ['pingTimeoutMs', 'pingIntervalMs'],
@@ -15,7 +15,10 @@ function described(field: NumericField, config: NodeConfig, origins: Origins): s
   return `${option.name} ${formatValue(option, config[field])} (${origins[field].name})`;
 }
 
-/** Problems between options that are valid on their own. Options in `faulty` are left out. */
+/**
+ * Finds conflicts between options that are each valid on their own. Skips the options in `faulty`, which failed to
+ * parse.
+ */
 export function crossFieldProblems(
   config: NodeConfig,
   origins: Origins,
@@ -23,7 +26,7 @@ export function crossFieldProblems(
 ): readonly string[] {
   const ordered = ORDERED.filter(
     ([low, high]) => !faulty.has(low) && !faulty.has(high) && config[low] > config[high],
-  ).map(([low, high]) => `${described(low, config, origins)} must not be above ${described(high, config, origins)}`);
+  ).map(([low, high]) => `${described(low, config, origins)} must not exceed ${described(high, config, origins)}`);
   return [
     ...ordered,
     ...missingKeyProblems(config, origins, faulty),
@@ -35,50 +38,56 @@ export function crossFieldProblems(
 
 const ROOT_LIST_SOURCES = ['omegaDomain', 'omegaUrl', 'omegaFile', 'omegaList'] as const;
 
-/** Whether the configuration names a source of the signed root list. */
 export function hasRootListSource(config: NodeConfig): boolean {
   return ROOT_LIST_SOURCES.some((name) => config[name] !== undefined);
 }
 
 type SeedOptions = Pick<NodeConfig, 'peers' | 'seedDomains' | 'joinToken' | 'joinTokenFile'>;
 
-/** Whether the configuration names seeds, or a domain or a join token that does. */
+/** Whether any seeds are configured, directly or through a seed domain or join token. */
 export function hasSeeds({ peers, seedDomains = [], joinToken, joinTokenFile }: SeedOptions): boolean {
   return peers.length > 0 || seedDomains.length > 0 || (joinToken ?? joinTokenFile) !== undefined;
 }
 
-/** Where an option is from. Without `origins`, it is that of a program, and is called as the command line calls it. */
+/**
+ * Returns the name to use for an option in messages: the flag, variable or file key that set it. Options set through
+ * the API have no `origins`, so their command-line name is used.
+ */
 function nameOf(field: ShownField, origins: Origins | undefined): string {
   const option = OPTIONS[field];
   return origins?.[field].name ?? (option.isSecret ? variableOf(option) : flagOf(option));
 }
 
-/** Options that need a cluster secret which counts: join tokens are signed with it. */
+/** Finds options that require an enforced cluster secret. Join tokens, for example, are signed with it. */
 export function missingSecretProblems(config: NodeConfig, origins?: Origins): readonly string[] {
   const unsigned = nameOf('alsoAcceptUnsigned', origins);
   const policy = nameOf('joinPolicy', origins);
   if (config.clusterSecrets.length > 0) {
     const isUseless = config.alsoAcceptUnsigned && config.joinPolicy === 'token';
-    return isUseless ? [`${policy} keeps nobody out next to ${unsigned}; give one of them`] : [];
+    return isUseless ? [`${policy} cannot be enforced together with ${unsigned}; remove one of them`] : [];
   }
-  const remedy = 'there is no cluster secret; set REPRAM_CLUSTER_SECRET or --cluster-secret-file';
+  const remedy = 'set REPRAM_CLUSTER_SECRET or --cluster-secret-file';
   const given = (['joinToken', 'joinTokenFile'] as const).filter((field) => config[field] !== undefined);
   return [
     ...(config.alsoAcceptUnsigned
-      ? [`${unsigned}: messages count without a signature anyway, since ${remedy}, or leave it out`]
+      ? [`${unsigned} has no effect without a cluster secret; ${remedy}, or remove the option`]
       : []),
-    ...(config.joinPolicy === 'token' ? [`${policy}: join tokens cannot be verified, since ${remedy}`] : []),
-    ...given.map((field) => `${nameOf(field, origins)}: the join token cannot be verified, since ${remedy}`),
+    ...(config.joinPolicy === 'token'
+      ? [`${policy}: cannot verify join tokens without a cluster secret; ${remedy}`]
+      : []),
+    ...given.map(
+      (field) => `${nameOf(field, origins)}: cannot verify the join token without a cluster secret; ${remedy}`,
+    ),
   ];
 }
 
-/** Two join tokens are a mistake: nobody could tell which one counts. */
+/** Rejects two join tokens, because it would be unclear which one is used. */
 function joinTokenProblems({ joinToken, joinTokenFile }: NodeConfig, origins: Origins): readonly string[] {
   if (joinToken === undefined || joinTokenFile === undefined) return [];
-  return [`${origins.joinToken.name} and ${origins.joinTokenFile.name} both give the join token; give one of them`];
+  return [`${origins.joinToken.name} and ${origins.joinTokenFile.name} both set the join token; use only one`];
 }
 
-/** An option of TLS that is given without the files that it needs. */
+/** Finds TLS options that are set without both a certificate and a key. */
 export function tlsProblems(config: NodeConfig, origins?: Origins): readonly string[] {
   const needed = (['tlsCertFile', 'tlsKeyFile'] as const).filter((field) => config[field] === undefined);
   const given = (['tlsCertFile', 'tlsKeyFile', 'tlsCaFile', 'tlsMode'] as const).find(
@@ -86,17 +95,17 @@ export function tlsProblems(config: NodeConfig, origins?: Origins): readonly str
   );
   if (given === undefined || needed.length === 0) return [];
   const missing = needed.map((field) => `${flagOf(OPTIONS[field])} (${variableOf(OPTIONS[field])})`).join(' and ');
-  return [`${nameOf(given, origins)} needs ${missing} as well`];
+  return [`${nameOf(given, origins)} also requires ${missing}`];
 }
 
-/** A root list is configured, and no key to verify it. */
+/** Reports a root list that is configured without a key to verify it. */
 function missingKeyProblems(config: NodeConfig, origins: Origins, faulty: ReadonlySet<SettingName>): readonly string[] {
   const source = ROOT_LIST_SOURCES.find((name) => config[name] !== undefined);
   const isKeyGiven = config.omegaPublicKeys.length > 0 || config.omegaPublicKeyFile !== undefined;
   if (source === undefined || isKeyGiven || faulty.has('omegaPublicKeys') || faulty.has('omegaPublicKeyFile'))
     return [];
   return [
-    `${origins[source].name} gives a signed root list, but there is no key to verify it by; ` +
+    `${origins[source].name} requires a public key to verify the root list; ` +
       'set --omega-pubkey (REPRAM_OMEGA_PUBKEY) or --omega-pubkey-file',
   ];
 }
@@ -105,12 +114,12 @@ export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || host.startsWith('127.');
 }
 
-/** Whether a host stands for the machine that dials it, whichever that is. The address to bind every interface does too. */
+/** Whether `host` always refers to the caller's own machine. This is true for loopback and wildcard addresses. */
 function isWhoeverDials(host: string): boolean {
   return isLoopback(host) || /^(0\.0\.0\.0|[0:]+)$/.test(host);
 }
 
-/** Warnings about a valid configuration that is probably not intended. */
+/** Returns warnings for settings that are valid but probably unintended. */
 export function likelyMistakes(config: NodeConfig): readonly string[] {
   const remote = [...config.peers, ...(config.seedDomains ?? [])].some(({ host }) => !isWhoeverDials(host));
   const unreachable = remote && isWhoeverDials(config.address);
@@ -119,19 +128,17 @@ export function likelyMistakes(config: NodeConfig): readonly string[] {
   const isBesideOpenDoor = hasTokens && config.clusterSecrets.length === 0 && !isLoopback(config.host ?? '');
   const isKeyIdle = config.omegaPublicKeys.length > 0 && !hasRootListSource(config);
   return [
-    ...(isKeyIdle
-      ? ['a key for the signed root list is given, but not where that list is, so it has no effect; set --omega-domain']
-      : []),
+    ...(isKeyIdle ? ['the omega public key has no effect because no root list is configured; set --omega-domain'] : []),
     ...(isBesideOpenDoor
       ? [
-          'clients need a token, but without a cluster secret whoever reaches this node can join it as a node, and read ' +
+          'client tokens do not protect your data without a cluster secret: anyone who can reach this node can join as a peer, then read ' +
             'and write; set REPRAM_CLUSTER_SECRET or --cluster-secret-file',
         ]
       : []),
     ...(isShut
       ? [
-          'with join-policy token and without seeds, this node finds no way back to its cluster after a restart; ' +
-            'set --peers to other members once there are some',
+          'with join-policy token and no seeds, this node cannot rejoin its cluster after a restart; ' +
+            'set --peers once the cluster has other members',
         ]
       : []),
     ...(unreachable ? [loopbackAdvice(config)] : []),
@@ -141,15 +148,15 @@ export function likelyMistakes(config: NodeConfig): readonly string[] {
 
 function loopbackAdvice(config: NodeConfig): string {
   return (
-    `the peers are told to reach this node at ${config.address}, which on their machines is they themselves; ` +
-    'set --address (REPRAM_ADDRESS) to a host they can dial'
+    `this node advertises the address ${config.address}, which peers on other machines cannot reach; ` +
+    'set --address (REPRAM_ADDRESS) to a reachable host'
   );
 }
 
 const SEAT = ['group', 'groupSize', 'logicalId'] as const;
 const PROVISIONERS = ['healCommand', 'healUrl'] as const;
 
-/** Contradictions between the options of a manager. Options in `faulty` count as given. */
+/** Finds conflicts between the manager options. Options in `faulty` failed to parse, but still count as set. */
 export function groupProblems(
   config: NodeConfig,
   origins?: Origins,
@@ -157,7 +164,7 @@ export function groupProblems(
 ): readonly string[] {
   const placeOf = (field: ShownField): string => nameOf(field, origins);
   const given = SEAT.filter((field) => config[field] !== undefined || faulty.has(field));
-  // One that remembers moves may wait for the place of another.
+  // A node with a data directory may omit the logical id. It is then a spare, and gets its id through a migration.
   const isSpare = config.dataDir !== undefined && given.length === 2 && !given.includes('logicalId');
   const missing = isSpare ? [] : SEAT.filter((field) => !given.includes(field)).map((field) => OPTIONS[field]);
   const [first] = given;
@@ -166,39 +173,35 @@ export function groupProblems(
   const problems: string[] = [];
   if (first !== undefined && missing.length > 0) {
     const names = missing.map((option) => `${flagOf(option)} (${variableOf(option)})`);
-    problems.push(`${placeOf(first)} makes this node a manager of a group; give ${names.join(' and ')} as well`);
+    problems.push(`${placeOf(first)} makes this node a manager, which also requires ${names.join(' and ')}`);
   }
   if (logicalId > groupSize) {
     const id = formatValue(OPTIONS.logicalId, logicalId);
     problems.push(
-      `${placeOf('logicalId')}: a group of ${groupSize} (${placeOf('groupSize')}) has no ${id}; takes L1 to L${groupSize}`,
+      `${placeOf('logicalId')}: ${id} is out of range for a group of ${groupSize} (${placeOf('groupSize')}); expected L1 to L${groupSize}`,
     );
   }
   if (first !== undefined && config.inbound === 'false') {
     problems.push(
-      `${placeOf('inbound')}: other nodes have to reach a manager, which ${placeOf(first)} makes this node; takes auto or true`,
+      `${placeOf('inbound')} must be auto or true: ${placeOf(first)} makes this node a manager, and managers must be reachable`,
     );
   }
   if (provisioner !== undefined && second !== undefined) {
-    problems.push(`${placeOf(provisioner)} and ${placeOf(second)} both say what starts managers; give one of them`);
+    problems.push(`${placeOf(provisioner)} and ${placeOf(second)} both set the provisioner; use only one`);
   }
   if (provisioner !== undefined && first === undefined) {
     const names = SEAT.map((field) => flagOf(OPTIONS[field]));
-    problems.push(
-      `${placeOf(provisioner)} starts managers of the group of this node, which has none; give ${names.join(', ')}`,
-    );
+    problems.push(`${placeOf(provisioner)} requires this node to be in a manager group; set ${names.join(', ')}`);
   }
   return problems;
 }
 
-/** Valid options of a manager that are probably not intended. */
+/** Returns warnings for manager options that are valid but probably unintended. */
 function groupWarnings({ groupSize = 1, healCommand, healUrl, healToken }: NodeConfig): readonly string[] {
   return [
     ...(groupSize > 1 && healCommand === undefined && healUrl === undefined
-      ? ['this manager can start no others, since it is not told what starts them; set --heal-command or --heal-url']
+      ? ['this manager cannot start replacements because it has no provisioner; set --heal-command or --heal-url']
       : []),
-    ...(healToken !== undefined && healUrl === undefined
-      ? ['a token for --heal-url is given, but no such URL, so it has no effect']
-      : []),
+    ...(healToken !== undefined && healUrl === undefined ? ['the heal token has no effect without --heal-url'] : []),
   ];
 }

@@ -10,12 +10,14 @@ const SECOND = 1000;
 const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
 
-/** How long a view stands before anybody acts on it, unless told otherwise, in milliseconds. */
+/**
+ * Default for `--heal-after`: how long the group's view must be stable before a manager acts on it, in milliseconds.
+ */
 export const HEAL_AFTER_MS: number = 20 * SECOND;
-/** How long a new manager may take, unless told otherwise, in milliseconds. */
+/** Default for `--heal-timeout`, in milliseconds. */
 export const HEAL_TIMEOUT_MS: number = MINUTE;
 
-/** A name that also fits where a logical id follows it. */
+/** Group names are shorter than other identifiers, to leave room for an appended logical id. */
 const groupName: ValueType<string> = {
   ...identifier,
   allowed: `a name of up to ${MAX_GROUP_BYTES} bytes`,
@@ -39,7 +41,7 @@ const logicalId: ValueType<number> = {
 
 const startId: ValueType<string> = {
   placeholder: 'id',
-  allowed: 'up to 64 small letters, digits and hyphens',
+  allowed: 'up to 64 lowercase letters, digits and hyphens',
   parse: (text) => (START_ID.test(text.trim()) ? accept(text.trim()) : refuse()),
 };
 
@@ -62,59 +64,59 @@ type GroupSetting =
   | 'healToken'
   | 'healTokenFile';
 
-/** Options of managers that restore their group by themselves. */
+/** Options for self-healing manager groups. */
 export const GROUP_OPTIONS: OptionsOf<GroupSetting> = inGroup('Healing', {
   group: {
     name: 'group',
-    summary: 'Group of managers that this node belongs to: they start each other anew',
+    summary: 'Self-healing manager group to join',
     type: groupName,
   },
   groupSize: {
     name: 'group-size',
-    summary: 'How many managers the group has, the same on all of them',
+    summary: 'Number of managers; must match across the group',
     type: wholeNumber({ min: 1, max: MAX_GROUP_SIZE }),
   },
   logicalId: {
     name: 'logical-id',
-    summary: 'Which of them this node is, from L1 on; one node holds each',
+    summary: "This manager's unique slot in the group, such as L1",
     type: logicalId,
   },
   healAfterMs: {
     name: 'heal-after',
-    summary: 'How long managers have to be missing before others are started',
+    summary: 'How long to wait before replacing a missing manager',
     type: duration({ min: SECOND, max: HOUR }),
     fallback: HEAL_AFTER_MS,
   },
   healTimeoutMs: {
     name: 'heal-timeout',
-    summary: 'How long the provisioner may take, and after it a new manager until it holds its place',
+    summary: 'Timeout for the provisioner, and then for the new manager to join',
     type: duration({ min: SECOND, max: HOUR }),
     fallback: HEAL_TIMEOUT_MS,
   },
   healCommand: {
     name: 'heal-command',
-    summary: 'Command that starts a manager; it is run with start, describe or destroy as its last argument',
+    summary: 'Provisioner command, run with start, describe or destroy appended',
     type: command,
   },
   healStart: {
     name: 'heal-start',
-    summary: 'Which start this manager comes from; what starts managers passes it on',
+    summary: "ID of this manager's launch, passed on by the provisioner",
     type: startId,
   },
   healUrl: {
     name: 'heal-url',
-    summary: 'Service that starts managers, in place of a command: start, describe or destroy is posted to it',
+    summary: 'Provisioner service to POST to, instead of --heal-command',
     type: documentUrl,
   },
   healToken: {
     name: 'heal-token',
-    summary: 'Token that requests to this service bring; never a flag, since process lists show flags',
+    summary: 'Bearer token for --heal-url',
     type: bearerToken,
     isSecret: true,
   },
   healTokenFile: {
     name: 'heal-token-file',
-    summary: 'File that holds the token that requests to this service bring',
+    summary: 'File containing the bearer token for --heal-url',
     type: path('file'),
   },
 });

@@ -16,148 +16,155 @@ type InboundMode = (typeof INBOUND_MODES)[number];
 export const JOIN_POLICIES = ['open', 'token'] as const;
 type JoinPolicy = (typeof JOIN_POLICIES)[number];
 
-/** `allow`: others may speak TLS. `prefer`: this node does. `require`: everybody has to. */
+/** `allow` accepts TLS and plaintext connections. `prefer` also dials peers with TLS. `require` accepts TLS only. */
 export const TLS_MODES = ['allow', 'prefer', 'require'] as const;
 export type TlsMode = (typeof TLS_MODES)[number];
 
-/** The complete, checked configuration of a node. */
+/** The complete, validated configuration of a node. */
 export interface NodeConfig {
-  /** Port of the HTTP server; 0 = the operating system chooses. */
+  /** HTTP port. 0 picks a free port. */
   readonly httpPort: number;
-  /** Announced to older nodes, and never dialled. */
+  /** Advertised to older nodes, but never used for connections. */
   readonly gossipPort: number;
-  /** Address to bind, IPv6 without brackets; `undefined` = every interface, IPv4 and IPv6. */
+  /** Address to bind (IPv6 without brackets). Defaults to all IPv4 and IPv6 interfaces. */
   readonly host: string | undefined;
-  /** Host at which other nodes dial this one, normalised. */
+  /** The normalised host that other nodes use to reach this node. */
   readonly address: string;
-  /** `undefined` = the node generates one. */
+  /** Generated if not set. */
   readonly nodeId: string | undefined;
   readonly network: Network;
-  /** Seeds, in the order in which they are tried. At most 1000. */
+  /** Seeds, in the order they are tried. At most 1000. */
   readonly peers: readonly HostPort[];
-  /** Domains whose DNS records name further seeds. The port is for records that hold only an address. At most 8. */
+  /** Domains to look up more seeds in. At most 8. The port is used for DNS records that have no port of their own. */
   readonly seedDomains?: readonly HostPort[] | undefined;
   readonly enclave: string;
-  /** Name of the cluster; `undefined` = none, and the node joins any cluster. */
+  /** Cluster name. A node without one can join any cluster. */
   readonly cluster?: string | undefined;
-  /** Whether a node that no member knows needs a join token; `undefined` = `open`. */
+  /** Whether unknown nodes need a join token. Defaults to `open`. */
   readonly joinPolicy?: JoinPolicy | undefined;
-  /** The join token of this node, whose members are further seeds. Not given together with `joinTokenFile`. */
+  /** This node's join token. The members it lists are used as extra seeds. Mutually exclusive with `joinTokenFile`. */
   readonly joinToken?: string | undefined;
-  /** File that holds it. */
+  /** File containing the join token. */
   readonly joinTokenFile?: string | undefined;
-  /** Domain whose DNS records lead to the signed root list; `undefined` = DNS is not a source. */
+  /** Domain whose DNS records point to the signed root list. If not set, DNS isn't used for the list. */
   readonly omegaDomain: string | undefined;
-  /** DNS servers by IP address; `undefined` = those of the machine. */
+  /** IP addresses of DNS servers. Defaults to the system resolvers. */
   readonly omegaResolvers: readonly HostPort[] | undefined;
-  /** `http:` or `https:`, without credentials. */
+  /** An `http:` or `https:` URL without credentials. */
   readonly omegaUrl: string | undefined;
   readonly omegaFile: string | undefined;
-  /** Well formed. Its signature has not been verified yet. */
+  /** A well-formed root list. Its signature has not been verified yet. */
   readonly omegaList: string | undefined;
   /**
-   * Base64 of 32 bytes each, without duplicates, including those of the key file. Any of them may have signed the
-   * list.
+   * Keys trusted to sign the root list, including the keys from the key file. Each is 32 bytes in base64. No
+   * duplicates.
    */
   readonly omegaPublicKeys: readonly string[];
   readonly omegaPublicKeyFile: string | undefined;
-  /** Number of nodes of the enclave that a write counts on. */
+  /** Replication factor, from which the write quorum is calculated. */
   readonly replication: number;
   readonly minTtlSeconds: number;
   readonly maxTtlSeconds: number;
   /** How long a write waits for its quorum. */
   readonly writeTimeoutMs: number;
   /**
-   * The first one signs, and each of them verifies; none = messages are not signed. At most `MAX_SECRETS`, without
-   * duplicates.
+   * The first secret signs messages, and all of them are accepted when verifying. If empty, messages are unsigned. At
+   * most `MAX_SECRETS`, no duplicates.
    */
   readonly clusterSecrets: readonly string[];
-  /** Whether messages count without a signature as well; `undefined` = not where there is a secret. */
+  /** Accept unsigned messages even though a secret is set. Defaults to false. */
   readonly alsoAcceptUnsigned?: boolean | undefined;
-  /** Largest age of a signed message by this node's clock; 0 = no limit. */
+  /** Maximum age of a signed message, measured by this node's clock. 0 means no limit. */
   readonly maxMessageAgeMs: number;
-  /** What a request to an admin route has to bring; `undefined` = they answer on loopback only. */
+  /** Token required by the admin routes. Without it, they only accept requests from loopback. */
   readonly adminToken?: string | undefined;
   /**
-   * What clients have to show, and may read and write with; `undefined` = nothing. Next to `clientTokensFile` it gives no
-   * right: it is what the commands on this machine show.
+   * Token that grants clients read and write access. If `clientTokensFile` is set too, this token grants nothing by
+   * itself and is only sent by local CLI commands. If neither is set, clients need no token.
    */
   readonly clientToken?: string | undefined;
-  /** File that holds the tokens of clients, and what each may. */
+  /** File listing client tokens and their permissions. */
   readonly clientTokensFile?: string | undefined;
-  /** Whether the metrics are for clients with a token only; `undefined` = they are for everybody. */
+  /** Require a client token for the metrics. Defaults to false. */
   readonly protectMetrics?: boolean | undefined;
-  /** Certificate of this node, in PEM; `undefined` = it speaks no TLS. Given together with `tlsKeyFile`. */
+  /** This node's PEM certificate. Requires `tlsKeyFile`. TLS is off if not set. */
   readonly tlsCertFile?: string | undefined;
   readonly tlsKeyFile?: string | undefined;
-  /** The CAs whose certificates make a member; `undefined` = a member needs none. */
+  /** CAs that must have issued each member's certificate. If not set, members need no certificate. */
   readonly tlsCaFile?: string | undefined;
-  /** `undefined` = `require`, where there is a certificate. */
+  /** Defaults to `require` if a certificate is set. */
   readonly tlsMode?: TlsMode | undefined;
-  /** Requests per second and client address. A burst may be twice that. */
+  /** Requests per second per client address. Bursts of twice this rate are allowed. */
   readonly rateLimit: number;
-  /** Whether the client address is read from the forwarding headers of a proxy. */
+  /** Read the client address from a proxy's forwarding headers. */
   readonly trustProxy: boolean;
-  /** Whether browsers get no page about the cluster at `/`; `undefined` = they do. */
+  /** Disable the status page at `/`. */
   readonly noPage?: boolean | undefined;
-  /** Whether agents get no tools at `/mcp`; `undefined` = they do. */
+  /** Disable the MCP server at `/mcp`. */
   readonly noMcp?: boolean | undefined;
-  /** How long an idle connection is kept; `undefined` = `KEEP_ALIVE_MS`. */
+  /** How long idle connections stay open. Defaults to `KEEP_ALIVE_MS`. */
   readonly keepAliveMs?: number | undefined;
   readonly logLevel: LogLevel;
-  /** `auto` = pretty on a terminal, JSON elsewhere. */
+  /** `auto` means pretty on a terminal and JSON otherwise. */
   readonly logFormat: LogFormat;
-  /** Most bytes of stored values and their overhead; 0 = unlimited. */
+  /** Storage limit for values, including their overhead. 0 means unlimited. */
   readonly maxStorageBytes: number;
-  /** Most bytes of entries a second that repair sends, and as many that it receives; 0 = no limit. */
+  /** Limit on the entry data that repair transfers, in bytes per second in each direction. 0 means unlimited. */
   readonly repairBandwidth: number;
   /**
-   * Whether other nodes can dial this one. If not, it attaches to one that can be dialled. `auto`: a seed finds out.
+   * Whether this node accepts inbound connections. If not, it attaches to a node that does. With `auto`, a seed tests
+   * whether the node is reachable.
    */
   readonly inbound: InboundMode;
-  /** Most nodes behind NAT that may attach to this one; 0 = none. */
+  /** Maximum number of nodes that may attach to this node, for example from behind NAT. 0 allows none. */
   readonly maxChildren: number;
-  /** Directory of what outlives a restart; `undefined` = nothing does, and the node takes part in no move. */
+  /**
+   * Directory for state that survives restarts. Without it, no state is saved and the node can't take part in
+   * migrations.
+   */
   readonly dataDir?: string | undefined;
-  /** How old a move may be after a restart; `undefined` = 1 hour. */
+  /** A migration older than this is aborted instead of resumed after a restart. Defaults to 1 hour. */
   readonly migrationAbortAfterMs?: number | undefined;
-  /** Directory for the signed root list; `undefined` = the default places. */
+  /** Cache directory for the signed root list. If not set, the default locations are used. */
   readonly cacheDir: string | undefined;
-  /** Timing of the failure detector, except for `pingIntervalMs` and `pingTimeoutMs`. */
+  /** Timing preset for the failure detector. `pingIntervalMs` and `pingTimeoutMs` override it. */
   readonly profile: ProfileName;
   readonly pingIntervalMs: number;
   readonly pingTimeoutMs: number;
   readonly syncIntervalMs: number;
   readonly recoveryIntervalMs: number;
-  /** Group of managers; `undefined` = the node is none. Given together with `groupSize` and `logicalId`. */
+  /** The manager group, if this node is a manager. Set together with `groupSize` and `logicalId`. */
   readonly group?: string | undefined;
   readonly groupSize?: number | undefined;
-  /** Its place in the group: 1 for L1. */
+  /** This manager's slot in the group: 1 for L1. */
   readonly logicalId?: number | undefined;
-  /** How long managers have to be missing before others are started; `undefined` = 20 s. */
+  /** How long a manager must be missing before it is replaced. Defaults to 20 s. */
   readonly healAfterMs?: number | undefined;
-  /** How long the provisioner may take, and a new manager; `undefined` = 1 minute. */
+  /** Timeout for the provisioner, and then again for the new manager to join. Defaults to 1 minute. */
   readonly healTimeoutMs?: number | undefined;
-  /** The start that this manager comes from; `undefined` = no provisioner has started it. */
+  /** Id of the launch that created this manager. Set only if a provisioner started it. */
   readonly healStart?: string | undefined;
-  /** Starts managers. At most one of `healCommand` and `healUrl` is given. */
+  /** Command that starts managers. Mutually exclusive with `healUrl`. */
   readonly healCommand?: string | undefined;
-  /** `http:` or `https:`, without credentials. */
+  /** An `http:` or `https:` URL without credentials. */
   readonly healUrl?: string | undefined;
-  /** What requests to `healUrl` bring. */
+  /** Bearer token sent to `healUrl`. */
   readonly healToken?: string | undefined;
-  /** Time limit for an orderly shutdown. */
+  /** Timeout for a graceful shutdown. */
   readonly drainTimeoutMs: number;
 }
 
-/** The origin of a value. `name` is the flag, the variable, `file:key`, or the option that it was derived from. */
+/**
+ * The source of a value. `name` is the flag, the variable, `file:key`, or the option that the value was derived from.
+ */
 export interface Origin {
   readonly kind: 'flag' | 'environment' | 'file' | 'derived' | 'default';
   readonly name: string;
 }
 
 /**
- * The fields that are shown of a configuration. The secret that signs is separate from those that are only accepted.
+ * The fields shown by `--print-config`. The signing secret is listed separately from the secrets that are only
+ * accepted.
  */
 export type ShownField = Exclude<keyof NodeConfig, 'clusterSecrets'> | 'clusterSecret' | 'alsoAcceptSecrets';
 

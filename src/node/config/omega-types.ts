@@ -10,7 +10,9 @@ export interface CollectedKeys {
   readonly problems: readonly string[];
 }
 
-/** Joins the configured keys with those of the key file, which holds one a line. `#` begins a comment. */
+/**
+ * Merges the configured keys with the keys in the key file. The file has one key per line, and `#` starts a comment.
+ */
 export function collectPublicKeys(
   configured: readonly string[],
   path: string | undefined,
@@ -27,18 +29,17 @@ export function collectPublicKeys(
   }
   const lines = text.split('\n').map((line) => line.replace(/#.*/, '').trim());
   const parsed = publicKeyList.parse(lines.join(','));
-  if (!parsed.ok) return failed(`${quoted(path)} is no list of public keys: ${parsed.detail ?? 'it cannot be read'}`);
-  if (parsed.value.length === 0) return failed(`${quoted(path)} holds no key`);
+  if (!parsed.ok) return failed(`invalid key file ${quoted(path)}: ${parsed.detail ?? 'wrong format'}`);
+  if (parsed.value.length === 0) return failed(`${quoted(path)} contains no keys`);
   const keys = [...new Set([...configured, ...parsed.value])];
   return keys.length > MAX_TRUSTED_KEYS
-    ? failed(`${keys.length} keys are given; a node trusts at most ${MAX_TRUSTED_KEYS}`)
+    ? failed(`too many keys (${keys.length}); the limit is ${MAX_TRUSTED_KEYS}`)
     : { keys, problems: [] };
 }
 
 const DNS_PORT = 53;
 const MAX_RESOLVERS = 8;
 
-/** The name of a domain. */
 export const domainName: ValueType<string> = {
   placeholder: 'domain',
   allowed: 'a domain name',
@@ -55,19 +56,18 @@ function parseResolver(text: string): HostPort | undefined {
   return address !== undefined && isIP(address.host) !== 0 ? address : undefined;
 }
 
-/** DNS servers, by IP address only: a name would have to be resolved first. */
+/** DNS servers must be IP addresses, because resolving a name would itself need a DNS server. */
 export const resolverList: ValueType<readonly HostPort[]> = {
   placeholder: 'ip:port,…',
-  allowed: `a comma-separated list of at most ${MAX_RESOLVERS} IP addresses, with a port where it is not 53, IPv6 as in [::1]:5300`,
-  parse: (text) => parseAddresses(text, MAX_RESOLVERS, 'an IP address with or without a port', parseResolver),
+  allowed: `up to ${MAX_RESOLVERS} comma-separated IP addresses with optional ports (default 53), such as [::1]:5300`,
+  parse: (text) => parseAddresses(text, MAX_RESOLVERS, 'an IP address with an optional port', parseResolver),
   format: (resolvers) => resolvers.map(formatHostPort).join(','),
   isList: true,
 };
 
-/** The URL of a document. */
 export const documentUrl: ValueType<string> = {
   placeholder: 'url',
-  allowed: 'a URL that begins with https:// or http://, without user name and password',
+  allowed: 'an http:// or https:// URL without credentials',
   parse: (text) => {
     if (!URL.canParse(text)) return refuse();
     const url = new URL(text);
@@ -76,10 +76,10 @@ export const documentUrl: ValueType<string> = {
   },
 };
 
-/** A signed root list as text. Its signature is verified at each refresh. */
+/** A signed root list. Only the format is checked here; the signature is verified on each refresh. */
 export const rootListLine: ValueType<string> = {
   placeholder: 'line',
-  allowed: 'a line as `repram-node omega sign` prints it',
+  allowed: 'the output of `repram-node omega sign`',
   parse: (text) => {
     const line = asSigned(text);
     const parsed = parseRootList(line);
@@ -90,12 +90,12 @@ export const rootListLine: ValueType<string> = {
 /** Ed25519 public keys. */
 export const publicKeyList: ValueType<readonly string[]> = {
   placeholder: 'key,…',
-  allowed: `a comma-separated list of at most ${MAX_TRUSTED_KEYS} Ed25519 public keys, each in 44 characters of base64`,
+  allowed: `up to ${MAX_TRUSTED_KEYS} comma-separated Ed25519 public keys of 44 base64 characters each`,
   parse: (text) => {
     const keys = [...new Set(itemsOf(text))];
-    if (keys.length > MAX_TRUSTED_KEYS) return refuse(`it has ${keys.length} keys`);
+    if (keys.length > MAX_TRUSTED_KEYS) return refuse(`too many keys (${keys.length})`);
     const bad = keys.find((key) => decodeBase64(key, KEY_BYTES)?.length !== KEY_BYTES);
-    return bad === undefined ? accept(keys) : refuse(`${quoted(bad)} is not 32 bytes in base64`);
+    return bad === undefined ? accept(keys) : refuse(`${quoted(bad)} is not a base64-encoded 32-byte key`);
   },
   isList: true,
 };

@@ -35,37 +35,38 @@ const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
 
 /**
- * All options of a node. Flags, variables, file keys, help, completion and documentation are derived from this table.
+ * All node options. Flags, variables, config file keys, help, completion and documentation are generated from this
+ * table.
  */
 export const OPTIONS: OptionsOf<SettingName> = {
   ...inGroup('Identity', {
     nodeId: {
       name: 'node-id',
-      summary: 'Name of this node, unique in the cluster',
+      summary: 'Unique name of this node',
       type: identifier,
-      unset: 'made up at each start, or once where there is a --data-dir',
+      unset: 'generated at startup, and kept in --data-dir if set',
     },
     address: {
       name: 'address',
-      summary: 'Host under which other nodes reach this one',
+      summary: 'Host that other nodes use to reach this node',
       type: advertisedHost,
       fallback: 'localhost',
     },
     enclave: {
       name: 'enclave',
-      summary: 'Enclave whose data this node holds',
+      summary: 'Enclave whose data this node stores',
       type: identifier,
       fallback: DEFAULT_ENCLAVE,
     },
     cluster: {
       name: 'cluster',
-      summary: 'Name of the cluster, the same on all its nodes: those of another name are kept out',
+      summary: 'Cluster name; nodes with a different name are rejected',
       type: identifier,
-      unset: 'none, any is let in',
+      unset: 'none, any name is accepted',
     },
     network: {
       name: 'network',
-      summary: 'Network to belong to; a private one knows only its own peers',
+      summary: 'Network to join; private nodes only use their own peers',
       type: choice(NETWORKS, 'network'),
       fallback: 'public',
     },
@@ -73,45 +74,43 @@ export const OPTIONS: OptionsOf<SettingName> = {
   ...inGroup('Network', {
     httpPort: {
       name: 'http-port',
-      summary: 'Port of the HTTP server; 0 lets the operating system choose',
+      summary: 'HTTP port; 0 picks a free port',
       type: listeningPort,
       fallback: 8080,
     },
     gossipPort: {
       name: 'gossip-port',
-      summary: 'Port announced as gossip port to older nodes; nothing listens on it',
+      summary: 'Gossip port advertised to older nodes; never opened',
       type: listeningPort,
       fallback: 9090,
     },
     host: {
       name: 'host',
-      summary: 'Address to bind',
+      summary: 'Address to listen on',
       type: bindHost,
-      unset: 'every interface, IPv4 and IPv6',
+      unset: 'all IPv4 and IPv6 interfaces',
     },
     peers: {
       name: 'peers',
-      summary: 'Seeds to join through, by their HTTP ports',
+      summary: 'HTTP addresses of seed nodes to join',
       type: peerList,
       fallback: [],
     },
     keepAliveMs: {
       name: 'keep-alive',
-      summary:
-        'How long a connection without requests is kept; longer than proxies and load balancers in front keep theirs',
+      summary: "Idle connection timeout; set it higher than your proxy's",
       type: duration({ min: KEEP_ALIVE_HINT_S * SECOND, max: 2 * HOUR }),
       fallback: KEEP_ALIVE_MS,
     },
     inbound: {
       name: 'inbound',
-      summary:
-        'Whether other nodes can dial this one: true, false (it attaches to one over WebSocket), or auto: a seed tries',
+      summary: 'Accept inbound connections: true, false (attach to a peer) or auto (detect)',
       type: choice(INBOUND_MODES, 'mode', YES_NO_WORDS),
       fallback: 'auto',
     },
     maxChildren: {
       name: 'max-children',
-      summary: 'Most nodes behind NAT that may attach to this one; 0 = none',
+      summary: 'Maximum number of attached nodes; 0 allows none',
       type: wholeNumber({ min: 0, max: 10_000 }),
       fallback: 100,
     },
@@ -119,95 +118,94 @@ export const OPTIONS: OptionsOf<SettingName> = {
   ...inGroup('Discovery', {
     seedDomains: {
       name: 'seed-domain',
-      summary:
-        'Domains whose SRV records at _gossip._tcp, else whose addresses, are further seeds; asked again and again',
+      summary: 'Domains to poll for seeds (SRV records at _gossip._tcp, or A/AAAA)',
       type: seedDomainList,
     },
     joinToken: {
       name: 'join-token',
-      summary: 'The join token itself; never a flag, since process lists show flags',
+      summary: 'Token for joining a cluster',
       type: joinTokenText,
       isSecret: true,
     },
     joinTokenFile: {
       name: 'join-token-file',
-      summary: 'File that holds the join token of this node: the members that it names are further seeds',
+      summary: 'File containing the join token, which also lists seeds',
       type: path('file'),
     },
     omegaDomain: {
       name: 'omega-domain',
-      summary: 'Domain whose TXT record at _bootstrap names the signed root list',
+      summary: 'Domain whose _bootstrap TXT record points to the root list',
       type: domainName,
     },
     omegaResolvers: {
       name: 'omega-resolver',
-      summary: 'DNS servers to ask for the root list',
+      summary: 'DNS servers for root list lookups',
       type: resolverList,
-      unset: 'those of the machine',
+      unset: 'system resolvers',
     },
     omegaUrl: {
       name: 'omega-url',
-      summary: 'Document that holds the signed root list',
+      summary: 'URL of the signed root list',
       type: documentUrl,
     },
     omegaFile: {
       name: 'omega-file',
-      summary: 'File that holds the signed root list; it is read anew at each refresh',
+      summary: 'File containing the signed root list, reread on each refresh',
       type: path('file'),
     },
     omegaList: {
       name: 'omega-list',
-      summary: 'The signed root list itself',
+      summary: 'Signed root list, given inline',
       type: rootListLine,
     },
     omegaPublicKeys: {
       name: 'omega-pubkey',
-      summary: 'Public keys any of which may have signed the root list: two while the key is changed',
+      summary: 'Public keys trusted to sign the root list',
       type: publicKeyList,
       fallback: [],
     },
     omegaPublicKeyFile: {
       name: 'omega-pubkey-file',
-      summary: 'File that holds further such keys, one a line',
+      summary: 'File of additional trusted public keys, one per line',
       type: path('file'),
     },
   }),
   ...inGroup('Data', {
     replication: {
       name: 'replication',
-      summary: 'Replicas a write counts on; quorum = floor(min(enclave nodes, replication) / 2) + 1',
+      summary: 'Replication factor; quorum is a majority of min(enclave size, replication)',
       type: wholeNumber({ min: 1, max: 1000 }),
       fallback: 3,
     },
     minTtlSeconds: {
       name: 'min-ttl',
-      summary: 'Shortest lifetime of a value; a shorter TTL is raised to it; 0 = none',
+      summary: 'Minimum TTL; shorter TTLs are raised to it (0 disables)',
       type: lifetime({ min: 0, max: MAX_WIRE_TTL_S }),
       fallback: 300,
     },
     maxTtlSeconds: {
       name: 'max-ttl',
-      summary: 'Longest lifetime of a value; a longer TTL is cut to it',
+      summary: 'Maximum TTL; longer TTLs are lowered to it',
       type: lifetime({ min: 1, max: MAX_WIRE_TTL_S }),
       fallback: 86_400,
     },
     writeTimeoutMs: {
       name: 'write-timeout',
-      summary: 'How long a write waits for its quorum before it answers 202; 0 = not at all',
+      summary: "How long a write waits for a quorum before returning 202; 0 doesn't wait",
       type: durationOrOff({ min: 10, max: 10 * MINUTE }),
       fallback: 5 * SECOND,
     },
     maxStorageBytes: {
       name: 'max-storage-mb',
-      summary: 'Memory for values and their overhead, in MiB; 0 = unlimited',
+      summary: 'Memory limit for stored values, including overhead; 0 is unlimited',
       type: mebibytes({ min: 0, max: 1024 * 1024 }),
-      // `resolveConfig` puts a share of this process's memory in its place.
+      // `resolveConfig` replaces this with a share of the available memory.
       fallback: 0,
-      unset: "half of its memory limit, or a quarter of the machine's memory",
+      unset: 'half the process memory limit, or a quarter of system memory',
     },
     repairBandwidth: {
       name: 'repair-bandwidth',
-      summary: 'Values a second that repair moves at most, each way, in MiB; 0 = unlimited',
+      summary: 'Repair traffic limit in MiB/s, each way; 0 is unlimited',
       type: mebibytes({ min: 0, max: 1024 * 1024 }),
       fallback: 12 * 1024 * 1024,
     },
@@ -215,32 +213,31 @@ export const OPTIONS: OptionsOf<SettingName> = {
   ...inGroup('Membership', {
     profile: {
       name: 'profile',
-      summary: 'Preset of the failure detector: lan for short round trips, wan for long ones, local for one machine',
+      summary: 'Failure detector preset: lan, wan (high latency) or local (one machine)',
       type: choice(PROFILE_NAMES, 'profile'),
       fallback: 'lan',
     },
     pingIntervalMs: {
       name: 'ping-interval',
-      summary: 'Period of the failure detector; left out, that of the profile',
+      summary: 'Failure detector probe interval; overrides --profile',
       type: duration({ min: 100, max: 10 * MINUTE }),
       fallback: PROFILES.lan.periodMs,
     },
     pingTimeoutMs: {
       name: 'ping-timeout',
-      summary:
-        'How long a probed member has to answer; left out, that of the profile, or half of a shorter ping interval',
+      summary: 'Failure detector probe timeout; if unset, derived from --profile and --ping-interval',
       type: duration({ min: 10, max: MINUTE }),
       fallback: PROFILES.lan.timeoutMs,
     },
     syncIntervalMs: {
       name: 'sync-interval',
-      summary: 'Period of the topology exchange, and the least time between two answers to one peer',
+      summary: 'Interval between topology exchanges with peers',
       type: duration({ min: 100, max: HOUR }),
       fallback: 30 * SECOND,
     },
     recoveryIntervalMs: {
       name: 'recovery-interval',
-      summary: 'For how long a node that is alone asks its seeds twice a second; after that it asks more rarely',
+      summary: 'How long an isolated node retries its seeds before backing off',
       type: duration({ min: 100, max: HOUR }),
       fallback: 30 * SECOND,
     },
@@ -250,53 +247,53 @@ export const OPTIONS: OptionsOf<SettingName> = {
   ...inGroup('Operation', {
     logLevel: {
       name: 'log-level',
-      summary: 'Least level that is logged',
+      summary: 'Minimum log level',
       type: choice(LOG_LEVELS, 'level', { warning: 'warn', trace: 'debug', fatal: 'error' }),
       fallback: 'info',
     },
     logFormat: {
       name: 'log-format',
-      summary: 'Format of the log; auto is pretty on a terminal and JSON elsewhere',
+      summary: 'Log format; auto is pretty on a terminal, otherwise JSON',
       type: choice(LOG_FORMATS, 'format'),
       fallback: 'auto',
     },
     noPage: {
       name: 'no-page',
-      summary: 'Give browsers no page about the cluster at /',
+      summary: 'Disable the status page at /',
       type: yesNo,
       fallback: false,
     },
     noMcp: {
       name: 'no-mcp',
-      summary: 'Give agents no MCP server at /mcp',
+      summary: 'Disable the MCP server at /mcp',
       type: yesNo,
       fallback: false,
     },
     dataDir: {
       name: 'data-dir',
-      summary: 'Directory for what must survive a restart: the node id, its cluster and members, and moves',
+      summary: 'Directory for the node ID, membership and migration state',
       type: path('directory'),
     },
     migrationAbortAfterMs: {
       name: 'migration-abort-after',
-      summary: 'How old a move may be to be resumed after a restart, and how long one of its nodes may be away',
+      summary: 'How long an interrupted migration can still be resumed',
       type: duration({ min: SECOND, max: 24 * HOUR }),
       fallback: HOUR,
     },
     cacheDir: {
       name: 'cache-dir',
-      summary: 'Directory of what the node remembers between starts: the signed root list',
+      summary: 'Cache directory for the signed root list',
       type: path('directory'),
-      unset: '~/.repram/cache, else /var/cache/repram',
+      unset: '~/.repram/cache or /var/cache/repram',
     },
     drainTimeoutMs: {
       name: 'drain-timeout',
-      summary: 'Upper limit of an orderly shutdown',
+      summary: 'Timeout for a graceful shutdown',
       type: duration({ min: 0, max: 10 * MINUTE }),
       fallback: 10 * SECOND,
     },
   }),
 };
 
-/** The fields of the table, in its order. */
+/** The option names, in table order. */
 export const SETTING_NAMES: readonly SettingName[] = Object.keys(OPTIONS) as SettingName[];

@@ -22,31 +22,33 @@ import {
 
 const MIB = 1024 * 1024;
 
-/** What a node takes that holds nothing, in bytes. */
+/** Memory used by an empty node, in bytes. */
 const PROGRAM_BYTES = 50 * MIB;
 
 /**
- * What values get of the remaining memory. The rest is for requests, for garbage, and for the gaps between values that some leave
- * when they expire. A machine has other work too, and often more nodes.
+ * Share of the remaining memory that values may use. The rest covers requests, garbage, and fragmentation from expired
+ * values. The share is smaller without a process limit, because the machine runs other programs and often other nodes.
  */
 const SHARES: Readonly<Record<MemoryLimit['from'], number>> = { cgroup: 1 / 2, ulimit: 1 / 2, machine: 1 / 4 };
 
-/** How much a node holds that is not told how much, in bytes: whole MiB, and never 0, which stands for no cap. */
+/** Returns the default storage limit in bytes, rounded down to whole MiB. Never 0, which would mean unlimited. */
 function defaultStorageCap({ bytes, from }: MemoryLimit): number {
   return Math.max(1, Math.floor(((bytes - PROGRAM_BYTES) * SHARES[from]) / MIB)) * MIB;
 }
 
-/** For people. */
 function limitText({ bytes, from }: MemoryLimit): string {
   return `${sizeText(bytes)} of memory (${from})`;
 }
 
-/** Whether a node is killed before it refuses a write. One without a cap was told so. */
+/**
+ * Whether the node would run out of memory before reaching its storage limit. A limit of 0 is deliberate, so it doesn't
+ * count.
+ */
 function isBeyond({ bytes }: MemoryLimit, capBytes: number): boolean {
   return capBytes > 0 && capBytes > bytes - PROGRAM_BYTES;
 }
 
-/** A configuration that a node can start with, or all its problems at once. */
+/** Either a valid configuration or a list of all its errors. */
 export type ConfigResult =
   | {
       readonly ok: true;
@@ -71,7 +73,6 @@ function defaultValue<Name extends SettingName>(name: Name): readonly [Name, Set
   return [name, OPTIONS[name].fallback];
 }
 
-/** The configuration of a node without any options. */
 export function defaultConfig(): NodeConfig {
   return configOf(defaultSettings(memoryLimit()), []);
 }
@@ -81,7 +82,7 @@ function defaultSettings(memory: MemoryLimit): Settings {
   return { ...settings, maxStorageBytes: defaultStorageCap(memory) };
 }
 
-/** Files that give what other options have: it is shown as theirs, with where it is from. */
+/** Options that supply another option's value from a file. `--print-config` lists them as that option's source. */
 const FILES_OF_OTHERS = ['clusterSecretFile', 'alsoAcceptSecretFiles', 'adminTokenFile', 'healTokenFile'] as const;
 
 function without<T extends object, Name extends keyof T>(whole: T, names: readonly Name[]): Omit<T, Name> {
@@ -106,15 +107,15 @@ function newDraft(sources: Sources, defaults: Partial<Settings>, memory: MemoryL
 
 function badValue(name: SettingName, raw: RawValue, detail: string | undefined): string {
   const option = OPTIONS[name];
-  const value = option.isSecret || raw.text.includes(PEM_MARK) ? 'this value' : quoted(raw.text);
+  const value = option.isSecret || raw.text.includes(PEM_MARK) ? '(not shown)' : quoted(raw.text);
   const why = detail === undefined ? '' : `: ${detail}`;
-  return `${raw.origin.name}: ${value} is not allowed${why}; takes ${option.type.allowed} (${namesOf(option)})`;
+  return `${raw.origin.name}: invalid value ${value}${why}; expected ${option.type.allowed} (${namesOf(option)})`;
 }
 
 function applySetting<Name extends SettingName>(name: Name, raw: RawValue, draft: Draft): void {
   const { type, isSecret } = OPTIONS[name];
   const doubt = isSecret || type.isShellLine ? undefined : whyUnlikely(raw.text);
-  // A secret is used exactly as given.
+  // Secrets are not trimmed.
   const text = isSecret ? raw.text : raw.text.trim();
   const parsed = doubt === undefined ? type.parse(text) : refuse<Settings[Name]>(doubt);
   draft.origins[name] = raw.origin;
@@ -126,10 +127,7 @@ function applySetting<Name extends SettingName>(name: Name, raw: RawValue, draft
   }
 }
 
-/**
- * If only one end of the TTL range is given, and the default of the other end conflicts with it, the other end is set
- * to the same value.
- */
+/** If only one TTL limit is set and it conflicts with the other limit's default, both limits get the same value. */
 function applyTtlRange(sources: Sources, { settings, origins }: Draft): void {
   const { minTtlSeconds: min, maxTtlSeconds: max } = settings;
   if (min <= max || (sources.values.has('minTtlSeconds') && sources.values.has('maxTtlSeconds'))) return;
@@ -141,8 +139,8 @@ function applyTtlRange(sources: Sources, { settings, origins }: Draft): void {
 }
 
 /**
- * The ping interval and timeout are those of the profile where they are not given. If the given interval is shorter than
- * the profile's timeout, the timeout becomes half of the interval.
+ * Fills in the ping interval and timeout from the profile unless they are set. If a custom interval is shorter than the
+ * profile's timeout, the timeout becomes half the interval.
  */
 function applyProfile(sources: Sources, { settings, origins }: Draft): void {
   const { periodMs, timeoutMs } = PROFILES[settings.profile];
@@ -158,7 +156,7 @@ function applyProfile(sources: Sources, { settings, origins }: Draft): void {
   origins.pingTimeoutMs = isShorter ? { kind: 'derived', name: 'half of ping-interval' } : origin;
 }
 
-/** Adds the keys of the key file to the configured ones. They are shown as one list. */
+/** Merges the keys from the key file into the configured keys. `--print-config` shows them as one list. */
 function applyPublicKeys({ settings, origins, problems }: Draft, readFile: ConfigInput['readFile']): void {
   const { omegaPublicKeys: configured, omegaPublicKeyFile: path } = settings;
   const collected = collectPublicKeys(configured, path, origins.omegaPublicKeyFile.name, readFile);
@@ -167,10 +165,10 @@ function applyPublicKeys({ settings, origins, problems }: Draft, readFile: Confi
   problems.push(...collected.problems);
 }
 
-/** The tokens that a variable or a file gives, and what messages call them. */
-const BEARER_TOKENS = { adminToken: 'the admin token', healToken: 'the token of the provisioner' } as const;
+/** Tokens that can come from a variable or a file, with their names for error messages. */
+const BEARER_TOKENS = { adminToken: 'the admin token', healToken: 'the heal token' } as const;
 
-/** Takes a token from its file, where one is named. A problem names the place of the token, and never quotes it. */
+/** Reads a token from its file, if one is configured. Errors name the token's source but never include the token. */
 function applyBearerToken(
   name: keyof typeof BEARER_TOKENS,
   { values }: Sources,
@@ -182,25 +180,25 @@ function applyBearerToken(
   if (file === undefined || path === undefined) return;
   const variable = values.get(name)?.origin;
   if (variable !== undefined) {
-    problems.push(`${variable.name} and ${file.name} both give ${BEARER_TOKENS[name]}; give one of them`);
+    problems.push(`${variable.name} and ${file.name} both set ${BEARER_TOKENS[name]}; use only one`);
     return;
   }
   origins[name] = file;
   const content = readSecretFile(path, readFile);
   const token = content.ok ? bearerToken.parse(content.value) : content;
   if (token.ok) settings[name] = token.value;
-  else if (!content.ok) problems.push(`${file.name}: ${content.detail ?? 'cannot be read'}`);
+  else if (!content.ok) problems.push(`${file.name}: ${content.detail ?? 'cannot read the file'}`);
   else {
     const why = token.detail === undefined ? '' : `: ${token.detail}`;
-    problems.push(`${file.name}: the token in ${quoted(path)} is not allowed${why}; it takes ${bearerToken.allowed}`);
+    problems.push(`${file.name}: invalid token in ${quoted(path)}${why}; expected ${bearerToken.allowed}`);
   }
 }
 
 /**
- * Resolves the configuration of a node from flags, then `REPRAM_*` variables, then the file, then defaults. Never
- * throws.
+ * Resolves a node's configuration. Flags take precedence, then `REPRAM_*` variables, the config file and the defaults.
+ * Never throws.
  *
- * @param defaults replace those of the options
+ * @param defaults overrides the defaults in the option table
  */
 export function resolveConfig(input: ConfigInput, defaults: Partial<Settings> = {}): ConfigResult {
   const sources = collectSources(input);
@@ -236,16 +234,19 @@ function storageWarnings({ maxStorageBytes }: NodeConfig, origins: Origins, memo
   const { kind, name } = origins.maxStorageBytes;
   if (kind === 'default' || kind === 'derived' || !isBeyond(memory, maxStorageBytes)) return [];
   const given = `${OPTIONS.maxStorageBytes.name} ${formatValue(OPTIONS.maxStorageBytes, maxStorageBytes)} (${name})`;
-  return [`${given} does not fit into ${limitText(memory)}: the system ends the node before it refuses a write`];
+  return [`${given} is too large for ${limitText(memory)}; the node may be killed before its storage is full`];
 }
 
-/** One option of a resolved configuration, ready to be printed. */
+/** One row of `--print-config`. */
 export interface PrintedOption {
   readonly name: string;
   readonly key: string;
   /** The value as it would be written in a flag. */
   readonly text: string;
-  /** The value in JSON: numbers and booleans as such, durations and lists as text, `null` if there is none. */
+  /**
+   * The value for JSON output. Numbers and booleans keep their type, durations and lists are strings, and unset values
+   * are `null`.
+   */
   readonly json: string | number | boolean | null;
   readonly source: string;
 }
@@ -269,7 +270,7 @@ function printOption<Name extends ShownField>(name: Name, settings: Settings, so
   };
 }
 
-/** Each value and its origin, in the order of the option table. The type of a secret formats it without its content. */
+/** Lists each option's value and source, in table order. Secrets are masked by their type's `format`. */
 export function printConfig(config: NodeConfig, origins: Origins): readonly PrintedOption[] {
   const { clusterSecrets, ...fields } = config;
   const [clusterSecret, ...others] = clusterSecrets;
@@ -279,7 +280,7 @@ export function printConfig(config: NodeConfig, origins: Origins): readonly Prin
   return SETTING_NAMES.filter(isShown).map((name) => printOption(name, settings, origins[name].name));
 }
 
-/** `printConfig` as one JSON object by file key. */
+/** Formats `printConfig` as one JSON object, keyed by config file key. */
 export function printConfigJson(config: NodeConfig, origins: Origins): string {
   const entries = printConfig(config, origins).map(({ key, json, source }) => [key, { value: json, source }]);
   return JSON.stringify(Object.fromEntries(entries), null, 2);

@@ -4,14 +4,14 @@ import type { Sources } from './sources.js';
 import { pastedWith, whyUnlikely } from './text-types.js';
 import type { SecretSettings } from './value-types.js';
 
-/** Most secrets of a node. Each message is checked against all of them, at the cost of one HMAC each. */
+/** Maximum number of secrets. Verifying a message costs one HMAC per secret. */
 export const MAX_SECRETS = 8;
 
-/** The configured secrets, the signing one first. Empty if one cannot be read or two are the same. */
+/** The configured secrets, with the signing secret first. `secrets` is empty if there are any errors. */
 export interface CollectedSecrets {
   readonly secrets: readonly string[];
   readonly origins: { readonly clusterSecret?: Origin; readonly alsoAcceptSecrets?: Origin };
-  /** Problems and warnings name the place of a secret, and never quote it. */
+  /** Errors and warnings name a secret's source but never include the secret. */
   readonly problems: readonly string[];
   readonly warnings: readonly string[];
 }
@@ -19,13 +19,13 @@ export interface CollectedSecrets {
 interface SecretEntry {
   readonly secret: Parsed<string>;
   readonly origin: Origin;
-  /** The variable, or the option and the file that it names. */
+  /** The source, for messages: a variable name, or an option and its file path. */
   readonly place: string;
 }
 
 /**
- * Reads a secret from a file. One newline at its end is ignored, since editors add it. Everything else in the file
- * belongs to the one secret, including commas and newlines.
+ * Reads a secret from a file. Strips one trailing newline, because editors add it. Everything else is part of the
+ * secret, including commas and other newlines.
  */
 export function readSecretFile(path: string, readFile: ReadFile): Parsed<string> {
   let text: string;
@@ -35,10 +35,10 @@ export function readSecretFile(path: string, readFile: ReadFile): Parsed<string>
     return refuse(`cannot read ${quoted(path)}: ${reasonOf(error)}`);
   }
   const secret = text.replace(/\r?\n$/, '');
-  return secret === '' ? refuse(`${quoted(path)} holds no secret: it is empty`) : accept(secret);
+  return secret === '' ? refuse(`${quoted(path)} is empty`) : accept(secret);
 }
 
-/** Collects the secrets of variables and files. */
+/** Collects the cluster secrets from variables and files. */
 export function collectSecrets(settings: SecretSettings, sources: Sources, readFile: ReadFile): CollectedSecrets {
   const originOf = (name: keyof SecretSettings): Origin | undefined => sources.values.get(name)?.origin;
   const given = (name: keyof SecretSettings): readonly SecretEntry[] => {
@@ -53,10 +53,10 @@ export function collectSecrets(settings: SecretSettings, sources: Sources, readF
   const first = [...given('clusterSecret'), ...given('clusterSecretFile')];
   const others = [...given('alsoAcceptSecrets'), ...given('alsoAcceptSecretFiles')];
   const [variable, file] = [originOf('clusterSecret'), originOf('clusterSecretFile')];
-  // Two places for the signing secret are a mistake even if both agree: nobody could tell which one counts.
+  // Reject two sources for the signing secret even if they match, because it would be unclear which one is used.
   const problems =
     variable !== undefined && file !== undefined
-      ? [`${variable.name} and ${file.name} both give the cluster secret; give one of them`]
+      ? [`${variable.name} and ${file.name} both set the cluster secret; use only one`]
       : problemsOf(first, others, variable === undefined && file === undefined);
   const secrets = [...first, ...others].flatMap(({ secret }) => (secret.ok ? [secret.value] : []));
   return {
@@ -68,39 +68,39 @@ export function collectSecrets(settings: SecretSettings, sources: Sources, readF
 }
 
 /**
- * Secrets are used exactly as given, since other nodes use them like that. What was probably not meant to be part of one
- * causes a warning.
+ * Warns about likely copy-and-paste mistakes in a secret. We can't clean the secret up, because other nodes use it
+ * exactly as given.
  */
 function warningsOf({ secret, place }: SecretEntry): string[] {
   if (!secret.ok) return [];
   const addition = pastedWith(secret.value);
-  const why = addition === undefined ? whyUnlikely(secret.value) : `${addition}, which is part of it`;
-  return why === undefined ? [] : [`${place}: ${why}; every node needs the secret exactly like this`];
+  const why = addition === undefined ? whyUnlikely(secret.value) : `${addition}, which counts as part of the secret`;
+  return why === undefined ? [] : [`${place}: ${why}; all nodes must use exactly the same secret`];
 }
 
 function problemsOf(first: readonly SecretEntry[], others: readonly SecretEntry[], isMissing: boolean): string[] {
   const entries = [...first, ...others];
   const problems = entries.flatMap(({ secret, origin }) =>
-    secret.ok ? [] : [`${origin.name}: ${secret.detail ?? 'cannot be read'}`],
+    secret.ok ? [] : [`${origin.name}: ${secret.detail ?? 'cannot read the file'}`],
   );
   const [other] = others;
   if (isMissing && other !== undefined) {
     problems.push(
-      `${other.origin.name} gives one more secret to accept, but there is none to sign with; ` +
-        'give that by REPRAM_CLUSTER_SECRET or --cluster-secret-file',
+      `${other.origin.name} requires a cluster secret to sign with; ` +
+        'set REPRAM_CLUSTER_SECRET or --cluster-secret-file',
     );
   }
   if (entries.length > MAX_SECRETS) {
-    problems.push(`${entries.length} secrets are given (${namesOf(entries)}); a node takes at most ${MAX_SECRETS}`);
+    problems.push(`too many secrets (${entries.length} from ${namesOf(entries)}); the limit is ${MAX_SECRETS}`);
   }
   return [...problems, ...repetitions(entries)];
 }
 
-/** Two equal secrets are a mistake: somebody believes that a secret was changed, and it was not. */
+/** Rejects duplicate secrets. A duplicate usually means the operator meant to rotate a secret but didn't change it. */
 function repetitions(entries: readonly SecretEntry[]): string[] {
   return entries.flatMap(({ secret, place }, index) => {
     const earlier = entries.slice(0, index).find((other) => isSame(other.secret, secret));
-    return earlier === undefined ? [] : [`${earlier.place} and ${place} give the same secret; give it once`];
+    return earlier === undefined ? [] : [`${earlier.place} and ${place} contain the same secret; remove one of them`];
   });
 }
 

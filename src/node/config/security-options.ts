@@ -27,117 +27,112 @@ type SecuritySetting =
   | 'tlsCaFile'
   | 'tlsMode';
 
-/** Options about who may join, write and give orders, and how often, and about TLS. */
+/** Options for authentication, rate limiting and TLS. */
 export const SECURITY_OPTIONS: OptionsOf<SecuritySetting> = inGroup('Limits and security', {
   clusterSecret: {
     name: 'cluster-secret',
-    summary: 'Secret with which nodes sign their messages; never a flag, since process lists show flags',
+    summary: 'Shared secret for signing messages between nodes',
     type: secretText,
-    unset: 'none, messages are not signed',
+    unset: 'none, messages are unsigned',
     isSecret: true,
   },
   clusterSecretFile: {
     name: 'cluster-secret-file',
-    summary: 'File that holds the cluster secret; one newline at its end is not part of it',
+    summary: 'File containing the cluster secret; a trailing newline is ignored',
     type: path('file'),
   },
   alsoAcceptSecrets: {
     name: 'also-accept-secret',
-    summary: 'One more secret whose signatures count, while secrets are changed',
+    summary: 'Additional secret to accept during rotation',
     type: extraSecret,
     isSecret: true,
   },
   alsoAcceptSecretFiles: {
     name: 'also-accept-secret-file',
-    summary: 'Files that hold one more such secret each; with all others, a node takes at most 8',
+    summary: 'Files with additional secrets to accept; up to 8 secrets in total',
     type: pathList,
   },
   alsoAcceptUnsigned: {
     name: 'also-accept-unsigned',
-    summary: 'Take messages without a signature as well, while a cluster gets its first secret or loses its last',
+    summary: 'Accept unsigned messages while turning signing on or off',
     type: yesNo,
     fallback: false,
   },
   joinPolicy: {
     name: 'join-policy',
-    summary:
-      'Who may join: open, anybody with the cluster secret; token, nodes that members know, --peers, or a join token',
+    summary: 'Policy for new nodes: open, or token to require a join token',
     type: choice(JOIN_POLICIES, 'policy'),
     fallback: 'open',
   },
   maxMessageAgeMs: {
     name: 'max-message-age',
-    summary: 'With a cluster secret: how old a message may be',
-    // A message may be sent again after 5 s. A shorter limit would refuse it.
+    summary: 'Maximum age of a signed message',
+    // A message can be resent after 5 s, and a shorter limit would reject the retry.
     type: durationOrOff({ min: 10 * SECOND, max: 24 * HOUR }),
     fallback: 5 * MINUTE,
   },
   adminToken: {
     name: 'admin-token',
-    summary: 'Token that admin routes ask for; never a flag, since process lists show flags',
+    summary: 'Token required for admin routes',
     type: bearerToken,
-    unset: 'none, they answer on loopback only',
+    unset: 'none, loopback access only',
     isSecret: true,
   },
   adminTokenFile: {
     name: 'admin-token-file',
-    summary: 'File that holds the admin token',
+    summary: 'File containing the admin token',
     type: path('file'),
   },
   clientToken: {
     name: 'client-token',
-    summary:
-      'Token that clients show; without it and a file of them, whoever reaches the node can read and write; never a flag, since process lists show flags',
+    summary: 'Token required from clients; without tokens, anyone can read and write',
     type: bearerToken,
     isSecret: true,
   },
   clientTokensFile: {
     name: 'client-tokens-file',
-    summary: 'File of such tokens, one a line with a name and what it may; read again when it changes',
+    summary: 'File of client tokens and their permissions, reloaded on change',
     type: path('file'),
   },
   protectMetrics: {
     name: 'protect-metrics',
-    summary: 'Ask for a client token at /v1/metrics too',
+    summary: 'Require a client token for /v1/metrics',
     type: yesNo,
     fallback: false,
   },
   rateLimit: {
     name: 'rate-limit',
-    summary: 'Requests per second from one client address; bursts of twice as many',
+    summary: 'Requests per second per client address; bursts may be twice that',
     type: positiveNumber(1_000_000),
     fallback: 100,
   },
   trustProxy: {
     name: 'trust-proxy',
-    summary:
-      'Take the client address from X-Forwarded-For, or else X-Real-IP; only behind a proxy that sets or removes the first',
+    summary: 'Trust X-Forwarded-For or X-Real-IP; your proxy must set or strip X-Forwarded-For',
     type: yesNo,
     fallback: false,
   },
   tlsCertFile: {
     name: 'tls-cert-file',
-    summary: 'Certificate of this node, in PEM, and those between it and its CA: the port speaks HTTPS',
+    summary: 'PEM certificate chain of this node; enables HTTPS',
     type: path('file'),
-    unset: 'none, it speaks HTTP',
+    unset: 'none, plain HTTP',
   },
   tlsKeyFile: {
     name: 'tls-key-file',
-    summary: 'File that holds the private key of this certificate, in PEM and not encrypted',
+    summary: 'Unencrypted PEM private key for the certificate',
     type: path('file'),
   },
   tlsCaFile: {
     name: 'tls-ca-file',
-    summary:
-      'Certificates of the CAs that vouch for nodes, in PEM: a node without a certificate of theirs is no member',
+    summary: 'PEM CA certificates for verifying other nodes',
     type: path('file'),
     unset: 'none, members need no certificate',
   },
   tlsMode: {
     name: 'tls-mode',
-    summary:
-      'While TLS is turned on or off: allow, the port takes both HTTPS and HTTP; prefer, and this node dials others with TLS; require, HTTPS only',
+    summary: 'TLS rollout stage: allow (accept HTTPS and HTTP), prefer (also dial with TLS), require (HTTPS only)',
     type: choice(TLS_MODES, 'mode'),
-    unset: 'require, where there is a certificate',
+    unset: 'require, if a certificate is set',
   },
 });

@@ -8,10 +8,7 @@ import { fileKeyOf, flagOf, type OptionNames, type SettingName, VARIABLE_PREFIX,
 
 const MAX_SUGGESTIONS = 3;
 
-/**
- * The Levenshtein distance: the number of inserted, deleted or replaced characters between `a` and `b`. Computed row
- * by row.
- */
+/** Returns the Levenshtein distance: the number of insertions, deletions and substitutions that turn `a` into `b`. */
 function distance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, index) => index);
   for (let i = 1; i <= a.length; i++) {
@@ -30,11 +27,11 @@ function words(name: string): string[] {
 }
 
 /**
- * The known names that `name` may stand for: those that differ in a few letters, else those that contain all its
- * words (`port` stands for `http_port` or `gossip_port`).
+ * Suggests known names for a misspelled `name`. Prefers names within a small edit distance, then names that contain all
+ * its words (`port` suggests `http_port` and `gossip_port`).
  */
 export function similarNames(name: string, known: readonly string[]): readonly string[] {
-  // This also bounds the work, which grows with the product of the lengths.
+  // Limit the work, which grows with the product of the two lengths.
   if (name.length > 64) return [];
   const wanted = name.toLowerCase();
   const allowance = Math.max(1, Math.floor(wanted.length / 3));
@@ -53,7 +50,7 @@ export function similarNames(name: string, known: readonly string[]): readonly s
   return known.filter((candidate) => parts.every((part) => words(candidate).includes(part))).slice(0, MAX_SUGGESTIONS);
 }
 
-/** `; did you mean X or Y?`, or an empty string. */
+/** Returns `; did you mean X or Y?`, or an empty string if nothing is similar. */
 export function didYouMean(name: string, known: readonly string[]): string {
   const names = similarNames(name, known);
   return names.length === 0 ? '' : `; did you mean ${names.join(' or ')}?`;
@@ -62,9 +59,9 @@ export function didYouMean(name: string, known: readonly string[]): string {
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
- * For a Service named `repram-http`, Kubernetes sets `REPRAM_HTTP_SERVICE_HOST`, `REPRAM_HTTP_PORT_8080_TCP_ADDR` and
- * the like. It also sets `REPRAM_HTTP_PORT=tcp://…`, which has the name of an option of this node and is recognised
- * by its value.
+ * For a Service named `repram-http`, Kubernetes sets variables such as `REPRAM_HTTP_SERVICE_HOST` and
+ * `REPRAM_HTTP_PORT_8080_TCP_ADDR`. It also sets `REPRAM_HTTP_PORT=tcp://…`, which collides with one of our options and
+ * can only be recognised by its value.
  */
 const SERVICE_NAME = /_SERVICE_(HOST|PORT)(_\w+)?$|_PORT_\d+_(TCP|UDP|SCTP)(_\w+)?$/;
 const SERVICE_URL = /^(tcp|udp|sctp):\/\//;
@@ -77,8 +74,8 @@ function isKubernetesVariable(name: string, value = ''): boolean {
 }
 
 /**
- * The value of a variable without the carriage return, white space and quotes that env files leave around it.
- * `undefined` if it is not set, or was set for a Kubernetes Service. Not for secrets, which are used exactly as
+ * Returns a variable's value, stripped of the whitespace and quotes that env files leave around it. Returns `undefined`
+ * if the variable is unset or belongs to a Kubernetes Service. Don't use this for secrets, which must stay exactly as
  * given.
  */
 export function variableText(env: Environment, name: string): string | undefined {
@@ -87,7 +84,7 @@ export function variableText(env: Environment, name: string): string | undefined
   return QUOTED.exec(text)?.[2] ?? text;
 }
 
-/** Warnings about variables that have no effect. `known` holds the variables of this node. */
+/** Returns warnings for `REPRAM_*` variables that have no effect. `known` lists the supported variables. */
 function ignoredVariables(env: Environment, known: readonly string[]): readonly string[] {
   const names = Object.keys(env).filter((name) => name.startsWith(VARIABLE_PREFIX));
   const kubernetesNames = names.filter((name) => isKubernetesVariable(name, env[name]));
@@ -103,44 +100,44 @@ function serviceWarning(names: readonly string[]): string[] {
   if (first === undefined) return [];
   const remaining = new Set(names).size - 1;
   return [
-    `${printable(first)}${remaining === 0 ? '' : ` and ${remaining} more`} ignored: Kubernetes sets such variables in every pod ` +
-      'for a Service whose name begins with "repram"; enableServiceLinks: false in the pod leaves them out',
+    `ignoring ${printable(first)}${remaining === 0 ? '' : ` and ${remaining} more`}, set by Kubernetes ` +
+      'for a Service whose name starts with "repram"; set enableServiceLinks: false in the pod spec to avoid this',
   ];
 }
 
 function unknownWarning(name: string, known: readonly string[]): string {
   const bare = (variable: string): string => variable.slice(VARIABLE_PREFIX.length);
   const hint = didYouMean(bare(name), known.map(bare)).replace(/\b[A-Z_]{2,}\b/g, `${VARIABLE_PREFIX}$&`);
-  return `${printable(name)} is not a variable of this node and has no effect${hint}`;
+  return `ignoring unknown variable ${printable(name)}${hint}`;
 }
 
 /**
- * A warning about a name that other nodes may read differently, which would keep the nodes apart.
+ * Warns about a name that other nodes may read differently. Mismatched names would keep the nodes apart.
  *
- * @param written the value of the variable, as it was before its quotes were left out
+ * @param written the variable's raw value, before quotes were stripped
  */
 function nameWarning({ text, origin }: RawValue, written = ''): string | undefined {
   const why = origin.kind === 'environment' ? whyReadApart(written) : undefined;
   if (why !== undefined) return `${origin.name}: ${why}`;
   if (UNSEEN.test(text)) {
-    return `${origin.name}: it has a character that nobody sees, such as a zero-width space, which is part of the name`;
+    return `${origin.name}: the name contains an invisible character, such as a zero-width space`;
   }
   return text === text.trim()
     ? undefined
-    : `${origin.name}: the white space around it is left out; older nodes take it as part of the name`;
+    : `${origin.name}: ignoring whitespace around the name; older nodes treat it as part of the name`;
 }
 
-/** Env files are read in several ways. */
+/** Warns about quotes and comments, which env file parsers handle differently. */
 function whyReadApart(written: string): string | undefined {
   if (QUOTED.test(written.trim())) {
-    return 'the quotes around it are left out; docker --env-file keeps them, and older nodes take them';
+    return 'ignoring the quotes around the name; docker --env-file keeps quotes, and older nodes treat them as part of the name';
   }
   return COMMENT.test(written)
-    ? 'what follows the # is part of the name; in an env file a comment needs a line of its own'
+    ? 'the text after # is part of the name; put env file comments on their own line'
     : undefined;
 }
 
-/** The values of a configuration file as text by key, and its problems. */
+/** A parsed config file: the values as text by key, and any errors. */
 export interface ConfigFile {
   readonly values: ReadonlyMap<string, string>;
   readonly problems: readonly string[];
@@ -150,7 +147,7 @@ const ALL_OPTIONS = SETTING_NAMES.map((name) => OPTIONS[name]);
 const KNOWN_KEYS = ALL_OPTIONS.filter((option) => !option.isSecret).map(fileKeyOf);
 const SECRETS = ALL_OPTIONS.filter((option) => option.isSecret);
 
-/** The option that names a file with this secret. */
+/** Returns the option that reads this secret from a file. */
 function fileOptionOf(secret: Pick<OptionNames, 'name'>): Pick<OptionNames, 'name'> {
   return ALL_OPTIONS.find(({ name }) => name.startsWith(secret.name) && name.endsWith('-file')) ?? secret;
 }
@@ -166,21 +163,22 @@ function keyProblem(key: string, value: unknown): string | undefined {
   const secret = SECRETS.find((option) => fileKeyOf(option) === key);
   if (secret !== undefined) {
     const fileKey = fileKeyOf(fileOptionOf(secret));
-    return `${key} has no place in this file; put the secret into a file of its own and name that with ${fileKey}`;
+    return `${key} is not allowed in the config file; put the secret in a separate file and set ${fileKey}`;
   }
   if (!KNOWN_KEYS.includes(key)) return `unknown key ${quoted(key)}${didYouMean(key, KNOWN_KEYS)}`;
-  if (textOf(value) === undefined) return `${key} takes a string, a number, a boolean or a list of strings`;
+  if (textOf(value) === undefined) return `${key} must be a string, number, boolean or list of strings`;
   return undefined;
 }
 
 /**
- * Names a character in the line that looks like a plain space or quote, as web pages and word processors insert them.
+ * Returns a hint if the line contains a Unicode lookalike of a space or quote. Web pages and word processors often
+ * insert these.
  */
 function lookalikeIn(text: string, line: number): string {
   const [found] = /[\u00a0\u2002-\u200b\u2018-\u201f]/.exec(text.split('\n')[line - 1] ?? '') ?? [];
   if (found === undefined) return '';
   const code = found.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0');
-  return `; the line has a U+${code}, which looks like a plain ${found < '\u2018' ? 'space' : 'quote'}`;
+  return `; the line contains U+${code}, which only looks like a plain ${found < '\u2018' ? 'space' : 'quote'}`;
 }
 
 function parseToml(text: string, path: string): { table: Record<string, unknown> } | { problem: string } {
@@ -193,14 +191,14 @@ function parseToml(text: string, path: string): { table: Record<string, unknown>
   }
 }
 
-/** Reads a TOML file whose keys are the names of options in snake_case. Never throws. */
+/** Reads a TOML file whose keys are option names in snake_case. Never throws. */
 function readConfigFile(path: string, readFile: ReadFile): ConfigFile {
   const failed = (problem: string): ConfigFile => ({ values: new Map(), problems: [problem] });
   let text: string;
   try {
     text = readFile(path);
   } catch (error) {
-    return failed(`the configuration file ${quoted(path)} cannot be read: ${reasonOf(error)}`);
+    return failed(`cannot read config file ${quoted(path)}: ${reasonOf(error)}`);
   }
   const parsed = parseToml(text, path);
   if ('problem' in parsed) return failed(parsed.problem);
@@ -215,17 +213,16 @@ function readConfigFile(path: string, readFile: ReadFile): ConfigFile {
   return { values, problems };
 }
 
-/** The inputs of a configuration. */
 export interface ConfigInput {
-  /** By option name (`http-port`), and `config`. `true` for a switch without a value. */
+  /** Flag values by option name (`http-port`), plus `config`. A switch without a value is `true`. */
   readonly flags: Readonly<Record<string, string | boolean | undefined>>;
   readonly env: Environment;
   readonly readFile: ReadFile;
-  /** What this process may have, unless given. */
+  /** Defaults to the memory limit of this process. */
   readonly memory?: MemoryLimit;
 }
 
-/** The text of a value and its origin. */
+/** An unparsed value and its source. */
 export interface RawValue {
   readonly text: string;
   readonly origin: Origin;
@@ -237,11 +234,11 @@ export interface Sources {
   readonly warnings: readonly string[];
 }
 
-/** The variable that names the configuration file, like `--config`. */
+/** Equivalent to `--config`. */
 export const CONFIG_VARIABLE = 'REPRAM_CONFIG';
-/** The variable that names the node for the client commands. */
+/** Equivalent to `--url` in the client commands. */
 export const URL_VARIABLE = 'REPRAM_URL';
-/** The variable that names the CAs which vouch for that node, like `--ca-file`. */
+/** Equivalent to `--ca-file` in the client commands. */
 export const CA_FILE_VARIABLE = 'REPRAM_CA_FILE';
 
 const KNOWN_VARIABLES = [
@@ -252,8 +249,8 @@ const KNOWN_VARIABLES = [
 ];
 
 /**
- * Options for which an empty variable is an error. If it were ignored, a closed cluster would silently be open, or
- * split.
+ * Options for which an empty variable is an error. Ignoring the variable could silently leave the cluster unprotected
+ * or split it.
  */
 const NEVER_EMPTY: readonly SettingName[] = [
   'clusterSecretFile',
@@ -268,7 +265,7 @@ const NEVER_EMPTY: readonly SettingName[] = [
   'tlsCaFile',
 ];
 
-/** Secrets of which a node has one, from a variable or from a file that another option names. */
+/** Secrets with a single value, which comes from either a variable or the matching `-file` option. */
 const SINGLE_SECRETS = [
   'clusterSecret',
   'adminToken',
@@ -280,8 +277,8 @@ function secretFlagProblems({ flags }: ConfigInput): string[] {
   return SECRETS.filter((option) => flags[option.name] !== undefined).map((option) => {
     const file = fileOptionOf(option);
     return (
-      `${flagOf(option)}: a secret cannot be given as a flag, because every user of the machine can read the flags ` +
-      `of a process; use ${variableOf(option)}, ${variableOf(file)} or ${flagOf(file)}`
+      `${flagOf(option)}: secrets cannot be passed as flags, because other users can see them ` +
+      `in the process list; use ${variableOf(option)}, ${variableOf(file)} or ${flagOf(file)}`
     );
   });
 }
@@ -292,7 +289,7 @@ function fromFlag(name: SettingName, { flags }: ConfigInput): RawValue | undefin
   return value === undefined ? undefined : { text: String(value), origin: { kind: 'flag', name: flagOf(option) } };
 }
 
-/** An empty variable counts as not set, since `${NAME:-}` in a compose file yields one. */
+/** An empty variable counts as unset, because that is what `${NAME:-}` in a Compose file produces. */
 function fromEnvironment(name: SettingName, { env }: ConfigInput): RawValue | undefined {
   const option = OPTIONS[name];
   const variable = variableOf(option);
@@ -320,7 +317,7 @@ function warningsOf({ env }: ConfigInput, values: Sources['values']): string[] {
     ...ignoredVariables(env, KNOWN_VARIABLES),
     ...names,
     ...(isOpen
-      ? [`${secret} is empty: messages are not signed, and whoever reaches this node can join and write`]
+      ? [`${secret} is empty, so messages are unsigned and anyone who can reach this node can join and write`]
       : []),
   ];
 }
@@ -330,7 +327,10 @@ function configPath({ flags, env }: ConfigInput): string | undefined {
   return typeof flag === 'string' ? flag : variableText(env, CONFIG_VARIABLE) || undefined;
 }
 
-/** Finds the text of every given option: in the flags, then the variables, then the file. */
+/**
+ * Collects the raw value of each option that is set. Flags take precedence over variables, and variables over the
+ * config file.
+ */
 export function collectSources(input: ConfigInput): Sources {
   const path = configPath(input);
   const file = path === undefined ? undefined : readConfigFile(path, input.readFile);
@@ -341,7 +341,7 @@ export function collectSources(input: ConfigInput): Sources {
     if (raw !== undefined) values.set(name, raw);
   }
   for (const name of SINGLE_SECRETS) {
-    // The variable goes before the configuration file here too.
+    // A secret from a variable overrides a secret file named in the config file.
     if (values.has(name) && values.get(`${name}File`)?.origin.kind === 'file') values.delete(`${name}File`);
   }
   const problems = [...secretFlagProblems(input), ...(file?.problems ?? [])];

@@ -9,44 +9,44 @@ const CONTROL = /\p{Cc}/u;
 const YES = ['true', '1', 'yes', 'on'];
 const NO = ['false', '0', 'no', 'off'];
 
-/** Matches `$(NAME)`, `${NAME}`, or `$NAME` alone: a placeholder that was not replaced by its value. */
+/** Matches an unexpanded variable reference: `$(NAME)`, `${NAME}`, or a lone `$NAME`. */
 const UNFILLED = /\$\(\w+\)|\$\{\w[^}]*\}|^\$\w+$/;
 
 /**
- * Matches a character without a shape, which web pages and chats leave in what is copied there. Those that join letters and
- * emoji are none: people write them.
+ * Matches invisible characters that often come along with text copied from web pages and chats. Zero-width joiners and
+ * non-joiners are excluded, because some scripts and emoji need them.
  */
 export const UNSEEN: RegExp = /[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff]/;
 
-/** What people write beside a secret, and what comes along where one is copied. */
+/** Common copy-and-paste mistakes in secrets, with the message for each. */
 const ADDITIONS: readonly (readonly [RegExp, string])[] = [
-  [/^\s|\s$/, 'it begins or ends with white space or a line end'],
-  [/^(["'`]).*\1$|^[\u2018-\u201f\u00ab\u00bb].*[\u2018-\u201f\u00ab\u00bb]$/s, 'it stands in quotes'],
-  // Base64 has a = at its end only.
-  [/^(?:export[ \t]+)?["']?[\w-]+["']?[ \t]*(?:=[ \t]*[^=\s]|:[ \t]+\S)/m, 'it begins with a name, as in NAME=value'],
-  [/^#\s|\s#/, 'it has a comment (#)'],
-  [/[\r\n]/, 'it has a line break'],
-  [UNSEEN, 'it has a character that nobody sees, such as a zero-width space'],
-  [/[^\S ]/, 'it has white space that is no plain space'],
+  [/^\s|\s$/, 'it starts or ends with whitespace or a newline'],
+  [/^(["'`]).*\1$|^[\u2018-\u201f\u00ab\u00bb].*[\u2018-\u201f\u00ab\u00bb]$/s, 'it is wrapped in quotes'],
+  // Base64 doesn't match, because it only has `=` at the end.
+  [/^(?:export[ \t]+)?["']?[\w-]+["']?[ \t]*(?:=[ \t]*[^=\s]|:[ \t]+\S)/m, 'it starts with a prefix like NAME='],
+  [/^#\s|\s#/, 'it contains a # comment'],
+  [/[\r\n]/, 'it contains a line break'],
+  [UNSEEN, 'it contains an invisible character, such as a zero-width space'],
+  [/[^\S ]/, 'it contains whitespace other than a plain space'],
 ];
 
-/** What a secret or a token has that was probably not meant to be part of it. The first that fits is told, without quoting it. */
+/** Describes the first likely copy-and-paste mistake in a secret or token, without revealing the secret. */
 export function pastedWith(secret: string): string | undefined {
   return ADDITIONS.find(([pattern]) => pattern.test(secret))?.[1];
 }
 
-/** Begins keys and certificates. A text with it is never quoted. */
+/** Marks the start of a key or certificate. Values that contain it are never shown in messages. */
 export const PEM_MARK = '-----BEGIN ';
 
-/** Why a text is probably not the intended value of any option, or `undefined`. */
+/** Returns a reason if `text` looks wrong for any option, such as an unexpanded variable. */
 export function whyUnlikely(text: string): string | undefined {
   if (UNFILLED.test(text)) {
-    return 'it names a variable in place of its value; docker --env-file fills in none, Kubernetes those defined before it';
+    return 'it contains an unexpanded variable (docker --env-file expands none, and Kubernetes only those defined earlier)';
   }
-  return text.includes('\uFFFD') ? 'a character of it was lost where it was not read as UTF-8' : undefined;
+  return text.includes('\uFFFD') ? 'it contains a character that was not valid UTF-8' : undefined;
 }
 
-/** One of a fixed set of words, in any case. `synonyms` are accepted as well. */
+/** One of a fixed set of words, case-insensitive. Also accepts `synonyms`. */
 export function choice<const T extends string>(
   words: readonly T[],
   placeholder: string,
@@ -64,7 +64,7 @@ export function choice<const T extends string>(
   };
 }
 
-/** The other spellings of `true` and `false`, for options that have further words. */
+/** Synonyms for `true` and `false`, for `choice` options that also have other values. */
 export const YES_NO_WORDS: Readonly<Record<string, 'true' | 'false'>> = Object.fromEntries([
   ...YES.map((word) => [word, 'true']),
   ...NO.map((word) => [word, 'false']),
@@ -82,31 +82,29 @@ export const yesNo: ValueType<boolean> = {
   isSwitch: true,
 };
 
-/** The name of a node, an enclave or a cluster, within the limits of the wire format. */
+/** A node, enclave or cluster name, within the limits of the wire format. */
 export const identifier: ValueType<string> = {
   placeholder: 'name',
   allowed: `1 to ${MAX_ID_BYTES} bytes of text without control characters`,
   parse: (text) => {
     if (CONTROL.test(text)) return refuse('it contains a control character');
-    if (text.startsWith(DELETED)) return refuse(`it begins with ${DELETED}, which marks what was deleted`);
+    if (text.startsWith(DELETED)) return refuse(`the prefix ${DELETED} is reserved for deletion markers`);
     const bytes = Buffer.byteLength(text);
-    if (bytes > MAX_ID_BYTES) return refuse(`it has ${bytes} bytes`);
+    if (bytes > MAX_ID_BYTES) return refuse(`it is ${bytes} bytes long`);
     return bytes === 0 ? refuse() : accept(text);
   },
   isName: true,
 };
 
-/** A path in the file system, used as given. */
+/** A file system path, used as given. */
 export function path(completion: Completion & string): ValueType<string> {
   return {
     placeholder: completion,
-    allowed: `the path of a ${completion}`,
+    allowed: `a ${completion} path`,
     parse: (text) => {
-      if (text.includes(PEM_MARK)) return refuse('it is what such a file holds, and not where it is');
+      if (text.includes(PEM_MARK)) return refuse('it looks like the contents of a PEM file');
       if (CONTROL.test(text)) {
-        return refuse(
-          'it contains a control character, as \\t and \\r are between double quotes in TOML; use single ones',
-        );
+        return refuse('it contains a control character (in TOML, use single quotes to keep \\t and \\r literal)');
       }
       return text === '' ? refuse() : accept(text);
     },
@@ -114,10 +112,10 @@ export function path(completion: Completion & string): ValueType<string> {
   };
 }
 
-/** Paths in the file system, used as given. They are separated by commas. */
+/** Comma-separated file paths, used as given. */
 export const pathList: ValueType<readonly string[]> = {
   placeholder: 'file,…',
-  allowed: 'a comma-separated list of paths of files',
+  allowed: 'comma-separated file paths',
   parse: (text) => {
     const paths = itemsOf(text);
     return paths.length === 0 || text.includes('\0') ? refuse() : accept(paths);
@@ -126,26 +124,26 @@ export const pathList: ValueType<readonly string[]> = {
   isList: true,
 };
 
-/** A text that is never shown. */
+/** A secret, masked in all output. */
 export const secretText: ValueType<string> = {
   placeholder: 'secret',
-  allowed: 'a text; without one, or with an empty one, the node runs without a secret',
+  allowed: 'any text (empty or unset means no secret)',
   parse: (text) => (text === '' ? refuse('it is empty') : accept(text)),
   format: () => '(secret)',
 };
 
-/** It is never shown. Whether it counts is known only once the node starts. */
+/** A join token, masked in all output. It isn't validated until the node starts. */
 export const joinTokenText: ValueType<string> = {
   placeholder: 'token',
-  allowed: 'a join token as `repram-node join-token` prints it',
+  allowed: 'the output of `repram-node join-token`',
   parse: (text) => accept(text.trim()),
   format: () => '(secret)',
 };
 
-/** One text that is never shown. Commas in it belong to the secret. */
+/** A single secret, masked in all output. Commas are part of the secret, not separators. */
 export const extraSecret: ValueType<readonly string[]> = {
   placeholder: 'secret',
-  allowed: 'a text that is not empty (leave it out where there is none)',
+  allowed: 'a non-empty secret',
   parse: (text) => (text === '' ? refuse('it is empty') : accept([text])),
   format: (secrets) => secrets.map(() => '(secret)').join(),
 };
@@ -167,10 +165,10 @@ export const advertisedHost: ValueType<string> = {
   },
 };
 
-/** An address to bind. Unlike an advertised one, it may have an IPv6 zone, such as `fe80::1%eth0`. */
+/** An address to bind. Unlike an advertised host, it may have an IPv6 zone, as in `fe80::1%eth0`. */
 export const bindHost: ValueType<string> = {
   placeholder: 'host',
-  allowed: 'an IP address or host name of this machine, without a port',
+  allowed: 'a local IP address or host name without a port',
   parse: (text) => {
     const trimmed = text.trim();
     const bare = trimmed.startsWith('[') && trimmed.endsWith(']') ? trimmed.slice(1, -1) : trimmed;
@@ -180,10 +178,10 @@ export const bindHost: ValueType<string> = {
   },
 };
 
-/** Seeds as `host:port,…`. Empty items and white space around items are ignored. */
+/** Seeds as `host:port,…`. Empty items and surrounding whitespace are ignored. */
 export const peerList: ValueType<readonly HostPort[]> = {
   placeholder: 'host:port,…',
-  allowed: `a comma-separated list of at most ${MAX_PEERS} host:port, IPv6 as in [::1]:8080`,
+  allowed: `up to ${MAX_PEERS} comma-separated host:port addresses, with IPv6 as in [::1]:8080`,
   parse: (text) => parseAddresses(text, MAX_PEERS, 'host:port', parseHostPort),
   format: (peers) => peers.map(formatHostPort).join(','),
   isList: true,
@@ -197,11 +195,11 @@ function parseSeedDomain(text: string): HostPort | undefined {
   return address === undefined || isIP(host) !== 0 || host.length > 240 ? undefined : { host, port: address.port };
 }
 
-/** Names under which DNS lists seeds. */
+/** Domains to look up seeds in. */
 export const seedDomainList: ValueType<readonly HostPort[]> = {
   placeholder: 'domain,…',
-  allowed: `a comma-separated list of at most ${MAX_SEED_DOMAINS} domain or domain:port; the port is that of addresses, ${HTTP_PORT} where it is left out`,
-  parse: (text) => parseAddresses(text, MAX_SEED_DOMAINS, 'a domain name with or without a port', parseSeedDomain),
+  allowed: `up to ${MAX_SEED_DOMAINS} comma-separated domain[:port] entries; the port for A/AAAA records defaults to ${HTTP_PORT}`,
+  parse: (text) => parseAddresses(text, MAX_SEED_DOMAINS, 'a domain name with an optional port', parseSeedDomain),
   format: (domains) => domains.map(formatHostPort).join(','),
   isList: true,
 };

@@ -3,7 +3,7 @@ import type { HostPort } from '../../gossip/address.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 import type { NodeConfig } from './node-config.js';
 
-/** The groups of options in help and documentation. */
+/** Option groups, in the order they appear in the help and documentation. */
 export const GROUPS = [
   'Identity',
   'Network',
@@ -16,7 +16,7 @@ export const GROUPS = [
 ] as const;
 type Group = (typeof GROUPS)[number];
 
-/** The options that give secrets. */
+/** Options that supply secrets. */
 export interface SecretSettings {
   readonly clusterSecret: string | undefined;
   readonly clusterSecretFile: string | undefined;
@@ -26,29 +26,29 @@ export interface SecretSettings {
   readonly healTokenFile: string | undefined;
 }
 
-/** All options by field. */
+/** The values of all options, by field name. */
 export type Settings = Omit<NodeConfig, 'clusterSecrets'> & SecretSettings;
 export type SettingName = keyof Settings;
 
 /** One row of the option table. The flag, the variable and the file key are derived from `name`. */
 export interface Option<T> {
-  /** kebab-case. */
+  /** In kebab-case. */
   readonly name: string;
   readonly group: Group;
-  /** One sentence without a full stop. */
+  /** Help text: a short phrase without a full stop. */
   readonly summary: string;
   readonly type: ValueType<Exclude<T, undefined>>;
   readonly fallback: T;
-  /** What a missing value means, if not `none`. For options whose fallback is `undefined`, or not the same everywhere. */
+  /** Describes the default in the help, if `fallback` is `undefined` or depends on the machine. Defaults to `none`. */
   readonly unset?: string;
-  /** The value is never shown, and never read from a flag or the configuration file. */
+  /** The value is never shown, and can't be set by a flag or in the config file. */
   readonly isSecret?: true;
 }
 
-/** A part of the option table. */
+/** A subset of the option table. */
 export type OptionsOf<Name extends SettingName> = { readonly [Each in Name]: Option<Settings[Each]> };
 
-/** An option as the table has it: without a fallback, it is not set. */
+/** An option as written in the table. If `fallback` is omitted, the option is unset by default. */
 type Row<T> = Omit<Option<T>, 'group' | 'fallback'> &
   (undefined extends T ? { readonly fallback?: T } : { readonly fallback: T });
 
@@ -60,7 +60,7 @@ export function inGroup<Name extends SettingName>(
   return Object.fromEntries(options) as OptionsOf<Name>;
 }
 
-/** The fields of an option that do not depend on the type of its value. */
+/** The fields of an option that don't depend on its value type. */
 export type OptionNames = Pick<Option<unknown>, 'name' | 'isSecret'>;
 
 export const VARIABLE_PREFIX = 'REPRAM_';
@@ -77,48 +77,47 @@ export function fileKeyOf(option: Pick<OptionNames, 'name'>): string {
   return option.name.replaceAll('-', '_');
 }
 
-/** All names of an option, for messages. */
+/** Lists the ways to set an option, for error messages. */
 export function namesOf(option: OptionNames): string {
   return option.isSecret
     ? variableOf(option)
-    : `${flagOf(option)}, ${variableOf(option)}, ${fileKeyOf(option)} in the file`;
+    : `flag ${flagOf(option)}, variable ${variableOf(option)}, config key ${fileKeyOf(option)}`;
 }
 
-/** The value as it would be written in a flag, or the `unset` text in brackets. */
+/** Formats a value as it would be written in a flag. An unset value becomes the `unset` text in parentheses. */
 export function formatValue<T>(option: Option<T>, value: T): string {
   if (value === undefined) return `(${option.unset ?? 'none'})`;
   return textOf(option.type, value as Exclude<T, undefined>) || '(none)';
 }
 
-/** The default in the same way. */
+/** Formats an option's default like `formatValue`. */
 export function formatDefault<T>(option: Option<T>): string {
   return option.unset === undefined ? formatValue(option, option.fallback) : `(${option.unset})`;
 }
 
-/** What a shell offers to complete a value. */
+/** Shell completions for a value: files, directories or a fixed list of words. */
 export type Completion = 'file' | 'directory' | readonly string[];
 
-/** How values of one type are parsed, described and printed. `parse(format(value))` returns `value`. */
+/** Defines how a type of value is parsed, described and printed. `parse(format(value))` must return `value`. */
 export interface ValueType<T> {
-  /** Stands for the value in help, as in `--http-port <port>`. */
+  /** The value's name in the help, as in `--http-port <port>`. */
   readonly placeholder: string;
-  /** Completes the sentence "X takes …". */
+  /** Describes the valid values. Must read well after "expected". */
   readonly allowed: string;
   readonly parse: (text: string) => Parsed<T>;
-  /** Where `String` does not do it. */
+  /** Defaults to `String`. */
   readonly format?: (value: T) => string;
   readonly completion?: Completion;
   /** The flag may be given without a value, which means `true`. */
   readonly isSwitch?: true;
   /** The flag may be repeated. Its values are joined. */
   readonly isList?: true;
-  /** Nodes compare the value with that of others, character by character. */
+  /** Nodes compare this value with each other, so it must match exactly. */
   readonly isName?: true;
-  /** A shell reads the value, so it may name variables and commands, as in `$HOME` and `$(hostname)`. */
+  /** The value is run by a shell, so `$HOME` and `$(hostname)` are not mistakes. */
   readonly isShellLine?: true;
 }
 
-/** The value as text. */
 export function textOf<T>({ format = String }: ValueType<T>, value: T): string {
   return format(value);
 }
@@ -132,10 +131,10 @@ export interface Range {
   readonly max: number;
 }
 
-/** A whole number in `range`, both ends included. `what` names it in "takes <what> from … to …". */
+/** An integer in `range`, inclusive. `what` fills in "expected <what> from … to …". */
 export function wholeNumber(
   range: Range,
-  { placeholder = 'number', what = 'a whole number' }: { placeholder?: string; what?: string } = {},
+  { placeholder = 'number', what = 'an integer' }: { placeholder?: string; what?: string } = {},
 ): ValueType<number> {
   return {
     placeholder,
@@ -147,17 +146,17 @@ export function wholeNumber(
   };
 }
 
-/** A TCP port to listen on; 0 lets the operating system choose. */
+/** A TCP port to listen on. 0 picks a free port. */
 export const listeningPort: ValueType<number> = wholeNumber(
   { min: 0, max: 65_535 },
   { placeholder: 'port', what: 'a port' },
 );
 
-/** A number above 0, with decimals, up to `max`. */
+/** A positive decimal number up to `max`. */
 export function positiveNumber(max: number): ValueType<number> {
   return {
     placeholder: 'number',
-    allowed: `a number above 0 and up to ${max}`,
+    allowed: `a positive number up to ${max}`,
     parse: (text) => {
       const value = DECIMAL.test(text.trim()) ? Number(text) : Number.NaN;
       return value > 0 && value <= max ? accept(value) : refuse();
@@ -167,7 +166,7 @@ export function positiveNumber(max: number): ValueType<number> {
 
 /** Written in MiB, stored in bytes. */
 export function mebibytes(range: Range): ValueType<number> {
-  const megabytes = wholeNumber(range, { placeholder: 'MiB', what: 'whole MiB' });
+  const megabytes = wholeNumber(range, { placeholder: 'MiB', what: 'a whole number of MiB' });
   return {
     ...megabytes,
     parse: (text) => {
@@ -187,22 +186,22 @@ const UNITS = [
 ] as const;
 
 /**
- * Parses a lifetime such as `300`, `300s`, `5m` or `1h` into whole seconds. Returns `Infinity` if it exceeds the
- * range of numbers, and `undefined` if it is not a duration, not a whole number of seconds, or shorter than a second.
+ * Parses a TTL such as `300`, `300s`, `5m` or `1h` into seconds. Returns `undefined` unless it is a whole number of
+ * seconds and at least 1. Returns `Infinity` on overflow.
  */
 export function parseLifetime(text: string): number | undefined {
   const seconds = (parseDuration(text) ?? 0) / 1000;
   return seconds >= 1 && Math.trunc(seconds) === seconds ? seconds : undefined;
 }
 
-/** The forms that `parseLifetime` accepts, for messages. */
-export const LIFETIME_FORM = 'whole seconds above 0, such as 300, 300s, 5m or 1h';
+/** Describes what `parseLifetime` accepts, for messages. */
+export const LIFETIME_FORM = 'a positive duration in whole seconds, such as 300, 300s, 5m or 1h';
 
-/** A limit for lifetimes, in seconds. With `min` 0, a limit of 0 means the shortest lifetime there is. */
+/** A TTL limit in seconds. If `min` is 0, the value 0 is accepted and means 1 second, the shortest possible TTL. */
 export function lifetime({ min, max }: Range): ValueType<number> {
   return {
     placeholder: 'duration',
-    allowed: `${min} to ${max} seconds, also as 300s, 5m or 1h`,
+    allowed: `${min} to ${max} seconds, such as 300, 5m or 1h`,
     parse: (text) => {
       const seconds = min === 0 && parseDuration(text) === 0 ? 1 : parseLifetime(text);
       return seconds !== undefined && seconds >= min && seconds <= max ? accept(seconds) : refuse();
@@ -210,7 +209,7 @@ export function lifetime({ min, max }: Range): ValueType<number> {
   };
 }
 
-/** The shortest text that `parseDuration` reads as `ms`. */
+/** Formats `ms` in the largest unit that represents it exactly. */
 export function formatDuration(ms: number): string {
   if (ms === 0) return '0s';
   const [name, size] = UNITS.find(([, unitMs]) => ms % unitMs === 0) ?? ['ms', 1];
@@ -222,16 +221,16 @@ export function durationOrOff(range: Range): ValueType<number> {
   const inRange = duration(range);
   return {
     ...inRange,
-    allowed: `0 (off), or ${inRange.allowed}`,
+    allowed: `0 (off) or ${inRange.allowed}`,
     parse: (text) => (parseDuration(text) === 0 ? accept(0) : inRange.parse(text)),
   };
 }
 
-/** A duration in `range` (milliseconds, both ends included). */
+/** A duration in `range` (milliseconds, inclusive). */
 export function duration(range: Range): ValueType<number> {
   return {
     placeholder: 'duration',
-    allowed: `a duration from ${formatDuration(range.min)} to ${formatDuration(range.max)}, such as 500ms, 2s, 1m or 2 (seconds)`,
+    allowed: `a duration from ${formatDuration(range.min)} to ${formatDuration(range.max)}, with unit ms, s (default), m or h`,
     parse: (text) => {
       const ms = parseDuration(text);
       return ms !== undefined && ms >= range.min && ms <= range.max ? accept(ms) : refuse();
@@ -240,7 +239,7 @@ export function duration(range: Range): ValueType<number> {
   };
 }
 
-/** The items of a comma-separated list. Empty items and white space around items are ignored. */
+/** Splits a comma-separated list. Empty items and surrounding whitespace are ignored. */
 export function itemsOf(text: string): readonly string[] {
   return text
     .split(',')
@@ -256,7 +255,7 @@ export function parseAddresses(
   parse: (item: string) => HostPort | undefined,
 ): Parsed<readonly HostPort[]> {
   const items = itemsOf(text);
-  if (items.length > max) return refuse(`it has ${items.length} items`);
+  if (items.length > max) return refuse(`too many items (${items.length})`);
   const addresses: HostPort[] = [];
   for (const item of items) {
     const address = parse(item);
