@@ -18,36 +18,36 @@ import { type CliIo, say } from './io.js';
 import { isConfirmed } from './operator-options.js';
 
 export interface BenchFlags extends ClientFlags {
-  /** Values that are written, and then read. */
+  /** Number of values to write and then read. */
   readonly count: number;
-  /** Most time for the writes, and for the reads, in milliseconds. */
+  /** Time limit for each phase (writes, then reads), in milliseconds. */
   readonly for: number;
-  /** Bytes in a value. */
+  /** Size of each value, in bytes. */
   readonly size: number;
-  /** Requests under way at a time. */
+  /** Number of concurrent requests. */
   readonly parallel: number;
   readonly yes?: true;
 }
 
-/** How requests of one kind went. Rate and times are of those that a node carried out. */
+/** Results of one phase. The rate and latencies cover successful requests only. */
 interface Figures {
   readonly per_second: number;
   readonly p50_ms: number;
   readonly p99_ms: number;
-  /** How many answers had each status; 0 stands for none in time. */
+  /** Number of responses by HTTP status. Status 0 counts requests that got no response. */
   readonly answers: Readonly<Record<string, number>>;
 }
 
 const TOO_MANY = 429;
 
-/** The value below which a share of `sorted` lies. */
+/** Returns a percentile of `sorted`, rounded to two decimals. `share` is between 0 and 1. */
 function percentile(sorted: readonly number[], share: number): number {
   return Math.round((sorted[Math.ceil(sorted.length * share) - 1] ?? 0) * 100) / 100;
 }
 
 /**
- * Sends a request for each key, so many at a time, until the time is over. What a node refuses for its rate is sent again.
- * Keeps the keys in `done` that a node had or took.
+ * Sends one request per key, `flags.parallel` at a time, until the time limit. Rate-limited requests are retried. The
+ * keys of successful requests are appended to `done`.
  */
 async function load(
   io: ClientIo,
@@ -80,7 +80,7 @@ async function load(
       await io.pause(Math.max(0, restMs), new AbortController().signal);
     }
   };
-  // The workers share the queue.
+  // All workers share one iterator, so each key is sent once.
   const work = async (): Promise<void> => {
     for (const [index, key] of queue) await ask(key, requestOf(key, index));
   };
@@ -100,17 +100,20 @@ function row(name: string, { per_second, p50_ms, p99_ms, answers }: Figures): st
   return [name, String(per_second), String(p50_ms), String(p99_ms), counts.join(', ')];
 }
 
-/** `bench`: writes values and reads them, and prints how fast that went. It says first what it is about to do. */
+/** `bench`: announces the planned load, writes and reads values, and prints throughput and latency. */
 export async function runBench(io: CliIo, flags: BenchFlags): Promise<number> {
   const calls = trusting(io, flags);
   const nodes = givenNodes(io, flags);
   const urls = nodes.map(({ origin, prefix }) => origin + prefix);
   const prefix = `bench/${randomBytes(4).toString('hex')}/`;
   const values = `${flags.count} values of ${flags.size} bytes, ${flags.parallel} at a time`;
-  await say(io, `writes ${values}, and reads them, for ${flags.for / 1000} s at most each`);
-  await say(io, `keys begin with ${prefix}, and live as briefly as the node allows; at ${urls.join(', ')}`);
+  await say(io, `writing and reading ${values}, for up to ${flags.for / 1000} s per phase`);
+  await say(io, `using ${urls.join(', ')} with key prefix ${prefix} and the shortest TTL allowed`);
   const isLocal = nodes.every(({ origin }) => isLoopback(normaliseHost(new URL(origin).hostname) ?? ''));
-  if (!isLocal && !(await isConfirmed(io, flags, async () => 'Are these nodes yours, to be put under load?'))) {
+  if (
+    !isLocal &&
+    !(await isConfirmed(io, flags, async () => 'These nodes are on other machines. Run a load test against them?'))
+  ) {
     return EXIT.failure;
   }
   for (const client of clientsOf(io, flags)) await client.status();
@@ -126,11 +129,11 @@ export async function runBench(io: CliIo, flags: BenchFlags): Promise<number> {
   const written: string[] = [];
   const put = (key: string, index: number): HttpCall => ({ method: 'PUT', body, ...requestOf(key, index, '?ttl=1') });
   const writes = await load(calls, flags, keys, put, written);
-  // From another node than the one that took the write, where there are several.
+  // With several nodes, shift the index so that reads tend to go to a different node than the write did.
   const reads = await load(calls, flags, written, (key, index) => ({ method: 'GET', ...requestOf(key, index + 1) }));
 
   if (TOO_MANY in writes.answers || TOO_MANY in reads.answers) {
-    await say(io, 'the nodes take no more requests from one address (429): the figures show their --rate-limit');
+    await say(io, 'requests were rate limited (429), so the results reflect the --rate-limit of the nodes');
   }
   const header = ['', 'PER SECOND', 'P50 MS', 'P99 MS', 'ANSWERS'];
   return print(io, flags, { prefix, writes, reads }, header, [row('writes', writes), row('reads', reads)]);

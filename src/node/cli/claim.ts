@@ -12,20 +12,20 @@ import { EXIT } from './errors.js';
 import { type CliIo, onEachSignal, SIGNAL_EXIT, type StopSignal, say } from './io.js';
 
 export interface ClaimFlags extends Omit<ClientFlags, 'json'> {
-  /** Seconds. */
+  /** In seconds. */
   readonly ttl?: number;
-  /** Milliseconds. Without it, there is no limit. */
+  /** In milliseconds. Unlimited by default. */
   readonly wait?: number;
 }
 
-/** How long a command may take to end once it has lost its claim, in milliseconds. */
+/** Time between SIGTERM and SIGKILL after the claim is lost, in milliseconds. */
 const GRACE_MS = 5000;
 
-/** What shells exit with where there is no such program, and where it cannot be run. */
+/** The exit codes that shells use for "command not found" and "not executable". */
 const NO_PROGRAM = 127;
 const NOT_RUNNABLE = 126;
 
-/** `claim`: runs a command while it holds the name, and returns its exit code. */
+/** `claim`: runs a command while holding a claim, and returns the command's exit code. */
 export async function runClaim(
   io: CliIo,
   name: string,
@@ -46,21 +46,24 @@ export async function runClaim(
     return waiting.signal.reason as number;
   }
   if (claim === undefined) {
-    const after = wait ? ` after ${wait / 1000} s, too` : '';
-    throw new RepramError('NOT_FOUND', `somebody else holds ${quoted(name)}${after}: the command was not run`);
+    const after = wait ? ` after ${wait / 1000} s` : '';
+    throw new RepramError(
+      'NOT_FOUND',
+      `${quoted(name)} is still claimed by another client${after}; the command was not run`,
+    );
   }
   const code = await run(io, claim, command, (running) => {
-    // On Windows, what a terminal says reaches the command as well.
+    // On Windows the command gets the terminal's signals directly, so there is nothing to forward.
     if (HAS_SIGNALS) pass = (signal) => pressOn(io, running, signal);
     else pass = () => undefined;
   });
-  // Nodes that hang would hold up whoever wants to leave. Then the name is free when its lifetime ends.
+  // The release can hang on unresponsive nodes, so a signal exits immediately. The claim then expires on its own.
   pass = () => io.exit(code);
   await claim.release();
   return code;
 }
 
-/** Resolves with the exit code of the command. It gets its words as they are, without a shell. */
+/** Runs the command without a shell and resolves with its exit code. */
 async function run(
   io: CliIo,
   { fence, signal: lost }: Claim,
@@ -69,24 +72,24 @@ async function run(
 ): Promise<number> {
   let command: ChildProcess;
   try {
-    // A group of processes of its own, so that a script ends with all that it runs, and Ctrl-C comes once: from here. On
-    // Windows, it would lose the terminal.
+    // Use a separate process group, so that a script is killed together with its children and gets Ctrl-C only once,
+    // forwarded by us. On Windows a detached process would lose its terminal.
     const env = { ...io.env, REPRAM_FENCE: String(fence) };
     command = spawn(program, words, { stdio: 'inherit', detached: HAS_SIGNALS, env });
     await once(command, 'spawn');
   } catch (error) {
-    void say(io, `${quoted(program)} cannot be run: ${reasonOf(error)}`);
+    void say(io, `cannot run ${quoted(program)}: ${reasonOf(error)}`);
     return platformCode(error) === 'ENOENT' ? NO_PROGRAM : NOT_RUNNABLE;
   }
   onRunning(command);
-  // Ctrl-Z would stop the renewals alone, and Ctrl-\ end them, and the command would go on.
+  // By default, Ctrl-Z and Ctrl-\ would stop only this process. The command would keep running while its claim expires.
   const ignore = (): void => undefined;
   const quit = (): void => pressOn(io, command, 'SIGQUIT');
   process.on('SIGTSTP', ignore).on('SIGQUIT', quit);
   let killing: NodeJS.Timeout | undefined;
   let killed: Promise<void> | undefined;
   const end = (): void => {
-    void say(io, `the command is ended: ${printable(reasonOf(lost.reason))}`);
+    void say(io, `stopping the command: ${printable(reasonOf(lost.reason))}`);
     pressOn(io, command, 'SIGTERM');
     killed = new Promise((resolve) => {
       killing = setTimeout(() => resolve(pressOn(io, command, 'SIGKILL')), GRACE_MS);
@@ -95,16 +98,17 @@ async function run(
   lost.addEventListener('abort', end);
   if (lost.aborted) end();
   const [exitCode, signal] = (await once(command, 'exit')) as [number | null, NodeJS.Signals | null];
-  // What a script has begun may take longer to end than the script.
+  // A script's child processes may outlive the script.
   if (isTreeLeft(command)) await killed;
   clearTimeout(killing);
   lost.removeEventListener('abort', end);
   process.off('SIGTSTP', ignore).off('SIGQUIT', quit);
   const code = exitCode ?? 128 + constants.signals[signal ?? 'SIGKILL'];
-  // What was cut short is no success, whatever the command makes of it.
+  // Losing the claim is a failure, even if the command exits with 0.
   return lost.aborted ? code || EXIT.failure : code;
 }
 
 function pressOn(io: CliIo, command: ChildProcess, signal: NodeJS.Signals): void {
-  if (!signalTree(command, signal)) void say(io, `the command belongs to another user, and does not get ${signal}`);
+  if (!signalTree(command, signal))
+    void say(io, `cannot send ${signal} to the command because it runs as another user`);
 }

@@ -21,19 +21,18 @@ import { EXIT, isTransient } from './errors.js';
 import { CliOption } from './help.js';
 import { type CliIo, renderTable, say } from './io.js';
 
-/** Flags of every client command. */
+/** Flags shared by all client commands. */
 export interface ClientFlags {
   readonly url?: string;
   readonly caFile?: string;
   readonly json?: true;
-  /** Milliseconds. */
+  /** In milliseconds. */
   readonly timeout: number;
 }
 
-/** What clients are made of. */
+/** The part of `CliIo` needed to create clients. */
 export type ClientIo = Pick<CliIo, 'env' | 'request' | 'openStream' | 'pause' | 'connect'>;
 
-/** The node to talk to if none is named. */
 export const DEFAULT_URL = 'http://localhost:8080';
 export const DEFAULT_TIMEOUT_MS = 10_000;
 export const MAX_TIMEOUT_MS: number = 60 * 60 * 1000;
@@ -41,34 +40,34 @@ export const MAX_TIMEOUT_MS: number = 60 * 60 * 1000;
 export function timeoutMs(text: string): number {
   const ms = parseDuration(text);
   if (ms === undefined || ms < 1 || ms > MAX_TIMEOUT_MS) {
-    throw new InvalidArgumentError('It takes a duration from 1ms to 1h, such as 500ms, 2s or 2 (seconds).');
+    throw new InvalidArgumentError('Expected a duration from 1ms to 1h, such as 500ms, 2s or 2 (seconds).');
   }
   return ms;
 }
 
-/** Reads a whole number from 1 to `most`. */
+/** Returns a parser for integers from 1 to `most`. */
 export function upTo(most: number): (text: string) => number {
   return (text) => {
     const value = /^\d+$/.test(text) ? Number(text) : Number.NaN;
-    if (!(value >= 1 && value <= most)) throw new InvalidArgumentError(`It takes 1 to ${most}.`);
+    if (!(value >= 1 && value <= most)) throw new InvalidArgumentError(`Expected an integer from 1 to ${most}.`);
     return value;
   };
 }
 
-/** Joins the values of a flag that is repeated. */
+/** Joins the values of a repeated flag with commas. */
 export function joined(value: string, previous: string | undefined): string {
   return previous === undefined ? value : `${previous},${value}`;
 }
 
 export function timeoutOption(): Option {
-  return new Option('--timeout <duration>', 'Longest time for each answer')
+  return new Option('--timeout <duration>', 'Timeout for each request')
     .default(DEFAULT_TIMEOUT_MS, '10s')
     .argParser(timeoutMs);
 }
 
 const GROUP = 'Node:';
 
-/** `summary` says what `--url` is for. */
+/** `summary` is the help text for `--url`. */
 export function addUrlOption(command: Command, summary: string): void {
   const text = `${summary} [${URL_VARIABLE}; default: ${DEFAULT_URL}]`;
   command.addOption(new Option('--url <url>', text).helpGroup(GROUP));
@@ -79,15 +78,15 @@ export function addClientOptions(command: Command, summary?: string): void {
   command.option('--json', 'Print JSON');
 }
 
-/** The same for a command whose output is not its own. */
-export function addAccessOptions(command: Command, summary = 'Node to talk to'): void {
+/** Like `addClientOptions`, but without `--json`. For commands that pass through another program's output. */
+export function addAccessOptions(command: Command, summary = 'URL of the node'): void {
   addUrlOption(command, summary);
-  const ca = `CAs that vouch for the node, where its URL begins with https:// [${CA_FILE_VARIABLE}]`;
+  const ca = `CA certificates to verify https:// nodes with [${CA_FILE_VARIABLE}]`;
   command.addOption(new CliOption('--ca-file <file>', ca).completedWith('file').helpGroup(GROUP));
   command.addOption(timeoutOption().helpGroup(GROUP));
 }
 
-/** Prints an answer: as JSON, as rows, or in the words of `none` where there are no rows. */
+/** Prints a result as JSON or as a table. If the table is empty, prints the message `none` to stderr instead. */
 export async function print(
   io: CliIo,
   { json }: Pick<ClientFlags, 'json'>,
@@ -102,7 +101,7 @@ export async function print(
   return EXIT.ok;
 }
 
-/** The same, but where a CA file is given, its CAs vouch for nodes, and no others. */
+/** Returns an `io` that trusts only the CAs in the configured CA file. Without a CA file, returns `io` unchanged. */
 export function trusting(io: ClientIo, { caFile }: Pick<ClientFlags, 'caFile'>): ClientIo {
   const path = caFile ?? variableText(io.env, CA_FILE_VARIABLE);
   if (!path) return io;
@@ -122,21 +121,21 @@ function readCa(place: string, path: string): string {
   try {
     text = readTextFile(path);
   } catch (error) {
-    throw new RepramError('BAD_USAGE', `${place} cannot be read: ${reasonOf(error)}`);
+    throw new RepramError('BAD_USAGE', `cannot read ${place}: ${reasonOf(error)}`);
   }
   const certificates = certificatesIn(text, path);
   if (certificates.ok) return certificates.value.join('');
-  throw new RepramError('BAD_USAGE', `${place} holds ${certificates.detail}`);
+  throw new RepramError('BAD_USAGE', `${place} contains ${certificates.detail}`);
 }
 
-/** The nodes that `--url` or `REPRAM_URL` names, separated by commas. */
+/** Parses the comma-separated node URLs in `--url` or `REPRAM_URL`. */
 export function givenNodes({ env }: ClientIo, { url }: Pick<ClientFlags, 'url'>): readonly [NodeUrl, ...NodeUrl[]] {
   const name = url === undefined ? URL_VARIABLE : '--url';
   const nodeAt = (text: string): NodeUrl => {
     const node = parseNodeUrl(text);
     if (node !== undefined) return node;
     const forms = 'http://host:port, https://host:port or host:port';
-    throw new RepramError('BAD_USAGE', `${name}: ${quoted(text)} is not ${forms}`);
+    throw new RepramError('BAD_USAGE', `${name}: invalid URL ${quoted(text)}; expected ${forms}`);
   };
   const text = url ?? (variableText(env, URL_VARIABLE) || DEFAULT_URL);
   const [first = text, ...others] = itemsOf(text);
@@ -145,26 +144,23 @@ export function givenNodes({ env }: ClientIo, { url }: Pick<ClientFlags, 'url'>)
 
 const TOKEN_VARIABLE: string = variableOf(OPTIONS.clientToken);
 
-/** The token that the commands show to nodes, if there is one. */
+/** Returns the client token from the environment, if it is set. */
 export function clientTokenOf({ env }: Pick<ClientIo, 'env'>): string | undefined {
   const text = env[TOKEN_VARIABLE]?.trim();
   if (!text) return undefined;
   const token = bearerToken.parse(text);
   if (token.ok) return token.value;
   const why = token.detail === undefined ? '' : `: ${token.detail}`;
-  throw new RepramError(
-    'BAD_USAGE',
-    `${TOKEN_VARIABLE}: this value is not allowed${why}; it takes ${bearerToken.allowed}`,
-  );
+  throw new RepramError('BAD_USAGE', `${TOKEN_VARIABLE}: invalid token${why}; expected ${bearerToken.allowed}`);
 }
 
-/** The node that is asked, and those that are asked where it gives no answer. Only the first is asked to change the cluster. */
+/** The primary node, followed by its fallbacks. Requests that change the cluster go to the primary only. */
 export type Clients = readonly [ApiClient, ...ApiClient[]];
 
 /**
- * Clients of the nodes that `--url` or `REPRAM_URL` names.
+ * Creates a client for each node in `--url` or `REPRAM_URL`.
  *
- * @param onAnswer gets every answer, for what an `ApiClient` does not tell of it
+ * @param onAnswer receives every raw response, for details that `ApiClient` doesn't expose
  */
 export function clientsOf(
   given: ClientIo,
@@ -185,12 +181,12 @@ export function clientsOf(
   return [at(first), ...others.map(at)];
 }
 
-/** A client of the first of them. */
+/** Creates a client for the first configured node. */
 export function clientOf(io: ClientIo, flags: ClientFlags): ApiClient {
   return clientsOf(io, flags)[0];
 }
 
-/** A client of all of them. */
+/** Creates one client that fails over between all configured nodes. */
 export async function clusterClient(
   given: ClientIo,
   flags: Pick<ClientFlags, 'url' | 'timeout' | 'caFile'>,
@@ -200,12 +196,12 @@ export async function clusterClient(
   return io.connect(urls, { timeout: flags.timeout / 1000, token: clientTokenOf(io) });
 }
 
-/** How long a node has to itself before the next one is asked as well, in milliseconds. */
+/** How long to wait for a node before also trying the next one, in milliseconds. */
 const ALONE_MS = 1000;
 
 /**
- * The answer of the first node that gives one. The next one is asked once a node has failed, or has been silent for a while:
- * so it is for questions that change nothing.
+ * Returns the first response from any node. Tries the next node when one fails or is slow. Requests may overlap, so use
+ * this for reads only.
  */
 export function askAny<T>(
   clients: Clients,
@@ -233,7 +229,7 @@ export function askAny<T>(
   });
 }
 
-/** The same for what is to happen once: the next node is asked only when one has failed. */
+/** Like `askAny`, but tries the next node only after a failure. Use this for requests with side effects. */
 export function askInTurn<T>(clients: Clients, order: (client: ApiClient) => Promise<T>): Promise<T> {
   return askAny(clients, order, { isPatient: true });
 }

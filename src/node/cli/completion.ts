@@ -5,13 +5,13 @@ import { EXIT } from './errors.js';
 import { CliOption } from './help.js';
 import type { CliIo } from './io.js';
 
-/** The shells with a completion script. */
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
 export type Shell = (typeof SHELLS)[number];
 
 /**
- * Each asks this program how the line can go on: one word a line, or `:file` or `:directory` where the shell knows better. bash has
- * been 3.2 on some systems for long.
+ * Each script calls this program to get completions. The program prints one candidate per line, or `:file` or
+ * `:directory` to let the shell complete a path. The bash script must work with bash 3.2, which some systems still
+ * ship.
  */
 const SCRIPTS: Readonly<Record<Shell, string>> = {
   bash: `# bash completion for repram-node: source <(repram-node completion bash)
@@ -58,18 +58,18 @@ complete -c repram-node -f -a '(__repram_node)'
 `,
 };
 
-/** A word that the line can go on with, and what it means. */
+/** A completion and its description. */
 type Candidate = readonly [word: string, summary: string];
 
-/** A candidate as the shell takes it, where `typed` is there already. */
+/** Formats a candidate for each shell. `typed` is the part of the word already entered. */
 const FORMS: Readonly<Record<Shell, (candidate: Candidate, typed: string) => string>> = {
-  // It takes a colon and an equals sign for the end of a word.
+  // bash treats `:` and `=` as word boundaries.
   bash: ([word], typed) => word.slice(typed.search(/[^:=]*$/)).replace(/[^\w%+,./:=@-]/g, '\\$&'),
   zsh: ([word, summary]) => word.replace(/[\\:]/g, '\\$&') + (summary && `:${summary}`),
   fish: ([word, summary]) => `${word}\t${summary}`,
 };
 
-/** `completion`: prints a script for the shell, or how `line` can go on. */
+/** `completion`: prints the shell's completion script, or the completions for `line`. */
 export async function runCompletion(
   io: CliIo,
   shell: Shell,
@@ -81,7 +81,7 @@ export async function runCompletion(
     return EXIT.ok;
   }
   const all = line.split(/(?<!\\)\s+/).map((word) => word.replace(/\\(.)/g, '$1'));
-  // Another one may come before it, such as `sudo`.
+  // Skip any wrapper command, such as `sudo`.
   const words = all.slice(1 + Math.max(0, all.indexOf(program.name())));
   const typed = words.pop() ?? '';
   const found = await candidatesFor(io, program, words, typed);
@@ -99,7 +99,7 @@ async function candidatesFor(
   words: readonly string[],
   typed: string,
 ): Promise<readonly Candidate[] | 'file' | 'directory'> {
-  // What `claim` is to run.
+  // The words after `--` are the command that `claim` runs.
   if (words.includes('--')) return 'file';
   const chosen = program.commands.find((command) => command.name() === words[0]);
   const command = chosen?.commands.find((part) => part.name() === words[1]) ?? chosen ?? program;
@@ -125,7 +125,10 @@ function flagsOf({ long, short, description }: Option): readonly Candidate[] {
   return [short, long].flatMap((flag): Candidate[] => (flag === undefined ? [] : [[flag, summary]]));
 }
 
-/** Keys at the node that the line names. Nobody waits for them for long, and where no node answers, there are none. */
+/**
+ * Fetches matching keys from the node in the line's `--url`. The timeout is short because the user is waiting. If no
+ * node responds, nothing is completed.
+ */
 async function keysFrom(io: CliIo, words: readonly string[], prefix: string): Promise<readonly Candidate[]> {
   const [, url] = /(?:^| )--url[= ](\S+)/.exec(words.join(' ')) ?? [];
   const clients = clientsOf(io, { timeout: 1000, ...(url !== undefined && { url }) });

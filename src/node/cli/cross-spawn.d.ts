@@ -1,4 +1,4 @@
-/** Runs programs as `spawn` does, on Windows also those that are scripts, such as npm. It comes without types. */
+/** Like `spawn`, but can also run scripts such as npm on Windows. The package ships no types. */
 declare module 'cross-spawn' {
   const spawn: typeof import('node:child_process').spawn;
   export = spawn;

@@ -20,7 +20,6 @@ import { type CliIo, readInput, renderTable, say } from './io.js';
 
 const NEWLINE = 10;
 
-/** How a value is shown. */
 interface ShowFlags {
   readonly output?: string;
   readonly meta?: true;
@@ -43,8 +42,8 @@ function metadata(key: string, value: StoredValue): Readonly<Record<string, stri
 }
 
 /**
- * Writes the value, byte for byte, to stdout or a file. With `--json`, stdout gets one object instead, which holds the
- * value in base64 unless it went to a file. With `--meta`, stderr gets the metadata of the value.
+ * Writes the raw value to stdout or a file. With `--json`, prints an object instead, which includes the value as base64
+ * unless it was written to a file. With `--meta`, prints the metadata to stderr.
  */
 async function show(io: CliIo, key: string, value: StoredValue, flags: ShowFlags): Promise<void> {
   const about = metadata(key, value);
@@ -58,12 +57,12 @@ async function show(io: CliIo, key: string, value: StoredValue, flags: ShowFlags
     await io.stdout.write(`${JSON.stringify({ ...about, ...data })}\n`);
   } else if (flags.output === undefined) {
     await io.stdout.write(value.bytes);
-    // Else the prompt of the shell would follow on the same line of the terminal.
+    // Keep the shell prompt off the value's last line.
     if (io.stdout.isTty && value.bytes.at(-1) !== NEWLINE) await io.stdout.write('\n');
   }
 }
 
-/** `get`: writes a value. */
+/** `get`: prints a value. */
 export async function runGet(io: CliIo, key: string, flags: GetFlags): Promise<number> {
   const { consistency } = flags;
   const { url, value } = await askAny(clientsOf(io, flags), async (client) => ({
@@ -71,7 +70,7 @@ export async function runGet(io: CliIo, key: string, flags: GetFlags): Promise<n
     value: await client.get(key, { consistency }),
   }));
   if (value === undefined) {
-    throw new RepramError('NOT_FOUND', `no value for ${quoted(key)} at ${url}: it was never written, or has expired`);
+    throw new RepramError('NOT_FOUND', `key ${quoted(key)} not found at ${url}; it may have expired`);
   }
   await show(io, key, value, flags);
   return EXIT.ok;
@@ -79,16 +78,19 @@ export async function runGet(io: CliIo, key: string, flags: GetFlags): Promise<n
 
 export interface WaitFlags extends ShowFlags {
   readonly url?: string;
-  /** Milliseconds, for the value to come. Without it, there is no limit. */
+  /** How long to wait for the value, in milliseconds. Unlimited by default. */
   readonly timeout?: number;
 }
 
-/** `wait`: writes a value as soon as there is one. */
+/** `wait`: waits until a key exists and prints its value. */
 export async function runWait(io: CliIo, key: string, flags: WaitFlags): Promise<number> {
   const client = await clusterClient(io, { ...flags, timeout: DEFAULT_TIMEOUT_MS });
   const entry = await client.wait(key, { for: flags.timeout === undefined ? undefined : flags.timeout / 1000 });
   if (entry === undefined) {
-    throw new RepramError('NOT_FOUND', `no value for ${quoted(key)} came within ${(flags.timeout ?? 0) / 1000} s`);
+    throw new RepramError(
+      'NOT_FOUND',
+      `timed out after ${(flags.timeout ?? 0) / 1000} s waiting for key ${quoted(key)}`,
+    );
   }
   const { createdAt, ttl, expiresIn, version } = entry;
   const times = { createdAt: createdAt.toISOString(), originalTtlSeconds: ttl, remainingTtlSeconds: expiresIn };
@@ -100,7 +102,7 @@ export interface ExistsFlags extends ClientFlags {
   readonly quiet?: true;
 }
 
-/** `exists`: says whether there is a value, also by the exit code. */
+/** `exists`: reports whether a key exists, on stdout and in the exit code. */
 export async function runExists(io: CliIo, key: string, flags: ExistsFlags): Promise<number> {
   const client = await clusterClient(io, flags);
   const exists = await client.exists(key);
@@ -111,24 +113,27 @@ export async function runExists(io: CliIo, key: string, flags: ExistsFlags): Pro
 
 export interface PutFlags extends ClientFlags {
   readonly file?: string;
-  /** Seconds. */
+  /** In seconds. */
   readonly ttl?: number;
   readonly ifAbsent?: true;
   readonly ifMatch?: string;
 }
 
 function readAll(source: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
-  return readInput(source, MAX_VALUE_BYTES, `a value has at most ${MAX_VALUE_BYTES} bytes (10 MiB)`);
+  return readInput(source, MAX_VALUE_BYTES, `value too large: the limit is ${MAX_VALUE_BYTES} bytes (10 MiB)`);
 }
 
 function readValue(io: CliIo, value: string | undefined, file: string | undefined): Promise<Uint8Array> {
   if (value !== undefined && file !== undefined) {
-    throw new RepramError('BAD_USAGE', 'give the value as an argument or with --file, not both');
+    throw new RepramError('BAD_USAGE', 'pass the value as an argument or with --file, not both');
   }
   if (file !== undefined && file !== '-') return readAll(createReadStream(file));
   if (value !== undefined && value !== '-') return readAll(asSource(Buffer.from(value)));
   if (value === undefined && file === undefined && io.stdin.isTty) {
-    throw new RepramError('BAD_USAGE', 'give a value, --file FILE, or - to type it in and end it with Ctrl-D');
+    throw new RepramError(
+      'BAD_USAGE',
+      'missing value: pass it as an argument, use --file FILE, or use - to type it (end with Ctrl-D)',
+    );
   }
   return readAll(io.stdin);
 }
@@ -137,7 +142,7 @@ async function* asSource(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   yield bytes;
 }
 
-/** `put`: writes a value, and prints whether a quorum holds it. On stderr it says where the node changed the lifetime. */
+/** `put`: writes a value and prints whether a quorum stored it. Warns on stderr if the node changed the TTL. */
 export async function runPut(io: CliIo, key: string, value: string | undefined, flags: PutFlags): Promise<number> {
   if (flags.ifAbsent || flags.ifMatch !== undefined) return putIf(io, key, value, flags);
   let ttl: number | undefined;
@@ -150,7 +155,7 @@ export async function runPut(io: CliIo, key: string, value: string | undefined, 
     outcome: await client.put(key, bytes, { ttlSeconds: flags.ttl }),
   }));
   if (outcome === 'pending') {
-    await say(io, `${url} holds the value, but its quorum had not confirmed it when the write timed out (202)`);
+    await say(io, `${url} stored the value, but timed out waiting for a quorum to confirm it (202)`);
   }
   await sayLifetime(io, flags.ttl, ttl);
   const result = { key, size: bytes.length, outcome, ...(ttl !== undefined && { ttl }) };
@@ -158,13 +163,13 @@ export async function runPut(io: CliIo, key: string, value: string | undefined, 
   return EXIT.ok;
 }
 
-/** Says where the node gave another lifetime than it was asked for. */
+/** Warns if the node applied a different TTL than requested. */
 async function sayLifetime(io: CliIo, asked: number | undefined, given: number | undefined): Promise<void> {
   if (asked === undefined || given === undefined || given === asked) return;
-  await say(io, `the value lives ${given} s: the node ${given > asked ? 'raised' : 'cut'} the ${asked} s asked for`);
+  await say(io, `the node ${given > asked ? 'raised' : 'lowered'} the TTL from ${asked} s to ${given} s`);
 }
 
-/** The same under a condition: it is stored, or refused. */
+/** A conditional `put`. It is either stored or rejected, never pending. */
 async function putIf(io: CliIo, key: string, value: string | undefined, flags: PutFlags): Promise<number> {
   const client = await clusterClient(io, flags);
   const bytes = await readValue(io, value, flags.file);
@@ -181,8 +186,8 @@ async function putIf(io: CliIo, key: string, value: string | undefined, flags: P
 }
 
 function unmet(key: string, etag: string | undefined): RepramError {
-  const why = etag === undefined ? 'has a value already' : `has no value with the ETag ${etag}`;
-  return new RepramError('NOT_FOUND', `${quoted(key)} ${why}: nothing has changed`);
+  const why = etag === undefined ? 'already exists' : `has no value with ETag ${etag}`;
+  return new RepramError('NOT_FOUND', `key ${quoted(key)} ${why}; nothing was changed`);
 }
 
 export interface RmFlags extends ClientFlags {
@@ -194,12 +199,12 @@ export async function runRm(io: CliIo, key: string, { ifMatch: etag, ...flags }:
   const client = await clusterClient(io, flags);
   const isDeleted = await client.delete(key, etag === undefined ? {} : { etag });
   if (!isDeleted)
-    throw etag === undefined ? new RepramError('NOT_FOUND', `no value for ${quoted(key)}`) : unmet(key, etag);
+    throw etag === undefined ? new RepramError('NOT_FOUND', `key ${quoted(key)} not found`) : unmet(key, etag);
   await io.stdout.write(flags.json ? `${JSON.stringify({ key, outcome: 'deleted' })}\n` : 'deleted\n');
   return EXIT.ok;
 }
 
-/** Keys on a page, with and without `--all`. */
+/** Default page sizes, with and without `--all`. */
 const ALL_LIMIT = 10_000;
 const DEFAULT_LIMIT = 1000;
 
@@ -210,16 +215,16 @@ export interface LsFlags extends ClientFlags {
   readonly all?: true;
 }
 
-/** A page of the first node that gives one: a cursor is a key, and any node goes on from there. */
+/** Fetches a page from the first node that responds. A cursor is just a key, so any node can continue a listing. */
 function pageOf(clients: Clients, query: KeyQuery): Promise<KeyPage> {
   return askAny(clients, async (client) => {
     const page = await client.keys(query);
     if (page.nextCursor === undefined || page.nextCursor !== query.cursor) return page;
-    throw new RepramError('REQUEST_FAILED', `${client.url} answered the same page of keys twice`);
+    throw new RepramError('REQUEST_FAILED', `${client.url} returned the same page of keys twice`);
   });
 }
 
-/** `ls`: prints keys in order: one page, or with `--all` every page of `--limit` keys. */
+/** `ls`: prints one page of keys in sorted order, or every page with `--all`. */
 export async function runLs(io: CliIo, flags: LsFlags): Promise<number> {
   const { prefix, all, json, limit = all ? ALL_LIMIT : DEFAULT_LIMIT } = flags;
   const clients = clientsOf(io, flags);
@@ -239,7 +244,7 @@ export async function runLs(io: CliIo, flags: LsFlags): Promise<number> {
   } while (all && cursor !== undefined);
   if (json) await io.stdout.write(`${JSON.stringify({ keys: found, next_cursor: cursor }, null, 2)}\n`);
   else if (cursor !== undefined) {
-    await say(io, `there are more keys: go on with --cursor '${printable(cursor)}', or list them with --all`);
+    await say(io, `more keys available: continue with --cursor '${printable(cursor)}', or use --all`);
   }
   return EXIT.ok;
 }

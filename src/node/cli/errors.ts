@@ -7,7 +7,7 @@ import { printable } from '../text.js';
 import { isUntrusted } from '../tls/certificate-faults.js';
 import { type CliIo, say } from './io.js';
 
-/** Exit codes. 69, 75 and 78 are those of sysexits.h (EX_UNAVAILABLE, EX_TEMPFAIL, EX_CONFIG). */
+/** Exit codes. 69, 75 and 78 come from sysexits.h (EX_UNAVAILABLE, EX_TEMPFAIL, EX_CONFIG). */
 export const EXIT = {
   ok: 0,
   failure: 1,
@@ -21,17 +21,17 @@ export const EXIT = {
   badConfig: 78,
 } as const;
 
-/** What they mean, in short. */
+/** Descriptions of the exit codes, for the help and the manual page. */
 export const EXIT_MEANINGS: Readonly<Record<number, string>> = {
   0: 'success',
-  1: 'failure or no such key',
-  2: 'wrong usage',
+  1: 'failure or key not found',
+  2: 'usage error',
   3: 'task failed',
-  4: 'refused: token or order',
-  5: 'no node answers',
+  4: 'request rejected',
+  5: 'no node available',
   69: 'cannot bind or root list expired',
-  75: 'values left behind',
-  78: 'bad configuration',
+  75: 'values lost at shutdown',
+  78: 'invalid configuration',
 };
 
 const EXIT_BY_ERROR: Readonly<Record<RepramErrorCode, number>> = {
@@ -43,32 +43,32 @@ const EXIT_BY_ERROR: Readonly<Record<RepramErrorCode, number>> = {
   NOT_FOUND: EXIT.failure,
 };
 
-/** The exit code for an error. A script can tell "there is no such key" from "nobody could say so". */
+/** Maps an error to an exit code, so that scripts can tell a missing key from an unreachable node. */
 function exitCodeOf(error: unknown): number {
   if (isTransient(error)) return EXIT.noAnswer;
   if (isForbidden(error)) return EXIT.refused;
   return error instanceof RepramError ? (EXIT_BY_ERROR[error.code] ?? EXIT.failure) : EXIT.failure;
 }
 
-/** The status of the answer that an error is about, if there was one. */
+/** Returns the HTTP status that caused the error, if any. */
 export function statusOf(error: unknown): number | undefined {
   const status = error instanceof RepramError ? error.meta['status'] : undefined;
   return typeof status === 'number' ? status : undefined;
 }
 
-/** Whether the node asks for another token, or for one. */
+/** Whether the node rejected the request because the token is missing or wrong. */
 function isForbidden(error: unknown): boolean {
   const status = statusOf(error);
   return status === 401 || status === 403;
 }
 
-/** The answer of a node that does not know whether a write has happened. */
+/** HTTP status for a write whose outcome is unknown. */
 const UNKNOWN = 504;
 
-/** The answer of a node whose storage is full. */
+/** HTTP status for full storage. */
 const FULL = 507;
 
-/** Whether the node was not there to answer: it could not be reached, is shutting down, or is overloaded. */
+/** Whether the error is temporary: the node is unreachable, shutting down or overloaded. */
 export function isTransient(error: unknown): error is RepramError {
   if (!(error instanceof RepramError) || error.code !== 'REQUEST_FAILED') return false;
   const status = statusOf(error);
@@ -77,18 +77,20 @@ export function isTransient(error: unknown): error is RepramError {
 
 const isSystemError = (error: unknown): error is Error => error instanceof Error && 'syscall' in error;
 
-/** An error as one line for people. A fault of this program says where it comes from, on further lines. */
+/** Formats an error as one line for the user. Internal errors also get a stack trace. */
 export function messageOf(error: unknown): string {
   if (error instanceof RepramError && error.code === 'REQUEST_FAILED' && statusOf(error) === undefined) {
     const isOfAnotherCa = isUntrusted(error.cause);
-    const help = isOfAnotherCa ? '--ca-file or REPRAM_CA_FILE names its CA' : '--url or REPRAM_URL names the node';
+    const help = isOfAnotherCa
+      ? 'set its CA with --ca-file or REPRAM_CA_FILE'
+      : 'choose a node with --url or REPRAM_URL';
     return `${printable(error.message)} (${help})`;
   }
-  // Of a node: where other commands cannot bind, the message begins with their own flag.
+  // Only a node's bind error carries `port`. Other commands name their own flag in the message.
   if (error instanceof RepramError && error.code === 'CANNOT_BIND' && error.meta['port'] !== undefined) {
-    return `${printable(error.message)} (--http-port takes another, or 0 for any that is free)`;
+    return `${printable(error.message)} (choose another port with --http-port, or 0 for any free port)`;
   }
-  // Node.js has no words for a quota that is used up.
+  // Node.js has no message for an exceeded disk quota.
   if (isSystemError(error) && platformCode(error) === 'EDQUOT') return faultText('EDQUOT');
   if (error instanceof RepramError || isSystemError(error)) return printable(error.message);
   if (!(error instanceof Error)) return `internal error: ${printable(String(error))}`;
@@ -96,7 +98,7 @@ export function messageOf(error: unknown): string {
   return [`internal error: ${error.name}: ${error.message}`, ...calls].map(printable).join('\n');
 }
 
-/** An error of the client for programs as one of this project. */
+/** Converts an error from the client library to a `RepramError`. */
 function translated(error: unknown): unknown {
   if (!(error instanceof ClientError)) return error;
   const status = error instanceof OutcomeUnknown ? UNKNOWN : error instanceof Refused ? error.status : undefined;
@@ -104,11 +106,11 @@ function translated(error: unknown): unknown {
   return new RepramError(error instanceof BadUsage ? 'BAD_USAGE' : 'REQUEST_FAILED', error.message, { meta });
 }
 
-/** Prints an error and returns its exit code. Does not wait until the message is written. */
+/** Prints an error and returns its exit code. Doesn't wait for the output to be flushed. */
 export function reportError(io: CliIo, thrown: unknown): number {
   const error = translated(thrown);
-  // Errors of the client say so themselves.
+  // Errors from the client library already include this hint.
   const needsHelp = isForbidden(error) && error === thrown;
-  void say(io, messageOf(error) + (needsHelp ? ' (REPRAM_CLIENT_TOKEN gives the token)' : ''));
+  void say(io, messageOf(error) + (needsHelp ? ' (set the token in REPRAM_CLIENT_TOKEN)' : ''));
   return exitCodeOf(error);
 }

@@ -8,13 +8,13 @@ import { EXIT, isTransient, messageOf } from './errors.js';
 import { type CliIo, endOnSignal, say } from './io.js';
 import { hidden, type TaskView, textLines } from './task-view.js';
 
-/** Time between two questions, in milliseconds. */
+/** Polling interval, in milliseconds. */
 const PERIOD_MS = 500;
 
-/** Puts a question to the first node, and to others where it is gone or silent; `undefined` if none could be asked now. */
+/** Polls the first node, falling back to the others. Resolves with `undefined` if no node responded this time. */
 type Ask = <T>(signal: AbortSignal, question: (client: ApiClient) => Promise<T>) => Promise<T | undefined>;
 
-/** Asks again and again. After `tries` questions in a row without an answer, the failure is thrown. */
+/** Creates a polling function that throws after `tries` consecutive failures. */
 export function askAgain(io: CliIo, clients: Clients, view: TaskView, tries: number): Ask {
   let failures = 0;
   return async (signal, question) => {
@@ -29,27 +29,27 @@ export function askAgain(io: CliIo, clients: Clients, view: TaskView, tries: num
       if (!isTransient(error) || failures >= tries) throw error;
       if (failures > 1) return undefined;
       await view.break();
-      await say(io, `${printable(error.message)}; asking again`);
+      await say(io, `${printable(error.message)}; retrying`);
       return undefined;
     }
   };
 }
 
-/** For so many questions in a row, half a second apart, a node may be away: it may restart meanwhile. */
+/** Number of consecutive failed polls before giving up. This leaves time for a node to restart. */
 const TRIES = 10;
 
-/** A task in the last state that was seen. */
+/** The last known state of a followed task. */
 export interface Followed {
   readonly task: ClusterTask;
-  /** Why no node could be asked any more. */
+  /** Set if contact with all nodes was lost. */
   readonly lost?: RepramError;
-  /** The node that carried it out has stopped, as it was to, and no other is known that could tell how it went. */
+  /** Set if the node running the task stopped as planned and there is no other node to ask for the result. */
   readonly isStopped?: true;
-  /** The exit code for the signal that ended the command. */
+  /** Set to the exit code if a signal interrupted the command. */
   readonly interrupted?: number;
 }
 
-/** Follows a task to its end, to the first signal, or until no node tells of it any more. */
+/** Polls a task until it finishes, a signal arrives, or no node responds. */
 export async function follow(
   io: CliIo,
   clients: Clients,
@@ -62,7 +62,7 @@ export async function follow(
   const present = async (client: ApiClient): Promise<ClusterTask> => {
     const known = await client.task(first.id);
     if (known !== undefined) return known;
-    throw new RepramError('REQUEST_FAILED', `${client.url} does not know the task ${quoted(first.id)}`);
+    throw new RepramError('REQUEST_FAILED', `task ${quoted(first.id)} not found at ${client.url}`);
   };
   let task = first;
   try {
@@ -80,13 +80,14 @@ export async function follow(
   return task.state === 'running' ? { task, interrupted: Number(signal.reason) } : { task };
 }
 
-/** What a connection ends with, or is refused with, when the process at its other end is gone. */
+/** Connection errors that mean the remote process has exited. */
 const GONE: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'UND_ERR_SOCKET']);
 
 /**
- * Follows a task that stops the first node. The others tell how it went, unless that node does so itself.
+ * Follows a task that stops the first node. The result comes from that node's final response if possible, otherwise
+ * from the other nodes.
  *
- * @param ended its last answer, where it was asked for one
+ * @param ended the stopping node's final response, if it was requested
  */
 export async function followDrain(
   io: CliIo,
@@ -107,15 +108,18 @@ export async function followDrain(
   return isStopped ? { task: followed.task, isStopped } : followed;
 }
 
-/** Says why a task was not followed to its end, and returns the exit code for its outcome. */
+/** Returns the exit code for a task's outcome. If the outcome is unknown, also prints why and how to look it up. */
 export async function conclude(io: CliIo, { task, lost, isStopped, interrupted }: Followed): Promise<number> {
   if (task.state !== 'running') return task.state === 'done' ? EXIT.ok : EXIT.taskFailed;
   if (isStopped) {
-    await say(io, `${quoted(task.target)} has stopped; other nodes know how it went: ${commandFor('show', task)}`);
+    await say(
+      io,
+      `${quoted(task.target)} has stopped; get the result from another node with: ${commandFor('show', task)}`,
+    );
     return task.steps.some(({ state }) => state === 'failed') ? EXIT.taskFailed : EXIT.ok;
   }
   if (lost !== undefined) await say(io, messageOf(lost));
-  await say(io, `the task may go on; any node can tell: ${commandFor('watch', task)}`);
+  await say(io, `the task may still be running; follow it on any node with: ${commandFor('watch', task)}`);
   return interrupted ?? EXIT.failure;
 }
 
@@ -130,9 +134,10 @@ export interface ChangeFlags extends ClientFlags {
 }
 
 /**
- * Prints what was begun as the flags want it: as it is now, as it goes on, or as JSON once it is over.
+ * Reports a task that was just started. Prints live progress by default, only the id with `--no-wait`, or the final
+ * state with `--json`.
  *
- * @param shown what is printed of the task then
+ * @param shown converts the finished task to the object printed for `--json`
  */
 export async function report(
   io: CliIo,

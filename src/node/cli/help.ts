@@ -2,7 +2,7 @@ import { Option } from 'commander';
 import type { Completion } from '../config/value-types.js';
 import { EXIT_MEANINGS } from './errors.js';
 
-/** An option with completions for its value. */
+/** An option whose value supports shell completion. */
 export class CliOption extends Option {
   completion: Completion | undefined;
 
@@ -12,17 +12,17 @@ export class CliOption extends Option {
   }
 }
 
-/** The text after the help of each command. */
+/** Examples and notes, printed after each command's help. */
 export const EXAMPLES: Readonly<Record<string, string>> = {
   'repram-node': `
 Examples:
-  repram-node                                           a node of its own on port 8080
-  repram-node --peers 10.0.0.1:8080,[2001:db8::1]:8080  a node that joins two others
-  repram-node --config repram.toml --print-config       what a node would start with
-  echo hello | repram-node put greeting -               write a value
-  repram-node get greeting                              read it back
+  repram-node                                           Start a standalone node on port 8080
+  repram-node --peers 10.0.0.1:8080,[2001:db8::1]:8080  Start a node and join two others
+  repram-node --config repram.toml --print-config       Show the effective configuration
+  echo hello | repram-node put greeting -               Write a value
+  repram-node get greeting                              Read it back
 
-Flags go before REPRAM_* variables, these before the file given with --config, this before defaults.
+Precedence, highest first: flags, REPRAM_* variables, the --config file, defaults.
 Exit codes: ${Object.entries(EXIT_MEANINGS)
     .map((entry) => entry.join(' '))
     .join(', ')}.`,
@@ -45,26 +45,26 @@ Examples:
   repram-node get photo --output photo.jpg
   repram-node get greeting --json
 
-The exit code is 1 where the value is missing or has expired, and 5 where no node could say so.`,
+Exits with 1 if the key is missing or has expired, and with 5 if no node is available.`,
   wait: `
 Examples:
   repram-node wait result
   repram-node wait result --timeout 5m --url 10.0.0.1:8080,10.0.0.2:8080
 
-The exit code is 1 where no value came in time.`,
+Exits with 1 if the key doesn't appear before the timeout.`,
   exists: `
 Examples:
   repram-node exists greeting
-  if repram-node exists greeting --quiet; then echo there; fi
+  if repram-node exists greeting --quiet; then echo found; fi
 
-The exit code is 0 where there is a value, and 1 where there is none.`,
+Exits with 0 if the key exists, and with 1 if it doesn't.`,
   bench: `
 Examples:
   repram-node bench
   repram-node bench --count 10000 --size 1024 --url localhost:8080,localhost:8081,localhost:8082
 
-It leaves the values that it wrote to expire. A node takes 100 requests a second from one address unless --rate-limit
-says otherwise, and then that is what is measured.`,
+The test values are left to expire. By default a node accepts 100 requests per second from each address.
+Raise --rate-limit on the nodes first, or you will only measure that limit.`,
   put: `
 Examples:
   repram-node put greeting hello --ttl 10m
@@ -73,36 +73,37 @@ Examples:
   repram-node put leader "$HOSTNAME" --if-absent --ttl 1m
   repram-node put plan 'second draft' --if-match "$(repram-node get plan --json | jq -r .etag)"
 
-Prints "stored" once a quorum holds the value. Prints "pending", still with exit code 0, where the node holds it
-but its quorum did not confirm in time. Says on stderr where the node raised or cut the lifetime.
-The exit code is 1 where the condition does not hold, and 5 where no node can say whether the value was written.`,
+Prints "stored" once a quorum has the value. Prints "pending" and still exits with 0 if the node stored
+the value but a quorum didn't confirm it in time. Warns on stderr if the node raised or lowered the TTL.
+Exits with 1 if the condition isn't met, and with 5 if the outcome is unknown.`,
   rm: `
 Examples:
   repram-node rm greeting
   repram-node rm plan --if-match "$(repram-node get plan --json | jq -r .etag)"
 
-The exit code is 1 where there is no such value, and 5 where no node can say whether it was deleted.`,
+Exits with 1 if the key is missing or the ETag doesn't match, and with 5 if the outcome is unknown.`,
   claim: `
 Examples:
   repram-node claim nightly-backup --wait 0 -- ./backup.sh --all
   repram-node claim deploy --ttl 1m --wait 10m -- sh -c 'echo "number $REPRAM_FENCE" && make deploy'
 
-The exit code is that of the command, 1 where somebody else held the name, and 126 or 127 where the command cannot be run.
-Where the name is lost, the command gets SIGTERM, and after 5 seconds SIGKILL; the exit code is not 0 then.`,
+Exits with the command's exit code, with 1 if another client holds the claim, and with 126 or 127 if the
+command can't be run. If the claim is lost, the command gets SIGTERM, then SIGKILL after 5 seconds, and
+the exit code is non-zero.`,
   mcp: `
 Examples:
-  repram-node mcp                                       with a node of its own
-  REPRAM_URL=http://10.0.0.1:8080 repram-node mcp       with the notes of that node
-  REPRAM_PEERS=10.0.0.1:8080 repram-node mcp            with a node of its own that joins others
+  repram-node mcp                                       Use an embedded node
+  REPRAM_URL=http://10.0.0.1:8080 repram-node mcp       Use an existing node
+  REPRAM_PEERS=10.0.0.1:8080 repram-node mcp            Use an embedded node that joins a cluster
 
-An agent starts it, and ends it by closing stdin. Its configuration: {"command": "repram-node", "args": ["mcp"]}
-The node of its own takes the options of start.`,
+Configure your agent with: {"command": "repram-node", "args": ["mcp"]}
+The server exits when stdin is closed. The embedded node accepts the same options as "start".`,
   ls: `
 Examples:
   repram-node ls --prefix photos/
   repram-node ls --all --json
 
-Control characters in keys are escaped; --json gives keys exactly.`,
+Control characters in keys are escaped. Use --json to get the exact keys.`,
   watch: `
 Examples:
   repram-node watch
@@ -110,7 +111,7 @@ Examples:
   repram-node watch --keys photos/
   repram-node watch --json | jq -r 'select(.kind == "evicted").member.id'
 
-Goes on until Ctrl-C, also when the node is away for a while. Prints JSON lines where stdout is no terminal.`,
+Runs until Ctrl-C, and reconnects if the connection drops. Prints JSON lines if stdout is not a terminal.`,
   nodes: `
 Examples:
   repram-node nodes ls
@@ -118,8 +119,8 @@ Examples:
   repram-node nodes rm node-b
   repram-node nodes rm node-b --yes --url 10.0.0.1:8080,10.0.0.2:8080
 
-rm follows the task to its end. The exit code is 3 where the task failed, and 4 where the node refuses to begin it.
-A node that has an admin token wants it from REPRAM_ADMIN_TOKEN or REPRAM_ADMIN_TOKEN_FILE.`,
+"rm" waits for the removal to finish. It exits with 3 if the task fails, and with 4 if the request is rejected.
+If the node requires an admin token, set REPRAM_ADMIN_TOKEN or REPRAM_ADMIN_TOKEN_FILE.`,
   tasks: `
 Examples:
   repram-node tasks ls
@@ -131,7 +132,7 @@ Examples:
   repram-node group plan --url 10.0.0.1:8080
   repram-node group pause managers
 
-The name may be left out where there is one group.`,
+You can omit the name if there is only one group.`,
   migrate: `
 Examples:
   repram-node migrate start node-c node-d --dry-run
@@ -139,41 +140,44 @@ Examples:
   repram-node migrate status
   repram-node migrate cancel "$(repram-node migrate start node-c node-d --yes --no-wait)"
 
-Both nodes need a --data-dir. The exit code is 3 where the migration failed, and 4 where the node refuses to begin it.`,
+Both nodes need a --data-dir. Exits with 3 if the migration fails, and with 4 if the request is rejected.`,
   'join-token': `
 Examples:
   repram-node join-token --once > join-token
   repram-node start --join-token-file join-token
 
-Who has the token may join: keep it like a password. The cluster needs a secret to sign it with.`,
+A token lets a new node join, so treat it like a password. Tokens are signed with the cluster secret,
+so the cluster must have one.`,
   join: `
 Examples:
   repram-node join join-token --url http://localhost:8080
   repram-node join-token --url 10.0.0.1:8080 | repram-node join
 
-For a node that was started without seeds. What it holds, it keeps.`,
+Use this for a node that was started without seeds. The node keeps its data.`,
   next: `
 Examples:
   repram-node next --url 10.0.0.1:8080,10.0.0.2:8080,10.0.0.3:8080
   repram-node next --wait 5m && systemctl --host 10.0.0.2 restart repram-node
 
-The exit code is 0 for yes and 1 for no. The one line says why.`,
+Prints "yes" or "no" with the reason. Exits with 0 for yes and 1 for no.`,
   merge: `
 Examples:
   repram-node merge node-b1.example:8080 --url node-a1.example:8080
 
-All members of the node at --url follow it into the other cluster. If both clusters hold a key, the later write wins.`,
+The node at --url and the rest of its cluster join the other cluster. If both clusters have the same key,
+the later write wins.`,
   begin: `
 Examples:
   repram-node begin --url http://localhost:8080
 
-For a node that waits, since it cannot tell whether there is a cluster or an enclave for it: /readyz?verbose says why.`,
+Use this when a node is waiting because it can't tell whether its cluster or enclave already exists.
+See /readyz?verbose for the reason.`,
   drain: `
 Examples:
   repram-node drain --url 10.0.0.2:8080
   repram-node drain --yes --url 10.0.0.2:8080,10.0.0.1:8080
 
-Drains the first node. Others tell how it went once that one is gone.`,
+Drains the first node in --url. Any other nodes are used to get the result after it has stopped.`,
   omega: `
 Examples:
   repram-node omega keygen --out omega.key
@@ -183,21 +187,21 @@ Examples:
   repram-node omega show --pubkey KEY
   repram-node omega serve --domain net.internal --nodes-file roots.txt --dns-listen 10.0.0.2:53
 
-The exit code of verify is 1 where the list is bad; the line on stderr begins with the reason.`,
+If the list is invalid, "verify" prints an error code and the reason to stderr and exits with 1.`,
   tls: `
 Examples:
   repram-node tls init --nodes a.example.org,b.example.org,10.0.0.3
   repram-node tls init --nodes d.example.org+10.0.0.4 --ca-dir tls
 
-The second adds a node to the CA that the first has made. tls/ca.key signs for new nodes: keep it away from the others.
-Each certificate also counts for localhost, so that commands on the machine of the node reach it.`,
+The first example creates a CA, and the second uses it to add a node. Keep tls/ca.key off the nodes,
+because it can sign new certificates. Every certificate is also valid for localhost, for local commands.`,
   completion: `
 Examples:
   source <(repram-node completion bash)
   source <(repram-node completion zsh)
   repram-node completion fish | source
 
-Keys are completed too, by the node that --url or REPRAM_URL names.`,
+Keys are completed too, using the node in --url or REPRAM_URL.`,
   man: `
 Examples:
   repram-node man | man -l -

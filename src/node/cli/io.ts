@@ -4,20 +4,22 @@ import { BodyTooLong, type HttpRequest, type OpenHttpStream, readBody } from '..
 import type { NodeConfig } from '../config/node-config.js';
 import { printable } from '../text.js';
 
-/** By convention, 128 plus the number of the signal. SIGBREAK is Ctrl-Break on Windows, where programs can send it too. */
+/**
+ * Exit codes for signals: by convention, 128 plus the signal number. SIGBREAK is Ctrl-Break on Windows, and other
+ * programs can send it too.
+ */
 export const SIGNAL_EXIT = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143, SIGBREAK: 149 } as const;
 export type StopSignal = keyof typeof SIGNAL_EXIT;
 
-/** A stream for text. */
 export interface Output {
-  /** Resolves once the chunk was written, or dropped because the reader has gone. Never rejects. */
+  /** Resolves once the chunk is written, or dropped because the pipe is closed. Never rejects. */
   write(chunk: string | Uint8Array): Promise<void>;
   readonly isTty: boolean;
-  /** Width of the terminal, if it is one. */
+  /** Terminal width, or `undefined` if this is not a terminal. */
   readonly columns: number | undefined;
-  /** Whether nothing more can be written, because the reader has gone (EPIPE) or a write failed. */
+  /** True once the reader has closed the pipe (EPIPE) or a write has failed. */
   readonly isClosed: boolean;
-  /** The error of a failed write, such as a full disk. `undefined` if only the reader has gone. */
+  /** The error from a failed write, such as a full disk. A closed pipe doesn't count as a failure. */
   readonly failure?: Error | undefined;
 }
 
@@ -27,20 +29,21 @@ export interface Input extends AsyncIterable<Uint8Array> {
 
 /** The part of a running node that the start command uses. */
 export interface StoppableNode {
-  /** The port that it listens on. */
   readonly port: number;
-  /** Writes to it, and reads from it. */
+  /** A client connected to this node. */
   readonly client: Repram;
-  /** Resolves if the node turns out to be unable to join its network. */
+  /** Resolves with the reason if the node cannot join its network. */
   readonly refused?: Promise<Error>;
   stop(): Promise<void>;
-  /** Resolves when the node has stopped, whoever asked for it. */
+  /** Resolves when the node has stopped, for any reason. */
   readonly stopped?: Promise<void>;
-  /** After the stop: the number of values that were lost with the node although others could have held them. */
+  /**
+   * Number of values that were lost at shutdown although other nodes could have stored them. Set after the node stops.
+   */
   readonly leftBehind?: number;
 }
 
-/** Everything outside the program that the commands use. */
+/** All I/O that the commands use, so that tests can replace it. */
 export interface CliIo {
   readonly stdout: Output;
   readonly stderr: Output;
@@ -48,26 +51,26 @@ export interface CliIo {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly request: HttpRequest;
   readonly openStream: OpenHttpStream;
-  /** The client that goes on at another node where one fails. */
+  /** Creates a client that fails over between `nodes`. */
   readonly connect: (nodes: readonly string[], options: ConnectOptions) => Promise<Repram>;
   readonly startNode: (config: NodeConfig) => Promise<StoppableNode>;
-  /** Rejects where `startNode` would not take the configuration, and starts nothing. */
+  /** Rejects if `startNode` would reject the configuration. Doesn't start a node. */
   readonly checkStart: (config: NodeConfig) => Promise<void>;
-  /** Calls `handler` at each such signal, which then does not end the process. */
+  /** Registers a handler for a signal, replacing the default action of exiting. */
   readonly onSignal: (signal: StopSignal, handler: () => void) => void;
-  /** Resolves after `ms` milliseconds, or as soon as `signal` aborts. Keeps the process running meanwhile. */
+  /** Resolves after `ms` milliseconds, or as soon as `signal` aborts. Keeps the process alive while waiting. */
   readonly pause: (ms: number, signal: AbortSignal) => Promise<void>;
-  /** Ends the process at once. */
+  /** Exits immediately. */
   readonly exit: (code: number) => void;
 }
 
 /**
- * A terminal sends a signal to npm and to this program, and npm passes on its copy. This is how much later the copy
- * may arrive, in milliseconds.
+ * Under npm, Ctrl-C arrives twice: once from the terminal and once forwarded by npm. Signals within this many
+ * milliseconds count as one.
  */
 const COPY_MS = 1000;
 
-/** Calls `handler` at each signal, and not at npm's copy of one. */
+/** Calls `handler` for each stop signal, ignoring duplicates forwarded by npm. */
 export function onEachSignal(io: CliIo, handler: (signal: StopSignal) => void): void {
   const copyMs = io.env['npm_lifecycle_event'] === undefined ? 0 : COPY_MS;
   let heardMs = Number.NEGATIVE_INFINITY;
@@ -82,8 +85,8 @@ export function onEachSignal(io: CliIo, handler: (signal: StopSignal) => void): 
 }
 
 /**
- * Lets the first signal end a command in order: the exit code by convention is the reason of the abort. A second one
- * ends the process.
+ * Returns a controller that aborts on the first signal, so that the command can stop gracefully. The abort reason is
+ * the signal's exit code. A second signal exits immediately.
  */
 export function endOnSignal(io: CliIo): AbortController {
   const ended = new AbortController();
@@ -95,12 +98,12 @@ export function endOnSignal(io: CliIo): AbortController {
   return ended;
 }
 
-/** Prints a line for people on stderr. */
+/** Prints a message for the user to stderr. */
 export function say(io: CliIo, line: string): Promise<void> {
   return io.stderr.write(`repram-node: ${line}\n`);
 }
 
-/** Reads all of an input. @throws RepramError `BAD_USAGE` with the text `tooLong` if it exceeds `maxBytes` */
+/** Reads an input to its end. @throws RepramError `BAD_USAGE` with the message `tooLong` if it exceeds `maxBytes` */
 export async function readInput(
   source: AsyncIterable<Uint8Array>,
   maxBytes: number,
@@ -113,10 +116,10 @@ export async function readInput(
   }
 }
 
-/** How long a service that has ended waits until its last lines are read, in milliseconds. */
+/** How long a stopped service waits for its remaining output to be read, in milliseconds. */
 const LAST_LINES_MS = 1000;
 
-/** Returns the exit code, and ends the process with it after a moment even if its output is not being read. */
+/** Returns `code`, and forces an exit shortly afterwards in case the process is blocked on unread output. */
 export function endSoon(io: CliIo, code: number): number {
   setTimeout(() => io.exit(code), LAST_LINES_MS).unref();
   return code;
@@ -142,8 +145,8 @@ function aligned(rows: readonly (readonly string[])[]): string[] {
 }
 
 /**
- * Renders rows as text: aligned and with a header on a terminal, else separated by tabs and without one. Cells may
- * hold text from the network, so characters that control a terminal or break a line are escaped.
+ * Renders a table: aligned with a header on a terminal, otherwise tab-separated without a header. Control characters
+ * and line breaks are escaped, because cells may contain text from the network.
  */
 export function renderTable(
   output: Pick<Output, 'isTty'>,

@@ -13,7 +13,7 @@ export interface TokenFlags extends ClientFlags {
   readonly once?: true;
 }
 
-/** `join-token`: prints a token on one line. */
+/** `join-token`: creates a join token and prints it. */
 export async function runJoinToken(io: CliIo, flags: TokenFlags): Promise<number> {
   const options = { ttl: flags.ttl, once: flags.once };
   const answer = await askInTurn(operatorClients(io, flags), (client) => client.joinToken(options));
@@ -21,10 +21,14 @@ export async function runJoinToken(io: CliIo, flags: TokenFlags): Promise<number
   return EXIT.ok;
 }
 
-/** `join`: has the node take a token. */
+/** `join`: sends a join token to a running node. */
 export async function runJoin(io: CliIo, file: string | undefined, flags: ClientFlags): Promise<number> {
   const source = file === undefined || file === '-' ? io.stdin : createReadStream(file);
-  const token = await readInput(source, MAX_TOKEN_TEXT_BYTES, `a join token has at most ${MAX_TOKEN_TEXT_BYTES} bytes`);
+  const token = await readInput(
+    source,
+    MAX_TOKEN_TEXT_BYTES,
+    `join token too long: the limit is ${MAX_TOKEN_TEXT_BYTES} bytes`,
+  );
   const [client] = operatorClients(io, flags);
   const answer = await client.join(Buffer.from(token).toString().trim());
   const members = answer.members === undefined ? '' : `, with ${answer.members} other nodes`;
@@ -32,7 +36,7 @@ export async function runJoin(io: CliIo, file: string | undefined, flags: Client
   return EXIT.ok;
 }
 
-/** Pause between two looks, in milliseconds. */
+/** Polling interval for `next --wait`, in milliseconds. */
 const AGAIN_MS = 500;
 
 export interface NextFlags extends ClientFlags {
@@ -40,7 +44,7 @@ export interface NextFlags extends ClientFlags {
   readonly wait?: number;
 }
 
-/** `next`: says whether the next node may be stopped. Every node that is named has to agree. */
+/** `next`: reports whether it is safe to stop the next node. All nodes in `--url` must agree. */
 export async function runNext(io: CliIo, flags: NextFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   const isOver = AbortSignal.timeout(flags.wait ?? 0);
@@ -54,7 +58,7 @@ export async function runNext(io: CliIo, flags: NextFlags): Promise<number> {
   return verdict.ok ? EXIT.ok : EXIT.failure;
 }
 
-/** A node that was just stopped does not answer, and is one of those to wait for. */
+/** Combines the verdicts of all nodes. An unreachable node counts as "no", because it may still be restarting. */
 async function ask(clients: Clients): Promise<Next> {
   const verdicts = await Promise.all(
     clients.map(async (client): Promise<Next> => {
@@ -69,14 +73,15 @@ async function ask(clients: Clients): Promise<Next> {
   const clusters = new Set(verdicts.flatMap(({ cluster_id: id }) => id ?? []));
   if (clusters.size > 1)
     return { ok: false, detail: `the nodes are in different clusters: ${[...clusters].join(', ')}` };
-  return verdicts.find(({ ok }) => !ok) ?? verdicts[0] ?? { ok: false, detail: 'no node was named' };
+  return verdicts.find(({ ok }) => !ok) ?? verdicts[0] ?? { ok: false, detail: 'no nodes specified' };
 }
 
-/** `begin`: has a node begin a cluster, or its enclave. */
+/** `begin`: makes a waiting node start a new cluster or enclave. */
 export async function runBegin(io: CliIo, flags: ClientFlags): Promise<number> {
   const [client] = operatorClients(io, flags);
   const { status } = await client.begin();
-  const text = status === 'begun' ? `${client.url} has begun it` : `${client.url} is in a cluster already`;
+  const text =
+    status === 'begun' ? `${client.url} started a new cluster or enclave` : `${client.url} is already in a cluster`;
   return tell(io, flags, { status }, text);
 }
 
@@ -84,7 +89,7 @@ export async function runBegin(io: CliIo, flags: ClientFlags): Promise<number> {
 export async function runMerge(io: CliIo, address: string, flags: ChangeFlags): Promise<number> {
   const [client] = operatorClients(io, flags);
   const question = async (): Promise<string> =>
-    `Merge the cluster of ${client.url} into the cluster of ${quoted(address)}? Their values are mixed for good.`;
+    `Merge the cluster of ${client.url} into the cluster of ${quoted(address)}? This combines their data and cannot be undone.`;
   if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
   const answer = await client.merge(address);
   const cluster = printable(answer.cluster_id);
@@ -92,6 +97,6 @@ export async function runMerge(io: CliIo, address: string, flags: ChangeFlags): 
     io,
     flags,
     answer,
-    answer.status === 'merged' ? `merged into cluster ${cluster}` : `both nodes are in cluster ${cluster} already`,
+    answer.status === 'merged' ? `merged into cluster ${cluster}` : `both nodes are already in cluster ${cluster}`,
   );
 }

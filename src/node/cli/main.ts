@@ -1,9 +1,9 @@
 #!/usr/bin/env node
-// These handlers come before all imports. The first process of a container has no default action for a signal, so an
-// earlier signal would be lost.
+// Install these handlers before importing anything. PID 1 in a container has no default signal actions, so a signal
+// that arrived during the imports would be lost.
 const EXIT_OF = { SIGINT: 130, SIGTERM: 143 } as const;
 for (const [signal, code] of Object.entries(EXIT_OF)) {
-  // A command that ends in order has a listener of its own.
+  // Commands that stop gracefully add their own listener. Exit only if there is none.
   process.on(signal, () => process.listenerCount(signal) === 1 && process.exit(code));
 }
 
@@ -23,13 +23,13 @@ async function run(args: readonly string[]): Promise<void> {
     return;
   }
   const [{ runCli }, { processIo }] = await Promise.all([import('./program.js'), import('./process-io.js')]);
-  // Signals that came while all this was loaded are heard in the next turn of the event loop.
+  // Yield to the event loop to handle any signals that arrived during the imports.
   await new Promise((resolve) => setImmediate(resolve));
   const io = processIo();
-  // Stays where the process ends because nothing is left to wait for, although the command has not.
+  // This exit code applies if the event loop runs empty before the command finishes.
   process.exitCode = 13;
   const code = await runCli(args, io);
-  // Commander does not wait until the help is written.
+  // Commander doesn't wait for its help output to be flushed.
   await Promise.all([io.stdout.write(''), io.stderr.write('')]);
   process.exit(code);
 }

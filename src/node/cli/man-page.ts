@@ -4,7 +4,9 @@ import { EXIT, EXIT_MEANINGS } from './errors.js';
 import { EXAMPLES } from './help.js';
 import type { CliIo } from './io.js';
 
-/** Text for roff: nothing in it is a request, a hyphen is one that can be copied, and all is ASCII. */
+/**
+ * Escapes text for roff: no line is read as a request, hyphens survive copy and paste, and the output is pure ASCII.
+ */
 function roff(text: string): string {
   return text
     .replaceAll('\\', '\\e')
@@ -20,7 +22,7 @@ function item(term: string, text: string): string[] {
   return ['.TP', `.B ${roff(term)}`, roff(text)];
 }
 
-/** Lines as they are. */
+/** Renders a preformatted block. */
 function verbatim(text: string): string[] {
   return ['.nf', roff(text.trim()), '.fi'];
 }
@@ -29,7 +31,7 @@ function optionItems(help: Help, options: readonly Option[]): string[] {
   return options.flatMap((option) => item(help.optionTerm(option), help.optionDescription(option)));
 }
 
-/** The options under their headings, as in the help. */
+/** Groups the options under the same headings as `--help`. */
 function optionSections(help: Help, options: readonly Option[]): string[] {
   const groups = help.groupItems([], [...options], ({ helpGroupHeading = 'General:' }) => helpGroupHeading);
   return [...groups].flatMap(([heading, group]) => [
@@ -62,15 +64,15 @@ function commandSection(program: Command, command: Command): string[] {
 
 const isOwn = ({ long }: Option): boolean => long !== '--help';
 
-/** The manual page of `program`, from the same tables as its help. */
+/** Generates the manual page from the same definitions as `--help`. */
 function manPage(program: Command): string {
   const help = program.createHelp();
-  // `start` has the options that come first, and `help` is about this text.
+  // Skip `start`, because its options have their own section.
   const commands = program.commands.filter((command) => command.name() !== 'start');
   return [
     `.TH ${roff(program.name().toUpperCase())} 1 "" "${program.name()} ${VERSION}" "User Commands"`,
     '.SH NAME',
-    `${roff(program.name())} \\- peer\\-to\\-peer gossip node for data that destroys itself`,
+    `${roff(program.name())} \\- peer\\-to\\-peer in\\-memory key\\-value store with expiring values`,
     '.SH SYNOPSIS',
     `.B ${roff(program.name())}`,
     '[options]',
@@ -79,14 +81,14 @@ function manPage(program: Command): string {
     'command [options]',
     '.SH DESCRIPTION',
     roff(program.description()),
-    '.SH OPTIONS OF A NODE',
+    '.SH NODE OPTIONS',
     ...optionSections(help, help.visibleOptions(program)),
     '.SH COMMANDS',
     ...commands.flatMap((command) => commandSection(program, command)),
     '.SH EXIT STATUS',
     ...Object.entries(EXIT_MEANINGS).flatMap(([code, meaning]) => item(code, meaning)),
     '.SH EXAMPLES',
-    // The exit codes have a section of their own.
+    // The exit codes are already listed under EXIT STATUS.
     ...verbatim((EXAMPLES[program.name()] ?? '').replace(/^(Examples|Exit codes):.*$/gm, '')),
     '',
   ].join('\n');

@@ -14,13 +14,12 @@ const UNITS = [
   ['s', 1000],
 ] as const;
 
-/** A time in the largest unit of which there is one; `undefined` below a second. */
+/** Formats a duration in the largest unit that fits. Returns `undefined` below one second. */
 export function amountOf(ms: number): string | undefined {
   const [unit, unitMs] = UNITS.find(([, size]) => ms >= size) ?? [];
   return unit === undefined ? undefined : `${Math.floor(ms / unitMs)} ${unit}`;
 }
 
-/** When a node was last heard. */
 function heardText({ self, last_heard_ms: ms }: ClusterNode): string {
   if (self) return 'this node';
   if (ms === undefined) return 'never';
@@ -28,18 +27,18 @@ function heardText({ self, last_heard_ms: ms }: ClusterNode): string {
   return amount === undefined ? 'now' : `${amount} ago`;
 }
 
-/** One that counts as alive and says nothing of itself has not answered just now. */
+/** Shows a live or suspect node as `silent` if it has no role, which means it didn't respond to this query. */
 function stateText({ self, state, role }: ClusterNode): string {
   const isSilent = !self && role === undefined && (state === 'alive' || state === 'suspect');
   return isSilent ? 'silent' : state;
 }
 
-/** As people count: `n2` comes before `n10`. */
+/** Natural sort order: `n2` comes before `n10`. */
 function inOrder(a: ClusterNode, b: ClusterNode): number {
   return a.id.localeCompare(b.id, 'en', { numeric: true });
 }
 
-/** `nodes ls`: prints all nodes of the cluster, the one that is asked first. */
+/** `nodes ls`: prints all nodes in the cluster, starting with the queried node. */
 export async function runNodesLs(io: CliIo, flags: ClientFlags): Promise<number> {
   const nodes = await askAny(operatorClients(io, flags), (client) => client.nodes());
   const rows = [...nodes.slice(0, 1), ...nodes.slice(1).sort(inOrder)].map((node) => [
@@ -50,7 +49,7 @@ export async function runNodesLs(io: CliIo, flags: ClientFlags): Promise<number>
   return print(io, flags, { nodes }, header, rows);
 }
 
-/** `nodes show`: prints what is known of one node. */
+/** `nodes show`: prints the details of one node. */
 export async function runNodesShow(io: CliIo, id: string, flags: ClientFlags): Promise<number> {
   const node = await askAny(operatorClients(io, flags), async (client) =>
     found(client, `node ${quoted(id)}`, await client.node(id)),
@@ -66,21 +65,21 @@ export interface RemoveFlags extends ChangeFlags {
   readonly force?: true;
 }
 
-/** `nodes rm`: removes a node from the cluster, and follows the task to its end. */
+/** `nodes rm`: removes a node from the cluster and waits for the task to finish. */
 export async function runNodesRm(io: CliIo, id: string, flags: RemoveFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   const [client] = clients;
   const question = async (): Promise<string> => {
     const node = await client.node(id);
-    return `Remove ${quoted(id)}${node === undefined ? '' : ` at ${addressOf(node)}, ${node.state},`} from the cluster?`;
+    return `Remove ${quoted(id)}${node === undefined ? '' : ` (${addressOf(node)}, ${node.state})`} from the cluster?`;
   };
   if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
   const task = await client.removeNode(id, { force: flags.force });
   if (task !== 'already-removed') return report(io, task, flags, (view) => follow(io, clients, task, view));
-  return tell(io, flags, { status: 'already_removed' }, `${quoted(id)} was removed before`);
+  return tell(io, flags, { status: 'already_removed' }, `${quoted(id)} was already removed`);
 }
 
-/** `drain`: stops a node in order, and follows the task to its end. */
+/** `drain`: stops a node gracefully and waits for the task to finish. */
 export async function runDrain(io: CliIo, flags: ChangeFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   const [client] = clients;
@@ -89,7 +88,8 @@ export async function runDrain(io: CliIo, flags: ChangeFlags): Promise<number> {
     return `Drain and stop ${quoted(node_id)} at ${client.url}?`;
   };
   if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
-  // Two answers to one wish: that it has begun, and how it went. The node may have closed its port a moment later.
+  // Send two requests: one returns as soon as the drain starts, the other waits for the result. Asking for the result
+  // later could fail, because the node may have closed its port by then.
   const [patient] = operatorClients(io, { ...flags, timeout: MAX_TIMEOUT_MS });
   const ended = patient.drain({ wait: true });
   ended.catch(() => undefined);

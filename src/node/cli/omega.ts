@@ -34,7 +34,7 @@ import { EXIT } from './errors.js';
 import { type CliIo, endSoon, readInput, say } from './io.js';
 import { firstSignal } from './process-io.js';
 
-/** The keys to verify a list with. */
+/** Flags that set the trusted public keys. */
 interface TrustFlags {
   readonly pubkey?: string;
   readonly pubkeyFile?: string;
@@ -44,16 +44,16 @@ const KEY_VARIABLE = 'REPRAM_OMEGA_PUBKEY';
 const FILE_VARIABLE = 'REPRAM_OMEGA_PUBKEY_FILE';
 
 /**
- * A verifier with the keys from the flags, else from the variables that a node reads. `undefined` if neither names
- * any.
+ * Creates a verifier from the key flags, falling back to the node's environment variables. Returns `undefined` if no
+ * keys are set.
  */
 function verifierOf(io: CliIo, flags: TrustFlags): RootListVerifier | undefined {
   const isFlagGiven = flags.pubkey !== undefined || flags.pubkeyFile !== undefined;
   const text = isFlagGiven ? flags.pubkey : variableText(io.env, KEY_VARIABLE);
   const path = (isFlagGiven ? flags.pubkeyFile : variableText(io.env, FILE_VARIABLE)) || undefined;
   const parsedFlag = publicKeyList.parse(text ?? '');
-  if (!parsedFlag.ok) throw new RepramError('BAD_USAGE', `the public key: ${parsedFlag.detail ?? 'is none'}`);
-  const { keys, problems } = collectPublicKeys(parsedFlag.value, path, 'the file of public keys', readTextFile);
+  if (!parsedFlag.ok) throw new RepramError('BAD_USAGE', `invalid public key: ${parsedFlag.detail ?? 'wrong format'}`);
+  const { keys, problems } = collectPublicKeys(parsedFlag.value, path, 'public key file', readTextFile);
   const [problem] = problems;
   if (problem !== undefined) throw new RepramError('BAD_USAGE', problem);
   const parsed = keys.map((key) => {
@@ -74,10 +74,7 @@ export async function runShowNode(io: CliIo, flags: ShowNodeFlags): Promise<numb
   const client = clientOf(io, flags);
   const { node_id: nodeId, omega } = await client.status();
   if (omega === undefined) {
-    await say(
-      io,
-      `${client.url} finds others without a signed root list: it has no source of one, or is an older node`,
-    );
+    await say(io, `${client.url} has no signed root list: either none is configured, or it is an older node`);
     return EXIT.failure;
   }
   return print(io, flags, omega, undefined, rowsOf(nodeId, omega));
@@ -87,7 +84,7 @@ function refuseCacheFlags({ cacheDir, pubkey, pubkeyFile }: ShowNodeFlags): void
   const cacheFlags = { '--cache-dir': cacheDir, '--pubkey': pubkey, '--pubkey-file': pubkeyFile };
   const [flag] = Object.entries(cacheFlags).find(([, value]) => value !== undefined) ?? [];
   if (flag === undefined) return;
-  throw new RepramError('BAD_USAGE', `give --url and ${flag} not both: a running node has verified its list itself`);
+  throw new RepramError('BAD_USAGE', `--url cannot be combined with ${flag}: a running node verifies its own list`);
 }
 
 function rowsOf(nodeId: string, omega: RootListStatus): readonly (readonly string[])[] {
@@ -119,7 +116,7 @@ export interface ShowFlags extends TrustFlags {
   readonly json?: true;
 }
 
-/** The content of a cache file, and whether a node that starts now would use it. */
+/** A cache file's contents, and whether a node starting now would accept it. */
 interface Shown {
   readonly path: string;
   readonly verdict: string;
@@ -127,7 +124,7 @@ interface Shown {
   readonly roots: readonly string[];
 }
 
-/** `omega show`: prints the root lists in the cache of this machine. Without keys, it cannot verify them. */
+/** `omega show`: prints the root lists in the local cache, and verifies them if keys are set. */
 export async function runShow(io: CliIo, flags: ShowFlags): Promise<number> {
   const verifier = verifierOf(io, flags);
   const cacheDir = flags.cacheDir ?? (variableText(io.env, 'REPRAM_CACHE_DIR') || undefined);
@@ -136,13 +133,13 @@ export async function runShow(io: CliIo, flags: ShowFlags): Promise<number> {
   for (const path of paths) {
     const file = await systemFiles.read(path, MAX_CACHE_FILE_BYTES);
     if (file.kind === 'failed') {
-      if (file.reason !== 'ENOENT') await say(io, `${quoted(path)} cannot be read: ${file.reason}`);
+      if (file.reason !== 'ENOENT') await say(io, `cannot read ${quoted(path)}: ${file.reason}`);
       continue;
     }
     shown.push(show(path, lineOfCacheFile(file.text), verifier));
   }
   if (shown.length === 0) {
-    await say(io, `no root list is cached: looked for ${paths.map((path) => quoted(path)).join(' and ')}`);
+    await say(io, `no cached root list found in ${paths.map((path) => quoted(path)).join(' or ')}`);
     return EXIT.failure;
   }
   const rows = shown.flatMap(({ path, verdict, expires, roots }) => [
@@ -159,12 +156,12 @@ function show(path: string, line: string | undefined, verifier: RootListVerifier
   if (line === undefined || !parsed.ok) {
     return { path, verdict: parsed.ok ? 'MALFORMED' : parsed.code, expires: '', roots: [] };
   }
-  const verdict = verifier === undefined ? 'not verified: give --pubkey' : verdictOf(line, verifier);
+  const verdict = verifier === undefined ? 'not verified: pass --pubkey' : verdictOf(line, verifier);
   return { path, verdict, ...aboutList(parsed.list) };
 }
 
 function verdictOf(line: string, verifier: RootListVerifier): string {
-  // As a node does when it reads its cache, this allows for the grace period after the expiry.
+  // Allow the same grace period after expiry as a node does when it reads its cache.
   const verdict = verifier.verify(line, systemClock.nowMs() - SKEW_MS);
   return verdict.ok ? `good, signed by ${verdict.list.key}` : explained(verdict.code);
 }
@@ -177,19 +174,19 @@ function aboutList(list: RootList): Pick<Shown, 'expires' | 'roots'> {
   return { expires: isoTime(list.expiresS), roots: rootsOf(list).map(formatHostPort) };
 }
 
-/** Flags of both `sign` and `serve`. */
+/** Flags shared by `sign` and `serve`. */
 interface SigningFlags {
   readonly keyFile: string;
   readonly nodes?: string;
   readonly nodesFile?: string;
-  /** Seconds. */
+  /** In seconds. */
   readonly lifetime: number;
   readonly listVersion: string;
 }
 
 function signingOptions({ keyFile, nodes, nodesFile, lifetime, listVersion }: SigningFlags): SigningOptions {
   if ((nodes === undefined) === (nodesFile === undefined)) {
-    throw new RepramError('BAD_USAGE', 'give the nodes by --nodes or by --nodes-file, and not by both');
+    throw new RepramError('BAD_USAGE', 'specify exactly one of --nodes and --nodes-file');
   }
   const source = nodes === undefined ? { file: nodesFile ?? '' } : { text: nodes };
   return { keyFile, nodes: source, lifetimeS: lifetime, version: listVersion };
@@ -199,7 +196,7 @@ export interface KeygenFlags {
   readonly out: string;
 }
 
-/** `omega keygen`: writes a new private key to a new file, and prints the public key. */
+/** `omega keygen`: writes a new private key to a file and prints the public key. Never overwrites a file. */
 export async function runKeygen(io: CliIo, { out }: KeygenFlags): Promise<number> {
   const seed = randomBytes(32);
   const keys = { seed, publicKey: ed25519.publicKeyOf(seed) };
@@ -208,18 +205,15 @@ export async function runKeygen(io: CliIo, { out }: KeygenFlags): Promise<number
     await writeNew([{ path: out, text: formatPrivateKey(keys), mode: 0o600 }]);
   } catch (error) {
     if (platformCode(error) !== 'EEXIST') {
-      await say(io, unwritable(`--out ${quoted(out)}`, platformCode(error), 'it takes a file that is not there yet'));
+      await say(io, unwritable(`--out ${quoted(out)}`, platformCode(error), 'expected the path of a new file'));
       return EXIT.failure;
     }
-    await say(
-      io,
-      `${quoted(out)} exists and is not overwritten: it may be the only copy of a key; choose another --out`,
-    );
+    await say(io, `refusing to overwrite ${quoted(out)}, which may be the only copy of a key; choose another --out`);
     return EXIT.failure;
   }
   await io.stdout.write(`${formatPublicKey(keys.publicKey)}\n`);
-  await say(io, `the private key is in ${quoted(out)}: keep it off the nodes, and a copy of it offline`);
-  await say(io, 'the line on stdout is the public key: give it to every node as --omega-pubkey');
+  await say(io, `wrote the private key to ${quoted(out)}; keep it off the nodes and store a backup offline`);
+  await say(io, 'printed the public key to stdout; pass it to every node with --omega-pubkey');
   return EXIT.ok;
 }
 
@@ -227,10 +221,10 @@ export interface SignFlags extends SigningFlags {
   readonly domain: string;
 }
 
-/** For a longer TXT record, in bytes, resolvers switch to TCP, which some firewalls block. */
+/** Above this TXT record size, resolvers switch to TCP, which some firewalls block. */
 const UDP_BYTES = 1100;
 
-/** `omega sign`: prints the signed line on stdout, and instructions for publishing it on stderr. */
+/** `omega sign`: prints the signed list to stdout and publishing instructions to stderr. */
 export async function runSign(io: CliIo, flags: SignFlags): Promise<number> {
   const signed = await signNow(systemClock, systemFiles, signingOptions(flags));
   if (!signed.ok) {
@@ -240,7 +234,7 @@ export async function runSign(io: CliIo, flags: SignFlags): Promise<number> {
   const { line, list, keys } = signed;
   await io.stdout.write(`${line}\n`);
   if (list.version !== ROOT_LIST_VERSION) {
-    await say(io, `warning: nodes of this version trust lists of version ${ROOT_LIST_VERSION} alone`);
+    await say(io, `warning: nodes of this release only accept list version ${ROOT_LIST_VERSION}`);
   }
   for (const warning of lengthWarnings(line)) await say(io, `warning: ${warning}`);
   await io.stderr.write(checklist(line, { domain: flags.domain, expiresS: list.expiresS, lifetimeS: flags.lifetime }));
@@ -253,11 +247,9 @@ function lengthWarnings(line: string): readonly string[] {
   if (bytes <= SEGMENT_BYTES) return [];
   const segments = segmentsOf(line).length;
   return [
-    `the TXT value has ${bytes} bytes and a DNS string holds ${SEGMENT_BYTES}: publish it as ONE record of ${segments} ` +
-      'strings, as shown below; a provider that cannot do that cuts it off or makes several records of it',
-    ...(bytes > UDP_BYTES
-      ? ['the TXT value is so long that resolvers have to ask for it over TCP; name fewer nodes']
-      : []),
+    `the TXT value is ${bytes} bytes, but a DNS string is limited to ${SEGMENT_BYTES}; publish it as ONE record of ${segments} ` +
+      'strings as shown below, and check that your DNS provider does not truncate it or split it into several records',
+    ...(bytes > UDP_BYTES ? ['the TXT value is so long that resolvers must fetch it over TCP; list fewer nodes'] : []),
   ];
 }
 
@@ -273,7 +265,7 @@ function checklist(
     'To publish:',
     `  1. ${pointerName(domain)}. TXT "omega=${list}" (once; keep its TTL at 300 or less)`,
     `  2. ${list}. TXT ${value}`,
-    '     or put the line into the file or at the URL that the nodes read',
+    '     or publish the list in the file or at the URL that the nodes read',
     `  3. dig +short TXT ${list} | repram-node omega verify --pubkey KEY -`,
     `  4. sign and publish the next list before ${isoTime(expiresS - Math.ceil(lifetimeS / 4))}; this one expires ${isoTime(expiresS)}`,
     '',
@@ -284,11 +276,11 @@ export interface VerifyFlags extends TrustFlags {
   readonly file?: string;
 }
 
-/** `omega verify`: prints whether a node that trusts these keys would accept a list. */
+/** `omega verify`: reports whether a node that trusts the given keys would accept a list. */
 export async function runVerify(io: CliIo, argument: string | undefined, flags: VerifyFlags): Promise<number> {
   const verifier = verifierOf(io, flags);
   if (verifier === undefined) {
-    throw new RepramError('BAD_USAGE', 'give the key to verify by: --pubkey, --pubkey-file or REPRAM_OMEGA_PUBKEY');
+    throw new RepramError('BAD_USAGE', 'missing public key: set --pubkey, --pubkey-file or REPRAM_OMEGA_PUBKEY');
   }
   const line = asSigned(await textOf(io, argument, flags.file));
   const verdict = verifier.verify(line, systemClock.nowMs());
@@ -303,13 +295,16 @@ export async function runVerify(io: CliIo, argument: string | undefined, flags: 
 
 async function textOf(io: CliIo, argument: string | undefined, file: string | undefined): Promise<string> {
   if (argument !== undefined && file !== undefined)
-    throw new RepramError('BAD_USAGE', 'give a line or --file, not both');
+    throw new RepramError('BAD_USAGE', 'pass the list as an argument or with --file, not both');
   if (file !== undefined) return readTextFile(file);
   if (argument !== undefined && argument !== '-') return argument;
   if (io.stdin.isTty && argument === undefined)
-    throw new RepramError('BAD_USAGE', 'give a line, --file FILE, or - for stdin');
+    throw new RepramError(
+      'BAD_USAGE',
+      'missing root list: pass it as an argument, use --file FILE, or use - for stdin',
+    );
   const text = decodeText(await readInput(io.stdin, MAX_DOCUMENT_BYTES, FAULT_TEXT.TOO_LONG));
-  if (!text.ok) throw new RepramError('BAD_USAGE', `stdin, ${text.detail}`);
+  if (!text.ok) throw new RepramError('BAD_USAGE', `stdin: ${text.detail}`);
   return text.value;
 }
 
@@ -320,8 +315,8 @@ export interface ServeFlags extends SigningFlags {
 }
 
 /**
- * `omega serve`: signs a root list on a schedule and publishes it over DNS and HTTP until SIGTERM or SIGINT. Prints
- * the addresses on stdout, one a line.
+ * `omega serve`: serves a root list over DNS and HTTP and re-signs it periodically, until a signal arrives. Prints the
+ * listen addresses to stdout, one per line.
  */
 export async function runServe(io: CliIo, flags: ServeFlags): Promise<number> {
   const signer = new Signer(systemClock, systemFiles, signingOptions(flags), (line) => void say(io, line));
@@ -329,7 +324,7 @@ export async function runServe(io: CliIo, flags: ServeFlags): Promise<number> {
   const dns = new DnsServer(new Zone(flags.domain, published));
   const http = new ListServer(published);
   const signalled = firstSignal(io);
-  // The signer has already reported why it cannot sign.
+  // On failure, the signer has already printed the reason.
   const signed = await signer.start();
   if (!signed.ok) return EXIT.failure;
   try {

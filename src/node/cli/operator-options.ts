@@ -11,7 +11,7 @@ import { type CliIo, say } from './io.js';
 
 export function addOperatorOptions(
   command: Command,
-  summary = 'Node to ask; further ones, after commas, are asked once it is gone',
+  summary = 'Node URL, or a comma-separated list for failover',
 ): Command {
   addClientOptions(command, summary);
   return command;
@@ -19,7 +19,7 @@ export function addOperatorOptions(
 
 const TOKEN_VARIABLES = [OPTIONS.adminToken, OPTIONS.adminTokenFile].map(variableOf);
 
-/** The admin token, from the variables that give it to a node. */
+/** Reads the admin token from the same environment variables as a node does. */
 function adminTokenOf({ env }: CliIo): string | undefined {
   const given = Object.fromEntries(TOKEN_VARIABLES.map((name) => [name, env[name]]));
   const result = resolveConfig({ flags: {}, env: given, readFile: readTextFile });
@@ -27,35 +27,35 @@ function adminTokenOf({ env }: CliIo): string | undefined {
   return result.config.adminToken;
 }
 
-/** Clients of the nodes that `--url` or `REPRAM_URL` names, with the admin token. */
+/** Like `clientsOf`, but the clients send the admin token. */
 export function operatorClients(io: CliIo, flags: ClientFlags): Clients {
   return clientsOf(io, flags, adminTokenOf(io));
 }
 
-/** Says what has come of an order: in words, or as one line of JSON. */
+/** Prints the result of an operator command, as a message or as one line of JSON. */
 export async function tell(io: CliIo, { json }: ClientFlags, answer: object, text: string): Promise<number> {
   if (json) await io.stdout.write(`${JSON.stringify(answer)}\n`);
   else await say(io, text);
   return EXIT.ok;
 }
 
-/** What a node knows of `name`. @throws RepramError `NOT_FOUND` if that is nothing */
+/** Returns the result of a lookup. @throws RepramError `NOT_FOUND` if `known` is `undefined` */
 export function found<T>({ url }: ApiClient, name: string, known: T | undefined): T {
   if (known !== undefined) return known;
-  throw new RepramError('NOT_FOUND', `${url} knows no ${name}`);
+  throw new RepramError('NOT_FOUND', `${name} not found at ${url}`);
 }
 
-/** What a node answers to an operator whom it refuses something, and what may help. */
+/** HTTP statuses that mean a request was rejected, and the hint to append for each. */
 const REFUSALS: ReadonlyMap<number | undefined, string> = new Map([
   [400, ''],
-  [401, ` (${TOKEN_VARIABLES.join(' or ')} gives the token)`],
-  [403, ` (${TOKEN_VARIABLES.join(' or ')} gives the token)`],
+  [401, ` (set the token in ${TOKEN_VARIABLES.join(' or ')})`],
+  [403, ` (set the token in ${TOKEN_VARIABLES.join(' or ')})`],
 ]);
 
 /**
- * Runs a command. If the node refuses what is asked of it, that is reported with an exit code of its own.
+ * Runs a command. If the node rejects the request, prints the error and returns `EXIT.refused`.
  *
- * @param ifConflict what may help where the state of the cluster stands against it
+ * @param ifConflict a hint appended to the error if the node responds with 409
  */
 export async function unlessRefused(io: CliIo, command: () => Promise<number>, ifConflict = ''): Promise<number> {
   try {
@@ -69,9 +69,9 @@ export async function unlessRefused(io: CliIo, command: () => Promise<number>, i
 }
 
 /**
- * Whether a person at the terminal agrees, or has by `--yes`. `question` is made only if it is asked.
+ * Asks the user for confirmation, unless `--yes` was passed. `question` is only called if the prompt is shown.
  *
- * @throws RepramError `BAD_USAGE` if there is neither `--yes` nor a terminal
+ * @throws RepramError `BAD_USAGE` without `--yes` if there is no terminal
  */
 export async function isConfirmed(
   io: CliIo,
@@ -80,7 +80,7 @@ export async function isConfirmed(
 ): Promise<boolean> {
   if (yes) return true;
   if (!io.stdin.isTty || !io.stderr.isTty) {
-    throw new RepramError('BAD_USAGE', 'there is no terminal to ask for confirmation: give --yes');
+    throw new RepramError('BAD_USAGE', 'cannot ask for confirmation without a terminal; use --yes');
   }
   await io.stderr.write(`${printable(await question())} [y/N] `);
   if (/^y(es)?$/i.test(await firstLine(io.stdin))) return true;
@@ -88,7 +88,7 @@ export async function isConfirmed(
   return false;
 }
 
-/** A terminal gives a whole line at a time. */
+/** Terminal input is line-buffered, so the first chunk is the first line. */
 async function firstLine(input: AsyncIterable<Uint8Array>): Promise<string> {
   for await (const chunk of input) return Buffer.from(chunk).toString().trim();
   return '';

@@ -7,26 +7,27 @@ import { createHttpRequest, createHttpStreams } from '../client/http.js';
 import { standardError } from '../runtime/log.js';
 import { type CliIo, endOnSignal, type Input, type Output } from './io.js';
 
-/** Resolves at the first signal. A second one ends the process. */
+/** Resolves on the first signal. A second signal exits the process. */
 export function firstSignal(io: CliIo): Promise<void> {
   const { signal } = endOnSignal(io);
   return new Promise((resolve) => signal.addEventListener('abort', () => resolve()));
 }
 
-/** Time between two checks whether npm is still running, in milliseconds. */
+/** How often to check whether npm is still running, in milliseconds. */
 const PERIOD_MS = 500;
 
 /**
- * Matches a script that puts a command into the background, with a single `&` or otherwise. Such a command is meant
- * to outlive npm.
+ * Matches npm scripts that run a command in the background with `&`, nohup or setsid. Such a command is meant to
+ * outlive npm.
  */
 const OUTLIVES_NPM = /(?<![&>])&(?![&>])|\b(nohup|setsid)\b/;
 
 /**
- * Calls `onGone` when npm has ended and this program, started by `npx`, `npm start` or `npm run`, still runs. npm
- * passes SIGTERM only to its shell, and most shells end without passing it on, so the program would keep running and
- * keep its port. A program that the script puts into the background, or that another program of the script starts, is
- * left alone.
+ * Calls `onGone` if this program was started by `npx`, `npm start` or `npm run` and npm has exited.
+ *
+ * npm forwards SIGTERM only to its shell, and most shells exit without passing it on. Without this check, the program
+ * would keep running and hold its port. The check is skipped if the script runs the program in the background or starts
+ * it through another program.
  */
 function whenNpmIsGone(env: NodeJS.ProcessEnv, onGone: () => void): void {
   const script = env['npm_lifecycle_script'];
@@ -43,8 +44,8 @@ function whenNpmIsGone(env: NodeJS.ProcessEnv, onGone: () => void): void {
 }
 
 /**
- * The parent of a process, unless the process is npm itself. A shell outlives npm if npm is killed, so the shell's
- * parent has to be watched. `undefined` if the system has no proc_pid_stat(5).
+ * Returns the parent of the shell with this `pid`. The shell survives if npm is killed, so we have to watch its parent
+ * too. Returns `undefined` if `pid` is npm itself or the system has no proc_pid_stat(5).
  */
 function parentOfShell(pid: number): number | undefined {
   try {
@@ -58,12 +59,12 @@ function parentOfShell(pid: number): number | undefined {
 
 type OutputStream = Writable & Partial<Pick<NodeJS.WriteStream, 'isTTY' | 'columns'>>;
 
-/** An output to a stream of the process. Its reader may go at any time. */
+/** Wraps a process stream as an `Output` that tolerates the reader closing it at any time. */
 export function outputOf(stream: OutputStream): Output {
   let isClosed = false;
   let failure: Error | undefined;
-  // EPIPE (`| head`), on Windows EOF as well, means that the reader has seen enough, and EIO that the terminal was
-  // closed. None of them is a failure.
+  // EPIPE (or EOF on Windows) means the reader closed the pipe, as `| head` does. EIO means the terminal was closed.
+  // Neither is a failure.
   stream.on('error', (error: NodeJS.ErrnoException) => {
     isClosed = true;
     if (!(stream.isTTY ? ['EIO'] : ['EPIPE', 'EOF']).includes(error.code ?? '')) failure ??= error;
@@ -84,7 +85,8 @@ export function outputOf(stream: OutputStream): Output {
 }
 
 /**
- * Messages use the writer of the log. That keeps both in order, and a reader that has stopped reading delays nothing.
+ * Messages share the log's writer. This keeps messages and log lines in order, and a stalled reader can't block the
+ * process.
  */
 const messages: Output = {
   write: (chunk) => standardError.write(typeof chunk === 'string' ? chunk : Buffer.from(chunk).toString()),
@@ -101,18 +103,18 @@ function inputOf(stream: NodeJS.ReadStream): Input {
 
 const TERMINALS: readonly number[] = [0, 1, 2].filter((fd) => isatty(fd));
 
-/** Node.js resets terminals when it exits, and crashes if one was closed. */
+/** Node.js resets terminals on exit and crashes if one was closed, so close those file descriptors first. */
 function letGoOfClosedTerminals(): void {
   for (const fd of TERMINALS) if (!isatty(fd)) closeSync(fd);
 }
 
-/** The process that this program runs in. stdin is opened only when it is read. */
+/** Returns the `CliIo` of the real process. stdin is opened lazily. */
 export function processIo(): CliIo {
   process.on('exit', letGoOfClosedTerminals);
   whenNpmIsGone(process.env, () => process.kill(process.pid, 'SIGTERM'));
   return {
     stdout: outputOf(process.stdout),
-    // Windows reads what is written past its terminal in the code page of that, which is seldom UTF-8.
+    // A Windows console decodes raw writes with its code page, which is rarely UTF-8, so use the TTY stream there.
     stderr: messages.isTty && process.platform === 'win32' ? outputOf(process.stderr) : messages,
     get stdin() {
       return inputOf(process.stdin);
@@ -124,8 +126,8 @@ export function processIo(): CliIo {
     startNode: async (config) => (await import('../node.js')).startNode(config),
     checkStart: async (config) => (await import('../inputs.js')).checkStart(config),
     onSignal: (signal, handler) => {
-      // nohup makes a program ignore SIGHUP, and Node.js undoes that. Without any terminal, there is nothing to hang
-      // up. Windows ends a program some seconds after its window was closed, whatever it reads and writes.
+      // Node.js undoes nohup's effect, so ignore SIGHUP ourselves if there is no terminal. Windows is the exception: it
+      // kills the process a few seconds after its window closes, even if all streams are redirected.
       const isIgnored = signal === 'SIGHUP' && TERMINALS.length === 0 && process.platform !== 'win32';
       process.on(signal, isIgnored ? () => undefined : handler);
     },

@@ -16,7 +16,7 @@ import type { TlsFlags } from './tls/tls-init.js';
 import { addValues } from './value-commands.js';
 import type { WatchFlags } from './watch.js';
 
-/** Called with the exit code of the command that ran. */
+/** Receives the command's exit code. */
 export type Finish = (code: number) => void;
 
 function kinds(text: string, previous: readonly NodeEventKind[] = []): readonly NodeEventKind[] {
@@ -24,7 +24,7 @@ function kinds(text: string, previous: readonly NodeEventKind[] = []): readonly 
   const unknown = names.find((name) => !isNodeEventKind(name));
   if (unknown !== undefined) {
     const hint = didYouMean(unknown, NODE_EVENT_KINDS);
-    throw new InvalidArgumentError(`It takes kinds of ${NODE_EVENT_KINDS.join(', ')}${hint}`);
+    throw new InvalidArgumentError(`Expected one or more of ${NODE_EVENT_KINDS.join(', ')}${hint}`);
   }
   return [...previous, ...names.filter(isNodeEventKind)];
 }
@@ -34,19 +34,19 @@ function refuseExtraWords(program: Command, words: readonly string[]): void {
   if (word === undefined) return;
   const names = program.commands.map((command) => command.name());
   const problem = names.includes(word)
-    ? `${quoted(word)} comes too late: a command goes before all flags`
+    ? `the command ${quoted(word)} must come before any flags`
     : `unknown command ${quoted(word)}${didYouMean(word, names)}`;
   throw new RepramError('BAD_USAGE', problem);
 }
 
-/** Commander would answer with the whole help, and no word about the command that it does not know. */
+/** Rejects `help <unknown command>`. Commander would print the full help without mentioning the mistake. */
 function refuseUnknownTopic(program: Command, [help, topic]: readonly string[]): void {
   if (help !== 'help' || topic === undefined || topic === 'help' || topic.startsWith('-')) return;
   if (!program.commands.some((command) => command.name() === topic)) refuseExtraWords(program, [topic]);
 }
 
 function addStart(program: Command, io: CliIo, finish: Finish): Command {
-  const start = program.command('start', { isDefault: true }).description('Start a node (the default command)');
+  const start = program.command('start', { isDefault: true }).description('Start a node (default)');
   addNodeOptions(start);
   start.allowExcessArguments().action(async (flags: StartFlags, command: Command) => {
     refuseExtraWords(program, command.args);
@@ -56,16 +56,16 @@ function addStart(program: Command, io: CliIo, finish: Finish): Command {
 }
 
 function addWatching(program: Command, io: CliIo, finish: Finish): void {
-  const status = program.command('status').description('Show how a node and its cluster do');
+  const status = program.command('status').description('Show the status of a node and its cluster');
   status.action(async (flags: ClientFlags) => finish(await (await import('./status.js')).runStatus(io, flags)));
 
-  const peers = program.command('peers').description('List the peers a node knows');
+  const peers = program.command('peers').description("List a node's peers");
   peers.action(async (flags: ClientFlags) => finish(await (await import('./status.js')).runPeers(io, flags)));
 
-  const watch = program.command('watch').description('Show what happens to the members of a node, or to keys');
-  const only = new CliOption('-k, --kinds <kinds>', 'Only these kinds of events of members, separated by commas');
+  const watch = program.command('watch').description('Stream membership events or key changes');
+  const only = new CliOption('-k, --kinds <kinds>', 'Show only these event kinds (comma-separated)');
   watch.addOption(only.argParser(kinds).completedWith(NODE_EVENT_KINDS));
-  watch.addOption(new Option('--keys [prefix]', 'Show which keys are written and expire').conflicts('kinds'));
+  watch.addOption(new Option('--keys [prefix]', 'Watch key changes instead of membership events').conflicts('kinds'));
   watch.action(async ({ keys, ...flags }: WatchFlags & { readonly keys?: string | true }) => {
     const { runKeyWatch, runWatch } = await import('./watch.js');
     finish(await (keys === undefined ? runWatch(io, flags) : runKeyWatch(io, keys === true ? '' : keys, flags)));
@@ -74,9 +74,9 @@ function addWatching(program: Command, io: CliIo, finish: Finish): void {
   for (const command of [status, peers, watch]) addClientOptions(command);
 }
 
-/** Takes the options of a node, and leaves them to the help of `start`. */
+/** `mcp` accepts all node options but hides them, because the help for `start` lists them. */
 function addMcp(program: Command, io: CliIo, finish: Finish): void {
-  const mcp = program.command('mcp').description('Give an agent tools for notes: an MCP server on stdin and stdout');
+  const mcp = program.command('mcp').description('Run an MCP server for agents over stdio');
   addNodeOptions(mcp);
   for (const option of mcp.options) option.hideHelp();
   mcp.action(async (flags: StartFlags, command: Command) =>
@@ -85,23 +85,23 @@ function addMcp(program: Command, io: CliIo, finish: Finish): void {
 }
 
 function addTls(program: Command, io: CliIo, finish: Finish): void {
-  const tls = program.command('tls').description('Make certificates for the nodes of a cluster').helpCommand(false);
-  const init = tls.command('init').description('Make a private CA, and a certificate and a key for each node');
-  const nodes = '--address of each node; + joins further names of one, as in a+10.0.0.1; may be repeated';
+  const tls = program.command('tls').description('Create TLS certificates for a cluster').helpCommand(false);
+  const init = tls.command('init').description('Create a private CA and a certificate and key for each node');
+  const nodes = "Each node's --address; add extra names with +, as in a+10.0.0.1 (repeatable)";
   init.requiredOption('--nodes <host,…>', nodes, joined);
-  const out = new CliOption('-o, --out <directory>', 'Directory for the new files').default('tls');
+  const out = new CliOption('-o, --out <directory>', 'Output directory').default('tls');
   init.addOption(out.completedWith('directory'));
-  const ca = new CliOption('--ca-dir <directory>', 'Directory with the CA of an earlier run, to add nodes with it');
+  const ca = new CliOption('--ca-dir <directory>', 'Reuse the CA in this directory');
   init.addOption(ca.completedWith('directory'));
-  // The default is the longest that systems of Apple take from a private CA.
-  init.option('--days <count>', 'How long the certificates of nodes count', upTo(3650), 825);
+  // 825 days is the longest validity that Apple systems accept from a private CA.
+  init.option('--days <count>', 'Validity of the node certificates, in days', upTo(3650), 825);
   init.action(async (flags: TlsFlags) => finish(await (await import('./tls/tls-init.js')).runTlsInit(io, flags)));
 }
 
 function addManuals(program: Command, io: CliIo, finish: Finish): void {
-  const completion = program.command('completion').description('Print a completion script for a shell');
-  completion.addArgument(new Argument('<shell>', 'the shell').choices(SHELLS));
-  completion.argument('[line]', 'what is typed so far: prints how it can go on, as the script asks');
+  const completion = program.command('completion').description('Print a shell completion script');
+  completion.addArgument(new Argument('<shell>', 'Shell to generate the script for').choices(SHELLS));
+  completion.argument('[line]', 'Command line to complete (used by the script)');
   completion.action(async (shell: Shell, line: string | undefined) =>
     finish(await (await import('./completion.js')).runCompletion(io, shell, line, program)),
   );
@@ -112,14 +112,14 @@ function addManuals(program: Command, io: CliIo, finish: Finish): void {
     .action(async () => finish(await (await import('./man-page.js')).runMan(io, program)));
 }
 
-/** A flag of every client command. */
+/** Matches the flags shared by all client commands. */
 const CLIENT_FLAG = /^--(url|timeout|json)(=|$)/;
-/** One whose value follows as a word of its own. */
+/** Matches client flags whose value is the next argument. */
 const WITH_VALUE = /^--(url|timeout)$/;
 
 /**
- * Puts client flags that stand before a command behind it, where Commander looks for them. The same flag further back
- * goes before them.
+ * Moves client flags from before the command name to just after it, because Commander only looks there. If a flag is
+ * repeated later on the line, the later value wins.
  */
 function commandFirst({ commands }: Command, args: readonly string[]): readonly string[] {
   let at = 0;
@@ -134,16 +134,16 @@ function commandFirst({ commands }: Command, args: readonly string[]): readonly 
 }
 
 /**
- * Builds the commands. Each is loaded when it runs, so that code for clients costs a node neither memory nor time at
- * its start. Errors of Commander are thrown as `CommanderError`.
+ * Builds the command tree. Implementations are loaded lazily, so client code doesn't add to a node's memory use or
+ * startup time. Commander throws `CommanderError` instead of exiting.
  */
 function buildProgram(io: CliIo, finish: Finish): Command {
   const program = new Command('repram-node').description(
-    'A peer-to-peer gossip node for data that destroys itself. Without a command it starts a node.',
+    'A peer-to-peer in-memory key-value store whose values expire. Run without a command to start a node.',
   );
   program.version(VERSION, '-V, --version', 'Print the version').exitOverride();
   program.helpOption('-h, --help', 'Show help').helpCommand('help [command]', 'Show help for a command');
-  program.showHelpAfterError('(--help shows what is possible)');
+  program.showHelpAfterError('(run with --help for usage)');
   program.configureOutput({
     writeOut: (text) => void io.stdout.write(text),
     writeErr: (text) => void io.stderr.write(text),
@@ -153,7 +153,7 @@ function buildProgram(io: CliIo, finish: Finish): Command {
     getOutHasColors: () => false,
     getErrHasColors: () => false,
   });
-  // A node starts without a command, so the main help also lists the options of `start`.
+  // `start` is the default command, so the main help lists its options too.
   let start: Command | undefined;
   const visibleOptions = (command: Command): Option[] => {
     const own = new Help().visibleOptions(command);
@@ -175,11 +175,11 @@ function buildProgram(io: CliIo, finish: Finish): Command {
   return program;
 }
 
-/** Runs a command line, given without interpreter and script, and returns the exit code. Never rejects. */
+/** Runs the CLI and returns the exit code. `args` excludes the interpreter and script paths. Never rejects. */
 export async function runCli(args: readonly string[], io: CliIo): Promise<number> {
   try {
     const code = await runCommand(args, io);
-    // Some output was written without waiting for it.
+    // Flush writes that weren't awaited, so that their errors are noticed.
     await io.stdout.write('');
     if (io.stdout.failure !== undefined) throw io.stdout.failure;
     return code;

@@ -25,12 +25,12 @@ function optionOf<Name extends SettingName>(name: Name): CliOption {
   ).completedWith(type.completion);
   cliOption.helpGroup(`${option.group}:`);
   if (type.isList) cliOption.argParser(collect);
-  // `--no-page` is a switch of its own: it negates no `--page`.
+  // `--no-page` is an option in its own right, not the negation of `--page`.
   cliOption.negate = false;
   return cliOption;
 }
 
-/** Adds all options of the table by group, and the options about the configuration itself. */
+/** Adds all node options by group, plus `--config`, `--print-config` and `--json`. */
 export function addNodeOptions(command: Command): void {
   for (const group of GROUPS) {
     for (const name of SETTING_NAMES) {
@@ -40,18 +40,21 @@ export function addNodeOptions(command: Command): void {
       if (option.type.isSwitch) command.addOption(new Option(`--no-${option.name}`).hideHelp());
     }
   }
-  // Secrets are no flags. They are declared only so that the error can say why.
+  // Secrets can't be passed as flags. Declare them as hidden flags anyway, so that the error can explain why.
   for (const option of SETTING_NAMES.map((name) => OPTIONS[name])) {
     if (option.isSecret) command.addOption(new Option(`${flagOf(option)} [secret]`).hideHelp());
   }
-  const config = new CliOption('--config <file>', `TOML file with options in snake_case [${CONFIG_VARIABLE}]`);
+  const config = new CliOption(
+    '--config <file>',
+    `TOML config file, with option names in snake_case [${CONFIG_VARIABLE}]`,
+  );
   command.addOption(config.completedWith('file').helpGroup('Configuration:'));
-  const print = new Option('--print-config', 'Print each value and where it came from, and start nothing');
+  const print = new Option('--print-config', "Print each option's value and source, then exit");
   command.addOption(print.helpGroup('Configuration:'));
-  command.addOption(new Option('--json', 'Print the configuration as JSON').helpGroup('Configuration:'));
+  command.addOption(new Option('--json', 'Use JSON for --print-config').helpGroup('Configuration:'));
 }
 
-/** The given flags by option name, in the form for `resolveConfig`. */
+/** Returns the flags that were set, keyed by option name as `resolveConfig` expects. */
 export function givenFlags(command: Command): ConfigInput['flags'] {
   const flags: Record<string, string | boolean> = {};
   for (const option of command.options) {
@@ -68,7 +71,7 @@ export interface StartFlags {
 }
 
 /**
- * How much longer than its drain timeout a node may take to stop, in milliseconds. Then the process ends without it.
+ * Extra time a node gets to stop after its drain timeout, in milliseconds. After that, the process is forced to exit.
  */
 const GRACE_MS = 2000;
 
@@ -80,7 +83,7 @@ function describeConfig(io: CliIo, config: NodeConfig, origins: Origins, json: b
 
 async function stopNode(io: CliIo, node: StoppableNode, drainTimeoutMs: number): Promise<number> {
   const watchdog = setTimeout(() => {
-    void say(io, 'the node did not stop in time');
+    void say(io, 'timed out waiting for the node to stop');
     io.exit(EXIT.failure);
   }, drainTimeoutMs + GRACE_MS);
   try {
@@ -94,8 +97,8 @@ async function stopNode(io: CliIo, node: StoppableNode, drainTimeoutMs: number):
 }
 
 /**
- * `start`: runs a node until a signal arrives, until it has stopped because an operator asked it to, or until it turns
- * out to be unable to join its network. A signal during the start takes effect once the node has started.
+ * `start`: runs a node until a signal arrives, an operator stops it, or it fails to join its network. A signal during
+ * startup takes effect once the node has started.
  */
 export async function runStart(io: CliIo, flags: StartFlags, nodeFlags: ConfigInput['flags']): Promise<number> {
   return endSoon(io, await run(io, flags, nodeFlags).catch((error) => reportError(io, error)));
@@ -107,9 +110,10 @@ async function run(io: CliIo, flags: StartFlags, nodeFlags: ConfigInput['flags']
 }
 
 /**
- * Starts a node, or says why that is not possible, or only prints the configuration if that is what was asked for.
+ * Runs a node with a resolved configuration. Prints the errors instead if the configuration is invalid, or the
+ * configuration itself with `--print-config`.
  *
- * @param use works with the node from before it has started. When it ends, the node is stopped, too
+ * @param use is called while the node is still starting. The node stops when the returned promise resolves.
  */
 export async function runConfigured(
   io: CliIo,

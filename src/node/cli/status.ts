@@ -8,7 +8,7 @@ import type { CliIo } from './io.js';
 
 type Row = readonly string[];
 
-/** Every field by its path, for scripts. */
+/** Flattens the status into one row per field, with dotted names, for scripts. */
 function fieldRows(fields: Readonly<Record<string, unknown>>): Row[] {
   return Object.entries(fields).flatMap(([name, value]) => {
     if (typeof value !== 'object' || value === null) return [[name, String(value)]];
@@ -20,15 +20,15 @@ function fieldRows(fields: Readonly<Record<string, unknown>>): Row[] {
 }
 
 function quorumText({ needed, live }: NonNullable<NodeStatus['quorum']>): string {
-  const nodes = `${live} ${live === 1 ? 'node lives' : 'nodes live'}, and a write takes ${needed}`;
-  return live >= needed ? `yes: ${nodes}` : `no: ${nodes}, so that it is answered 202`;
+  const nodes = `${live} ${live === 1 ? 'node' : 'nodes'} alive, ${needed} needed per write`;
+  return live >= needed ? `yes: ${nodes}` : `no: ${nodes}; writes return 202`;
 }
 
 function storageText({ bytes, max_bytes: max }: NonNullable<NodeStatus['storage']>): string {
   return max === null ? sizeText(bytes) : `${sizeText(bytes)} of ${sizeText(max)}`;
 }
 
-/** The same for people. What only other implementations tell comes last, as it is. */
+/** Formats the status for a terminal. Fields that only other implementations report come last, unformatted. */
 function readableRows({ status, members, quorum, storage, memory, ...others }: NodeStatus): Row[] {
   const rows: Row[] = [['status', status]];
   if (members !== undefined) rows.push(['members', `${members.up} up, ${members.down} down`]);
@@ -40,7 +40,9 @@ function readableRows({ status, members, quorum, storage, memory, ...others }: N
   return [...rows, ...fieldRows(others)];
 }
 
-/** Nodes call themselves healthy for as long as they serve. That says nothing of what becomes of a write. */
+/**
+ * A node reports `healthy` whenever it is serving, even if writes can't succeed. This shows the more specific state.
+ */
 function judged(status: NodeStatus): NodeStatus {
   const { quorum, waiting } = status;
   if (status.status !== 'healthy') return status;
@@ -48,30 +50,30 @@ function judged(status: NodeStatus): NodeStatus {
   return quorum !== undefined && quorum.live < quorum.needed ? { ...status, status: 'no quorum' } : status;
 }
 
-/** `status`: prints how the node and its cluster do. */
+/** `status`: prints the status of the node and its cluster. */
 export async function runStatus(io: CliIo, flags: ClientFlags): Promise<number> {
   const status = await clientOf(io, flags).status();
   const rows = (io.stdout.isTty ? readableRows : fieldRows)(judged(status));
   return print(io, flags, status, undefined, rows);
 }
 
-/** The address of a node, as it is given to `--url`. */
+/** Formats a node's address so that it can be passed to `--url`. */
 export function addressOf({ address, http_port }: Pick<EventMember, 'address' | 'http_port'>): string {
   return formatHostPort({ host: normaliseHost(address) ?? address, port: http_port });
 }
 
-/** `peers`: prints the members that the node knows. */
+/** `peers`: prints the node's peers. */
 export async function runPeers(io: CliIo, flags: ClientFlags): Promise<number> {
   const client = clientOf(io, flags);
   const topology = await client.topology();
-  // A transient lists its parent as a peer too: it has a row of its own.
+  // A transient also lists its parent as a peer. Skip it here, because `treeRows` adds it.
   const peers = topology.peers.filter(({ id }) => id !== topology.parent?.id);
   const rows = peers.map((peer) => [peer.id, addressOf(peer), peer.enclave || DEFAULT_ENCLAVE]);
   rows.push(...treeRows(topology));
-  return print(io, flags, topology, ['ID', 'ADDRESS', 'ENCLAVE'], rows, `${client.url} knows no peers`);
+  return print(io, flags, topology, ['ID', 'ADDRESS', 'ENCLAVE'], rows, `${client.url} has no peers`);
 }
 
-/** The place of the node in the tree: its parent, or its children. */
+/** Rows for the node's parent or its children, drawn as a tree. */
 function treeRows(topology: Topology): string[][] {
   const { node_id: id, enclave, parent, children = [] } = topology;
   if (parent) {

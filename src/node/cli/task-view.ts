@@ -3,32 +3,35 @@ import { printable } from '../text.js';
 import type { Output } from './io.js';
 
 interface Line {
-  /** The same as long as nothing new is to be said. */
+  /** Used to print each line only once. */
   readonly key: string;
   readonly text: string;
 }
 
-/** How tasks are put into words. */
+/** An output format for tasks. */
 interface Style {
-  /** All that there is to say of a task up to now. */
+  /** Returns all lines for the task so far. */
   readonly linesOf: (task: ClusterTask) => readonly Line[];
-  /** The step under way, which is drawn below the lines, and drawn anew as it goes on. */
+  /** Returns the text for the running step, which is shown below the lines and redrawn in place. */
   readonly underWay: (task: ClusterTask) => string;
 }
 
-/** The key of the line for the end of a task. */
+/** Key of a task's final line. */
 const END = 'end';
 
-/** Moves to the beginning of the line and clears it. */
+/** Moves the cursor to the start of the line and clears the line. */
 const CLEAR = '\r\u001b[K';
 
-/** Shows how tasks go on. A task is shown again and again; only what is new is printed. */
+/**
+ * Prints the progress of tasks. Commands poll a node and pass each snapshot to `show`, which prints only the lines it
+ * hasn't printed before. The `Style` decides the format.
+ */
 export class TaskView {
   readonly #output: Output;
   readonly #style: Style;
-  /** The keys of the lines that each task had last. Bounded by `retain`. */
+  /** Keys of the lines last printed for each task. Bounded by `retain`. */
   readonly #printed = new Map<string, ReadonlySet<string>>();
-  /** The step under way, without a line end, and the task that it belongs to. */
+  /** The progress line currently on screen (without a newline) and its task id. */
   #drawn = { id: '', text: '' };
 
   constructor(output: Output, style: Style) {
@@ -40,7 +43,7 @@ export class TaskView {
     const { id, state } = task;
     const lines = this.#style.linesOf(task);
     const before = this.#printed.get(id);
-    // A task that has ended may be begun again, under the same id.
+    // A finished task can be restarted under the same id.
     const printed = state === 'running' && before?.has(END) ? undefined : before;
     const news = lines.filter(({ key }) => !printed?.has(key));
     this.#printed.set(id, new Set(lines.map(({ key }) => key)));
@@ -52,13 +55,13 @@ export class TaskView {
     await this.#output.write(clear + news.map(({ text }) => `${text}\n`).join('') + drawn.text);
   }
 
-  /** Forgets all tasks but these. */
+  /** Forgets every task that is not in `tasks`. */
   retain(tasks: readonly ClusterTask[]): void {
     const ids = new Set(tasks.map(({ id }) => id));
     for (const id of this.#printed.keys()) if (!ids.has(id)) this.#printed.delete(id);
   }
 
-  /** Lets other output begin on a line of its own. */
+  /** Ends the progress line, so that other output starts on a new line. */
   async break(): Promise<void> {
     if (this.#drawn.text === '') return;
     this.#drawn = { id: '', text: '' };
@@ -66,12 +69,12 @@ export class TaskView {
   }
 }
 
-/** Shows nothing. */
+/** Returns a view that prints nothing. */
 export function hidden(output: Output): TaskView {
   return new TaskView(output, { linesOf: () => [], underWay: () => '' });
 }
 
-/** Prints each change of a task as a line of JSON. `shown` is what is printed of it. */
+/** Returns a view that prints a JSON line whenever a task changes. `shown` selects the fields to print. */
 export function jsonLines(output: Output, shown: (task: ClusterTask) => object = (task) => task): TaskView {
   const linesOf = (task: ClusterTask): readonly Line[] => {
     const text = JSON.stringify(shown(task));
@@ -82,12 +85,12 @@ export function jsonLines(output: Output, shown: (task: ClusterTask) => object =
 
 const MARKS: Readonly<Record<string, string>> = { running: '…', done: '✓', failed: '✗', skipped: '–' };
 
-/** Width of a terminal that does not say how wide it is. */
+/** Used if the terminal doesn't report its width. */
 const DEFAULT_COLUMNS = 80;
 
 /**
- * Prints a line when a task begins, when one of its steps ends, and when it ends itself. Where there is no terminal, lines are rows:
- * kind, target, step, state, detail.
+ * Returns a view that prints a line when a task starts, when a step finishes, and when the task finishes. Without a
+ * terminal, the lines are tab-separated: kind, target, step, state, detail.
  */
 export function textLines(output: Output): TaskView {
   const row = (...cells: readonly string[]): string => cells.map(printable).join('\t');
@@ -109,7 +112,7 @@ export function textLines(output: Output): TaskView {
   const underWay = (task: ClusterTask): string => {
     const step = task.state === 'running' ? task.steps.findLast(({ state }) => state === 'running') : undefined;
     if (!output.isTty || step === undefined) return '';
-    // A line that wraps could not be cleared.
+    // Truncate the line, because `CLEAR` can't erase a line that wraps.
     const width = (output.columns ?? DEFAULT_COLUMNS) - 1;
     const characters = [...stepText(task, step)];
     return characters.length <= width ? characters.join('') : `${characters.slice(0, width - 1).join('')}…`;

@@ -10,14 +10,14 @@ import { type CliIo, endOnSignal } from './io.js';
 import { found, isConfirmed, operatorClients, tell } from './operator-options.js';
 import { jsonLines, type TaskView, textLines } from './task-view.js';
 
-/** `tasks ls`: prints what the cluster does and did for operators. */
+/** `tasks ls`: prints running and finished tasks. */
 export async function runTasksLs(io: CliIo, flags: ClientFlags): Promise<number> {
   const tasks = await askAny(operatorClients(io, flags), (client) => client.tasks());
   const rows = tasks.map(({ id, kind, target, state, by, began_at }) => [id, kind, target, state, by, began_at]);
-  return print(io, flags, { tasks }, ['ID', 'KIND', 'TARGET', 'STATE', 'BY', 'BEGAN'], rows, 'there are no tasks');
+  return print(io, flags, { tasks }, ['ID', 'KIND', 'TARGET', 'STATE', 'BY', 'BEGAN'], rows, 'no tasks found');
 }
 
-/** The task, from the first node that answers. */
+/** Fetches a task from the first node that responds. */
 function findTask(clients: Clients, id: string): Promise<ClusterTask> {
   return askAny(clients, async (client) => found(client, `task ${quoted(id)}`, await client.task(id)));
 }
@@ -35,7 +35,7 @@ function printWithSteps(io: CliIo, flags: ClientFlags, shown: ClusterTask | Clus
   ]);
 }
 
-/** `tasks watch`: follows a task to its end, or all tasks until a signal arrives or the reader of stdout has gone. */
+/** `tasks watch`: follows one task until it finishes, or all tasks until a signal arrives or stdout is closed. */
 export async function runTasksWatch(io: CliIo, id: string | undefined, flags: ClientFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   if (id === undefined) return watchAll(io, clients, flags);
@@ -51,9 +51,9 @@ async function watchAll(io: CliIo, clients: Clients, flags: ClientFlags): Promis
   const { signal } = endOnSignal(io);
   const view = viewOf(io, flags);
   const ask = askAgain(io, clients, view, Number.POSITIVE_INFINITY);
-  // If nobody answers the very first question, the URL may be wrong.
+  // Don't retry the first request: if it fails, the URL is probably wrong.
   let tasks: readonly ClusterTask[] | undefined = await askAny(clients, (client) => client.tasks());
-  // What was over before is no news, until it is begun again.
+  // Hide tasks that had already finished, unless they are restarted.
   const former = new Set(tasks.filter(({ state }) => state !== 'running').map((task) => task.id));
   while (!signal.aborted && !io.stdout.isClosed) {
     for (const { id, state } of tasks ?? []) if (state === 'running') former.delete(id);
@@ -70,43 +70,42 @@ export interface MoveFlags extends ChangeFlags {
   readonly dryRun?: true;
 }
 
-/** `migrate start`: has a node take the place of another, and follows that to its end. */
+/** `migrate start`: replaces a node with another node and waits for the migration to finish. */
 export async function runMigrateStart(io: CliIo, source: string, target: string, flags: MoveFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   const [client] = clients;
   if (flags.dryRun) {
     await client.migrate({ source, target, dryRun: true });
-    const text = `${quoted(target)} can take the place of ${quoted(source)}`;
+    const text = `${quoted(target)} can replace ${quoted(source)}`;
     return tell(io, flags, { status: 'possible', source, target }, text);
   }
-  const question = async (): Promise<string> =>
-    `Have ${quoted(target)} take the place of ${quoted(source)}, which stops then?`;
+  const question = async (): Promise<string> => `Stop ${quoted(source)} and replace it with ${quoted(target)}?`;
   if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
   const migration = (await client.migrate({ source, target })) as ClusterMigration;
   return report(io, migration, flags, (view) => followToItsEnd(io, clients, migration, view), migrationOf);
 }
 
-/** `migrate status`: prints how far one migration has come, or all. */
+/** `migrate status`: prints the progress of one migration or all migrations. */
 export async function runMigrateStatus(io: CliIo, id: string | undefined, flags: ClientFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   if (id !== undefined) return printWithSteps(io, flags, await askAny(clients, (client) => known(client, id)));
   const migrations = await askAny(clients, (client) => client.migrations());
   const header = ['ID', 'SOURCE', 'TARGET', 'STATE', 'PHASE', 'PROGRESS'];
-  return print(io, flags, { migrations }, header, migrations.map(rowOf), 'there are no migrations');
+  return print(io, flags, { migrations }, header, migrations.map(rowOf), 'no migrations found');
 }
 
-/** `migrate watch`: follows a migration to its end, or the only one that is under way. */
+/** `migrate watch`: follows a migration until it finishes. Without an id, follows the only running migration. */
 export async function runMigrateWatch(io: CliIo, id: string | undefined, flags: ClientFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   const migration = await askAny(clients, (client) => (id === undefined ? underWay(client) : known(client, id)));
   return conclude(io, await followToItsEnd(io, clients, migration, viewOf(io, flags, migrationOf)));
 }
 
-/** `migrate cancel`: has a migration given up before its cutover. */
+/** `migrate cancel`: cancels a migration before its cutover. */
 export async function runMigrateCancel(io: CliIo, id: string, flags: ClientFlags): Promise<number> {
   const [client] = operatorClients(io, flags);
   const migration = await client.cancelMigration(id);
-  return tell(io, flags, migration, `${quoted(id)} is given up: ${quoted(migration.source)} keeps its place`);
+  return tell(io, flags, migration, `cancelled ${quoted(id)}; ${quoted(migration.source)} stays in the cluster`);
 }
 
 async function known(client: ApiClient, id: string): Promise<ClusterMigration> {
@@ -115,12 +114,12 @@ async function known(client: ApiClient, id: string): Promise<ClusterMigration> {
 
 async function underWay(client: ApiClient): Promise<ClusterMigration> {
   const running = (await client.migrations()).filter(({ state }) => state === 'running');
-  if (running.length < 2) return found(client, 'migration that is under way', running[0]);
+  if (running.length < 2) return found(client, 'running migration', running[0]);
   const ids = running.map(({ id }) => quoted(id)).join(', ');
-  throw new RepramError('BAD_USAGE', `there are several migrations under way, name one of ${ids}`);
+  throw new RepramError('BAD_USAGE', `several migrations are running; specify one of ${ids}`);
 }
 
-/** The only node that is asked may be the one that stops. */
+/** Follows a migration. If the node we are polling is the source, it will stop, so this is handled like a drain. */
 async function followToItsEnd(
   io: CliIo,
   clients: Clients,

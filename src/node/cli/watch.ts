@@ -23,7 +23,7 @@ function membersOf(members: readonly EventMember[]): string {
 
 function cellsOf(event: StreamEvent): Cells {
   if (event.kind === 'hello') return [event.node_id, '', membersOf(event.members)];
-  if (event.kind === 'gap') return ['', '', `events after ${event.after} are lost`];
+  if (event.kind === 'gap') return ['', '', `missed events after ${event.after}`];
   if ('member' in event) return [event.member.id, addressOf(event.member), event.cause ?? ''];
   if ('child' in event) return [event.child.id, '', event.cause];
   if ('parent' in event) return [event.parent.id, addressOf(event.parent), parentCause(event)];
@@ -45,8 +45,8 @@ function parentCause({
 }
 
 /**
- * An event as a line for people: time, kind, member, address and cause. Text from the network is escaped, so that it
- * cannot control the terminal.
+ * Formats an event for a terminal: time, kind, member, address and cause. Text from the network is escaped so that it
+ * can't inject terminal control codes.
  */
 function eventLine(event: StreamEvent): string {
   const [member, address, about] = cellsOf(event);
@@ -67,17 +67,17 @@ export interface WatchFlags extends ClientFlags {
 const RETRY = { baseMs: 500, capMs: 10_000 } as const;
 
 /**
- * `watch`: prints the events of a node until a signal arrives or the reader of stdout has gone, and reconnects when the connection
- * breaks. Prints lines for people on a terminal, and JSON lines elsewhere or with `--json`.
+ * `watch`: prints a node's events until a signal arrives or stdout is closed. Reconnects if the connection drops.
+ * Prints text on a terminal, and JSON lines otherwise or with `--json`.
  */
 export async function runWatch(io: CliIo, { kinds, ...flags }: WatchFlags): Promise<number> {
   const client = clientOf(io, flags);
   const ended = endOnSignal(io);
   const { signal } = ended;
   const lineOf = flags.json || !io.stdout.isTty ? (event: StreamEvent) => `${JSON.stringify(event)}\n` : eventLine;
-  /** The next connection continues after the last event. */
+  /** Id of the last event received. A reconnect resumes from there. */
   let lastId: number | undefined;
-  /** Failures since the last event, and the last of them, which is reported once. */
+  /** Number of failures since the last event. `reported` keeps the same error from being printed repeatedly. */
   let failures = 0;
   let reported: string | undefined;
   const follow = async (): Promise<string> => {
@@ -89,9 +89,9 @@ export async function runWatch(io: CliIo, { kinds, ...flags }: WatchFlags): Prom
         if (io.stdout.isClosed) ended.abort();
         if (signal.aborted) break;
       }
-      return `${client.url} ended the stream`;
+      return `${client.url} closed the stream`;
     } catch (error) {
-      // Where the very first connection fails, the URL may be wrong.
+      // Don't retry the first connection: if it fails, the URL is probably wrong.
       if (lastId === undefined || !isTransient(error)) throw error;
       return printable(error.message);
     }
@@ -99,20 +99,20 @@ export async function runWatch(io: CliIo, { kinds, ...flags }: WatchFlags): Prom
   while (!signal.aborted) {
     const failure = await follow();
     if (signal.aborted) break;
-    if (failure !== reported) await say(io, `trying again: ${failure}`);
+    if (failure !== reported) await say(io, `reconnecting: ${failure}`);
     reported = failure;
     await io.pause(backoffMs(systemRng, failures++, RETRY), signal);
   }
   return EXIT.ok;
 }
 
-/** A change as a line for people: time, kind, key, and what is known of the value. */
+/** Formats a key change for a terminal: time, kind and key, plus size and TTL for writes. */
 function changeLine(at: string, change: Change): string {
-  const about = change.kind === 'written' ? `  ${change.size} bytes, for ${change.expiresIn} s` : '';
+  const about = change.kind === 'written' ? `  ${change.size} bytes, expires in ${change.expiresIn} s` : '';
   return `${at}  ${change.kind.padEnd('written'.length)}  ${printable(change.key)}${about}\n`;
 }
 
-/** The same for programs, with the names of the HTTP API. */
+/** Formats a key change as JSON, with the same field names as the HTTP API. */
 function changeJson(at: string, change: Change): string {
   const { kind, key } = change;
   if (change.kind !== 'written') return `${JSON.stringify({ at, kind, key })}\n`;
@@ -121,8 +121,8 @@ function changeJson(at: string, change: Change): string {
 }
 
 /**
- * `watch --keys`: prints which keys are written, expire and are deleted until a signal arrives or the reader of stdout has gone. It
- * prints lines for people on a terminal, and JSON lines elsewhere or with `--json`.
+ * `watch --keys`: prints writes, expirations and deletions until a signal arrives or stdout is closed. Prints text on a
+ * terminal, and JSON lines otherwise or with `--json`.
  */
 export async function runKeyWatch(io: CliIo, prefix: string, flags: ClientFlags): Promise<number> {
   const client = await clusterClient(io, flags);

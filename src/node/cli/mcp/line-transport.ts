@@ -9,35 +9,39 @@ import {
 import { MAX_VALUE_BYTES } from '../../../gossip/wire/limits.js';
 import type { CliIo } from '../io.js';
 
-/** The largest value, each of whose characters JSON may write as six, and room for the rest of the message. */
+/** Fits the largest value even if JSON escapes every byte as six characters, plus the rest of the message. */
 const MAX_LINE_BYTES = 6 * MAX_VALUE_BYTES + 1024 * 1024;
 
-/** How long calls may still be answered after the end of stdin, in milliseconds: nobody may be there any more. */
+/** How long to keep answering pending calls after stdin closes, in milliseconds. The client may already be gone. */
 const LAST_ANSWERS_MS = 1000;
 
-/** While so many requests wait for their answer, or all of them are as long as the longest message, no more input is read. */
+/**
+ * Reading from stdin pauses while this many requests are pending, or while their total size reaches `MAX_LINE_BYTES`.
+ */
 const MAX_REQUESTS = 100;
 
 const NEWLINE = 0x0a;
 
 /**
- * Messages of MCP as lines of JSON on stdin and stdout. That of the SDK ends the session at a line of 10 MiB, leaves a line that is no
- * message without an answer, and does not notice the end of stdin.
+ * An MCP transport that exchanges JSON lines over stdin and stdout.
+ *
+ * We don't use the SDK's transport because it closes the session on a 10 MiB line, doesn't respond to malformed lines,
+ * and doesn't notice when stdin closes.
  */
 export class LineTransport implements Transport {
   onmessage?: (message: JSONRPCMessage) => void;
   onerror?: (error: Error) => void;
   onclose?: () => void;
-  /** Resolves when stdin has ended, and the calls that came from there are answered or given up. */
+  /** Resolves once stdin has closed and all pending calls are answered or abandoned. */
   readonly ended: Promise<void>;
   readonly #io: Pick<CliIo, 'stdin' | 'stdout'>;
   readonly #answering: Promise<unknown>;
-  /** Requests without an answer, with the length of each. Bounded by `MAX_REQUESTS`. */
+  /** The length of each pending request, by id. Bounded by `MAX_REQUESTS`. */
   readonly #open = new Map<RequestId, number>();
   #onAnswer: () => void = () => undefined;
   #end: () => void = () => undefined;
 
-  /** @param answering resolves once calls can be answered */
+  /** @param answering resolves when the server is ready to answer calls */
   constructor(io: Pick<CliIo, 'stdin' | 'stdout'>, answering: Promise<unknown>) {
     this.#io = io;
     this.#answering = answering;
@@ -74,18 +78,18 @@ export class LineTransport implements Transport {
 
   async #take(line: string | undefined): Promise<void> {
     if (line === undefined)
-      return this.#refuse(ProtocolErrorCode.InvalidRequest, `a message has at most ${MAX_LINE_BYTES} bytes`);
+      return this.#refuse(ProtocolErrorCode.InvalidRequest, `message too large: the limit is ${MAX_LINE_BYTES} bytes`);
     if (line.trim() === '') return;
     const json = parsed(line);
-    if (json === undefined) return this.#refuse(ProtocolErrorCode.ParseError, 'this line is no JSON');
+    if (json === undefined) return this.#refuse(ProtocolErrorCode.ParseError, 'invalid JSON');
     const message = messageIn(json);
     if (message === undefined)
-      return this.#refuse(ProtocolErrorCode.InvalidRequest, 'this is no message of JSON-RPC 2.0', idOf(json));
+      return this.#refuse(ProtocolErrorCode.InvalidRequest, 'not a valid JSON-RPC 2.0 message', idOf(json));
     this.#follow(message, line.length);
     this.onmessage?.(message);
   }
 
-  /** Without an id where none can be read. */
+  /** Sends an error response. `id` is omitted if it couldn't be read from the request. */
   async #refuse(code: ProtocolErrorCode, message: string, id?: RequestId): Promise<void> {
     await this.send({ jsonrpc: '2.0', ...(id !== undefined && { id }), error: { code, message } });
   }
@@ -93,7 +97,7 @@ export class LineTransport implements Transport {
   #follow(message: JSONRPCMessage, length: number): void {
     if (!('method' in message)) return;
     if ('id' in message) this.#open.set(message.id, length);
-    // A request that was cancelled gets no answer.
+    // Cancelled requests get no response.
     else if (message.method === 'notifications/cancelled') this.#close(message.params?.['requestId'] as RequestId);
   }
 
@@ -116,7 +120,7 @@ export class LineTransport implements Transport {
   }
 }
 
-/** PowerShell begins what it writes with a byte order mark. */
+/** Parses a line of JSON, ignoring the byte order mark that PowerShell prepends. */
 function parsed(line: string): unknown {
   try {
     return JSON.parse(line.replace(/^\uFEFF/, ''));
@@ -138,7 +142,7 @@ function idOf(json: unknown): RequestId | undefined {
   return typeof id === 'string' || Number.isInteger(id) ? (id as RequestId) : undefined;
 }
 
-/** The lines of a stream, and `undefined` for each that is longer than `maxBytes`, of which nothing is kept. */
+/** Splits a stream into lines. A line longer than `maxBytes` is discarded and yields `undefined`. */
 async function* linesOf(source: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<string | undefined> {
   let parts: Uint8Array[] = [];
   let length = 0;

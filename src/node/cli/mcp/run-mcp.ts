@@ -19,20 +19,23 @@ import { LineTransport } from './line-transport.js';
 
 const LOOPBACK = '127.0.0.1';
 
-/** A client gives its server some four seconds to end before it kills it. */
+/**
+ * Defaults for the embedded node. The drain timeout is short because MCP clients kill a server that takes more than
+ * about four seconds to exit.
+ */
 const DEFAULTS: Partial<Settings> = {
   httpPort: 0,
   network: 'private',
   maxStorageBytes: 50 * 1024 * 1024,
   logLevel: 'warn',
   drainTimeoutMs: 3000,
-  // Nearly all requests come from this very process.
+  // Almost all requests come from this process.
   rateLimit: 10_000,
 };
 
 /**
- * `mcp`: serves the tools until stdin ends or a signal arrives. They use the nodes that `REPRAM_URL` names, else a node inside this
- * process.
+ * `mcp`: serves the MCP tools until stdin closes or a signal arrives. Uses the nodes in `REPRAM_URL` if set, otherwise
+ * an embedded node.
  */
 export async function runMcp(io: CliIo, flags: StartFlags, nodeFlags: ConfigInput['flags']): Promise<number> {
   return endSoon(io, await run(io, flags, nodeFlags).catch((error) => reportError(io, error)));
@@ -59,8 +62,9 @@ async function notesAt(io: CliIo, urls: string): Promise<Repram> {
 }
 
 /**
- * Without an address of its own, nobody else can dial the node: it listens on loopback only, and attaches to one of its peers. Agents
- * come and go, and one that was killed would count for the quorum of the others if it had been a member.
+ * Resolves the embedded node's configuration. Without `--address`, the node listens on loopback only and attaches to a
+ * peer instead of becoming a member. Agents are often killed, and a dead member would still count toward the cluster's
+ * quorum.
  */
 function configOf(input: ConfigInput): ConfigResult {
   const given = resolveConfig(input, DEFAULTS);
@@ -71,7 +75,10 @@ function configOf(input: ConfigInput): ConfigResult {
 
 const EVERY_INTERFACE: readonly string[] = ['0.0.0.0', '::'];
 
-/** A node that has just started may still lack what others hold. After this time it is read as it is, in milliseconds. */
+/**
+ * How long to wait for a new node to catch up with its peers, in milliseconds. After that, reads use whatever data it
+ * has.
+ */
 const READY_WITHIN_MS = 5000;
 const READY_PERIOD_MS = 50;
 
@@ -88,7 +95,7 @@ function serveOwn(io: CliIo, { host, tlsCertFile }: NodeConfig, starting: Promis
 
 async function untilReady(io: CliIo, url: string): Promise<void> {
   const signal = AbortSignal.timeout(READY_WITHIN_MS);
-  // The certificate is that of this process, and for the name that others use.
+  // Skip verification: this is our own certificate, and it may only cover the name that other nodes use.
   const ask = fetchOver(() => createAgent({ rejectUnauthorized: false }));
   const isReady = () =>
     ask(`${url}/readyz`, { signal }).then(
@@ -99,7 +106,7 @@ async function untilReady(io: CliIo, url: string): Promise<void> {
 }
 
 async function serve(io: CliIo, notes: Repram | Promise<Repram>, complete?: Promise<void>): Promise<void> {
-  // Where the node cannot start, calls say why, and so does whoever starts it.
+  // If the node fails to start, tool calls return the error, and `runConfigured` reports it too.
   const transport = new LineTransport(io, Promise.allSettled([notes, complete]));
   const server = serveStdio(() => createMcpServer({ notes, complete }), { transport });
   await transport.ended;

@@ -1,4 +1,4 @@
-// tsyringe, which x509 uses, takes it from the global object.
+// x509 depends on tsyringe, which needs this polyfill on the global object.
 import 'reflect-metadata';
 import { createPrivateKey, KeyObject, X509Certificate as NodeCertificate, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -22,10 +22,10 @@ const SIGNATURE = { name: 'ECDSA', hash: 'SHA-256' };
 
 export const DAY_MS: number = 24 * 60 * 60 * 1000;
 const CA_DAYS = 3653;
-/** The clock of another node may be behind that of this machine. */
+/** Certificates are backdated by this much, in case a node's clock is behind. */
 const SKEW_MS = 60 * 60 * 1000;
 
-/** Commands and programs on the machine of a node reach it by these. */
+/** Added to every certificate, so that local clients can connect to the node. */
 const LOOPBACK_NAMES = ['localhost', '127.0.0.1', '::1'];
 
 /** A certificate and its private key, in PEM. */
@@ -34,7 +34,7 @@ export interface Pems {
   readonly key: string;
 }
 
-/** A private CA, which signs the certificates of nodes. */
+/** A private CA that issues node certificates. */
 export class Authority {
   readonly pems: Pems;
   readonly #cert: X509Certificate;
@@ -57,7 +57,10 @@ export class Authority {
     return new Authority(cert, keys.privateKey);
   }
 
-  /** @throws RepramError `BAD_USAGE` for anything but a CA that `create` has made. It quotes nothing. */
+  /**
+   * Loads a CA. @throws RepramError `BAD_USAGE` unless the CA was made by `create`. The error never includes key
+   * material.
+   */
   static async read({ cert, key }: Pems): Promise<Authority> {
     try {
       const privateKey = createPrivateKey(key);
@@ -68,9 +71,9 @@ export class Authority {
         return new Authority(new X509Certificate(cert), signingKey);
       }
     } catch {
-      // What is wrong with a key is not for messages.
+      // Drop the original error, which could reveal details of the key.
     }
-    throw new RepramError('BAD_USAGE', 'they are not the certificate and the key of a CA that this command has made');
+    throw new RepramError('BAD_USAGE', 'not a CA certificate and key created by this command');
   }
 
   private constructor(cert: X509Certificate, key: webcrypto.CryptoKey) {
@@ -83,13 +86,14 @@ export class Authority {
     return this.#cert.notAfter.getTime();
   }
 
-  /** A certificate for a node that is reached by these names and IP addresses, and that dials others. */
+  /** Issues a server and client certificate for a node with these host names and IP addresses. */
   async issue(names: readonly string[], nowMs: number, days: number): Promise<Pems> {
     const keys = await newKeys();
     const [first = ''] = names;
     const all = [...new Set([...names, ...LOOPBACK_NAMES])];
     const cert = await X509CertificateGenerator.create({
-      // A common name has at most 64 characters (RFC 5280). What counts are the alternative names.
+      // The common name is limited to 64 characters (RFC 5280). Truncating is safe, because clients check the
+      // alternative names.
       subject: [{ CN: [first.slice(0, 64)] }],
       issuer: this.#cert.subjectName.toJSON(),
       notBefore: new Date(nowMs - SKEW_MS),

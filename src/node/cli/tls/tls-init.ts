@@ -18,7 +18,7 @@ export interface TlsFlags {
   readonly days: number;
 }
 
-/** Where a certificate and its key are. */
+/** The paths of a certificate and its key. */
 interface Place {
   readonly cert: string;
   readonly key: string;
@@ -29,10 +29,10 @@ function placeOf(directory: string, name: string): Place {
   return { cert: `${path}.crt`, key: `${path}.key` };
 }
 
-/** `tls init`: writes a private CA and what it signs to new files, and prints how each node is started. */
+/** `tls init`: writes a private CA and node certificates to new files, and prints the flags for each node. */
 export async function runTlsInit(io: CliIo, { nodes, out, caDir, days }: TlsFlags): Promise<number> {
   const named = itemsOf(nodes).map(namesOf);
-  if (named.length === 0) throw new RepramError('BAD_USAGE', '--nodes takes at least one host');
+  if (named.length === 0) throw new RepramError('BAD_USAGE', '--nodes requires at least one host');
   const caPlace = placeOf(caDir ?? out, 'ca');
   const places = named.map(([first]) => placeOf(out, first));
   refuseTaken(caDir === undefined ? [caPlace, ...places] : places, caPlace, out);
@@ -41,7 +41,7 @@ export async function runTlsInit(io: CliIo, { nodes, out, caDir, days }: TlsFlag
   const authority = caDir === undefined ? await Authority.create(nowMs) : await readAuthority(caPlace);
   const mostDays = Math.floor((authority.expiresMs - nowMs) / DAY_MS);
   if (days > mostDays) {
-    throw new RepramError('BAD_USAGE', `--days takes at most ${Math.max(0, mostDays)}: then the CA expires`);
+    throw new RepramError('BAD_USAGE', `--days must be at most ${Math.max(0, mostDays)}, because the CA expires then`);
   }
   const issued = await Promise.all(named.map((names) => authority.issue(names, nowMs, days)));
   const files = places.flatMap((place, index) => filesOf(place, issued[index] as Pems));
@@ -54,7 +54,7 @@ export async function runTlsInit(io: CliIo, { nodes, out, caDir, days }: TlsFlag
   }
 
   const lines = places.flatMap(({ cert, key }, index) => [
-    `${named[index]?.[0]} is started with`,
+    `${named[index]?.[0]} needs these flags:`,
     `  --tls-cert-file ${wordOf(cert)}`,
     `  --tls-key-file ${wordOf(key)}`,
     `  --tls-ca-file ${wordOf(caPlace.cert)}`,
@@ -63,33 +63,37 @@ export async function runTlsInit(io: CliIo, { nodes, out, caDir, days }: TlsFlag
   return EXIT.ok;
 }
 
-/** A path as one word of a command line. All shells take double quotes. */
+/** Quotes a path that contains whitespace. Double quotes work in every shell. */
 function wordOf(path: string): string {
   return /\s/.test(path) ? `"${path}"` : path;
 }
 
-/** The names of one node, which `+` joins. */
+/** Splits a `--nodes` item into the node's names, which are separated by `+`. */
 function namesOf(item: string): readonly [string, ...string[]] {
   const [first = '', ...others] = item.split('+').map((text) => {
     const host = normaliseHost(text.trim());
     if (host !== undefined) return host;
-    throw new RepramError('BAD_USAGE', `--nodes: ${quoted(text)} is no host name or IP address without a port`);
+    throw new RepramError(
+      'BAD_USAGE',
+      `--nodes: invalid host ${quoted(text)}; expected a host name or IP address without a port`,
+    );
   });
   return [first, ...others];
 }
 
-/** Nothing is written where one of the files is there: it may be the only copy of a key. */
+/** Throws if any output file already exists, because it may be the only copy of a key. */
 function refuseTaken(places: readonly Place[], caPlace: Place, out: string): void {
   const paths = places.flatMap(({ cert, key }) => [cert, key]);
   const repeated = paths.find((path, index) => paths.indexOf(path) !== index);
-  if (repeated !== undefined) throw new RepramError('BAD_USAGE', `two certificates would be ${quoted(repeated)}`);
+  if (repeated !== undefined)
+    throw new RepramError('BAD_USAGE', `two certificates would both be written to ${quoted(repeated)}`);
   const taken = paths.find((path) => existsSync(path));
   if (taken === undefined) return;
   const isCa = taken === caPlace.cert || taken === caPlace.key;
   const help = isCa
-    ? `add nodes to its CA with --ca-dir ${printable(out)}, or choose another --out`
+    ? `use --ca-dir ${printable(out)} to add nodes to this CA, or choose another --out`
     : 'choose another --out';
-  throw new RepramError('BAD_USAGE', `${quoted(taken)} exists and is not overwritten: ${help}`);
+  throw new RepramError('BAD_USAGE', `refusing to overwrite ${quoted(taken)}; ${help}`);
 }
 
 async function readAuthority({ cert, key }: Place): Promise<Authority> {
