@@ -1,7 +1,7 @@
 import type { HostPort } from '../gossip/address.js';
 import { RepramError } from '../gossip/error.js';
 import type { Log } from '../gossip/ports/ports.js';
-import { type JoinTokens, TOKEN_FAULTS, type TokenFault } from '../gossip/topology/join-tokens.js';
+import { type JoinTokens, TOKEN_PROBLEMS, type TokenFault } from '../gossip/topology/join-tokens.js';
 import type { Joiner } from '../gossip/topology/joiner.js';
 import { MAX_JOIN_TOKEN_BYTES } from '../gossip/wire/limits.js';
 import type { FileRead, Files } from '../omega/ports.js';
@@ -108,7 +108,7 @@ export class JoinTokenSource extends RefreshedSeeds {
     if (read.kind === 'failed') return { text: `cannot read the file: ${read.reason}` };
     const text = read.text.trim();
     const check = tokens.check(text);
-    if (!check.ok) return { text: `invalid join token: ${TOKEN_FAULTS[check.fault]}`, fault: check.fault };
+    if (!check.ok) return { text: TOKEN_PROBLEMS[check.fault], fault: check.fault };
     joiner.token = text;
     this.#seeds = check.token.seeds;
     return undefined;

@@ -5,7 +5,7 @@ import { isCapable } from '../gossip/membership/member.js';
 import { type Rng, sample } from '../gossip/ports/ports.js';
 import type { Self } from '../gossip/self.js';
 import { within } from '../gossip/timers.js';
-import { type JoinTokens, MAX_TOKEN_SEEDS, MAX_TOKEN_TTL_MS, TOKEN_FAULTS } from '../gossip/topology/join-tokens.js';
+import { type JoinTokens, MAX_TOKEN_SEEDS, MAX_TOKEN_TTL_MS, TOKEN_PROBLEMS } from '../gossip/topology/join-tokens.js';
 import type { Seeds } from '../omega/seeds.js';
 import type { TreeManager } from '../tree/tree-manager.js';
 
@@ -115,7 +115,7 @@ export class Invitations {
       return { kind: 'has-members', detail: `this node is already in a cluster (other members: ${count})` };
     const token = text.trim();
     const check = tokens.check(token);
-    if (!check.ok) return { kind: 'bad-token', detail: `invalid join token: ${TOKEN_FAULTS[check.fault]}` };
+    if (!check.ok) return { kind: 'bad-token', detail: TOKEN_PROBLEMS[check.fault] };
     this.#isJoining = true;
     const answer = await this.#join(token, check.token.seeds);
     this.#isJoining = false;

@@ -46,7 +46,7 @@ export class JoinGate {
     if (this.#reported.size >= MAX_REPORTED && first !== undefined) this.#reported.delete(first);
     this.#reported.add(info.id);
     const node = { peer: info.id, address: formatHostPort(addressOf(info)) };
-    this.#log.warn(`rejected an unknown node; join token: ${why}`, node);
+    this.#log.warn(`rejected an unknown node: ${why}`, node);
   }
 }
 

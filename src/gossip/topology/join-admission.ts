@@ -9,7 +9,7 @@ import { type Counter, sample } from '../ports/ports.js';
 import { isForeign, selfInfo } from '../self.js';
 import type { BootstrapAnswer, BootstrapRequest, JoinerLinks, NodeInfo } from '../wire/message.js';
 import { isDialable } from '../wire/node-info.js';
-import { type JoinTokens, TOKEN_FAULTS } from './join-tokens.js';
+import { type JoinTokens, TOKEN_FAULTS, TOKEN_PROBLEMS, type TokenFault } from './join-tokens.js';
 
 /**
  * - `welcome`: the joiner is admitted, and the answer lists all nodes. Three kinds of joiners get this answer without
@@ -131,7 +131,7 @@ export class JoinAdmission {
     this.#tellRemoved(joiner);
     const isInvited = members.needsToken(joiner);
     const fault = isInvited ? this.#tokens?.faultOf(request) : undefined;
-    if (fault !== undefined) return this.#keepOut(joiner, TOKEN_FAULTS[fault]);
+    if (fault !== undefined) return this.#keepOut(joiner, fault);
     const known = members.get(joiner.id);
     const isListed = known !== undefined && isLive(known);
     if (!members.admit(joiner)) return this.#turnAway(joiner, isInvited);
@@ -142,9 +142,9 @@ export class JoinAdmission {
     return { kind: 'welcome', answer: { peers, ...(joiner.extension && { atMs: this.#ports.clock.clusterMs() + 1 }) } };
   }
 
-  #keepOut(joiner: NodeInfo, why: string): JoinDecision {
-    this.#peers.members.gate?.turnedAway(joiner, why);
-    return { kind: 'uninvited', why };
+  #keepOut(joiner: NodeInfo, fault: TokenFault): JoinDecision {
+    this.#peers.members.gate?.turnedAway(joiner, TOKEN_PROBLEMS[fault]);
+    return { kind: 'uninvited', why: TOKEN_FAULTS[fault] };
   }
 
   /**

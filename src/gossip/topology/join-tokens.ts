@@ -32,6 +32,18 @@ export const TOKEN_FAULTS = {
 } as const;
 export type TokenFault = keyof typeof TOKEN_FAULTS;
 
+/** The same reasons, worded for logs and error messages. */
+export const TOKEN_PROBLEMS: Readonly<Record<TokenFault, string>> = {
+  missing: 'no join token was given',
+  malformed: 'the join token is malformed or incomplete',
+  signature: 'the join token was altered, or made with a different cluster secret',
+  expired: 'the join token has expired',
+  cluster: 'the join token is for another cluster',
+  enclave: 'the join token is for another enclave',
+  used: 'the single-use join token was already used',
+  crowded: 'too many single-use join tokens are in use',
+};
+
 export type TokenCheck =
   | { readonly ok: true; readonly token: JoinToken }
   | { readonly ok: false; readonly fault: TokenFault };

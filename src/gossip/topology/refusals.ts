@@ -1,4 +1,4 @@
-import { TOKEN_FAULTS } from './join-tokens.js';
+import { TOKEN_FAULTS, TOKEN_PROBLEMS, type TokenFault } from './join-tokens.js';
 
 /** Why a running seed rejects this node. `token` means that this node is unknown and has no valid join token. */
 export interface Refusal {
@@ -64,9 +64,9 @@ const REFUSALS: readonly (readonly [RegExp, Refusal])[] = [
 export const TOKEN_REFUSAL = 'Join token: ';
 
 export function refusalFor(reason: string): Refusal {
-  const fault = Object.values(TOKEN_FAULTS).find((text) => reason.includes(TOKEN_REFUSAL + text));
-  if (fault !== undefined)
-    return { cause: 'token', detail: `it requires a valid join token (token problem: ${fault})` };
+  const faults = Object.keys(TOKEN_FAULTS) as TokenFault[];
+  const fault = faults.find((each) => reason.includes(TOKEN_REFUSAL + TOKEN_FAULTS[each]));
+  if (fault !== undefined) return { cause: 'token', detail: `it requires a join token, but ${TOKEN_PROBLEMS[fault]}` };
   const known = REFUSALS.find(([words]) => words.test(reason));
   return known?.[1] ?? { cause: 'refused', detail: `it responded with ${reason}` };
 }

@@ -18,7 +18,7 @@ const RESTARTED = 'restarted';
 
 type Translation = (event: MemberEvent) => readonly NodeEventDraft[];
 
-/** Maps each kind of member table change to its public events. */
+/** Maps each kind of member table change to its public events. Programs may compare the causes, so keep their text. */
 const TRANSLATIONS: Readonly<Record<MemberEventKind, Translation>> = {
   joined: translated('joined'),
   returned: (event) =>
@@ -26,14 +26,12 @@ const TRANSLATIONS: Readonly<Record<MemberEventKind, Translation>> = {
   restarted,
   moved: (event) => (isAnotherProcess(event) ? restarted : translated('moved', formerAddress))(event),
   suspected: translated('suspect', ({ member }) =>
-    member.failedProbes > 0 ? 'a probe failed' : 'reported by other nodes',
+    member.failedProbes > 0 ? 'a probe failed' : 'on the word of others',
   ),
   cleared: translated('cleared'),
   refuted: translated('cleared', () => 'refuted'),
   evicted: translated('evicted', ({ member }) => evictionCause(member)),
-  left: translated('left', ({ member }) =>
-    member.saidGoodbye ? 'graceful shutdown' : 'another node took over its address',
-  ),
+  left: translated('left', ({ member }) => (member.saidGoodbye ? 'said goodbye' : 'its address is another node’s')),
   removed: translated('removed'),
   // These changes are not visible to clients.
   verified: () => [],
