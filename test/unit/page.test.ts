@@ -38,21 +38,21 @@ function said(seen: Overview, recent = CALM): readonly string[] {
   return findingsOf(seen, clusterOf(seen), recent).map(({ text, time = '' }) => text + time);
 }
 
-describe('what the page says', () => {
+describe("the page's findings", () => {
   const dead = node('c', { state: 'dead', last_heard_ms: 12_000, children: ['laptop'] });
 
-  test('of a sound cluster', () => {
+  test('describe a healthy cluster', () => {
     expect(said(overview([node('a'), node('b', { children: ['laptop'] }), node('c')]))).toEqual([
       'All 3 nodes answer, and laptop is attached to b.',
       'Writes reach their quorum: 3 of 3 replicas answer, 2 are needed.',
     ]);
   });
 
-  test('of a node that is alone', () => {
+  test('describe a single node', () => {
     expect(said(overview([node('a')]))).toEqual(['This node is alone: what is written here is nowhere else.']);
   });
 
-  test('of a node that was removed, before anything else', () => {
+  test('report a removal first', () => {
     const unready = ['removed by b'];
     expect(said(overview([node('a', { state: 'removed' }), node('b'), node('c')], { unready }))).toEqual([
       'This node was removed from its cluster: it takes no writes, and has no values for clients.',
@@ -60,7 +60,7 @@ describe('what the page says', () => {
     ]);
   });
 
-  test('of a death that leaves a quorum, and a transient without a parent', () => {
+  test('describe a dead node that leaves a quorum, and its orphaned transient', () => {
     expect(said(overview([node('a'), node('b'), dead]))).toEqual([
       'c has not answered for 12 s.',
       'Writes still reach their quorum: 2 of 3 replicas answer, 2 are needed. One more loss, and they do not.',
@@ -68,7 +68,7 @@ describe('what the page says', () => {
     ]);
   });
 
-  test('of a lost quorum, before anything else', () => {
+  test('report a lost quorum first', () => {
     const suspect = node('b', { state: 'suspect', failed_probes: 2 });
     expect(said(overview([node('a'), suspect, dead]), { pending: 4, refused: 0 })).toEqual([
       'Writes reach no quorum: 1 of 3 replicas answers, 2 are needed. They are answered 202.',
@@ -79,7 +79,7 @@ describe('what the page says', () => {
     ]);
   });
 
-  test('of an enclave without a quorum, before what is well, each with what to do', () => {
+  test('list an enclave without a quorum before the good news, with advice', () => {
     const lost = node('d', { state: 'dead', enclave: 'reports', last_heard_ms: 12_000 });
     const enclaves = [
       { name: 'default', live: 3, replicas: 3, quorum: 2 },
@@ -93,7 +93,7 @@ describe('what the page says', () => {
     ]);
   });
 
-  test('warns about each other cluster that the node has met, and links to the advice', () => {
+  test('warn about each other cluster that the node has met, and link to the advice', () => {
     const others = [
       { id: 'c2', address: '10.0.0.7:8080' },
       { id: 'c3', address: '[fd00::7]:8080' },
@@ -113,7 +113,7 @@ describe('what the page says', () => {
     ]);
   });
 
-  test('of a transient that has a parent, and of one without', () => {
+  test('describe a transient with and without a parent', () => {
     const transient = (parent: string | null) =>
       overview([node('a'), node('b')], { role: 'transient', parent, enclaves: [] });
     expect(said(transient('b'))).toContain('What is written here goes through b.');
@@ -121,7 +121,7 @@ describe('what the page says', () => {
   });
 });
 
-test('nodes stand in the order in which people count, this one first', () => {
+test('lists this node first, and the rest in natural order', () => {
   const seen = overview([node('n3', { self: true }), node('n1'), node('n10'), node('n2', { children: ['t10', 't9'] })]);
   const { substrates, transients } = clusterOf(seen);
   expect([substrates, transients].map((nodes) => nodes.map(({ id }) => id))).toEqual([
@@ -135,7 +135,7 @@ test.each([
   [3, 100, 620, 540],
   [30, 60, 358, 390],
   [200, 400, 620, 540],
-])('%i nodes and %i attached ones have room in the picture', (count, attached, width, height) => {
+])('fits %i nodes and %i attached nodes into the diagram', (count, attached, width, height) => {
   const nodes = Array.from({ length: count }, (_, index) => ({ id: `n${index}`, enclave: 'default' }) as OverviewNode);
   const transients = Array.from({ length: attached }, (_, index) => {
     return { id: `t${index}`, parent: `n${index % count}`, isSelf: false, isAdrift: false };
@@ -149,7 +149,7 @@ test.each([
   }
 });
 
-test.each([358, 620])('the names of attached nodes do not lie upon each other in a picture of %i pixels', (width) => {
+test.each([358, 620])('labels of attached nodes do not overlap in a diagram %i pixels wide', (width) => {
   const node = { id: 'n1', enclave: 'default' } as OverviewNode;
   const transients = Array.from({ length: 6 }, (_, index) => {
     return { id: `agent-of-team-${index}`, parent: 'n1', isSelf: index === 4, isAdrift: false };
@@ -169,7 +169,7 @@ test.each([358, 620])('the names of attached nodes do not lie upon each other in
   }
 });
 
-test('a value is shown as text where it is some, and else byte by byte', () => {
+test('shows a value as text if possible, and as a hex dump otherwise', () => {
   expect(shownValue(Buffer.from('grüße\n'))).toEqual({ kind: 'text, 8 B', text: 'grüße\n' });
   const { kind, text } = shownValue(Uint8Array.of(0x89, 0x50, 0x4e, 0x47, 0));
   expect(kind).toBe('binary, 5 B');

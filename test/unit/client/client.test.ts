@@ -18,7 +18,7 @@ const FACTS = { etag: '"1"', 'x-original-ttl': '300', 'x-remaining-ttl': '299' }
 const found = (body: string | Uint8Array<ArrayBuffer>, status = 200) => new Response(body, { status, headers: FACTS });
 const hosts = () => asked.map(({ host }) => host);
 
-test('the node that answered last is asked first, and the next one where it fails', async () => {
+test('tries the node that answered last first, and fails over to the next', async () => {
   const repram = connect(['a', 'http://b:1/proxy/']);
   answerWith(({ host }) => (host === 'a:8080' ? unreached() : found('x')));
   expect(await repram.get('k')).toBe('x');
@@ -33,7 +33,7 @@ test('the node that answered last is asked first, and the next one where it fail
 const dataCalls = () =>
   asked.filter(({ path }) => path.startsWith('/v1/data')).map(({ host, ms }) => `${host[0]} ${ms}`);
 
-test('a node that hangs costs a second where there are others', async () => {
+test('moves on from a hanging node after one second if there are others', async () => {
   const call = connect(['a', 'b', 'c']).get('k');
   answerWith((call) => (call.host === 'c:8080' ? found('x') : hang(call)));
   await vi.advanceTimersByTimeAsync(2000);
@@ -41,7 +41,7 @@ test('a node that hangs costs a second where there are others', async () => {
   expect(dataCalls()).toEqual(['a 0', 'b 1000', 'c 2000']);
 });
 
-test('a node that stood still for a moment is asked again where no other one answers', async () => {
+test('retries a briefly stalled node if no other node answers', async () => {
   const call = connect(['a', 'b']).get('k');
   answerWith((call) => (call.host === 'b:8080' ? unreached() : call.ms < 1000 ? hang(call) : found('x')));
   await vi.advanceTimersByTimeAsync(1000);
@@ -49,7 +49,7 @@ test('a node that stood still for a moment is asked again where no other one ans
   expect(dataCalls()).toEqual(['a 0', 'b 1000', 'a 1000']);
 });
 
-test('the only node that hangs is an error after ten seconds', async () => {
+test('fails after ten seconds if the only node hangs', async () => {
   answerWith(hang);
   const call = expect(connect('a').put('k', 'v')).rejects.toThrow(/^cannot reach http:\/\/a:8080: it hangs/);
   await vi.advanceTimersByTimeAsync(10_000);
@@ -57,7 +57,7 @@ test('the only node that hangs is an error after ten seconds', async () => {
   expect(vi.getTimerCount()).toBe(0);
 });
 
-test('a node that takes long, and says that it is well, has its share of the time', async () => {
+test('gives a slow but healthy node its share of the timeout', async () => {
   const call = connect(['a', 'b'], { timeout: 20 }).put('k', 'v');
   answerWith((call) => (call.path === '/v1/health' || call.host === 'b:8080' ? found('x', 201) : hang(call)));
   await vi.advanceTimersByTimeAsync(10_000);
@@ -65,7 +65,7 @@ test('a node that takes long, and says that it is well, has its share of the tim
   expect(dataCalls()).toEqual(['a 0', 'b 10000']);
 });
 
-test('a call over a connection that ended with the node of before is made anew', async () => {
+test('retries a call whose connection was closed by a node restart', async () => {
   const repram = connect('a');
   answerWith(() => found('x'));
   await repram.get('k');
@@ -73,7 +73,7 @@ test('a call over a connection that ended with the node of before is made anew',
   expect(await repram.get('k')).toBe('y');
 });
 
-test('a node that is busy is asked again when it said so, and not before', async () => {
+test('waits for Retry-After before retrying a busy node', async () => {
   const repram = connect('a', { timeout: '5s' });
   const busy = (seconds: number) =>
     new Response('Slow down', { status: 429, headers: { 'retry-after': `${seconds}` } });
@@ -89,7 +89,7 @@ test('a node that is busy is asked again when it said so, and not before', async
   await expect(repram.get('k')).rejects.toBeInstanceOf(Busy);
 });
 
-test('a node that was busy, and then silent or asked too late, is still called busy', async () => {
+test('throws Busy if the retry of a busy node hangs or comes too late', async () => {
   const busy = () => new Response('Slow down', { status: 503, headers: { 'retry-after': '1' } });
   const repram = connect('a', { timeout: '1.5s' });
   const told = expect.objectContaining({ name: 'Busy', message: expect.stringContaining('than the 1.5 s that') });
@@ -102,7 +102,7 @@ test('a node that was busy, and then silent or asked too late, is still called b
   const late = expect(repram.get('k')).rejects.toEqual(told);
   await vi.advanceTimersByTimeAsync(500);
   const now = performance.now();
-  // The process stands still beyond the end of the call.
+  // The process stalls until after the call's deadline.
   vi.spyOn(performance, 'now').mockReturnValue(now + 5000);
   await vi.advanceTimersByTimeAsync(500);
   await late;
@@ -113,17 +113,20 @@ test.each([
   [400, Refused, 1],
   [413, TooLarge, 1],
   [507, Full, 2],
-])('%i is an error of its own, and no other node is asked where it would say the same', async (status, type, count) => {
-  answerWith(() => new Response('No', { status }));
-  const error = await connect(['a', 'b'])
-    .put('k', 'v')
-    .catch((error: unknown) => error);
-  expect(error).toBeInstanceOf(type);
-  expect(error).toMatchObject({ status, message: `http://a:8080 answered ${status}: No` });
-  expect(asked).toHaveLength(count);
-});
+])(
+  'maps %i to its own error class, and fails over only if another node might answer differently',
+  async (status, type, count) => {
+    answerWith(() => new Response('No', { status }));
+    const error = await connect(['a', 'b'])
+      .put('k', 'v')
+      .catch((error: unknown) => error);
+    expect(error).toBeInstanceOf(type);
+    expect(error).toMatchObject({ status, message: `http://a:8080 answered ${status}: No` });
+    expect(asked).toHaveLength(count);
+  },
+);
 
-test('put says what became of the value', async () => {
+test('put reports the TTL, quorum and version of the write', async () => {
   answerWith(() => new Response('OK', { status: 202, headers: FACTS }));
   const repram = connect('a');
   const written = { key: 'a b/../ü%#?', ttl: 300, quorum: false, version: '"1"' };
@@ -133,7 +136,7 @@ test('put says what became of the value', async () => {
   expect(asked[0]?.path).toBe('/v1/data/a%20b%2F..%2F%C3%BC%25%23%3F?ttl=60');
 });
 
-test('a value is read as text, JSON or bytes, and a missing one is undefined', async () => {
+test('reads a value as text, JSON or bytes, and returns undefined for a missing key', async () => {
   const repram = connect('a');
   answerWith(() => found('\ufeff{"a":1}'));
   expect(await repram.get('k')).toBe('\ufeff{"a":1}');
@@ -151,7 +154,7 @@ test('a value is read as text, JSON or bytes, and a missing one is undefined', a
   ]);
 });
 
-test('a mistake is named, with what is allowed, and nothing is sent', async () => {
+test('rejects bad arguments with a helpful message and sends nothing', async () => {
   const repram = connect('a');
   const mistakes: readonly [unknown, RegExp][] = [
     [repram.put('k', 'v', { tll: 60 } as object), /^put has no option 'tll': put takes ttl, signal$/],
@@ -173,7 +176,7 @@ test('a mistake is named, with what is allowed, and nothing is sent', async () =
   expect(asked).toEqual([]);
 });
 
-test('a listing is a promise too, which asks once', async () => {
+test('keys() also works as a promise, and sends its request only once', async () => {
   answerWith(() => Response.json({ keys: ['a'] }));
   const listing: Promise<string[]> = connect('a').keys();
   const ended = vi.fn();
@@ -187,7 +190,7 @@ test('a listing is a promise too, which asks once', async () => {
   ).toBe('caught');
 });
 
-test('a signal may be given to any number of calls, and listens once', async () => {
+test('adds one listener to a signal shared by many calls', async () => {
   answerWith(() => found('x'));
   const { signal } = new AbortController();
   const listen = vi.spyOn(signal, 'addEventListener');
@@ -196,7 +199,7 @@ test('a signal may be given to any number of calls, and listens once', async () 
   expect(listen).toHaveBeenCalledOnce();
 });
 
-test('bytes are known as such whichever realm they are from, as test runners have several', async () => {
+test('recognizes bytes from another realm, as in test runners', async () => {
   const bodies: unknown[] = [];
   vi.stubGlobal('fetch', async (_url: string, { body }: RequestInit) => {
     bodies.push(new Uint8Array(await (body as Blob).arrayBuffer()));
@@ -205,13 +208,13 @@ test('bytes are known as such whichever realm they are from, as test runners hav
   const repram = connect('a');
   await repram.put('k', runInNewContext('new Uint8Array([1, 2]).buffer'));
   await repram.put('k', runInNewContext('new Uint8Array([1, 2])'));
-  // That of jsdom is none for `fetch`.
+  // Like jsdom's Blob, which `fetch` doesn't recognize.
   const blob = { [Symbol.toStringTag]: 'Blob', arrayBuffer: async () => new Uint8Array([1, 2]).buffer };
   await repram.put('k', blob);
   expect(bodies).toEqual(Array(3).fill(new Uint8Array([1, 2])));
 });
 
-test('keys are looped over page by page, or awaited as an array', async () => {
+test('keys() can be iterated page by page or awaited as an array', async () => {
   const pages = [{ keys: ['a', 'b'], next_cursor: 'b' }, { keys: ['c'] }];
   answerWith(({ path }) => Response.json(pages[path.endsWith('cursor=b') ? 1 : 0]));
   const repram = connect('a');

@@ -17,14 +17,14 @@ test.each([
   ['h:1/v1/data/a/v1/data/b', 'http://h:1', ''],
   ['http://h/a/v1/keys/', 'http://h', '/a'],
   ['http://h/v1/database', 'http://h', '/v1/database'],
-])('%j is read as the URL of a node', (text, origin, prefix) => {
+])('parses %j as a node URL', (text, origin, prefix) => {
   expect(parseNodeUrl(text)).toEqual({ origin, prefix });
 });
 
 test.each([
   ...['', ' ', ':80', 'h:x', 'h:70000', '[::1', '::1:80:', 'http://', 'ftp://h', 'file:///etc', 'u:p@h', 'http://u@h'],
   ...['h?x', 'h#x', 'a b'],
-])('%j is no URL of a node', (text) => {
+])('rejects %j as a node URL', (text) => {
   expect(parseNodeUrl(text)).toBeUndefined();
 });
 
@@ -33,7 +33,7 @@ test.each([
   [429, null, 1000],
   [503, '0', 0],
   [503, 'Mon, 21 Dec 2026 00:00:00 GMT', Number.POSITIVE_INFINITY],
-])('who is answered %i with Retry-After %j asks again in so many ms', (status, header, ms) => {
+])('derives the retry delay from status %i and Retry-After %j', (status, header, ms) => {
   expect(retryAfterMs(status, header)).toBe(ms);
 });
 
@@ -46,14 +46,14 @@ async function read(chunks: readonly (string | Uint8Array)[]): Promise<(string |
   return found;
 }
 
-test('events are read however their stream is cut, without the one that was not finished', async () => {
+test('parses events across any chunk boundaries, and drops an unfinished event', async () => {
   const text = ': heartbeat\n\nid: 7\nevent: joined\ndata: ü\n\ndata:b\n\ndata: half\n';
   for (const chunks of [[text], [...Buffer.from(text)].map((byte) => Uint8Array.of(byte))]) {
     expect(await read(chunks)).toEqual([undefined, 'ü', 'b']);
   }
 });
 
-test('an event without an end does not fill the memory', async () => {
+test('rejects an oversized event instead of buffering it', async () => {
   const many = Array.from({ length: 20 }, () => 'x'.repeat(1024 * 1024));
   await expect(read(many)).rejects.toThrow('longer than 16777216 characters');
 });

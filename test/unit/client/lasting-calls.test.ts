@@ -12,7 +12,7 @@ const paths = () => asked.map(({ host, path }) => `${host[0]} ${path}`);
 
 const later = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 
-test('wait goes on at another node when the connection drops', async () => {
+test('wait fails over to another node when the connection drops', async () => {
   const waiting = connect(['a', 'b']).wait('k');
   answerWith(({ host, path, ms }) => {
     if (path === '/v1/data/k') return notFound();
@@ -31,7 +31,7 @@ test('wait goes on at another node when the connection drops', async () => {
   ]);
 });
 
-test('wait for another version polls older nodes, and ends with undefined when its time is over', async () => {
+test('wait for a new version polls older nodes, and returns undefined on timeout', async () => {
   const after = { version: '2026-01-01T00:00:00.000Z' };
   const waiting = connect('a').wait('k', { after, for: '2500ms' });
   answerWith(() => new Response('x', { headers: { 'x-created-at': after.version } }));
@@ -40,7 +40,7 @@ test('wait for another version polls older nodes, and ends with undefined when i
   expect(asked.map(({ ms }) => ms)).toEqual([0, 0, 1000, 2000]);
 });
 
-test('wait for another version names none once that was deleted: the node would answer at once', async () => {
+test('wait stops sending If-None-Match after a delete, because the node would answer immediately', async () => {
   const answers = [found('"1"'), notFound(), found('"2"', 'next')];
   answerWith(() => answers.shift() as Response);
   const waiting = connect('a').wait('k', { after: { version: '"1"' } });
@@ -49,7 +49,7 @@ test('wait for another version names none once that was deleted: the node would 
   expect(asked.map(({ headers }) => headers['if-none-match'])).toEqual(['"1"', '"1"', undefined]);
 });
 
-test('wait tells at once where nobody answers, and when nobody does at the end', async () => {
+test('wait throws if no node is reachable at the start or at the deadline', async () => {
   const repram = connect('a');
   await expect(repram.wait('k')).rejects.toThrow(/connection refused/);
   answerWith(({ path }) => (path === '/v1/data/k' ? notFound() : unreached()));
@@ -58,7 +58,7 @@ test('wait tells at once where nobody answers, and when nobody does at the end',
   await waiting;
 });
 
-test('wait ends where a node lets nobody wait', async () => {
+test('wait throws if the node keeps rejecting waiting requests', async () => {
   answerWith(({ path }) =>
     path === '/v1/data/k'
       ? notFound()
@@ -69,7 +69,7 @@ test('wait ends where a node lets nobody wait', async () => {
   await waiting;
 });
 
-test('keep renews a value three times in its lifetime, sooner after a failure, until it is stopped', async () => {
+test('keep renews three times per TTL until stopped, and retries sooner after a failure', async () => {
   let count = 0;
   answerWith(({ ms }) => (ms === 10_000 ? unreached() : found('"1"', 'OK', 30, 201)));
   const presence = await connect('a').keep('k', () => ++count, { ttl: 30 });
@@ -80,7 +80,7 @@ test('keep renews a value three times in its lifetime, sooner after a failure, u
   expect(count).toBe(4);
 });
 
-/** A stream of events that breaks three seconds later, or stays open. */
+/** An event stream that either breaks after three seconds or stays open. */
 function stream(call: Asked, events: readonly object[], end: 'breaks' | 'stays'): Response {
   const text = events.map((event) => `event: x\ndata: ${JSON.stringify(event)}\n\n`).join('');
   const body = new ReadableStream({
@@ -110,7 +110,7 @@ async function collect(changes: AsyncIterable<Change>, into: string[]): Promise<
   for await (const change of changes) into.push(`${change.kind} ${change.key}`);
 }
 
-test('watch resumes at its node, and compares the keys after a gap and at another node', async () => {
+test('watch resumes on the same node, and compares keys after a gap or a failover', async () => {
   const [seen, abort] = [[] as string[], new AbortController()];
   const done = collect(connect(['a', 'b']).watch('', abort), seen);
   let streams = 0;
@@ -137,7 +137,7 @@ test('watch resumes at its node, and compares the keys after a gap and at anothe
   ]);
 });
 
-test('watch leaves a silent node, and ends quietly when its signal aborts', async () => {
+test('watch fails over from an unresponsive node, and exits quietly on abort', async () => {
   const [seen, abort] = [[] as string[], new AbortController()];
   const done = collect(connect(['a', 'b']).watch('', { existing: true, signal: abort.signal }), seen);
   answerWith((call) => {
@@ -151,7 +151,7 @@ test('watch leaves a silent node, and ends quietly when its signal aborts', asyn
   expect(seen).toEqual(['written there']);
 });
 
-test('watch compares the keys of older nodes every two seconds, and finds those that are written again', async () => {
+test('watch polls older nodes every two seconds, and detects rewritten keys', async () => {
   const [seen, abort] = [[] as string[], new AbortController()];
   const done = collect(connect('a').watch('', abort), seen);
   answerWith(({ method, path, ms }) => {
@@ -166,7 +166,7 @@ test('watch compares the keys of older nodes every two seconds, and finds those 
   expect(seen).toEqual(['written new', 'written k', 'expired k']);
 });
 
-test('every call ends when its signal aborts, with the reason of the signal', async () => {
+test("calls reject with the signal's reason on abort", async () => {
   const [repram, abort] = [connect('a'), new AbortController()];
   answerWith(hang);
   const { signal } = abort;

@@ -2,12 +2,11 @@ import { afterEach, beforeEach, vi } from 'vitest';
 
 export interface Asked {
   readonly method: string;
-  /** Of the node. */
   readonly host: string;
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly signal: AbortSignal;
-  /** What passed since the test began. */
+  /** Time since the test started. */
   readonly ms: number;
 }
 
@@ -17,29 +16,29 @@ export type Script = (asked: Asked) => Response | Promise<Response>;
 export const asked: Asked[] = [];
 let script: Script = unreached;
 
-/** Answers what `fetch` is asked from now on. */
+/** Sets the script that answers subsequent `fetch` calls. */
 export function answerWith(next: Script): void {
   script = next;
 }
 
-/** As `fetch` of Node.js fails where no node runs. */
+/** Throws the error that Node.js's `fetch` throws when nothing is listening. */
 export function unreached(): never {
   throw new TypeError('fetch failed', { cause: Object.assign(new Error('connect'), { code: 'ECONNREFUSED' }) });
 }
 
-/** A node that takes a request and never answers. */
+/** Simulates a node that accepts a request and never answers. */
 export function hang({ signal }: Asked): Promise<Response> {
   return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
 }
 
-/** Replaces `fetch` and the time in all tests of a file. Time passes by `vi.advanceTimersByTimeAsync`. */
+/** Fakes `fetch` and timers for every test in the file. Advance time with `vi.advanceTimersByTimeAsync`. */
 export function useScriptedFetch(): void {
   beforeEach(() => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
     asked.length = 0;
     script = unreached;
     const beganMs = performance.now();
-    // From Node.js 22 on, there is one.
+    // Node.js 22 and later have a global WebSocket.
     vi.stubGlobal('WebSocket', undefined);
     vi.stubGlobal('fetch', async (url: string, { method = 'GET', headers, signal }: RequestInit) => {
       const { host, pathname, search } = new URL(url);

@@ -4,12 +4,12 @@ import { TimeUp, within } from '../../../src/client/time.js';
 const ended = (signal: AbortSignal): Promise<never> =>
   new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
 
-test('the end of a time limit is told with what was allowed, whatever had passed of it before', async () => {
+test('a timeout error reports the full timeout, even if it started earlier', async () => {
   const late = within(1250, undefined, ended, performance.now() - 2000);
   await expect(late).rejects.toThrow(/^no answer within 1.25 s$/);
 });
 
-test('a time limit ends what takes longer, and none ends nothing', async () => {
+test('a finite timeout aborts slow work, and an infinite one never fires', async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const limited = expect(within(1000, undefined, ended)).rejects.toBeInstanceOf(TimeUp);

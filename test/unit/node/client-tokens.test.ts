@@ -7,7 +7,7 @@ import { VirtualClock } from '../../support/virtual-clock.js';
 
 const [ALICE, BOB] = ['a-token-for-alice', 'a-token-for-bob/+=='];
 
-test('a file has a token a line, with a name and what it may', () => {
+test('parses one token per line, with its name and permissions', () => {
   const text = `# the team\n\n${ALICE} alice read,write\r\n  ${BOB}\tbob@ops read # dashboards`;
   expect(parseClientTokens(text)).toEqual({
     ok: true,
@@ -28,13 +28,13 @@ test.each([
   [`${ALICE} alice read\n${ALICE} bob read`, 'line 2: this is the token of "alice" as well'],
   [`${ALICE} alice read\n${BOB} alice read`, 'line 2: another token has the name "alice"'],
   [Array.from({ length: MAX_CLIENT_TOKENS + 1 }, (_, i) => `${ALICE}${i} a${i} read`).join('\n'), 'takes at most 100'],
-])('what is wrong with a file is said without a token: %j', (text, why) => {
+])('reports an invalid file without revealing a token: %j', (text, why) => {
   const parsed = parseClientTokens(text);
   expect(parsed).toMatchObject({ ok: false, detail: expect.stringContaining(why) });
   expect(parsed).not.toMatchObject({ detail: expect.stringContaining(ALICE) });
 });
 
-test('a changed file counts at the next look, and a bad one leaves the former tokens in use', async () => {
+test('reloads a changed file at the next poll, and keeps the previous tokens if it is invalid', async () => {
   const [clock, log] = [new VirtualClock(), new RecordingLog()];
   let file: FileRead = { kind: 'read', text: `${ALICE} alice read,write` };
   const config = { clientTokensFile: 'tokens', clientToken: 'that-of-the-commands', clusterSecrets: [] };
@@ -64,7 +64,7 @@ test.each([
   ['', 'it holds no token'],
   ['\n', 'it holds no token'],
   [`${ALICE} alice all`, 'line 1: what "alice" may is not clear'],
-])('a file that holds %j ends the start', async (text, why) => {
+])('fails to start if the file contains %j', async (text, why) => {
   const open = ClientTokens.open({ clientTokensFile: 'tokens', clusterSecrets: [] } as never, {
     read: async () => ({ kind: 'read', text }),
   });

@@ -74,12 +74,12 @@ async function open(): Promise<DataDir> {
   return dataDir;
 }
 
-test('a file in format 1 opens', async () => {
+test('reads a file in format 1', async () => {
   await writeFile(path, FORMAT_1);
   expect((await open()).cluster.former).toEqual(RECORD);
 });
 
-test('a record is written in format 1, and is there after a restart', async () => {
+test('writes a record in format 1, and reads it back after a restart', async () => {
   const { cluster } = await open();
   expect(cluster.former).toBeUndefined();
   // Closing the directory must wait for this write.
@@ -88,12 +88,12 @@ test('a record is written in format 1, and is there after a restart', async () =
   expect(await readFile(path, 'utf8')).toBe(FORMAT_1);
 });
 
-test('a single node without a cluster name is read back', () => {
+test('round-trips a single node without a cluster name', () => {
   const record = { identity: { id: 'c1', epoch: 0 }, network: 'private', seeds: '', enclave: 'default', members: [] };
   expect(readClusterFile(clusterFileText(record))).toEqual(record);
 });
 
-test('a full member table with the longest names is read back', () => {
+test('round-trips a full member table with the longest names', () => {
   const longest = (n: number): string => String(n).padStart(MAX_ID_BYTES, '"');
   const host = Array.from({ length: 4 }, () => 'h'.repeat(62)).join('.');
   const members = Array.from({ length: MAX_MEMBERS }, (_, n) => {
@@ -104,14 +104,14 @@ test('a full member table with the longest names is read back', () => {
   expect(readClusterFile(text)).toHaveProperty('members.length', MAX_MEMBERS);
 });
 
-test('fields from a later release are ignored', () => {
+test('ignores fields from a later release', () => {
   expect(readClusterFile(changed({ later: true }))).toEqual(RECORD);
 });
 
 test.each([
   ['is empty', '', 'it is not a JSON object'],
-  ['is cut short', FORMAT_1.slice(0, 100), 'it is not a JSON object'],
-  ['holds a list', '[]', 'it is not a JSON object'],
+  ['is truncated', FORMAT_1.slice(0, 100), 'it is not a JSON object'],
+  ['contains an array', '[]', 'it is not a JSON object'],
   ['has another format', changed({ format: 2 }), 'its "format" is not 1'],
   ['has no cluster id', changed({ cluster_id: undefined }), 'its "cluster_id" is not valid'],
   ['has an empty cluster id', changed({ cluster_id: '' }), 'its "cluster_id" is not valid'],
@@ -123,7 +123,7 @@ test.each([
   ['has no member list', changed({ members: undefined }), 'its "members" is not valid'],
   ['has a member without an id', FORMAT_1.replace('"n3"', '""'), 'its "members" is not valid'],
   ['has a member with a bad address', FORMAT_1.replace(':8081', ':port'), 'its "members" is not valid'],
-])('a file that %s stops the start with a clear error, and stays untouched', async (_, text, fault) => {
+])('fails to start with a clear error, and leaves the file untouched, if it %s', async (_, text, fault) => {
   await writeFile(path, text);
   const message = expect.stringContaining(`cluster.json" cannot be read: ${fault}. Restore the file, or delete it`);
   await expect(checkDataDir(directory, 'n1')).rejects.toMatchObject({ code: 'BAD_CONFIG', message });
@@ -134,7 +134,7 @@ test.each([
   expect((await open()).cluster.former).toBeUndefined();
 });
 
-test('the leftover of an interrupted write is deleted, and the last complete file is used', async () => {
+test('deletes the leftover of an interrupted write, and uses the last complete file', async () => {
   await writeFile(path, FORMAT_1);
   await writeFile(`${path}.12345`, FORMAT_1.slice(0, 100));
   expect((await open()).cluster.former).toEqual(RECORD);
@@ -143,7 +143,7 @@ test('the leftover of an interrupted write is deleted, and the last complete fil
 
 test('a failed write returns the reason, and the next write can succeed', async () => {
   const { cluster } = await open();
-  // Unlike file permissions, a directory in the way also stops root.
+  // Unlike file permissions, a directory at this path also makes the write fail for root.
   await mkdir(path);
   const reason = await cluster.write(RECORD);
   expect(reason).toContain('--data-dir');
@@ -153,7 +153,7 @@ test('a failed write returns the reason, and the next write can succeed', async 
   expect([await cluster.write(RECORD), await readFile(path, 'utf8')]).toEqual([undefined, FORMAT_1]);
 });
 
-test('nothing is written after the directory is closed, because another node may own it', async () => {
+test('writes nothing after the directory is closed, because another node may own it', async () => {
   const { cluster, close } = await open();
   await close();
   await cluster.write(RECORD);

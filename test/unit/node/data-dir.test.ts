@@ -49,10 +49,10 @@ const again = async (given) => {
 
 const files = async () => (await readdir(directory)).filter((name) => name !== 'lock');
 
-describe('the id of a node', () => {
+describe('the node id', () => {
   const openWith = (given, made) => openDataDir(directory, { given, create: () => made });
 
-  test('is kept, unless one is given', async () => {
+  test('persists across restarts, and an explicit id overrides it', async () => {
     for (const [given, made, expected] of [
       [undefined, 'first', 'first'],
       [undefined, 'second', 'first'],
@@ -67,7 +67,7 @@ describe('the id of a node', () => {
     expect((await stat(directory)).mode & 0o777).toBe(0o700);
   });
 
-  test('that is none ends the start, and stays as it is', async () => {
+  test('fails the start if its file is invalid, and the file is left untouched', async () => {
     await mkdir(directory, { recursive: true });
     await writeFile(join(directory, 'node-id'), 'two\nlines\n');
     const message = expect.stringMatching(/node-id" holds no node id: it takes 1 to 256 bytes .* or give --node-id$/);
@@ -77,8 +77,8 @@ describe('the id of a node', () => {
   });
 });
 
-describe('the record of a move', () => {
-  test('is there after a restart, until it is cleared', async () => {
+describe('the migration record', () => {
+  test('survives restarts until it is cleared', async () => {
     const { memory, remembered } = (await open()).moves;
     expect(remembered).toBeUndefined();
     expect(await memory.write({ ...RECORD, phase: 'AddLearner' })).toBe(true);
@@ -102,7 +102,7 @@ describe('the record of a move', () => {
     expect(read.ok && recordText(read.record)).toBe(shown);
   });
 
-  test('that cannot be written says so, and the next one can', async () => {
+  test('reports a failed write, and the next write can succeed', async () => {
     const { memory } = (await open()).moves;
     await mkdir(join(directory, 'move.json', 'in-the-way'), { recursive: true });
     expect([await memory.write(RECORD), await memory.clear()]).toEqual([false, false]);
@@ -115,12 +115,12 @@ describe('the record of a move', () => {
     ['truncated', TEXT.slice(0, -20), 'it is no JSON object, or not complete'],
     ['doubled', TEXT + TEXT, 'it is no JSON object, or not complete'],
     ['changed', TEXT.replace('CatchUp', 'Cutover'), 'its checksum is wrong'],
-    ['of a later version', TEXT.replace('"format":1', '"format":2'), 'a later version wrote it, in format 2'],
-    ['of no version', TEXT.replace('"format":1', '"format":"1"'), 'it names no known format'],
-    ['of another node', TEXT, 'it is of the node new', 'other'],
+    ['from a later release', TEXT.replace('"format":1', '"format":2'), 'a later version wrote it, in format 2'],
+    ['in an unknown format', TEXT.replace('"format":1', '"format":"1"'), 'it names no known format'],
+    ['from another node', TEXT, 'it is of the node new', 'other'],
     ['too long', ' '.repeat(10_000) + TEXT, 'EFBIG'],
-    ['no text', Buffer.from([0xc3, 0x28, 0xff]), expect.stringContaining('not UTF-8')],
-  ])('that is %s is put aside as it is, and the node starts', async (_, bytes, reason, given = 'new') => {
+    ['not text', Buffer.from([0xc3, 0x28, 0xff]), expect.stringContaining('not UTF-8')],
+  ])('is set aside unchanged if it is %s, and the node starts', async (_, bytes, reason, given = 'new') => {
     await mkdir(directory, { recursive: true });
     await writeFile(join(directory, 'move.json'), bytes);
     const { memory, remembered } = (await open(given)).moves;
@@ -134,12 +134,12 @@ describe('the record of a move', () => {
     expect((await again()).moves.remembered).toEqual({ ok: true, record: RECORD });
   });
 
-  test('that may not be read is put aside too', async () => {
+  test('is set aside if permission to read it is denied', async () => {
     await mkdir(directory, { recursive: true });
     const path = join(directory, 'move.json');
     await writeFile(path, TEXT);
     await chmod(path, 0);
-    // Root may read everything.
+    // Root ignores file permissions, so switch to another user.
     const isRoot = process.getuid() === 0;
     const [uid, gid] = [isRoot ? 65_534 : process.getuid(), process.getgid()];
     for (const owned of [parent, join(parent, 'a'), directory, path]) await chown(owned, uid, gid);
@@ -149,7 +149,7 @@ describe('the record of a move', () => {
   });
 });
 
-test('what a write has left that was cut off is removed, and nothing else', async () => {
+test('removes only the leftovers of interrupted writes', async () => {
   await mkdir(directory, { recursive: true });
   for (const name of ['move.json.123456', 'node-id.99', 'notes.1', 'move.json.bak']) {
     await writeFile(join(directory, name), 'x');
@@ -158,14 +158,14 @@ test('what a write has left that was cut off is removed, and nothing else', asyn
   expect((await files()).sort()).toEqual(['move.json.bak', 'notes.1']);
 });
 
-test('a place that is no directory ends the start', async () => {
+test('fails to start if the path is not a directory', async () => {
   await mkdir(join(parent, 'a'));
   await writeFile(directory, '');
   const message = expect.stringMatching(/^--data-dir ".*" cannot be written \(ENOTDIR\): it takes a directory/);
   await expect(open()).rejects.toMatchObject({ code: 'BAD_CONFIG', message });
 });
 
-test('one node at a time has it', async () => {
+test('can be opened by only one node at a time', async () => {
   const first = await open();
   const message = expect.stringContaining('is used by another node that runs');
   await expect(open()).rejects.toMatchObject({ code: 'CANNOT_BIND', message });
@@ -173,7 +173,7 @@ test('one node at a time has it', async () => {
   await open();
 });
 
-test('a process that was killed keeps nobody out', async () => {
+test('ignores the lock of a killed process', async () => {
   await mkdir(directory, { recursive: true });
   const listen = `require('node:net').createServer().listen(process.argv[1], () => console.log('listening'))`;
   const child = spawn(process.execPath, ['-e', listen, join(directory, 'lock')]);
@@ -184,19 +184,19 @@ test('a process that was killed keeps nobody out', async () => {
   expect((await open()).nodeId).toBe('new');
 });
 
-test('a path too long for a lock is used without', async () => {
+test('skips locking if the path is too long for a lock socket', async () => {
   directory = join(parent, 'x'.repeat(200));
   await open();
   expect((await open()).nodeId).toBe('new');
   expect(await readdir(parent)).toEqual(['x'.repeat(200)]);
 });
 
-describe('how long claims last that a node has voted for', () => {
+describe('the time left on claims that a node voted for', () => {
   const voters = [{ id: 'a', address: 'host:8080' }];
   const passed = (ms) => vi.spyOn(Date, 'now').mockReturnValue(Date.now() + ms);
   afterEach(() => vi.restoreAllMocks());
 
-  test('is known after a restart', async () => {
+  test('survives a restart', async () => {
     const { claims } = await open();
     expect(claims.former).toBeUndefined();
     await claims.write({ leftMs: 60_000, voters });
@@ -209,13 +209,13 @@ describe('how long claims last that a node has voted for', () => {
   test.each([
     ['ahead', 3_600_000],
     ['back', -3_600_000],
-  ])('does not change where the wall clock is set %s', async (_, ms) => {
+  ])('does not shrink if the wall clock is set %s', async (_, ms) => {
     await (await open()).claims.write({ leftMs: 60_000, voters });
     passed(ms);
     expect((await again()).claims.former.leftMs).toBeGreaterThan(50_000);
   });
 
-  test('is read from a record of the first version, by the wall clock', async () => {
+  test('is computed from the wall clock for a record in the original format', async () => {
     await open();
     const at = Date.now() - 20_000;
     await writeFile(
@@ -228,7 +228,7 @@ describe('how long claims last that a node has voted for', () => {
   });
 
   test.each(['', 'no JSON', '{}', '{"format":1,"at":1,"until":2,"voters":[3]}'])(
-    'is taken for a minute where the record is %j',
+    'defaults to one minute if the record is %j',
     async (text) => {
       await open();
       await writeFile(join(directory, 'claims.json'), text);

@@ -35,7 +35,7 @@ function start(first: FileRead, isOnlyWay = true): void {
   file.start({ tokens: joinTokensOf(clock), joiner }, first, isOnlyWay);
 }
 
-test('the members that the token names are seeds, and the token is presented', () => {
+test('presents the token, and uses its members as seeds', () => {
   const token = tokenOf(joinTokensOf(clock));
   start(textFile(`${token}\r\n`));
   expect([file.seeds(), joiner.token]).toEqual([[{ host: 'a.test', port: 8080 }], token]);
@@ -45,10 +45,14 @@ describe('the start fails', () => {
   test.each([
     ['cannot be read', (): FileRead => ({ kind: 'failed', reason: 'ENOENT' }), 'it cannot be read: ENOENT'],
     ['is empty', () => textFile('\n'), 'it is none, or not complete'],
-    ['holds something else', () => textFile('hunter2'), 'it is none, or not complete'],
-    ['holds a token of another cluster', () => textFile(tokenOf(joinTokensOf(clock, { secrets: ['x'] }))), 'secret'],
-    ['holds one that has expired', () => textFile(tokenOf(joinTokensOf(clock), { ttlMs: 0 })), 'it has expired'],
-  ])('where the file %s, and says so without quoting it', (_, first, reason) => {
+    ['contains something else', () => textFile('hunter2'), 'it is none, or not complete'],
+    [
+      'contains a token for another cluster',
+      () => textFile(tokenOf(joinTokensOf(clock, { secrets: ['x'] }))),
+      'secret',
+    ],
+    ['contains an expired token', () => textFile(tokenOf(joinTokensOf(clock), { ttlMs: 0 })), 'it has expired'],
+  ])('if the file %s, without quoting its content', (_, first, reason) => {
     const read = first();
     expect(() => start(read)).toThrow(expect.objectContaining({ code: 'BAD_CONFIG' }));
     expect(() => start(read)).toThrow(reason);
@@ -56,16 +60,16 @@ describe('the start fails', () => {
   });
 });
 
-test('a member that restarts with other seeds is warned of an expired token, and starts', () => {
+test('only warns about an expired token if the node has other seeds', () => {
   start(textFile(tokenOf(joinTokensOf(clock), { ttlMs: 0 })), false);
   expect(log.messages('warn')).toEqual([expect.stringContaining('it has expired')]);
   expect(() => start(textFile('hunter2'), false)).toThrow('it is none');
 });
 
-test('a token that a variable gives is taken like one of a file, and is called by its variable', async () => {
+test('checks a token from a variable like one from a file, and names the variable', async () => {
   const tokens = joinTokensOf(clock);
   const joinToken = tokenOf(tokens, { ttlMs: 0 });
-  const place = tokenPlaceOf({ joinToken }, { read: () => Promise.reject(new Error('no file is read')) });
+  const place = tokenPlaceOf({ joinToken }, { read: () => Promise.reject(new Error('unexpected file read')) });
   const read = (await place?.read()) ?? { kind: 'failed', reason: '' };
   const source = sourceOf({ joinToken });
   expect(() => source.start({ tokens, joiner }, read, true)).toThrow(
@@ -75,7 +79,7 @@ test('a token that a variable gives is taken like one of a file, and is called b
   expect(log.messages('warn')).toEqual([expect.stringContaining('REPRAM_JOIN_TOKEN: the join token does not count')]);
 });
 
-test('a new token in the file takes the place of the old one; what is none leaves it, with one warning', async () => {
+test('picks up a new token from the file, and keeps the old one with one warning if it is invalid', async () => {
   const tokens = joinTokensOf(clock);
   const [first, second] = [tokenOf(tokens), tokenOf(tokens, { ttlMs: 2 * HOUR_MS })];
   start(textFile(first));

@@ -6,7 +6,7 @@ import { RecordingLog } from '../../support/ports.js';
 const READINESS = { name: 'readiness', state: 'done', detail: 'off' } as const;
 const DATA = { name: 'data', state: 'failed', detail: '3 values' } as const;
 
-/** A stop that goes on as the test says. */
+/** A `NodeStop` whose steps and completion are driven by the test. */
 function startStop(): { stop: NodeStop; tell: StepListener; end: (left: LeftBehind) => void; runs: () => number } {
   let runs = 0;
   let tell: StepListener = () => undefined;
@@ -21,8 +21,8 @@ function startStop(): { stop: NodeStop; tell: StepListener; end: (left: LeftBehi
   return { stop, tell: (step, isLast) => tell(step, isLast), end: (left) => end(left), runs: () => runs };
 }
 
-describe('the stop of a node', () => {
-  it('happens once, whoever asks, and says how many values were lost', async () => {
+describe('stopping a node', () => {
+  it('runs once for all callers, and reports how many values were lost', async () => {
     const { stop, end, runs } = startStop();
     const first = stop.begin();
     expect(stop.begin()).toBe(first);
@@ -31,7 +31,7 @@ describe('the stop of a node', () => {
     expect([runs(), stop.leftBehind]).toEqual([1, 3]);
   });
 
-  it('takes along the values of the only node, and counts them where it was to be drained', async () => {
+  it("counts the only node's values as lost after a drain, but not after a plain stop", async () => {
     const [stopped, drained] = [startStop(), startStop()];
     const all = [stopped.stop.begin(), drained.stop.begin(() => undefined)];
     for (const { end } of [stopped, drained]) end({ values: 3, hadOthers: false });
@@ -39,7 +39,7 @@ describe('the stop of a node', () => {
     expect([stopped.stop.leftBehind, drained.stop.leftBehind]).toEqual([0, 3]);
   });
 
-  it('tells who asks later of the steps that have ended, too', () => {
+  it('replays finished steps to a late caller', () => {
     const { stop, tell } = startStop();
     const steps: unknown[] = [];
     void stop.begin();
@@ -52,7 +52,7 @@ describe('the stop of a node', () => {
     ]);
   });
 
-  it('is over as well where it fails: who waits for it learns why, and nobody else has to', async () => {
+  it('resolves `stopped` even on failure, and reports the error to callers that wait', async () => {
     const stop = new NodeStop(() => Promise.reject(new Error('stuck')));
     void stop.begin();
     await stop.stopped;
@@ -60,8 +60,8 @@ describe('the stop of a node', () => {
   });
 });
 
-describe('the steps', () => {
-  it('are told once each, and those that are cut off have failed', () => {
+describe('shutdown steps', () => {
+  it('are reported once each, and fail if they are cut off', () => {
     const told: string[] = [];
     const steps = new StopSteps(
       new RecordingLog(),

@@ -14,7 +14,7 @@ const failure = (code: string) => Object.assign(new Error(code), { code });
 let clock: VirtualClock;
 let log: RecordingLog;
 let metrics: ReadableMetrics;
-/** The answers of DNS. */
+/** The fake DNS answers. */
 let records: ReturnType<typeof record>[] | Error;
 let addresses: string[] | Error;
 let asked: string[];
@@ -48,7 +48,7 @@ async function seedsOf(source: SeedDomains) {
 }
 
 describe('SeedDomains', () => {
-  it('takes SRV records by their priority, with their ports, and leaves out what cannot be dialled', async () => {
+  it('orders SRV records by priority, keeps their ports, and skips invalid ones', async () => {
     records = [
       record('last.test.', 9),
       record('pod-0.seeds.test.', 1, 0, 8081),
@@ -60,7 +60,7 @@ describe('SeedDomains', () => {
     expect(asked).toEqual(['_gossip._tcp.seeds.test']);
   });
 
-  it('takes the addresses with the port given for them where there are no records', async () => {
+  it('falls back to address records with the configured port if there are no SRV records', async () => {
     addresses = ['192.0.2.1', '2001:db8::1'];
     for (const none of ['ENOTFOUND', 'ENODATA', 'ESERVFAIL']) {
       records = failure(none);
@@ -68,13 +68,13 @@ describe('SeedDomains', () => {
     }
   });
 
-  it('takes nothing where the only record says that there is no such service', async () => {
+  it('returns no seeds if the only SRV record says the service is unavailable', async () => {
     [records, addresses] = [[record('')], ['192.0.2.1']];
     expect(await seedsOf(domains())).toEqual([]);
     expect(log.messages('warn')).toEqual(['a seed domain names no nodes']);
   });
 
-  it('finds a name that appears later, follows it, and says each change once', async () => {
+  it('picks up a name that appears later, tracks it, and reports each change once', async () => {
     const source = domains();
     const changed = vi.fn();
     source.subscribe(changed);
@@ -95,7 +95,7 @@ describe('SeedDomains', () => {
     expect(log.messages('warn')).toHaveLength(2);
   });
 
-  it.each(['ESERVFAIL', 'ETIMEOUT'])('keeps what records said while the resolver answers %s', async (code) => {
+  it.each(['ESERVFAIL', 'ETIMEOUT'])('keeps the last SRV records while the resolver returns %s', async (code) => {
     [records, addresses] = [[record('a.test')], ['192.0.2.1']];
     const source = domains();
     await source.refresh();
@@ -104,7 +104,7 @@ describe('SeedDomains', () => {
     expect(log.messages('warn')).toEqual(['a seed domain cannot be resolved now']);
   });
 
-  it('asks when seeds are wanted and there is no answer or an old one, and no more once stopped', async () => {
+  it('queries on demand if its answer is missing or stale, and never after stop', async () => {
     const source = domains();
     expect(source.seeds()).toEqual([]);
     await source.refresh();
@@ -120,7 +120,7 @@ describe('SeedDomains', () => {
     expect(asked).toHaveLength(4);
   });
 
-  it('takes the same ones of too many each time, and counts the others', async () => {
+  it('keeps a stable subset if there are too many records, and counts the rest', async () => {
     const many = Array.from({ length: MAX_SEEDS_OF_A_NAME + 5 }, (_, i) => record(`n${i}.test`));
     records = many;
     const source = domains();
@@ -150,7 +150,7 @@ describe('a node with a seed domain', () => {
     return node;
   }
 
-  it('joins whom it names, and whom it names later when those are gone', async () => {
+  it('joins the listed nodes, and joins newly listed ones once those are gone', async () => {
     const resolveSrv = vi.spyOn(Resolver.prototype, 'resolveSrv');
     const [first, second] = [await start({}), await start({})];
     resolveSrv.mockResolvedValue([record('127.0.0.1', 0, 1, first.port)]);

@@ -36,7 +36,7 @@ beforeEach(() => {
   source = new ScriptedSource('first', () => lines(published));
 });
 
-/** A node that starts now, with the present files. */
+/** Creates a node's root list components on top of the current files. */
 function node(sources: readonly ScriptedSource[] = [source], trusted = [KEYS], seed = 1) {
   metrics = new ReadableMetrics();
   log = new RecordingLog();
@@ -53,7 +53,7 @@ const refreshes = (outcome: string) => metrics.value('repram_omega_refreshes_tot
 const failures = (code: string) => metrics.value('repram_omega_failures_total', { code });
 
 describe('RootRefresher', () => {
-  it('takes the list at the start, keeps it, and counts it', async () => {
+  it('fetches and caches the list on start, and updates the metrics', async () => {
     const { refresher, holder, root } = node();
     expect(holder.state()).toBe('none');
     const ready = refresher.start();
@@ -74,21 +74,18 @@ describe('RootRefresher', () => {
     expect(clock.pendingTimers).toBe(0);
   });
 
-  it.each([1, 2, 3, 4, 5])(
-    'refresh comes at nine tenths of what is left give or take a tenth (seed %i)',
-    async (seed) => {
-      const { refresher } = node([source], [KEYS], seed);
-      void refresher.start();
-      await clock.run(0.81 * DAY_MS - 1000);
-      expect(source.asked).toBe(1);
-      published = signedLine({ expiresS: START_S + 2 * DAY_S });
-      await clock.run(0.18 * DAY_MS + 2000);
-      expect(source.asked).toBe(2);
-      refresher.stop();
-    },
-  );
+  it.each([1, 2, 3, 4, 5])('refreshes after 90% of the remaining lifetime, with 10% jitter (seed %i)', async (seed) => {
+    const { refresher } = node([source], [KEYS], seed);
+    void refresher.start();
+    await clock.run(0.81 * DAY_MS - 1000);
+    expect(source.asked).toBe(1);
+    published = signedLine({ expiresS: START_S + 2 * DAY_S });
+    await clock.run(0.18 * DAY_MS + 2000);
+    expect(source.asked).toBe(2);
+    refresher.stop();
+  });
 
-  it('unchanged list that runs out is asked for a few times, not without end', async () => {
+  it('polls an unchanged, expiring list only a limited number of times', async () => {
     const { refresher } = node();
     void refresher.start();
     await clock.run(DAY_MS - 1000);
@@ -97,7 +94,7 @@ describe('RootRefresher', () => {
     refresher.stop();
   });
 
-  it('failures are retried after 30s doubling to 10min, until one goes well', async () => {
+  it('retries with a backoff from 30 s to 10 min until it succeeds', async () => {
     const atMs: number[] = [];
     source.answer = () => {
       atMs.push(clock.monotonicMs());
@@ -123,7 +120,7 @@ describe('RootRefresher', () => {
     refresher.stop();
   });
 
-  it('trigger while a refresh runs brings one more after it, however many triggers', async () => {
+  it('coalesces triggers during a refresh into one more refresh', async () => {
     const { refresher } = node();
     let answer: (answer: SourceAnswer) => void = () => undefined;
     source.answer = () =>
@@ -146,7 +143,7 @@ describe('RootRefresher', () => {
     refresher.stop();
   });
 
-  it('trigger during backoff asks at once', async () => {
+  it('refreshes immediately if triggered during backoff', async () => {
     source.answer = () => DOWN;
     const { refresher, holder } = node();
     void refresher.start();
@@ -161,7 +158,7 @@ describe('RootRefresher', () => {
     refresher.stop();
   });
 
-  it('insisting asks besides a question that hangs, and its answer ends the refresh', async () => {
+  it('refreshNow queries alongside a hanging request, and its answer completes the refresh', async () => {
     source.answer = () => NEVER;
     const { refresher, holder } = node();
     void refresher.start();
@@ -178,7 +175,7 @@ describe('RootRefresher', () => {
     refresher.stop();
   });
 
-  it('insisting asks nobody who has just given a list', async () => {
+  it('refreshNow skips a source that has just returned a list', async () => {
     const { refresher } = node();
     void refresher.start();
     await clock.run(FRESH_MS - 1);
@@ -194,7 +191,7 @@ describe('RootRefresher', () => {
     expect(source.asked).toBe(2);
   });
 
-  it('rollback over a restart is refused', async () => {
+  it('rejects a rollback across a restart', async () => {
     const first = node();
     void first.refresher.start();
     await clock.run(0);
@@ -207,7 +204,7 @@ describe('RootRefresher', () => {
     second.refresher.stop();
   });
 
-  it('hanging source holds nobody up, and is given up after 10s', async () => {
+  it('does not wait for a hanging source, and times it out after 10 s', async () => {
     const hanging = new ScriptedSource('hanging', () => NEVER);
     const { refresher, holder } = node([hanging, source]);
     let isReady = false;
@@ -221,7 +218,7 @@ describe('RootRefresher', () => {
     refresher.stop();
   });
 
-  it('source that fails in turns is told once for each fault, until it is good again', async () => {
+  it('logs each kind of failure of a source once, until the source recovers', async () => {
     const { refresher } = node();
     void refresher.start();
     const failOnce = async (answer: SourceAnswer): Promise<void> => {
@@ -240,7 +237,7 @@ describe('RootRefresher', () => {
     refresher.stop();
   });
 
-  it('unverified lists of every kind are never taken, and each is counted by its code', async () => {
+  it('never accepts an invalid list, and counts each failure by its code', async () => {
     const bad: readonly (readonly [string, string])[] = [
       ['BAD_SIGNATURE', signedLine({ keys: OTHER_KEYS })],
       ['EXPIRED', signedLine({ expiresS: START_S })],
@@ -260,7 +257,7 @@ describe('RootRefresher', () => {
     }
   });
 
-  it('rotation lists of both keys side by side suit old and new nodes', async () => {
+  it('picks the list for its trusted keys during a key rotation', async () => {
     source.answer = () => lines(signedLine({ keys: OTHER_KEYS, expiresS: START_S + 2 * DAY_S }), published);
     for (const [trusted, expiresS] of [
       [[KEYS], START_S + DAY_S],
@@ -276,7 +273,7 @@ describe('RootRefresher', () => {
     }
   });
 
-  it('answers after the stop count no more', async () => {
+  it('ignores answers that arrive after stop', async () => {
     source.answer = async () => {
       await clock.sleep(100);
       return lines(published);
@@ -294,7 +291,7 @@ describe('RootRefresher', () => {
 });
 
 describe('expiry', () => {
-  it('a node whose list has expired says so, is no root, and goes on looking', async () => {
+  it('a node with an expired list logs it, stops being a root, and keeps polling', async () => {
     const { refresher, holder, root } = node();
     void refresher.start();
     await clock.run(0);
@@ -313,7 +310,7 @@ describe('expiry', () => {
     refresher.stop();
   });
 
-  it('clock that jumps ahead is noticed within a watch period', async () => {
+  it('a clock jump is noticed within one check interval', async () => {
     const { refresher, holder } = node();
     void refresher.start();
     await clock.run(0);
@@ -325,7 +322,7 @@ describe('expiry', () => {
     refresher.stop();
   });
 
-  it('expired by less than the skew is used from the cache, and refused from a source', async () => {
+  it('a list within the skew allowance is accepted from the cache, but not from a source', async () => {
     const first = node();
     void first.refresher.start();
     await clock.run(0);
@@ -348,7 +345,7 @@ describe('expiry', () => {
     third.refresher.stop();
   });
 
-  it('list that runs for years is refreshed within what a timer can wait', async () => {
+  it('the refresh delay of a long-lived list is capped at the timer limit', async () => {
     published = signedLine({ expiresS: 9_007_199_254_740 });
     const { refresher } = node();
     void refresher.start();
@@ -371,7 +368,7 @@ describe('the cache', () => {
     return files.files.get('/home/root-list.json') ?? '';
   }
 
-  it('a valid cache is enough while sources are down, and ready at once', async () => {
+  it('makes the node ready immediately while its sources are down', async () => {
     await filled();
     const { refresher, holder } = node([new ScriptedSource('hanging', () => NEVER)]);
     const ready = refresher.start();
@@ -382,16 +379,19 @@ describe('the cache', () => {
   });
 
   it.each([
-    ['not JSON', () => '{'],
+    ['invalid JSON', () => '{'],
     ['null', () => 'null'],
-    ['of another shape', () => '{"version":1}'],
-    ['a node changed', (text: string) => text.replace('a.test', 'c.test')],
-    ['a separator in a node', (text: string) => text.replace('a.test:8080', 'a.test:8080;exp=9')],
-    ['the time raised', (text: string) => text.replace(/"expires":\d/, '"expires":9')],
-    ['the time no whole number', (text: string) => text.replace(/"expires":\d+/, '"expires":1e400')],
-    ['another key’s', () => JSON.stringify({ version: 'omega-v1', expires: 9e9, nodes: ['e:1'], signature: 'AAAA' })],
+    ['wrong shape', () => '{"version":1}'],
+    ['changed node', (text: string) => text.replace('a.test', 'c.test')],
+    ['separator in a node', (text: string) => text.replace('a.test:8080', 'a.test:8080;exp=9')],
+    ['extended expiry', (text: string) => text.replace(/"expires":\d/, '"expires":9')],
+    ['non-integer expiry', (text: string) => text.replace(/"expires":\d+/, '"expires":1e400')],
+    [
+      'foreign signature',
+      () => JSON.stringify({ version: 'omega-v1', expires: 9e9, nodes: ['e:1'], signature: 'AAAA' }),
+    ],
     ['too long', () => ' '.repeat(200_000)],
-  ])('damaged %s is not used, and said so', async (_, damage) => {
+  ])('is ignored with a warning if damaged: %s', async (_, damage) => {
     files.files.set('/home/root-list.json', damage(await filled()));
     const { refresher, holder } = node(down());
     void refresher.start();
@@ -401,7 +401,7 @@ describe('the cache', () => {
     refresher.stop();
   });
 
-  it('first directory broken, the second is used, and of two the newest counts', async () => {
+  it('falls back to the second directory, and uses the newer of two lists', async () => {
     await filled();
     files.broken.set('/home', 'EROFS');
     published = signedLine({ expiresS: START_S + 2 * DAY_S });
@@ -418,7 +418,7 @@ describe('the cache', () => {
     later.refresher.stop();
   });
 
-  it('no directory writable is said once, and tried again at the next refresh', async () => {
+  it('warns once if no directory is writable, and retries at the next refresh', async () => {
     files.broken.set('/', 'ENOSPC');
     const { refresher } = node();
     void refresher.start();
@@ -433,7 +433,7 @@ describe('the cache', () => {
     refresher.stop();
   });
 
-  it('known list is not written again', async () => {
+  it('is not rewritten for an unchanged list', async () => {
     await filled();
     const { refresher } = node();
     void refresher.start();

@@ -36,7 +36,7 @@ const codeOf = (line: string) => {
 };
 
 describe('a line', () => {
-  it('is read into its parts', () => {
+  it('is parsed into its fields', () => {
     expect(parseRootList(LINE)).toEqual({
       ok: true,
       list: {
@@ -90,11 +90,11 @@ describe('a line', () => {
     ['BAD_SIGNATURE_ENCODING', LINE.replace(SIG, Buffer.alloc(65, 7).toString('base64'))],
     ['BAD_SIGNATURE_ENCODING', LINE.replace(SIG, Buffer.alloc(64, 0xff).toString('base64url'))],
     ['BAD_SIGNATURE_ENCODING', `${LINE}\n`],
-  ])('is refused as %s: %.60s', (code, line) => {
+  ])('is rejected as %s: %.60s', (code, line) => {
     expect(codeOf(line)).toBe(code);
   });
 
-  it('takes bracketed IPv6 nodes, and a port that stands in the address too', () => {
+  it('may list a bracketed IPv6 address with a port', () => {
     const line = LINE.replace('a.test:1', '[2001:db8::1]:8080');
     const parsed = parseRootList(line);
     expect(parsed.ok && rootsOf(parsed.list)).toEqual([
@@ -103,35 +103,35 @@ describe('a line', () => {
     ]);
   });
 
-  it('that names a node twice, in two spellings, names one root; what is signed keeps both', () => {
+  it('that spells a node in two ways has one root, but both spellings are signed', () => {
     const parsed = parseRootList(LINE.replace('a.test:1', 'B.TEST:2'));
     if (!parsed.ok) throw new Error(parsed.code);
     expect(rootsOf(parsed.list)).toEqual([{ host: 'b.test', port: 2 }]);
     expect(canonicalText(parsed.list)).toContain('nodes=B.TEST:2,b.test:2');
   });
 
-  it('is written in the order that is signed, however it was given', () => {
+  it('is formatted in the signed field order, whatever the input order', () => {
     const parsed = parseRootList(`sig=${SIG};nodes=b.test:2,a.test:1;exp=1800000000;v=omega-v1`);
     expect(parsed.ok && formatRootList(parsed.list)).toBe(LINE);
   });
 });
 
-describe('of two lists', () => {
+describe('isNewer', () => {
   const list = (expiresS: number, ...nodes: string[]) => ({ version: 'omega-v1', expiresS, nodes });
 
-  it('the one that expires later counts, whatever it names', () => {
+  it('prefers the later expiry, whatever the nodes', () => {
     expect(isNewer(list(2, 'a:1'), list(1, 'z:1'))).toBe(true);
     expect(isNewer(list(1, 'z:1'), list(2, 'a:1'))).toBe(false);
   });
 
-  it('that expire at once, all nodes choose the same', () => {
+  it('breaks a tie deterministically', () => {
     expect(isNewer(list(1, 'b:1'), list(1, 'a:1'))).toBe(true);
     expect(isNewer(list(1, 'a:1'), list(1, 'b:1'))).toBe(false);
     expect(isNewer(list(1, 'b:1', 'a:1'), list(1, 'a:1', 'b:1'))).toBe(false);
   });
 });
 
-it('each fault has a text of its own for operators', () => {
+it('every error code has a distinct text for operators', () => {
   expect(new Set(OMEGA_FAULTS).size).toBe(OMEGA_FAULTS.length);
   expect(new Set(OMEGA_FAULTS.map((code) => FAULT_TEXT[code])).size).toBe(OMEGA_FAULTS.length);
   expect(LIST_FAULTS).toHaveLength(14);
@@ -145,7 +145,7 @@ const verdictOf = (line: string, by = verifier()) => {
 };
 
 describe('a signed line', () => {
-  it('verifies, and says who signed it and where the roots are', () => {
+  it('verifies, and reports its signer and roots', () => {
     const verdict = verifier(OTHER_KEYS, KEYS).verify(signedLine(), NOW_MS);
     expect(verdict).toMatchObject({
       ok: true,
@@ -153,7 +153,7 @@ describe('a signed line', () => {
     });
   });
 
-  it('is the same that the platform makes of the text of the format', () => {
+  it('matches an independent implementation of the format', () => {
     const nodes = ['b.test:8080', '[2001:db8::1]:8080', 'A.test:1'];
     const ours = signedLine({ expiresS: START_S + 60, nodes });
     expect(ours).toBe(independentLine(START_S + 60, nodes, KEYS.seed));
@@ -171,23 +171,23 @@ describe('a signed line', () => {
     ['BAD_SIGNATURE', signedLine().replace(/exp=\d/, 'exp=9')],
     ['BAD_SIGNATURE', signedLine().replace(/sig=.*/, `sig=${encodeBase64(new Uint8Array(64))}`)],
     ['MISSING_FIELD', 'v=omega-v1'],
-  ])('gives %s: %.70s', (code, line) => {
+  ])('yields %s: %.70s', (code, line) => {
     expect(verdictOf(line)).toBe(code);
   });
 
-  it('counts for as long as one of the trusted keys has signed it, and for none without', () => {
+  it('is valid only if one of the trusted keys signed it', () => {
     expect(verdictOf(signedLine({ keys: OTHER_KEYS }), verifier(KEYS, OTHER_KEYS))).toBe('ok');
     expect(verdictOf(signedLine(), verifier(OTHER_KEYS))).toBe('BAD_SIGNATURE');
   });
 
-  it('small order key signs anything, and is no key', () => {
+  it('is rejected for a small-order key, which would verify anything', () => {
     const identity = Uint8Array.from([1, ...new Uint8Array(31)]);
     const forged = Uint8Array.from([1, ...new Uint8Array(63)]);
     expect(ed25519.isPublicKey(identity)).toBe(false);
     expect(ed25519.verify(forged, Buffer.from('anything'), identity)).toBe(false);
   });
 
-  it('second encoding of the scalar is refused', () => {
+  it('is rejected if its scalar is not canonical', () => {
     const order = 2n ** 252n + 27742317777372353535851937790883648493n;
     const message = Buffer.from('message');
     const signature = ed25519.sign(message, KEYS.seed);
@@ -198,7 +198,7 @@ describe('a signed line', () => {
     expect(ed25519.verify(second, message, KEYS.publicKey)).toBe(false);
   });
 
-  it('bytes of any length verify or do not, and never throw', () => {
+  it('is rejected without throwing if the signature or key has the wrong length', () => {
     expect(ed25519.verify(new Uint8Array(3), new Uint8Array(), KEYS.publicKey)).toBe(false);
     expect(ed25519.verify(new Uint8Array(64), new Uint8Array(), new Uint8Array(5))).toBe(false);
     expect(ed25519.isPublicKey(new Uint8Array(5))).toBe(false);
@@ -206,7 +206,7 @@ describe('a signed line', () => {
 });
 
 describe('keys', () => {
-  it('a private key file is read back, also with the seed alone', () => {
+  it('a private key file round-trips, and may contain just the seed', () => {
     const keys = keyPair(9);
     const text = formatPrivateKey(keys);
     for (const given of [text, ` ${encodeBase64(keys.seed)}\n`]) {
@@ -221,11 +221,11 @@ describe('keys', () => {
     ['ENCODING', encodeBase64(new Uint8Array(33))],
     ['ENCODING', encodeBase64(new Uint8Array(65))],
     ['MISMATCH', encodeBase64(Buffer.concat([KEYS.seed, OTHER_KEYS.publicKey]))],
-  ])('a private key file is refused as %s', (fault, text) => {
+  ])('a private key file is rejected as %s', (fault, text) => {
     expect(parsePrivateKey(text, ed25519)).toEqual({ ok: false, fault });
   });
 
-  it('a public key is 32 bytes that are a point', () => {
+  it('a public key must be a 32-byte curve point', () => {
     const text = formatPublicKey(KEYS.publicKey);
     expect(formatPublicKey(parsePublicKey(text, ed25519) ?? new Uint8Array())).toBe(text);
     expect(parsePublicKey(encodeBase64(KEYS.publicKey.subarray(1)), ed25519)).toBeUndefined();

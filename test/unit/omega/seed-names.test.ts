@@ -10,7 +10,7 @@ const TWO = ['10.0.0.1', '10.0.0.2'];
 const EXPANDED = TWO.map((ip) => ({ ...NAME, ip }));
 
 let clock: VirtualClock;
-/** `undefined`: the resolver fails. */
+/** `undefined` makes the resolver fail. */
 let addresses: readonly string[] | undefined;
 let lookups: number;
 let changes: number;
@@ -44,7 +44,7 @@ it('never looks up an IP address', () => {
   expect([names.expand(seeds), names.areResolved(seeds), lookups]).toEqual([seeds, true, 0]);
 });
 
-it('keeps a name as it is until the answer arrives, then makes one seed per address', async () => {
+it('leaves a name unchanged until the answer arrives, then returns one seed per address', async () => {
   expect([names.expand([NAME]), names.areResolved([NAME])]).toEqual([[NAME], false]);
   await clock.run(LOOKUP_MS);
   expect([names.expand([NAME]), names.areResolved([NAME]), lookups, changes]).toEqual([EXPANDED, true, 1, 1]);
@@ -54,7 +54,7 @@ it.each([
   ['has one address', ['10.0.0.1']],
   ['does not exist', []],
   ['cannot be resolved', undefined],
-])('keeps a name that %s as it is, and reports no change', async (_, found) => {
+])('leaves a name that %s unchanged, and reports no change', async (_, found) => {
   expect([await resolvesTo(found), names.areResolved([NAME]), changes]).toEqual([[NAME], true, 0]);
 });
 

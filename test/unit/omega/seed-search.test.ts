@@ -105,8 +105,8 @@ class Source implements SeedSource {
 const cycles = () => [metrics.value('repram_recovery_cycles_total'), metrics.value('repram_recoveries_total')];
 const pauses = () => joins.slice(1).map(({ atMs }, i) => ({ atMs, ms: atMs - (joins[i]?.atMs ?? 0) }));
 
-describe('SeedSearch of a node that is alone', () => {
-  it('one isolation is one cycle whose end all wait for', async () => {
+describe('SeedSearch on an isolated node', () => {
+  it('runs one cycle per isolation, shared by all callers', async () => {
     const ended = search.start();
     expect(search.checkIsolation()).toBe(ended);
     await clock.run(600_000);
@@ -117,7 +117,7 @@ describe('SeedSearch of a node that is alone', () => {
     expect(cycles()).toEqual([1, 1]);
   });
 
-  it('cycle asks steadily for an interval, then more rarely', async () => {
+  it('retries at a steady rate for one interval, then backs off', async () => {
     void search.start();
     await clock.run(120_000);
     const soon = pauses().flatMap(({ atMs, ms }) => (atMs <= INTERVAL_MS ? [ms] : []));
@@ -127,7 +127,7 @@ describe('SeedSearch of a node that is alone', () => {
     expect(Math.max(...later)).toBeLessThanOrEqual(LONGEST_PAUSE_ALONE_MS);
   });
 
-  it('seeds that are silent are asked again besides, and the first answer ends all requests', async () => {
+  it('overlaps requests to unresponsive seeds, and cancels the rest on the first answer', async () => {
     answer = (signal) => clock.sleep(joins.length === 8 ? 50 : 5000, signal);
     const ended = search.start();
     while (joins.length < 8) await clock.run(1);
@@ -139,14 +139,14 @@ describe('SeedSearch of a node that is alone', () => {
     expect([underWay, joins.length]).toEqual([0, 8]);
   });
 
-  it('no seeds, no cycle', async () => {
+  it('starts no cycle without seeds', async () => {
     search = searchAmong(new Seeds([], []));
     await search.start();
     await clock.run(120_000);
     expect(cycles()).toEqual([0, 0]);
   });
 
-  it('new seeds are asked at once, and the former are waited for no more', async () => {
+  it('tries new seeds immediately, and abandons the old ones', async () => {
     answer = (signal) => clock.sleep(5000, signal);
     const source = new Source();
     search = searchAmong(new Seeds([], [source]));
@@ -158,7 +158,7 @@ describe('SeedSearch of a node that is alone', () => {
     expect([underWay, joins.at(-1)]).toEqual([1, { atMs: 200, hosts: 'new.test' }]);
   });
 
-  it('sources are asked for newer seeds in each round', async () => {
+  it('refreshes the sources in every round', async () => {
     const source = new Source();
     search = searchAmong(new Seeds([], [source]));
     void search.start();
@@ -166,19 +166,22 @@ describe('SeedSearch of a node that is alone', () => {
     expect(source.lookedMs).toEqual(joins.map(({ atMs }) => atMs));
   });
 
-  it.each(['recovered', 'stopped'] as const)('a cycle that ends is told once with its outcome %s', async (outcome) => {
-    const told: string[] = [];
-    search.subscribe((event) => void told.push(event.kind === 'ended' ? event.outcome : event.kind));
-    void search.start();
-    void search.checkIsolation();
-    expect(told).toEqual(['started']);
-    if (outcome === 'recovered') isAlone = false;
-    if (outcome === 'stopped') search.stop();
-    await clock.run(31_000);
-    expect(told).toEqual(['started', outcome]);
-  });
+  it.each(['recovered', 'stopped'] as const)(
+    'reports the end of a cycle once, with the outcome %s',
+    async (outcome) => {
+      const told: string[] = [];
+      search.subscribe((event) => void told.push(event.kind === 'ended' ? event.outcome : event.kind));
+      void search.start();
+      void search.checkIsolation();
+      expect(told).toEqual(['started']);
+      if (outcome === 'recovered') isAlone = false;
+      if (outcome === 'stopped') search.stop();
+      await clock.run(31_000);
+      expect(told).toEqual(['started', outcome]);
+    },
+  );
 
-  it('stopped asks no more, and begins nothing, and leaves no timer', async () => {
+  it('sends no requests, starts no cycle and leaves no timer after stop', async () => {
     const ended = search.start();
     await clock.run(10);
     search.stop();
@@ -190,7 +193,7 @@ describe('SeedSearch of a node that is alone', () => {
     expect([joins.length, cycles(), clock.pendingTimers]).toEqual([1, [1, 0], 0]);
   });
 
-  it('arrival is judged after each round once every source has answered or failed', async () => {
+  it('checks its membership after each round, but only once every source has answered or failed', async () => {
     const source = new Source();
     source.hasRefreshed = false;
     search = searchAmong(new Seeds([], [source]));
@@ -203,18 +206,18 @@ describe('SeedSearch of a node that is alone', () => {
   });
 });
 
-describe('SeedSearch of a node that is not alone', () => {
+describe('SeedSearch on a connected node', () => {
   beforeEach(() => {
     isAlone = false;
   });
 
-  it('every seed is asked for itself, one that answers is not enough', async () => {
+  it('contacts every seed separately, even if one has answered', async () => {
     void search.start();
     await clock.run(200);
     expect([joins.map(({ hosts }) => hosts), looks, cycles()]).toEqual([['a.test', 'b.test'], 1, [0, 0]]);
   });
 
-  it('a seed that is silent holds up no other, and is asked once at a time', async () => {
+  it('does not let an unresponsive seed delay others, and sends it one request at a time', async () => {
     answer = (signal, [seed]) => clock.sleep(seed === SEEDS[0] ? 3000 : 10, signal);
     void search.start();
     await clock.run(2999);
@@ -224,14 +227,14 @@ describe('SeedSearch of a node that is not alone', () => {
     expect(asked('a.test')).toBe(2);
   });
 
-  it('resting seeds are asked again when the seeds change', () => {
+  it('retries resting seeds when the seed list changes', () => {
     const source = new Source();
     search = searchAmong(new Seeds([], [source]));
     source.changed();
     expect(restsEnded).toBe(1);
   });
 
-  it('rounds come ever more rarely, but never stop and never rest for long', async () => {
+  it('backs off to a maximum delay, and never stops', async () => {
     unmet = SEEDS.slice(1);
     void search.start();
     await clock.run(300_000);
@@ -242,7 +245,7 @@ describe('SeedSearch of a node that is not alone', () => {
     expect(new Set(all.slice(6)).size).toBeGreaterThan(20);
   });
 
-  it('nobody is asked, or thought of, while a member lives at every seed; the loss of one ends the pause', async () => {
+  it('sends nothing while every seed is a live member, and resumes as soon as one is lost', async () => {
     unmet = [];
     void search.start();
     await clock.run(60_000);
@@ -256,7 +259,7 @@ describe('SeedSearch of a node that is not alone', () => {
     expect(joins).toEqual([{ atMs: lostMs, hosts: 'b.test' }]);
   });
 
-  it('rounds are no rarer than the interval asks', async () => {
+  it('runs at least one round per interval', async () => {
     unmet = SEEDS.slice(1);
     search = searchAmong(new Seeds(SEEDS, []), 1000);
     void search.start();
@@ -265,7 +268,7 @@ describe('SeedSearch of a node that is not alone', () => {
   });
 });
 
-it('seldom: acts at most once in the time given, and not right at the beginning', async () => {
+it('throttled runs at most once per interval, and not at the start', async () => {
   const clock = new VirtualClock();
   const acted: number[] = [];
   const act = throttled(clock, 1000, () => void acted.push(clock.monotonicMs()));

@@ -28,7 +28,7 @@ function dns(answers: Readonly<Record<string, TxtAnswer>>) {
 }
 
 describe('DNS', () => {
-  it('is asked in two hops, past records of others', async () => {
+  it('is queried in two steps, ignoring unrelated records', async () => {
     const { asked, source } = dns({
       '_bootstrap.net.test': found('v=spf1 -all', 'omega=Roots.Net.Test'),
       'roots.net.test': found('one', 'two'),
@@ -49,16 +49,16 @@ describe('DNS', () => {
     ['DNS_FAILED', { '_bootstrap.net.test': { kind: 'failed', reason: 'ESERVFAIL' } }],
     ['DNS_FAILED', { ...pointer, 'r.test': { kind: 'failed', reason: 'ETIMEOUT' } }],
     ['ANSWER_TOO_LONG', { ...pointer, 'r.test': found(...Array.from({ length: 17 }, String)) }],
-  ])('fails as %s where the records are %j', async (code, answers) => {
+  ])('fails with %s if the records are %j', async (code, answers) => {
     expect(await dns(answers).source.fetch()).toMatchObject({ kind: 'failed', code });
   });
 
-  it('is read with the quotes that a provider publishes as they were pasted', async () => {
+  it('records are unquoted if a provider published the pasted quotes', async () => {
     const { source } = dns({ '_bootstrap.net.test': found('"omega=r.test"'), 'r.test': found('"li" "ne"') });
     expect(await source.fetch()).toEqual({ kind: 'lines', lines: ['line'] });
   });
 
-  it('two equal pointers are one', async () => {
+  it('pointers that are identical count as one', async () => {
     const { source } = dns({ '_bootstrap.net.test': found('omega=r.test', 'omega=r.test'), 'r.test': found('line') });
     expect(await source.fetch()).toEqual({ kind: 'lines', lines: ['line'] });
   });
@@ -67,7 +67,7 @@ describe('DNS', () => {
 describe('a URL', () => {
   const at = (answer: HttpGetAnswer) => new UrlSource({ get: async () => answer }, 'http://h.test/l', 'http://h.test');
 
-  it('gives the lines of its document', async () => {
+  it('returns the lines of its document', async () => {
     expect(await at({ kind: 'ok', text: '\n one\r\n\ntwo\n' }).fetch()).toEqual({
       kind: 'lines',
       lines: ['one', 'two'],
@@ -79,13 +79,13 @@ describe('a URL', () => {
     ['HTTP_FAILED', { kind: 'failed', reason: 'ECONNREFUSED' }],
     ['ANSWER_TOO_LONG', { kind: 'too-long' }],
     ['ANSWER_TOO_LONG', { kind: 'ok', text: 'x\n'.repeat(17) }],
-  ])('fails as %s', async (code, answer) => {
+  ])('fails with %s', async (code, answer) => {
     expect(await at(answer).fetch()).toMatchObject({ kind: 'failed', code });
   });
 });
 
 describe('a file', () => {
-  it('is read anew each time', async () => {
+  it('is read again on every fetch', async () => {
     const files = new MemoryFiles();
     const source = new FileSource(files, '/l');
     expect(await source.fetch()).toEqual({ kind: 'failed', code: 'UNREADABLE', reason: 'ENOENT' });
@@ -96,7 +96,7 @@ describe('a file', () => {
   });
 });
 
-it('an inline list is given as it is, and an empty one is a line that is no list', async () => {
+it('an inline source returns its line, or an empty line if it is blank', async () => {
   expect(await new InlineSource('line').fetch()).toEqual({ kind: 'lines', lines: ['line'] });
   expect(await new InlineSource(' ').fetch()).toEqual({ kind: 'lines', lines: [''] });
 });
@@ -112,7 +112,7 @@ const TURNED = Array.from({ length: BITS }, (_, bit) => {
   return bytes;
 });
 
-/** The flipped bits with which a node accepts the list. `BITS` stands for the line without a flipped bit. */
+/** Returns the positions of the bit flips that a node accepts. `BITS` stands for the unmodified line. */
 async function taken(sourceOf: (bytes: Buffer) => RootListSource): Promise<readonly number[]> {
   const clock = new VirtualClock();
   const ports = { clock, log: new RecordingLog(), metrics: new ReadableMetrics() };
@@ -127,10 +127,10 @@ async function taken(sourceOf: (bytes: Buffer) => RootListSource): Promise<reado
 }
 
 describe('a list with a flipped bit', () => {
-  it('every bit of a record turned over DNS is refused', async () => {
+  it('is rejected from DNS, whichever bit it is', async () => {
     const pointer: TxtAnswer = { kind: 'found', records: ['omega=_roots.test'] };
     const found = await taken((bytes) => {
-      // The platform decodes a record with one character for each byte.
+      // Node.js decodes a TXT record as one character per byte.
       const record: TxtAnswer = { kind: 'found', records: [bytes.toString('latin1')] };
       const txt = (name: string) => Promise.resolve(name === pointerName('test') ? pointer : record);
       return new DnsSource({ txt }, 'test');
@@ -138,7 +138,7 @@ describe('a list with a flipped bit', () => {
     expect(found).toEqual([BITS]);
   });
 
-  it('every bit of a document turned is refused', async () => {
+  it('is rejected from a URL, whichever bit it is', async () => {
     const found = await taken((bytes) => {
       const get = () => Promise.resolve({ kind: 'ok', text: bytes.toString('utf8') } as const);
       return new UrlSource({ get }, 'http://a.test/', 'http://a.test/');

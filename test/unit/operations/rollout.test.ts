@@ -18,7 +18,7 @@ const node = (id, parts = {}) => ({
 const three = (parts = {}) => [node('a'), node('b'), node('c', parts)];
 const answering = (parts) => ({ answer: { ...node('c').answer, ...parts } });
 
-test('yes where all are there, know each other and are ready', () => {
+test('yes if all nodes are up, ready and know each other', () => {
   expect(nextNode(three(), [])).toEqual({ ok: true, detail: 'all 3 nodes are ready' });
 });
 
@@ -29,11 +29,11 @@ test.each([
   ['is not ready', answering({ waiting: 'draining' }), 'c is not ready: draining'],
   ['does not know all others', answering({ peers: ['a'] }), 'c does not know b yet'],
   ['has just stopped', { state: 'left', silentMs: 1000 }, 'c at c.test:8080 has just stopped, and is not back yet'],
-])('no where a node %s', (_, parts, detail) => {
+])('no if a node %s', (_, parts, detail) => {
   expect(nextNode(three(parts), [])).toEqual({ ok: false, detail });
 });
 
-test('no where a node may hold less than another one of its enclave holds', () => {
+test("no if a node's storage cap is below what another node in its enclave stores", () => {
   const held = { values: 300, bytes: 3 * 2 ** 20, maxBytes: Number.POSITIVE_INFINITY };
   const small = answering({ storage: { values: 99, bytes: 2 ** 20, maxBytes: 2 ** 20 } });
   const nodesWith = (parts) => [
@@ -49,16 +49,16 @@ test('no where a node may hold less than another one of its enclave holds', () =
 
 test.each([
   ['a while ago', { state: 'left', silentMs: RETURN_MS + 1 }, []],
-  ['and another has its address', { state: 'left' }, [node('d', { address: { host: 'c.test', port: 8080 } })]],
-  ['before this node was there', { state: 'left', silentMs: undefined }, []],
-])('a node that stopped %s is not waited for', (_, parts, more) => {
+  ['and whose address was reused', { state: 'left' }, [node('d', { address: { host: 'c.test', port: 8080 } })]],
+  ['before this node started', { state: 'left', silentMs: undefined }, []],
+])('does not wait for a node that stopped %s', (_, parts, more) => {
   const all = [...three(parts), ...more];
   const peers = all.filter(({ state }) => state === 'alive').map(({ id }) => id);
   const nodes = all.map((one) => ({ ...one, answer: { ...one.answer, peers } }));
   expect(nextNode(nodes, []).ok).toBe(true);
 });
 
-test('no while a task is under way, but for a pause of healing', () => {
+test('no while a task is running, unless it only pauses healing', () => {
   const task = { id: 'remove-x', kind: 'remove', state: 'running' };
   expect(nextNode(three(), [task])).toEqual({ ok: false, detail: 'a task is under way: remove-x' });
   expect(
@@ -69,24 +69,24 @@ test('no while a task is under way, but for a pause of healing', () => {
   ).toBe(true);
 });
 
-test('no where there is one node only', () => {
+test('no if there is only one node', () => {
   const alone = node('a', { answer: { ...node('a').answer, peers: [] } });
   expect(nextNode([alone], [])).toEqual({ ok: false, detail: 'a is the only node: its values end with it' });
 });
 
-test('no at a node that is attached to another, which does not see the cluster', () => {
+test('no on an attached node, which cannot see the cluster', () => {
   const attached = node('a', { answer: { role: 'transient', children: [], peers: ['b'] } });
   const detail = 'a cannot be dialled, and knows only itself: ask the other nodes';
   expect(nextNode([attached], [])).toEqual({ ok: false, detail });
 });
 
-test('no at a removed node, which says what is to be done', () => {
+test('no on a removed node, with advice on what to do', () => {
   const removed = node('a', { state: 'removed', answer: { ...node('a').answer, waiting: 'removed by b; restart it' } });
   const answer = nextNode([removed, node('b'), node('c')], [{ id: 'remove-a', kind: 'remove', state: 'running' }]);
   expect(answer).toEqual({ ok: false, detail: 'a is not ready: removed by b; restart it' });
 });
 
-test('names who is the only one of its enclave', () => {
+test('names a node that is alone in its enclave', () => {
   const { ok, detail } = nextNode(three({ enclave: 'lab' }), []);
   expect([ok, detail]).toEqual([true, 'all 3 nodes are ready, but not c: it is the only one of enclave lab']);
 });
@@ -102,14 +102,14 @@ describe('voters', () => {
   const [all, two, one] = [view(IDS), view(['a', 'b']), view(['a'], { seats: 1 })];
 
   test.each([
-    ['the list names the process before its restart', [two, two, { ...two, canVote: false }]],
-    ['it has not heard of the list that names it', [all, all, none]],
+    ['the voter list still has its previous process', [two, two, { ...two, canVote: false }]],
+    ['it has not received the list that includes it', [all, all, none]],
     ['it is still learning', [all, all, { ...all, canVote: false }]],
-  ])('no while a restarted node cannot vote, because %s', (_, views) => {
+  ])('no if a restarted node cannot vote because %s', (_, views) => {
     expect(nextWith(...views)).toEqual({ ok: false, detail: 'c does not vote on conditional writes yet' });
   });
 
-  test('no while the list has yet to grow', () => {
+  test('no while the voter list still needs to grow', () => {
     expect(nextWith(one, none, none).ok).toBe(false);
   });
 

@@ -5,13 +5,13 @@ import type { ViolationCode } from '../../support/history/violation.js';
 
 type Span = readonly [invokedMs: number, completedMs?: number];
 
-/** A write of `value` to key `k` at node a, by its first process, with a quorum and a TTL of ten seconds. */
+/** A write of `value` to key `k` on node a's first process, with a quorum and a ten-second TTL. */
 function write(value: string, [invokedMs, completedMs]: Span, more: Partial<WriteOperation> = {}): WriteOperation {
   const defaults = { kind: 'write', node: 'a', instance: '1', key: 'k', ttlSeconds: 10, outcome: 'quorum' } as const;
   return { ...defaults, value, invokedMs, completedMs, ...more };
 }
 
-/** A read of key `k` at the first process of node a. */
+/** A read of key `k` on node a's first process. */
 function read(
   value: string | undefined,
   [invokedMs, completedMs = invokedMs]: Span,
@@ -30,7 +30,7 @@ const exact = write('v', [0, 5], { expiresAtMs: 10_002 });
 const refused = write('v', [0, 10], { outcome: 'refused' });
 const short = write('v', [0, 500], { ...b, ttlSeconds: 1 });
 
-/** What each rule finds, beside a history that is all but the same, and legal. */
+/** Each row pairs a history that breaks the rule with a nearly identical legal one. */
 test.each<[ViolationCode, readonly Operation[], readonly Operation[]]>([
   ['unwritten', [write('v', [0, 1]), read('w', [2, 3])], [write('v', [0, 1]), read('v', [2, 3])]],
   ['refused', [refused, read('v', [11, 12])], [refused, read(undefined, [11, 12])]],
@@ -52,12 +52,12 @@ test.each<[ViolationCode, readonly Operation[], readonly Operation[]]>([
     [write('old', [0, 1], b), write('own', [2, 3]), read('old', [4, 5])],
     [write('own', [2, 3]), write('new', [5, 6], b), read('new', [7, 8])],
   ],
-])('%s is found, and what may be is not', (code, broken, legal) => {
+])('detects %s, and accepts a similar legal history', (code, broken, legal) => {
   expect(codes(broken)).toEqual([code]);
   expect(codes(legal)).toEqual([]);
 });
 
-test('at rest all nodes answer alike, with the newest value, and lack nothing that reached its quorum', () => {
+test('at rest, requires all nodes to agree on the newest value and to have every quorum write', () => {
   const c = { node: 'c', instance: '1' };
   const atRest = (writes: readonly Operation[], atA: string | undefined, atB: string | undefined) =>
     codes([...writes, read(atA, [100, 101]), read(atB, [100, 101], b)], {

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { settle, VirtualClock } from '../../support/virtual-clock.js';
 
 describe('VirtualClock', () => {
-  it('fires timers in order of time, then of setting, each at its own moment', () => {
+  it('fires each timer at its due time, breaking ties by creation order', () => {
     const clock = new VirtualClock(1000);
     const fired: [string, number][] = [];
     const note = (name: string) => () => void fired.push([name, clock.nowMs()]);
@@ -24,7 +24,7 @@ describe('VirtualClock', () => {
     expect(clock.pendingTimers).toBe(1);
   });
 
-  it('runs timers that timers set within the same advance', () => {
+  it('runs timers set by other timers within the same advance', () => {
     const clock = new VirtualClock();
     const ticks: number[] = [];
     const tick = (): void => {
@@ -72,7 +72,7 @@ describe('VirtualClock', () => {
     expect(rounds).toBe(10);
   });
 
-  it('ends a sleep at once when its signal aborts, before or during, and leaves no timer', async () => {
+  it('wakes a sleep immediately if its signal aborts before or during it, and leaves no timer', async () => {
     const clock = new VirtualClock();
     const abort = new AbortController();
     let woken = 0;

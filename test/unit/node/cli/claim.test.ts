@@ -14,7 +14,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(folder, { recursive: true }));
 
-/** A client that gives the name to whoever asks. */
+/** A client that grants every claim. */
 function giving() {
   const lost = new AbortController();
   const released = vi.fn(async () => undefined);
@@ -29,7 +29,7 @@ function giving() {
 const node = (code: string, ...args: string[]): string[] => ['--', process.execPath, '-e', code, ...args];
 
 describe('claim', () => {
-  test('gives the command its words as they are, and its exit code back', async () => {
+  test('passes the arguments to the command unchanged, and returns its exit code', async () => {
     const { client, released, asked } = giving();
     const file = join(folder, 'a b');
     const code = `require('fs').writeFileSync(process.argv[1], JSON.stringify([process.env.REPRAM_FENCE, ...process.argv.slice(2)])); process.exit(7)`;
@@ -41,7 +41,7 @@ describe('claim', () => {
     expect(released).toHaveBeenCalledOnce();
   });
 
-  test('runs nothing where somebody else has the name', async () => {
+  test('does not run the command if another client holds the claim', async () => {
     const client = { claim: async () => undefined } as unknown as Partial<Repram>;
     const ran = await run({ client }, 'claim', 'k', '--wait', '2s', ...node('process.exit(0)'));
     expect(ran).toMatchObject({ code: 1, stderr: expect.stringContaining('somebody else holds "k" after 2 s') });
@@ -52,14 +52,14 @@ describe('claim', () => {
     [126, [tmpdir()]],
     [126, [join(process.execPath, 'x')]],
     [126, ['']],
-  ])('ends with %i where the command cannot be run, and leaves the name', async (code, command) => {
+  ])('exits with %i and releases the claim if the command cannot be run', async (code, command) => {
     const { client, released } = giving();
     const ran = await run({ client }, 'claim', 'k', '--', ...command);
     expect(ran).toMatchObject({ code, stderr: expect.stringContaining('cannot be run') });
     expect(released).toHaveBeenCalledOnce();
   });
 
-  /** Runs a command that says when it is ready. */
+  /** Runs a command under a claim, and calls `then` once the command is ready. */
   const running = async (
     client: Partial<Repram>,
     onSignal: string,
@@ -75,14 +75,14 @@ describe('claim', () => {
     return ran;
   };
 
-  /** What the command is sent. */
+  /** Records the signals sent to the command. */
   const watchKills = () => {
     const kill = vi.spyOn(process, 'kill');
     onTestFinished(() => kill.mockRestore());
     return { kill, sent: () => kill.mock.calls.map(([, signal]) => signal).filter((signal) => signal !== 0) };
   };
 
-  test('passes signals on to the command', async () => {
+  test('forwards signals to the command', async () => {
     const { client } = giving();
     expect(await running(client, '', (world) => world.signal('SIGINT'))).toMatchObject({ code: 130 });
     const handler = `process.on('SIGTERM', () => process.exit(3))`;
@@ -90,14 +90,14 @@ describe('claim', () => {
     expect(await running(client, '', () => process.emit('SIGQUIT'))).toMatchObject({ code: 131 });
   });
 
-  test('passes a signal on once where npm sends its copy, too', async () => {
+  test('forwards a signal only once if npm sends a duplicate', async () => {
     const { sent } = watchKills();
     const twice = (world: FakeWorld) => [world.signal('SIGINT'), world.signal('SIGINT')];
     await running(giving().client, '', twice, { npm_lifecycle_event: 'npx' });
     expect(sent()).toEqual(['SIGINT']);
   });
 
-  test('holds the name for as long as a command runs that it may not signal', async () => {
+  test('keeps the claim while the command runs, even without permission to signal it', async () => {
     const { client, released } = giving();
     const { kill } = watchKills();
     const ran = await running(client, '', (world) => {
@@ -112,7 +112,7 @@ describe('claim', () => {
     expect(released).toHaveBeenCalledOnce();
   });
 
-  test('ends at a signal where no node lets it leave the name', async () => {
+  test('exits on a signal if releasing the claim hangs', async () => {
     const { client, released } = giving();
     let leave = () => {};
     released.mockReturnValue(new Promise<undefined>((resolve) => (leave = () => resolve(undefined))));
@@ -125,14 +125,14 @@ describe('claim', () => {
     await ran;
   });
 
-  test('ends the command when the name is lost, which is no success', async () => {
+  test('stops the command and fails when the claim is lost', async () => {
     const { client, lost } = giving();
     const handler = `process.on('SIGTERM', () => process.exit(0))`;
     const ran = await running(client, handler, () => lost.abort(new Error('it was not renewed in time')));
     expect(ran).toMatchObject({ code: 1, stderr: expect.stringContaining('not renewed in time') });
   });
 
-  test('ends all that the command has begun when the name is lost, also what does not want to', async () => {
+  test("kills the command's children when the claim is lost, even if they ignore SIGTERM", async () => {
     const { client, lost } = giving();
     const server = createServer();
     const port = await listening(server);
@@ -149,7 +149,7 @@ describe('claim', () => {
     onTestFinished(() => void vi.useRealTimers());
     const { kill, sent } = watchKills();
     lost.abort(new Error('it was not renewed in time'));
-    // The script has ended, and what it has begun has not.
+    // The script has exited, but its child is still running.
     await expect.poll(() => kill.mock.calls.at(-1)?.[1]).toBe(0);
     vi.advanceTimersByTime(5000);
     expect(await ran).toMatchObject({ code: 143 });
@@ -157,7 +157,7 @@ describe('claim', () => {
     expect(sent()).toEqual(['SIGTERM', 'SIGKILL']);
   });
 
-  test('ends at a signal while it waits for the name', async () => {
+  test('exits on a signal while waiting for the claim', async () => {
     const claim = vi.fn(
       (_key: string, { signal }: ClaimOptions) =>
         new Promise((_, reject) => signal?.addEventListener('abort', () => reject(signal.reason))),
@@ -170,10 +170,10 @@ describe('claim', () => {
   });
 });
 
-describe('values under a condition', () => {
+describe('conditional writes', () => {
   const written = { key: 'k', ttl: 60, version: '"2"', fence: 5 };
 
-  test('put writes only where there is nothing, or in the place of a version', async () => {
+  test('put supports --if-absent and --if-match, but not both', async () => {
     const create = vi.fn(async () => written);
     const replace = vi.fn(async () => undefined);
     const client = { create, replace } as unknown as Partial<Repram>;
@@ -193,7 +193,7 @@ describe('values under a condition', () => {
     expect(both).toMatchObject({ code: 2 });
   });
 
-  test('rm deletes a value, and fails where there is none', async () => {
+  test('rm deletes a value, and fails if the key is missing', async () => {
     const remove = vi.fn(async (key: string) => key === 'k');
     const client = { delete: remove } as unknown as Partial<Repram>;
     expect(await run({ client }, 'rm', 'k', '--if-match', '"1"')).toMatchObject({ code: 0, stdout: 'deleted\n' });

@@ -11,7 +11,7 @@ describe('every client command', () => {
     [{ REPRAM_URL: 'h:1, g:2' }, [], 'http://h:1', '/v1/status'],
     [{}, ['--url', 'https://h/repram/'], 'https://h', '/repram/v1/status'],
     [{}, ['--url', 'h:2', '--timeout=10s'], 'http://h:2', '/v1/status'],
-  ] as const)('with environment %j and flags %j asks %s%s', async (env, flags, origin, path) => {
+  ] as const)('with environment %j and flags %j requests %s%s', async (env, flags, origin, path) => {
     const { calls } = await run({ env, answer: () => answer(500) }, 'status', ...flags);
     expect(calls).toMatchObject([{ origin, path, method: 'GET', timeoutMs: 10_000 }]);
   });
@@ -26,7 +26,7 @@ describe('every client command', () => {
     [() => answer(200, 'hello'), 'does not answer /v1/status as a REPRAM node does'],
     [() => jsonAnswer({ status: 1 }), 'does not answer /v1/status as a REPRAM node does'],
     [() => jsonAnswer(null), 'does not answer /v1/status as a REPRAM node does'],
-  ])('ends with 5 and a message where the node fails it: %#', async (world, message) => {
+  ])('exits with 5 and a message if the request fails: %#', async (world, message) => {
     const ran = await run({ answer: world }, 'status', '--timeout', '250ms');
     expect(ran).toMatchObject({ code: 5, stdout: '' });
     expect(ran.stderr).toContain(message);
@@ -37,7 +37,7 @@ describe('every client command', () => {
     [['--url', 'h', 'get', 'k'], 'http://h:8080'],
     [['--url=h:1', '--json', 'nodes', 'ls'], 'http://h:1'],
     [['--url', 'h', 'get', 'k', '--url', 'behind'], 'http://behind:8080'],
-  ])('takes its flags before the command too: %j', async (args, origin) => {
+  ])('also accepts its flags before the command name: %j', async (args, origin) => {
     expect((await run({ answer: () => answer(500) }, ...args)).calls).toMatchObject([{ origin }]);
   });
 
@@ -45,16 +45,16 @@ describe('every client command', () => {
     [['get', 'k'], answer(200, 'v'), 'v'],
     [['put', 'k', 'v'], answer(201), 'stored\n'],
     [['ls'], jsonAnswer({ keys: ['k'] }), 'k\n'],
-  ])('%j goes on at the next node where one does not answer', async (args, given, stdout) => {
+  ])('%j fails over to the next node after a 503', async (args, given, stdout) => {
     const world = { answer: ({ origin }: HttpCall) => (origin === 'http://h:1' ? answer(503) : given) };
     expect(await run(world, ...args, '--url', 'h:1,g:2')).toMatchObject({ code: 0, stdout });
   });
 
-  /** What a web server says to most calls. */
+  /** A typical web server's 404 page. */
   const page = { status: 404, headers: {}, body: Buffer.from('<h1>Not found</h1>') };
 
   test.each([['get', 'k'], ['put', 'k', 'v'], ['ls'], ['status'], ['watch']])(
-    'tells a web server from a node without the key: %j',
+    "does not mistake a web server's 404 for a missing key: %j",
     async (...args) => {
       const stream = () => ({ ...page, body: (async function* () {})() });
       const ran = await run({ answer: () => page, stream }, ...args);
@@ -63,7 +63,7 @@ describe('every client command', () => {
     },
   );
 
-  test('takes an older node, which names its version only where it knows the path, for one', async () => {
+  test('recognizes an older node, although its 404 has no version header', async () => {
     const health = jsonAnswer({ status: 'healthy', node_id: 'old' });
     const world = { answer: ({ path }: HttpCall) => (path === '/v1/health' ? health : page) };
     expect((await run(world, 'get', 'k')).code).toBe(1);

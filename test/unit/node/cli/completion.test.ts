@@ -20,7 +20,7 @@ async function completed(shell: Shell, line: string): Promise<readonly string[]>
   return stdout.split('\n').slice(0, -1);
 }
 
-test('a line can go on with every command, and every flag but those that are refused', async () => {
+test('offers every command, and every flag except those for secrets', async () => {
   expect(await completed('bash', '')).toEqual(expect.arrayContaining([...COMMANDS, 'help']));
   const flags = await completed('bash', '--');
   for (const option of SETTING_NAMES.map((name) => OPTIONS[name])) {
@@ -48,11 +48,11 @@ test.each([
   ['exists user:', ['1', '2']],
   ['claim notes/1', ['notes/1']],
   ['claim notes/1 -- ./job.sh --t', [':file']],
-])('%j can go on with %j in bash', async (line, expected) => {
+])('completes %j to %j in bash', async (line, expected) => {
   expect(await completed('bash', line)).toEqual(expected);
 });
 
-test('zsh and fish get whole words, and what they mean', async () => {
+test('offers whole words with descriptions in zsh and fish', async () => {
   expect(await completed('zsh', 'exists user:')).toEqual(['user\\:1', 'user\\:2']);
   expect(await completed('zsh', 'get k -m')).toEqual(['-m:Write size, age and remaining lifetime to stderr']);
   expect(await completed('fish', 'sta')).toEqual([
@@ -61,15 +61,15 @@ test('zsh and fish get whole words, and what they mean', async () => {
   ]);
 });
 
-test('keys are those of the node that the line names', async () => {
+test('completes keys from the node given on the command line', async () => {
   const { calls } = await run(node, 'completion', 'bash', 'repram-node get --url http://h:1 no');
   expect(calls).toMatchObject([{ origin: 'http://h:1', path: '/v1/keys?prefix=no&limit=200' }]);
 });
 
-/** What stands in for the program: it says what it was asked, and gives two words. */
+/** A stub for the program. It prints its arguments to stderr and offers two words. */
 const PROGRAM = 'repram-node() { echo "$*" >&2; printf \'north\\nnotes\\n\'; }';
 
-// The shells that are installed on this machine. bash always is.
+// Skips shells that aren't installed. bash is always available.
 test.each<[Shell, string]>([
   [
     'bash',
@@ -80,23 +80,23 @@ test.each<[Shell, string]>([
     `${PROGRAM}; _describe() { printf '%s\\n' $found }; words=(repram-node get no) CURRENT=3 PREFIX=no; _repram_node`,
   ],
   ['fish', "function repram-node; echo $argv >&2; printf 'north\\nnotes\\n'; end; complete -C 'repram-node get no'"],
-])('the script for %s asks the program how the line goes on', async (shell, call) => {
+])('the %s script calls the program for completions', async (shell, call) => {
   if (spawnSync(shell, ['--version']).status !== 0) return;
   const { stdout: script } = await run({}, 'completion', shell);
   const before = shell === 'zsh' ? 'compdef() { }' : '';
-  // As fish 4 has it: a question mark stands for itself.
+  // Match fish 4, which treats a question mark as a literal.
   const options = shell === 'fish' ? ['--features', 'qmark-noglob'] : [];
   const program = [before, script.replace('2>/dev/null', ''), call].join('\n');
   const ran = spawnSync(shell, [...options, '-c', program], { encoding: 'utf8' });
   expect(ran).toMatchObject({
     status: 0,
     stdout: 'north\nnotes\n',
-    // fish also complains here where it has no home.
+    // fish also prints a warning here if it has no home directory.
     stderr: expect.stringContaining(`completion ${shell} repram-node get no\n`),
   });
 });
 
-test('fish completes the path of a file also behind an equals sign', async () => {
+test('fish completes a file path after an equals sign', async () => {
   const shell: Shell = 'fish';
   if (spawnSync(shell, ['--version']).status !== 0) return;
   const { stdout: script } = await run({}, 'completion', shell);
@@ -105,7 +105,7 @@ test('fish completes the path of a file also behind an equals sign', async () =>
   expect(ran.stdout).toBe('--config=./package-lock.json\n');
 });
 
-test('the manual page has every command and option, and nothing that roff would take for a request', async () => {
+test('the man page covers commands and options, and has no accidental roff requests', async () => {
   const { code, stdout } = await run({}, 'man');
   expect(code).toBe(0);
   for (const command of COMMANDS)

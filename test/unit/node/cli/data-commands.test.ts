@@ -36,22 +36,22 @@ describe('get', () => {
     ['a/../b', '/v1/data/a%2F..%2Fb'],
     ['?x#y%', '/v1/data/%3Fx%23y%25'],
     ['ü\n', '/v1/data/%C3%BC%0A'],
-  ])('asks for %j as one segment', async (key, path) => {
+  ])('encodes %j as one path segment', async (key, path) => {
     expect((await run(world, 'get', key)).calls[0]?.path).toBe(path);
   });
 
-  test('takes a key that looks like a flag after --', async () => {
+  test('accepts a key that looks like a flag after --', async () => {
     expect((await run(world, 'get', '--', '--json')).calls[0]?.path).toBe('/v1/data/--json');
   });
 
-  test('asks for a quorum where told to, and for nothing else', async () => {
+  test('passes --consistency to the node, and rejects an unknown level', async () => {
     const path = async (level: string) => (await run(world, 'get', 'k', '--consistency', level)).calls[0]?.path;
     expect(await path('quorum')).toBe('/v1/data/k?consistency=quorum');
     expect(await path('one')).toBe('/v1/data/k?consistency=one');
     expect(await run(world, 'get', 'k', '--consistency', 'all')).toMatchObject({ code: 2, calls: [] });
   });
 
-  test('ends with 1 where the value is missing', async () => {
+  test('exits with 1 if the key is missing', async () => {
     const ran = await run({ answer: () => answer(404) }, 'get', 'k\n');
     expect(ran).toMatchObject({ code: 1, stdout: '' });
     expect(ran.stderr).toBe(
@@ -59,34 +59,34 @@ describe('get', () => {
     );
   });
 
-  test('--output writes a file, --json says what it wrote', async () => {
+  test('--output writes a file, and --json describes the value', async () => {
     const output = join(directory, 'value');
     const ran = await run(world, 'get', 'k', '--output', output, '--json');
     expect([...(await readFile(output))]).toEqual([...BINARY]);
     expect(JSON.parse(ran.stdout)).toEqual(about);
   });
 
-  test('--output that cannot be written ends with 1 and no stack', async () => {
+  test('exits with 1 and no stack trace if --output cannot be written', async () => {
     const ran = await run(world, 'get', 'k', '--output', join(directory, 'no', 'such'));
     expect(ran.code).toBe(1);
     expect(ran.stderr).toMatch(/^repram-node: ENOENT: [^\n]*\n$/);
   });
 
-  test('--json carries the bytes in base64', async () => {
+  test('--json includes the bytes in base64', async () => {
     expect(JSON.parse((await run(world, 'get', 'k', '--json')).stdout)).toEqual({
       ...about,
       data: Buffer.from(BINARY).toString('base64'),
     });
   });
 
-  test('--meta keeps stdout for the bytes', async () => {
+  test('--meta writes to stderr, leaving stdout for the bytes', async () => {
     const text = await run(world, 'get', 'k', '--meta');
     expect([...text.stdoutBytes]).toEqual([...BINARY]);
     expect(text.stderr).toContain('remaining_ttl\t599\n');
     expect(JSON.parse((await run(world, 'get', 'k', '--meta', '--json')).stderr)).toEqual(about);
   });
 
-  test('headers that are missing or no numbers are unknown, not NaN', async () => {
+  test('reports missing or invalid headers as null, not NaN', async () => {
     const odd = { answer: () => answer(200, 'v', { 'x-remaining-ttl': '-1' }) };
     expect(JSON.parse((await run(odd, 'get', 'k', '--json')).stdout)).toMatchObject({
       created_at: null,
@@ -100,7 +100,7 @@ describe('put', () => {
   const stored = { answer: () => answer(201, 'OK') };
   const bodyOf = (calls: readonly HttpCall[]): number[] => [...(calls[0]?.body ?? [])];
 
-  test('sends the argument, TTL in seconds, and says stored', async () => {
+  test('sends the argument with the TTL in seconds, and prints "stored"', async () => {
     const ran = await run(stored, 'put', 'k', 'é', '--ttl', '10m');
     expect(ran).toMatchObject({ code: 0, stdout: 'stored\n', stderr: '' });
     expect(ran.calls).toMatchObject([{ method: 'PUT', path: '/v1/data/k?ttl=600' }]);
@@ -110,14 +110,14 @@ describe('put', () => {
   test.each([
     ['300', 'raised'],
     ['30', 'cut'],
-  ])('says where the node gives it %s s instead', async (ttl, how) => {
+  ])('warns if the node changes the TTL to %s s', async (ttl, how) => {
     const world = { answer: () => answer(201, 'OK', { 'x-original-ttl': ttl }) };
     const ran = await run(world, 'put', 'k', 'v', '--ttl', '1m', '--json');
     expect(JSON.parse(ran.stdout)).toMatchObject({ outcome: 'stored', ttl: Number(ttl) });
     expect(ran.stderr).toBe(`repram-node: the value lives ${ttl} s: the node ${how} the 60 s asked for\n`);
   });
 
-  test('an empty argument is an empty value', async () => {
+  test('sends an empty argument as an empty value', async () => {
     expect(bodyOf((await run(stored, 'put', 'k', '')).calls)).toEqual([]);
   });
 
@@ -134,23 +134,23 @@ describe('put', () => {
     expect(bodyOf((await run(stored, 'put', 'k', '--file', file)).calls)).toEqual([...BINARY]);
   });
 
-  test('--file that does not exist ends with 1', async () => {
+  test('exits with 1 if --file does not exist', async () => {
     expect(await run(stored, 'put', 'k', '--file', join(directory, 'none'))).toMatchObject({ code: 1, calls: [] });
   });
 
-  test('a value above the limit is refused before it is sent', async () => {
+  test('rejects an oversized value before sending it', async () => {
     const ran = await run({ ...stored, stdin: new Uint8Array(MAX_VALUE_BYTES + 1) }, 'put', 'k');
     expect(ran).toMatchObject({ code: 2, calls: [], stderr: expect.stringContaining('10 MiB') });
     expect(await run({ ...stored, stdin: new Uint8Array(MAX_VALUE_BYTES) }, 'put', 'k')).toMatchObject({ code: 0 });
   });
 
-  test('202 is a success that does not claim a quorum', async () => {
+  test('treats 202 as success, with a warning about the quorum', async () => {
     const ran = await run({ answer: () => answer(202, 'Accepted (quorum pending)') }, 'put', 'k', 'v');
     expect(ran).toMatchObject({ code: 0, stdout: 'pending\n' });
     expect(ran.stderr).toContain('quorum had not confirmed');
   });
 
-  test('a full node is a failure', async () => {
+  test('fails if the node is full', async () => {
     const ran = await run({ answer: () => answer(507, 'Node storage capacity exceeded') }, 'put', 'k', 'v');
     expect(ran).toMatchObject({
       code: 1,
@@ -159,7 +159,7 @@ describe('put', () => {
     });
   });
 
-  test('--json names the outcome', async () => {
+  test('--json includes the outcome', async () => {
     expect(JSON.parse((await run(stored, 'put', 'k', 'v', '--json')).stdout)).toEqual({
       key: 'k',
       size: 1,
@@ -175,30 +175,30 @@ describe('ls', () => {
   };
   const world = { answer: ({ path }: HttpCall) => jsonAnswer(pages[path]) };
 
-  test('lists one page and says how to go on', async () => {
+  test('lists one page and shows how to continue', async () => {
     const ran = await run(world, 'ls', '--limit', '2');
     expect(ran).toMatchObject({ code: 0, stdout: 'a\nb\\x09c\n' });
     expect(ran.stderr).toContain("--cursor 'b\\x09c'");
   });
 
-  test('--all follows the cursor to the end under one header', async () => {
+  test('--all follows the cursor to the end and prints one header', async () => {
     expect((await run({ ...world, tty: true }, 'ls', '--limit', '2', '--all')).stdout).toBe('KEY\na\nb\\x09c\nd\n');
   });
 
-  test('--all --json is one document', async () => {
+  test('--all --json prints one document', async () => {
     expect(JSON.parse((await run(world, 'ls', '--limit', '2', '--all', '--json')).stdout)).toEqual({
       keys: ['a', 'b\tc', 'd'],
     });
   });
 
-  test('--json of one page carries the cursor', async () => {
+  test('--json includes the cursor for a single page', async () => {
     expect(JSON.parse((await run(world, 'ls', '--limit', '2', '--json')).stdout)).toEqual({
       keys: ['a', 'b\tc'],
       next_cursor: 'b\tc',
     });
   });
 
-  test('passes prefix and cursor on', async () => {
+  test('passes the prefix and cursor to the node', async () => {
     const { calls } = await run(
       { answer: () => jsonAnswer({ keys: null }) },
       'ls',
@@ -210,14 +210,14 @@ describe('ls', () => {
     expect(calls[0]?.path).toBe('/v1/keys?prefix=a%26b&limit=1000&cursor=a%26c');
   });
 
-  test('a node whose cursor stands still does not hold it for ever', async () => {
+  test("fails instead of looping if the node's cursor does not advance", async () => {
     const stuck = { answer: () => jsonAnswer({ keys: ['a'], next_cursor: 'a' }) };
     const ran = await run(stuck, 'ls', '--all');
     expect(ran).toMatchObject({ code: 5, stderr: expect.stringContaining('same page of keys twice') });
     expect(ran.calls).toHaveLength(2);
   });
 
-  test('stops asking once nobody reads', async () => {
+  test('stops fetching once stdout is closed', async () => {
     let page = 0;
     const endless = () => jsonAnswer({ keys: ['k'], next_cursor: String(page++) });
     const ran = await run({ answer: endless, closesStdout: true }, 'ls', '--all');
@@ -225,7 +225,7 @@ describe('ls', () => {
     expect(ran.calls).toHaveLength(1);
   });
 
-  test('more keys in one answer than a call takes arguments do not exhaust the stack', async () => {
+  test('handles a page of 200,000 keys without a stack overflow', async () => {
     const keys = Array.from({ length: 200_000 }, () => 'k');
     const many = { answer: () => jsonAnswer({ keys }) };
     expect((await run(many, 'ls', '--all')).stdout.length).toBe(400_000);
@@ -243,7 +243,7 @@ describe('wait, exists and watch --keys', () => {
   } as unknown as Entry;
   const answered = { answer: () => answer(200, '{"node_id":"a"}') };
 
-  test('wait writes the value, and ends with 1 where none came', async () => {
+  test('wait prints the value, or exits with 1 on timeout', async () => {
     const there = { ...answered, client: { wait: async () => entry } as unknown as Repram };
     expect(await run(there, 'wait', 'k')).toMatchObject({ code: 0, stdout: 'v', stderr: '' });
     const away = { ...answered, client: { wait: async () => undefined } as unknown as Repram };
@@ -256,17 +256,17 @@ describe('wait, exists and watch --keys', () => {
     [false, [], 1, 'no\n'],
     [false, ['--quiet'], 1, ''],
     [true, ['--json'], 0, '{"key":"k","exists":true}\n'],
-  ])('exists, where it is %j, with %j', async (exists, flags, code, stdout) => {
+  ])('exists reports %j with flags %j', async (exists, flags, code, stdout) => {
     const world = { ...answered, client: { exists: async () => exists } };
     expect(await run(world, 'exists', 'k', ...flags)).toMatchObject({ code, stdout, stderr: '' });
   });
 
-  test('ends with 5 where no node answers', async () => {
+  test('exits with 5 if no node answers', async () => {
     const world = { ...answered, client: { exists: () => Promise.reject(new NotReachable('cannot reach a')) } };
     expect((await run(world, 'exists', 'k')).code).toBe(5);
   });
 
-  test('watch --keys prints what is written and expires', async () => {
+  test('watch --keys prints writes and expiries', async () => {
     const watch = async function* (prefix = ''): AsyncGenerator<Change, void, undefined> {
       yield { kind: 'written', key: `${prefix}\u001b`, size: 1, ttl: 600, expiresIn: 599, version: '"v"' };
       yield { kind: 'expired', key: prefix };
@@ -278,7 +278,7 @@ describe('wait, exists and watch --keys', () => {
 });
 
 describe('bench', () => {
-  test('says what it does, writes and reads as often as told, and leaves keys of its own to expire', async () => {
+  test('announces the run, writes and reads --count values, and lets its own keys expire', async () => {
     const world = {
       answer: ({ method, path }: HttpCall) =>
         path === '/v1/status'
@@ -293,7 +293,7 @@ describe('bench', () => {
     for (const path of puts) expect(path).toMatch(/^\/v1\/data\/bench%2F\w{8}%2F\d\?ttl=1$/);
   });
 
-  test('asks first where nodes are on other machines', async () => {
+  test('requires confirmation for a node on another machine', async () => {
     expect(await run({}, 'bench', '--url', '192.0.2.1')).toMatchObject({ code: 2, calls: [] });
   });
 });

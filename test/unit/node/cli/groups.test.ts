@@ -15,13 +15,13 @@ function group(name: string, parts: object = {}) {
   };
 }
 
-/** A node that knows these groups, and answers these requests besides. */
+/** A fake node with these groups. `answers` adds responses to other requests. */
 function nodeWith(groups: readonly object[], answers: Readonly<Record<string, object>> = {}) {
   const others = Object.entries(answers).map(([name, body]) => [name, [jsonAnswer(body)]]);
   return { answer: script({ [`GET ${PATH}`]: [jsonAnswer(groups)], ...Object.fromEntries(others) }) };
 }
 
-test('status has a row for each place, with what holds for its whole group', async () => {
+test("status prints one row per slot, with the group's leader, quorum and healing state", async () => {
   const world = nodeWith([group('g'), group('x', { leader: null, paused: true, members: [] })]);
   expect((await run({ ...world, tty: true }, 'group', 'status')).stdout.split('\n')).toEqual([
     'GROUP  ID  NODE   STATE    LEADER  QUORUM  HEALING',
@@ -37,12 +37,12 @@ test('status has a row for each place, with what holds for its whole group', asy
   expect(JSON.parse((await run(lost, 'group', 'status', 'g', '--json')).stdout)).toEqual([group('g')]);
 });
 
-test('status without groups says so', async () => {
+test('status reports that there are no groups', async () => {
   const ran = await run(nodeWith([]), 'group', 'status');
   expect(ran).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: there are no groups of managers\n' });
 });
 
-test('plan says who starts whom, when, and with whose consent', async () => {
+test('plan shows who starts which manager, when, and whether consent is needed', async () => {
   const starts = [
     { logical_id: 'L2', by: 'a', by_logical_id: 'L1', needs_consent: true, in_ms: 12_700 },
     { logical_id: 'L3', by: 'a', by_logical_id: 'L1', needs_consent: false, in_ms: 0 },
@@ -62,13 +62,13 @@ test('plan says who starts whom, when, and with whose consent', async () => {
   expect(JSON.parse((await run(world, 'group', 'plan', 'g', '--json')).stdout)).toEqual(plan);
 });
 
-test('plan says why nothing would happen', async () => {
+test('plan explains why nothing would happen', async () => {
   const plan = { name: 'g', detail: 'the group is complete', starts: [] };
   const ran = await run(nodeWith([group('g')], { [`GET ${PATH}/g/plan`]: plan }), 'group', 'plan');
   expect(ran).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: g: the group is complete\n' });
 });
 
-test('pause and resume are sent to the first node alone', async () => {
+test('pause and resume are sent only to the first node', async () => {
   const world = {
     env: { REPRAM_URL: 'a,b' },
     ...nodeWith([group('g/1')], {
@@ -87,7 +87,7 @@ test('pause and resume are sent to the first node alone', async () => {
 });
 
 test.each(['plan', 'pause', 'resume'])(
-  '%s wants a name where there are several groups, and one that is known',
+  '%s requires a name if there are several groups, and rejects an unknown name',
   async (name) => {
     const world = nodeWith([group('g'), group('x')]);
     expect(await run(world, 'group', name)).toMatchObject({

@@ -5,7 +5,7 @@ import type { HttpAnswer, HttpCall, HttpStream, StreamCall } from '../../../../s
 import type { NodeConfig } from '../../../../src/node/config/node-config.js';
 import { checkStart } from '../../../../src/node/inputs.js';
 
-/** All commands but `help`. */
+/** All commands except `help`. */
 export const COMMANDS: readonly string[] = [
   ...[
     'start',
@@ -31,13 +31,13 @@ export interface World {
   readonly env?: Readonly<Record<string, string>>;
   readonly tty?: boolean;
   readonly stdin?: string | Uint8Array;
-  /** What is typed where stdin is a terminal, as it is without `stdin`. */
+  /** Input typed at the terminal. stdin counts as a terminal unless `stdin` is set. */
   readonly typed?: string;
-  /** Whether stdout is closed once something has been written to it, as by `| head`. */
+  /** Closes stdout after the first write, as `| head` does. */
   readonly closesStdout?: boolean;
   readonly answer?: (call: HttpCall) => HttpAnswer | Promise<HttpAnswer>;
   readonly stream?: (call: StreamCall) => HttpStream | Promise<HttpStream>;
-  /** Part of the client that goes on at another node. */
+  /** A partial fake of the client library, for commands that fail over between nodes. */
   readonly client?: Partial<Repram>;
   readonly startNode?: (config: NodeConfig) => Promise<StoppableNode>;
 }
@@ -49,7 +49,7 @@ export interface Ran {
   readonly stderr: string;
   readonly calls: readonly HttpCall[];
   readonly streamCalls: readonly StreamCall[];
-  /** The requested pauses, in milliseconds. None of them takes any time. */
+  /** The requested pauses in milliseconds. They all return immediately. */
   readonly pauses: readonly number[];
 }
 
@@ -78,7 +78,7 @@ class Captured implements Output {
   }
 }
 
-/** The answer of a node, which names its version. */
+/** A response with the version header that identifies a node. */
 export function answer(
   status: number,
   body: string | Uint8Array = '',
@@ -91,10 +91,12 @@ export function jsonAnswer(body: unknown): HttpAnswer {
   return answer(200, JSON.stringify(body));
 }
 
-/** The answer to an order that is being carried out. */
+/** The response to a request that started a task. */
 export const accepted = (body: unknown): HttpAnswer => answer(202, JSON.stringify(body));
 
-/** Answers the requests to each method, path or node with these, one after the other, and then with the last again. */
+/**
+ * Scripts responses by "METHOD path" or "origin METHOD path". Returns each list in order, then repeats its last entry.
+ */
 export function script(answers: Readonly<Record<string, readonly (HttpAnswer | (() => Promise<never>))[]>>) {
   const asked = new Map<string, number>();
   return async ({ method, origin, path }: HttpCall): Promise<HttpAnswer> => {
@@ -107,11 +109,11 @@ export function script(answers: Readonly<Record<string, readonly (HttpAnswer | (
   };
 }
 
-/** Where nothing can be reached, for the reason of this code. */
+/** Simulates a connection that fails with this error code. */
 export const failing = (code: string) => (): Promise<never> =>
   Promise.reject(Object.assign(new Error(`connect ${code}`), { code }));
 
-/** Everything that the commands use, in memory, with a record of the calls. */
+/** In-memory fakes for all CLI I/O. Records the calls. */
 export class FakeWorld {
   readonly stdout: Captured;
   readonly stderr: Captured;
@@ -119,7 +121,7 @@ export class FakeWorld {
   readonly streamCalls: StreamCall[] = [];
   readonly pauses: number[] = [];
   readonly exits: number[] = [];
-  /** The nodes that the client was given. */
+  /** The node lists passed to `connect`. */
   readonly connections: (readonly string[])[] = [];
   readonly #handlers = new Map<StopSignal, () => void>();
   readonly #world: World;
@@ -161,18 +163,18 @@ export class FakeWorld {
       env: world.env ?? {},
       request: async (call) => {
         this.calls.push(call);
-        return (world.answer ?? (() => answer(500, 'no answer given')))(call);
+        return (world.answer ?? (() => answer(500, 'no answer scripted')))(call);
       },
       openStream: async (call) => {
         this.streamCalls.push(call);
-        return (world.stream ?? (() => Promise.reject(new Error('no stream given'))))(call);
+        return (world.stream ?? (() => Promise.reject(new Error('no stream scripted'))))(call);
       },
       connect: async (nodes) => {
         this.connections.push(nodes);
         return (world.client ?? {}) as Repram;
       },
       pause: async (ms) => void this.pauses.push(ms),
-      startNode: world.startNode ?? (() => Promise.reject(new Error('no node given'))),
+      startNode: world.startNode ?? (() => Promise.reject(new Error('no startNode scripted'))),
       checkStart,
       onSignal: (signal, handler) => void this.#handlers.set(signal, handler),
       exit: (code) => void this.exits.push(code),
@@ -184,7 +186,7 @@ async function* stdinOf(content: string | Uint8Array): AsyncGenerator<Uint8Array
   yield Buffer.from(content);
 }
 
-/** Runs one command line in a world of its own. */
+/** Runs one command line in a fresh `FakeWorld`. */
 export function run(world: World, ...args: string[]): Promise<Ran> {
   return new FakeWorld(world).run(...args);
 }

@@ -9,7 +9,7 @@ describe('mcp on stdin and stdout', () => {
   const call = (id: number, name: string, args = {}) =>
     JSON.stringify({ jsonrpc: '2.0', id, method: 'tools/call', params: { name, arguments: args } });
 
-  test('every line has its answer, and the end of stdin ends it in order', async () => {
+  test('answers every line, and exits gracefully when stdin closes', async () => {
     const lines = [
       `\uFEFF${call(2, 'unknown')}`,
       'no JSON',
@@ -35,7 +35,7 @@ describe('mcp on stdin and stdout', () => {
     expect(answers.find(({ id }) => id === 4).result.isError).toBe(true);
   });
 
-  test('it answers before its node has started, and says why that cannot start', async () => {
+  test('answers before its node has started, and reports why the start failed', async () => {
     const world: FakeWorld = new FakeWorld({
       stdin: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'ping' }),
       startNode: async () => {
@@ -53,13 +53,13 @@ describe('mcp on stdin and stdout', () => {
     return Object.fromEntries(entries.map(([name, { value }]) => [name, value]));
   };
 
-  test('its node is small, private and out of reach, and attaches to its peers', async () => {
+  test('defaults to a small, private node on loopback that attaches to its peers', async () => {
     const own = { http_port: 0, network: 'private', max_storage_mb: 50, log_level: 'warn', host: '127.0.0.1' };
     expect(await settings({})).toMatchObject({ ...own, inbound: 'auto' });
     expect(await settings({ REPRAM_PEERS: '10.0.0.1:8080' })).toMatchObject({ ...own, inbound: 'false' });
   });
 
-  test('its node takes what is given, and is open to others where it has an address', async () => {
+  test('applies explicit settings, and accepts inbound connections if it has an address', async () => {
     const env = { REPRAM_ADDRESS: '10.0.0.2', REPRAM_PEERS: '10.0.0.1:8080', REPRAM_NETWORK: 'public' };
     expect(await settings(env, '--log-level', 'info')).toMatchObject({
       network: 'public',
@@ -87,7 +87,7 @@ describe('the tools', () => {
     return agentOf({ getEntry: async () => entry } as unknown as Partial<Repram>);
   };
 
-  test('bytes that are no text come in base64', async () => {
+  test('return binary values in base64', async () => {
     const ask = await holding(Uint8Array.of(0xff, 0x00));
     expect(await ask('repram_retrieve', { key: 'photo' })).toMatchObject({
       data_base64: '/wA=',
@@ -96,7 +96,7 @@ describe('the tools', () => {
     });
   });
 
-  test('a note is stored only if the key is free or unchanged, and deleted, and each answer says whether', async () => {
+  test('report whether a conditional store or a delete succeeded', async () => {
     const written = { key: 'k', ttl: 60, version: '"2"', fence: 1 };
     const create = vi.fn().mockResolvedValueOnce(written).mockResolvedValue(undefined);
     const replace = vi.fn().mockResolvedValueOnce(written).mockResolvedValue(undefined);
@@ -118,7 +118,7 @@ describe('the tools', () => {
   test.each([
     ['text', 'ä€🙂'.repeat(20_000)],
     ['bytes', Buffer.alloc(100_000, 0xff)],
-  ])('a long value comes in parts that make up the whole: %s', async (_, value) => {
+  ])('split a long value into parts that add up to the whole: %s', async (_, value) => {
     const whole = Buffer.from(value);
     const ask = await holding(whole);
     const parts = [];
@@ -133,7 +133,7 @@ describe('the tools', () => {
     expect(Buffer.concat(parts).equals(whole)).toBe(true);
   });
 
-  test('a note that only one node holds says so, and what to do', async () => {
+  test('warn and suggest a retry if a write has no quorum', async () => {
     const put = vi.fn().mockResolvedValue({ ttl: 60, quorum: false });
     const ask = await agentOf({ put });
     expect(await ask('repram_store', { data: 'x', key: 'k' })).toMatchObject({
@@ -148,12 +148,12 @@ describe('the tools', () => {
     ['repram_wait', {}, 'it takes either key or prefix'],
     ['repram_wait', { key: 'a', prefix: 'b' }, 'it takes either key or prefix'],
     ['repram_delete', { key: 'a', force: true }, 'there is no argument force; it takes key, only_if_version'],
-  ])('%s with %j says what is wrong', async (name, args, error) => {
+  ])('explain what is wrong with %s %j', async (name, args, error) => {
     const ask = await agentOf({});
     expect(await ask(name, args)).toEqual({ isError: true, error });
   });
 
-  test('the schemas have nothing that some models refuse', async () => {
+  test('avoid schema keywords that some models reject', async () => {
     const [here, there] = InMemoryTransport.createLinkedPair();
     const client = new Client({ name: 'test', version: '1' });
     await Promise.all([createMcpServer({ notes: {} as Repram }).connect(there), client.connect(here)]);
@@ -162,7 +162,7 @@ describe('the tools', () => {
     expect(JSON.stringify(tools)).not.toMatch(/\$schema|exclusiveM|additionalProperties|"anyOf"|"type":\[/);
   });
 
-  test('a list ends where it is too long to be read, and says so', async () => {
+  test('truncate a long key list and return a cursor', async () => {
     async function* keys() {
       for (let i = 0; ; i++) yield `key-${i}`;
     }

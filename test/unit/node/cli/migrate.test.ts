@@ -25,7 +25,7 @@ const taskOf = ({ id, source, target, state, steps }) => ({
   ...{ id, kind: 'move', target: source, by: target, state, steps, ...TIMES },
 });
 
-/** A node that knows these migrations. The first one ends with the second answer about its task. */
+/** A fake node with these migrations. The first migration finishes on the second poll of its task. */
 function nodeWith(migrations, answers = {}) {
   const known = migrations.flatMap((one, index) => [
     [`GET ${PATH}/${one.id}`, [jsonAnswer(one)]],
@@ -47,7 +47,7 @@ function nodeWith(migrations, answers = {}) {
 
 const taken = (id) => ({ [`POST ${PATH}`]: [accepted(migration(id))] });
 
-test('status has a row for each migration, and the steps of one', async () => {
+test('status lists all migrations, or shows the steps of one', async () => {
   const failed = { state: 'failed', phase: 'AddLearner', progress: null, steps: [] };
   const world = nodeWith([migration('move-1'), migration('move-2', failed)]);
   expect((await run({ ...world, tty: true }, 'migrate', 'status')).stdout.split('\n')).toEqual([
@@ -69,7 +69,7 @@ test('status has a row for each migration, and the steps of one', async () => {
   });
 });
 
-test('start follows the migration to its end', async () => {
+test('start follows the migration until it finishes', async () => {
   const world = nodeWith([migration('move-1')], taken('move-1'));
   const ran = await run({ ...world, tty: true, typed: 'y\n' }, 'migrate', 'start', 'c', 'd');
   expect(ran).toMatchObject({ code: 0, stderr: 'Have "d" take the place of "c", which stops then? [y/N] ' });
@@ -88,7 +88,7 @@ test('start follows the migration to its end', async () => {
   expect(JSON.parse(json.stdout)).toMatchObject({ id: 'move-1', source: 'c', target: 'd', state: 'done' });
 });
 
-test('start without waiting prints the id', async () => {
+test('start --no-wait prints the id', async () => {
   const world = nodeWith([], taken('move-1'));
   const ran = await run(world, 'migrate', 'start', 'c', 'd', '--yes', '--no-wait');
   expect(ran).toMatchObject({ code: 0, stdout: 'move-1\n' });
@@ -96,7 +96,7 @@ test('start without waiting prints the id', async () => {
   expect(JSON.parse(json.stdout)).toEqual(migration('move-1'));
 });
 
-test('start needs a yes, and a dry run does not', async () => {
+test('start requires confirmation, except with --dry-run', async () => {
   const dry = nodeWith([], { [`POST ${PATH}`]: [jsonAnswer({ status: 'possible', source: 'c', target: 'd' })] });
   expect(await run(dry, 'migrate', 'start', 'c', 'd')).toMatchObject({ code: 2, calls: [] });
   expect(await run({ ...dry, tty: true, typed: 'n\n' }, 'migrate', 'start', 'c', 'd')).toMatchObject({
@@ -110,7 +110,7 @@ test('start needs a yes, and a dry run does not', async () => {
   });
 });
 
-test('watch takes the only migration that is under way', async () => {
+test('watch defaults to the only running migration', async () => {
   const over = migration('move-0', { state: 'done' });
   const ran = await run(nodeWith([migration('move-1'), over]), 'migrate', 'watch', '--json');
   expect(ran.code).toBe(0);
@@ -130,7 +130,7 @@ test('watch takes the only migration that is under way', async () => {
   expect(await run(nodeWith([over]), 'migrate', 'watch')).toMatchObject({ code: 1 });
 });
 
-test('watch ends with the node that is replaced, if no other can be asked', async () => {
+test('watch exits when the replaced node stops and no other node is available', async () => {
   const status = jsonAnswer({ status: 'healthy', node_id: 'c', network: 'private', enclave: 'x' });
   const tasks = [jsonAnswer(taskOf(migration('move-1'))), failing('ECONNREFUSED')];
   const answers = { 'GET /v1/status': [status], 'GET /v1/cluster/tasks/move-1': tasks };
@@ -141,7 +141,7 @@ test('watch ends with the node that is replaced, if no other can be asked', asyn
   });
 });
 
-test('cancel says who keeps its place', async () => {
+test('cancel reports which node stays', async () => {
   const world = nodeWith([], { [`POST ${PATH}/move-1/cancel`]: [accepted(migration('move-1'))] });
   const ran = await run(world, 'migrate', 'cancel', 'move-1');
   expect(ran).toMatchObject({ code: 0, stderr: 'repram-node: "move-1" is given up: "c" keeps its place\n' });

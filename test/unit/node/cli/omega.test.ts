@@ -30,7 +30,7 @@ async function keygen(): Promise<string> {
 }
 
 describe('keygen', () => {
-  test('writes the private key for its owner alone, and prints the public key alone', async () => {
+  test('writes the private key with mode 0600, and prints only the public key', async () => {
     const ran = await run({}, 'omega', 'keygen', '--out', keyFile);
     expect(ran.code).toBe(0);
     const secret = Buffer.from(await readFile(keyFile, 'utf8'), 'base64');
@@ -44,7 +44,7 @@ describe('keygen', () => {
     }
   });
 
-  test('overwrites nothing', async () => {
+  test('does not overwrite an existing file', async () => {
     await writeFile(keyFile, 'precious');
     const ran = await run({}, 'omega', 'keygen', '--out', keyFile);
     expect(ran).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining('is not overwritten') });
@@ -52,8 +52,8 @@ describe('keygen', () => {
   });
 });
 
-describe('keygen, where it cannot write', () => {
-  test.each(['/proc/none/of/these/key', '/dev/null/key'])('to %s says so, and ends', async (out) => {
+describe('keygen output path', () => {
+  test.each(['/proc/none/of/these/key', '/dev/null/key'])('fails with a message if %s is not writable', async (out) => {
     const ran = await run({}, 'omega', 'keygen', '--out', out);
     expect(ran).toMatchObject({
       code: 1,
@@ -62,7 +62,7 @@ describe('keygen, where it cannot write', () => {
     });
   });
 
-  test('makes the directories that are missing', async () => {
+  test('creates missing directories', async () => {
     const out = inDirectory('a/b/omega.key');
     expect((await run({}, 'omega', 'keygen', '--out', out)).code).toBe(0);
     expect((await stat(inDirectory('a/b'))).mode & 0o777).toBe(0o700);
@@ -70,7 +70,7 @@ describe('keygen, where it cannot write', () => {
 });
 
 describe('sign', () => {
-  test('prints a line that verifies on stdout, and how to publish it on stderr', async () => {
+  test('prints a valid list on stdout and publishing instructions on stderr', async () => {
     const key = await keygen();
     const args = ['--key-file', keyFile, '--nodes', 'b.test:1,A.test:1', '--nodes', '[::1]:2', '--lifetime', '48h'];
     const ran = await run({}, 'omega', 'sign', ...args, '--domain', 'net.test');
@@ -89,7 +89,7 @@ describe('sign', () => {
     });
   });
 
-  test('warns of a value that DNS holds in several strings, and shows them as they can be verified', async () => {
+  test('warns if the TXT value needs several strings, and prints them in a form that verifies', async () => {
     const key = await keygen();
     const nodes = Array.from({ length: 10 }, (_, i) => `node-${i}.example.org:8080`).join(',');
     const ran = await run({}, 'omega', 'sign', '--key-file', keyFile, '--nodes', nodes);
@@ -111,7 +111,7 @@ describe('sign', () => {
     [2, 'from 10s to ten years', ['--nodes', 'a:1', '--lifetime', '1s']],
     [2, 'from 10s to ten years', ['--nodes', 'a:1', '--lifetime', 'long']],
     [2, 'It takes a word', ['--nodes', 'a:1', '--list-version', 'a;b']],
-  ])('ends with %i: %s', async (code, message, args) => {
+  ])('exits with %i: %s', async (code, message, args) => {
     await keygen();
     const ran = await run({}, 'omega', 'sign', '--key-file', keyFile, ...args);
     expect(ran).toMatchObject({ code, stdout: '', stderr: expect.stringContaining(message) });
@@ -128,13 +128,13 @@ describe('verify', () => {
     ['WRONG_VERSION', () => signedLine({ expiresS: nowS() + 600, version: 'omega-v2' })],
     ['MISSING_FIELD', () => good().replace(/;sig.*/, '')],
     ['MALFORMED', () => '\u001b[2J'],
-  ])('says in one line that a list is bad: %s', async (code, line) => {
+  ])('reports a bad list in one line: %s', async (code, line) => {
     const ran = await run({}, 'omega', 'verify', '--pubkey', key, line());
     expect(ran).toMatchObject({ code: 1, stdout: '' });
     expect(ran.stderr).toMatch(new RegExp(`^repram-node: ${code}: [^\\n]+\\n$`));
   });
 
-  test('takes the line, a file or stdin, and the keys of flags, files or variables', async () => {
+  test('reads the list from an argument, a file or stdin, and the keys from flags, files or variables', async () => {
     const file = inDirectory('list');
     await writeFile(file, `${good()}\n`);
     const keys = inDirectory('keys');
@@ -153,7 +153,7 @@ describe('verify', () => {
     ['not both', ['--pubkey', key, '--file', 'f', 'line']],
     ['give a line', ['--pubkey', key]],
     ['cannot read', ['--pubkey-file', '/nowhere/keys', 'line']],
-  ])('is used wrongly: %s', async (message, args) => {
+  ])('rejects bad usage: %s', async (message, args) => {
     expect(await run({}, 'omega', 'verify', ...args)).toMatchObject({
       code: 2,
       stdout: '',
@@ -163,7 +163,7 @@ describe('verify', () => {
 });
 
 describe('serve', () => {
-  test('publishes over DNS and HTTP what the key has signed, until it is stopped', async () => {
+  test('publishes the signed list over DNS and HTTP until it is stopped', async () => {
     const key = await keygen();
     const world = new FakeWorld();
     const listen = ['--dns-listen', '127.0.0.1:0', '--http-listen', '127.0.0.1:0'];
@@ -190,12 +190,12 @@ describe('serve', () => {
     [2, 'It takes an IP address and a port', ['--domain', 'net.test', '--nodes', 'a:1', '--dns-listen', 'localhost:1']],
     [2, 'It takes an IP address and a port', ['--domain', 'net.test', '--nodes', 'a:1', '--dns-listen', '::1:53']],
     [2, 'It takes a domain name', ['--domain', 'a b', '--nodes', 'a:1']],
-  ])('ends with %i: %s', async (code, message, args) => {
+  ])('exits with %i: %s', async (code, message, args) => {
     const ran = await run({}, 'omega', 'serve', ...args);
     expect(ran).toMatchObject({ code, stdout: '', stderr: expect.stringContaining(message) });
   });
 
-  test('a port that is taken ends it with 69', async () => {
+  test('exits with 69 if a port is in use', async () => {
     await keygen();
     const taken = await import('node:http').then(({ createServer }) => createServer().listen(0, '127.0.0.1'));
     await new Promise((resolve) => taken.once('listening', resolve));
@@ -207,7 +207,7 @@ describe('serve', () => {
   });
 });
 
-test('omega without a command, or with one that is none, is wrong usage', async () => {
+test('omega rejects a missing or unknown subcommand', async () => {
   expect((await run({}, 'omega')).code).toBe(2);
   expect(await run({}, 'omega', 'sgin')).toMatchObject({ code: 2, stderr: expect.stringContaining('sign') });
 });
@@ -221,7 +221,7 @@ describe('show', () => {
     await writeFile(inDirectory('root-list.json'), cacheFileOf(parsed.list));
   }
 
-  test('shows what is cached, and whether it verifies', async () => {
+  test('shows the cached list and whether it verifies', async () => {
     await cached(signedLine({ expiresS: nowS() + 600 }));
     const ran = await run({}, 'omega', 'show', '--cache-dir', directory, '--pubkey', key, '--json');
     expect(ran.code).toBe(0);
@@ -242,13 +242,13 @@ describe('show', () => {
     ['EXPIRED', () => signedLine({ expiresS: nowS() - 400 })],
     ['good', () => signedLine({ expiresS: nowS() - 200 })],
     ['BAD_SIGNATURE', () => signedLine({ expiresS: nowS() + 600, keys: OTHER_KEYS })],
-  ])('says what a node would make of it: %s', async (verdict, line) => {
+  ])('shows the verdict that a node would reach: %s', async (verdict, line) => {
     await cached(line());
     const ran = await run({}, 'omega', 'show', '--cache-dir', directory, '--pubkey', key);
     expect(ran.stdout).toContain(`verdict\t${verdict}`);
   });
 
-  test('shows a damaged file as such, and says where nothing is', async () => {
+  test('reports an empty cache and a damaged file', async () => {
     const empty = await run({}, 'omega', 'show', '--cache-dir', directory);
     expect(empty).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining('no root list is cached') });
     await writeFile(inDirectory('root-list.json'), '{"version":');
@@ -268,7 +268,7 @@ describe('show --url', () => {
   };
   const args = ['omega', 'show', '--url', 'http://node:1'] as const;
 
-  test('shows what a running node trusts, and what ails it', async () => {
+  test("shows a running node's list, trusted keys and last failure", async () => {
     const ran = await run({ answer: () => jsonAnswer({ ...status, omega }) }, ...args);
     expect(ran).toMatchObject({ code: 0, stderr: '' });
     expect(ran.calls).toMatchObject([{ path: '/v1/status' }]);
@@ -290,7 +290,7 @@ describe('show --url', () => {
     expect(JSON.parse(json.stdout)).toEqual(omega);
   });
 
-  test('shows a node that never had a list, and a failure that this version does not know', async () => {
+  test('handles a node that never had a list, and an unknown failure code', async () => {
     const bare = { state: 'none', root: false, trusted_keys: ['KEY1'], last_refresh_unix_seconds: 0 };
     const failure = { last_failure: { source: 'x', code: 'NEWER_CODE' } };
     const ran = await run({ answer: () => jsonAnswer({ ...status, omega: { ...bare, ...failure } }) }, ...args);
@@ -299,7 +299,7 @@ describe('show --url', () => {
     );
   });
 
-  test('says that a node has no root list to show, and ends with 1', async () => {
+  test('exits with 1 if the node does not use a root list', async () => {
     const ran = await run({ answer: () => jsonAnswer(status) }, ...args);
     expect(ran).toMatchObject({ code: 1, stdout: '' });
     expect(ran.stderr).toContain('http://node:1 finds others without a signed root list');
@@ -309,7 +309,7 @@ describe('show --url', () => {
     ['--cache-dir', '/c'],
     ['--pubkey', 'K'],
     ['--pubkey-file', 'f'],
-  ] as const)('takes no %s beside it: a node has verified its list itself', async (...flag) => {
+  ] as const)('rejects %s, because the node verifies its own list', async (...flag) => {
     const ran = await run({}, ...args, ...flag);
     expect(ran).toMatchObject({ code: 2, stdout: '', stderr: expect.stringContaining(`--url and ${flag[0]}`) });
   });

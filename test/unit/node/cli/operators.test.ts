@@ -26,7 +26,7 @@ function task(state: string, ...steps: readonly Step[]) {
 describe('nodes', () => {
   const world = { answer: script({ 'GET /v1/cluster/nodes': [jsonAnswer({ nodes: NODES })] }) };
 
-  test('ls is an aligned table on a terminal, and rows elsewhere', async () => {
+  test('ls prints an aligned table on a terminal, and tab-separated rows otherwise', async () => {
     expect((await run({ ...world, tty: true }, 'nodes', 'ls')).stdout.split('\n')).toEqual([
       'ID     ADDRESS        ENCLAVE  STATE  HEARD      ROLE       CHILDREN  VERSION',
       'a      10.0.0.1:8080  default  alive  this node  -          -         -',
@@ -38,21 +38,21 @@ describe('nodes', () => {
     expect(JSON.parse((await run(world, 'nodes', 'ls', '--json')).stdout)).toEqual({ nodes: NODES });
   });
 
-  test('ls begins with the node that is asked, and counts as people do', async () => {
+  test('ls lists the queried node first, and the rest in natural order', async () => {
     const [own] = NODES;
     const nodes = ['n3', 'n1', 'n10', 'n2'].map((id) => ({ ...own, id }));
     const { stdout } = await run({ answer: () => jsonAnswer({ nodes }) }, 'nodes', 'ls');
     expect(stdout.split('\n').map((line) => line.split('\t')[0])).toEqual(['n3', 'n1', 'n2', 'n10', '']);
   });
 
-  test('ls marks those that give no answer though they count as alive', async () => {
+  test('ls marks live nodes with failed probes as silent', async () => {
     const [own, dead] = NODES;
     const silent = { ...dead, id: 'c', state: 'alive', role: undefined };
     const { stdout } = await run({ answer: () => jsonAnswer({ nodes: [own, silent] }) }, 'nodes', 'ls');
     expect(stdout.split('\n').map((line) => line.split('\t')[3])).toEqual(['alive', 'silent', undefined]);
   });
 
-  test('ls asks the next node as well where the first is silent', async () => {
+  test('ls also queries the next node if the first is unresponsive', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     onTestFinished(() => void vi.useRealTimers());
     const world: FakeWorld = new FakeWorld({
@@ -67,7 +67,7 @@ describe('nodes', () => {
     });
   });
 
-  test('show prints each fact, or that the node is not known', async () => {
+  test("show prints a node's fields, or fails if the node is unknown", async () => {
     const known = { answer: script({ 'GET /v1/cluster/nodes/b%2F1': [jsonAnswer(NODES[1])] }) };
     expect((await run(known, 'nodes', 'show', 'b/1')).stdout).toContain(
       'failed_probes\t3\nrole\ttransient\nchildren\tx, y\nversion\t1.2.3\n',
@@ -88,7 +88,7 @@ describe('the admin token', () => {
   });
   afterAll(() => rm(directory, { recursive: true }));
 
-  test('comes from the variables of a node', async () => {
+  test('is read from the same variables that a node uses', async () => {
     const answered = () => jsonAnswer({ tasks: [] });
     for (const env of [{ REPRAM_ADMIN_TOKEN: token }, { REPRAM_ADMIN_TOKEN_FILE: join(directory, 'token') }]) {
       const { calls } = await run({ env, answer: answered }, 'tasks', 'ls');
@@ -96,7 +96,7 @@ describe('the admin token', () => {
     }
   });
 
-  test('that is none is wrong usage, and is not shown', async () => {
+  test('is rejected if malformed, without being printed', async () => {
     const ran = await run({ env: { REPRAM_ADMIN_TOKEN: 'hunter2' } }, 'nodes', 'ls');
     expect(ran).toMatchObject({
       code: 2,
@@ -106,14 +106,11 @@ describe('the admin token', () => {
     expect(ran.stderr).not.toContain('hunter2');
   });
 
-  test.each([401, 403])(
-    'that is wanted, or is another: %i ends with 4, and says where it comes from',
-    async (status) => {
-      const ran = await run({ answer: () => answer(status, 'no') }, 'drain', '--yes');
-      expect(ran).toMatchObject({ code: 4, stdout: '' });
-      expect(ran.stderr).toContain(`answered ${status}: no (REPRAM_ADMIN_TOKEN or REPRAM_ADMIN_TOKEN_FILE gives`);
-    },
-  );
+  test.each([401, 403])('is missing or wrong: %i exits with 4 and names the variables to set', async (status) => {
+    const ran = await run({ answer: () => answer(status, 'no') }, 'drain', '--yes');
+    expect(ran).toMatchObject({ code: 4, stdout: '' });
+    expect(ran.stderr).toContain(`answered ${status}: no (REPRAM_ADMIN_TOKEN or REPRAM_ADMIN_TOKEN_FILE gives`);
+  });
 });
 
 describe('nodes rm', () => {
@@ -127,7 +124,7 @@ describe('nodes rm', () => {
   ];
   const done = task('done', ['tell', 'done', 'all of 3'], ['check', 'done'], ['wipe', 'skipped', 'not needed']);
 
-  test('prints a row for each step that ends, and ends with 0', async () => {
+  test('prints a row for each finished step, and exits with 0', async () => {
     const world = { answer: script(removal(task('running', ...steps), task('running', ...steps), done)) };
     const { code, stdout, stderr } = await run(world, 'nodes', 'rm', 'b', '--yes');
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
@@ -141,7 +138,7 @@ describe('nodes rm', () => {
     ]);
   });
 
-  test('draws the step under way on a terminal, cut to its width', async () => {
+  test('shows the running step on a terminal, truncated to its width', async () => {
     const long = task('running', ['tell', 'running', 'x'.repeat(200)]);
     const world = { answer: script(removal(long, task('running', ...steps), done)), tty: true };
     const { stdout } = await run(world, 'nodes', 'rm', 'b', '--yes');
@@ -155,7 +152,7 @@ describe('nodes rm', () => {
     ]);
   });
 
-  test('ends with 3 where the task fails', async () => {
+  test('exits with 3 if the task fails', async () => {
     const world = { answer: script(removal(task('failed', ['tell', 'failed', 'nobody answers']))) };
     const ran = await run(world, 'nodes', 'rm', 'b', '--yes');
     expect(ran).toMatchObject({ code: 3, stdout: expect.stringContaining('tell\tfailed\tnobody answers\n') });
@@ -165,14 +162,14 @@ describe('nodes rm', () => {
     [400, 'drain it instead', 4],
     [409, 'it may be alive', 4],
     [404, 'No node', 1],
-  ])('says what the node answers, %i', async (status, text, code) => {
+  ])("reports the node's error for status %i", async (status, text, code) => {
     const world = { answer: () => answer(status, text) };
     const ran = await run(world, 'nodes', 'rm', 'b', '--yes');
     expect(ran).toMatchObject({ code, stdout: '' });
     expect(ran.stderr).toContain(`answered ${status}: ${text}${status === 409 ? ' (give --force for that)' : ''}\n`);
   });
 
-  test('--force is sent along', async () => {
+  test('passes --force to the node', async () => {
     const world = {
       answer: script({ 'DELETE /v1/cluster/nodes/b?force=true': [jsonAnswer({ status: 'already_removed' })] }),
     };
@@ -180,7 +177,7 @@ describe('nodes rm', () => {
     expect(ran).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: "b" was removed before\n' });
   });
 
-  test('--no-wait prints the id of the task, --json the whole task once it is over', async () => {
+  test('--no-wait prints the task id, and --json prints the finished task', async () => {
     const world = () => ({ answer: script(removal(task('running', ...steps), done)) });
     expect(await run(world(), 'nodes', 'rm', 'b', '--yes', '--no-wait')).toMatchObject({ code: 0, stdout: 't1\n' });
     const { stdout } = await run(world(), 'nodes', 'rm', 'b', '--yes', '--json');
@@ -189,7 +186,7 @@ describe('nodes rm', () => {
     expect(JSON.parse(atOnce.stdout)).toEqual(task('running'));
   });
 
-  test('asks first on a terminal, and does nothing without a yes', async () => {
+  test('asks for confirmation on a terminal, and does nothing without it', async () => {
     const answers = { ...removal(done), 'GET /v1/cluster/nodes/b': [jsonAnswer(NODES[1])] };
     const world = { answer: script(answers), tty: true };
     const refused = await run({ ...world, typed: '\n' }, 'nodes', 'rm', 'b');
@@ -200,17 +197,17 @@ describe('nodes rm', () => {
     expect(await run({ ...world, typed: 'yes\n' }, 'nodes', 'rm', 'b')).toMatchObject({ code: 0 });
   });
 
-  test.each([['nodes', 'rm', 'b'], ['drain']])('%s wants --yes where nobody can be asked', async (...args) => {
+  test.each([['nodes', 'rm', 'b'], ['drain']])('%s requires --yes if stdin is not a terminal', async (...args) => {
     const ran = await run({ stdin: 'yes\n', tty: true }, ...args);
     expect(ran).toMatchObject({ code: 2, calls: [], stderr: expect.stringContaining('give --yes') });
   });
 });
 
-describe('who follows a task', () => {
+describe('following a task', () => {
   const [a, b] = ['http://a:8080', 'http://b:8080'];
   const path = 'GET /v1/cluster/tasks/t1';
 
-  test('asks the next node once the first is gone, and sends the change to the first alone', async () => {
+  test('polls the next node once the first is gone, but sends the change only to the first', async () => {
     const world = {
       env: { REPRAM_URL: 'a,b' },
       answer: script({
@@ -224,13 +221,13 @@ describe('who follows a task', () => {
     expect(ran.stderr).toBe(`repram-node: ${b} does not know the task "t1"; asking again\n`);
   });
 
-  test('finds it at the next node where the first is gone from the start', async () => {
+  test('uses the next node if the first is down from the start', async () => {
     const answers = { [`${a} ${path}`]: [failing('ECONNREFUSED')], [`${b} ${path}`]: [jsonAnswer(task('done'))] };
     const world = { answer: script(answers) };
     expect(await run(world, 'tasks', 'watch', 't1', '--url', 'a,b')).toMatchObject({ code: 0, stderr: '' });
   });
 
-  test('says so when no node tells any more', async () => {
+  test('fails with a hint once no node answers', async () => {
     const world = {
       answer: script({ [path]: [jsonAnswer(task('running')), failing('ECONNREFUSED')] }),
     };
@@ -239,7 +236,7 @@ describe('who follows a task', () => {
     expect(ran.stderr).toContain("any node can tell: repram-node tasks watch 't1' --url NODE\n");
   });
 
-  test('may leave it to itself by a signal', async () => {
+  test('stops on a signal and leaves the task running', async () => {
     const world: FakeWorld = new FakeWorld({
       answer: async () => {
         if (world.calls.length === 2) world.signal('SIGINT');
@@ -259,7 +256,7 @@ describe('next', () => {
   const URLS = ['--url', '10.0.0.1:8080,10.0.0.2:8080'];
   const PATH = 'GET /v1/cluster/next';
 
-  test('is yes where every node that is named agrees', async () => {
+  test('prints yes if every listed node agrees', async () => {
     const said = await run({ answer: script({ [PATH]: [yes] }) }, 'next', ...URLS);
     expect([said.code, said.stdout, said.calls.length]).toEqual([0, 'yes: all 3 nodes are ready\n', 2]);
   });
@@ -267,7 +264,7 @@ describe('next', () => {
   test.each([
     ['objects', no, 'no: b is\\x1b dead\n'],
     ['does not answer', failing('ECONNREFUSED'), 'no: cannot reach http://10.0.0.2:8080'],
-  ])('is no where one of them %s', async (_, answer, line) => {
+  ])('prints no if one node %s', async (_, answer, line) => {
     const said = await run(
       { answer: script({ [PATH]: [yes], [`http://10.0.0.2:8080 ${PATH}`]: [answer] }) },
       'next',
@@ -279,16 +276,16 @@ describe('next', () => {
   test.each([
     [200, 0, 'yes: http://localhost:8080, of a former version, is ready\n'],
     [503, 1, 'no: http://localhost:8080, of a former version, is not ready\n'],
-  ])('goes by the readiness of a node that does not know the question: %d', async (status, code, line) => {
+  ])('falls back to /readyz if the node lacks the route: %d', async (status, code, line) => {
     const answers = { 'GET /readyz': [answer(status, '')] };
     const said = await run({ answer: script(answers) }, 'next');
     expect([said.code, said.stdout]).toEqual([code, line]);
   });
 
   test.each([
-    ['is no if the nodes are in different clusters', 'c2', 1, 'no: the nodes are in different clusters: c1, c2\n'],
-    ['is yes if the nodes are in the same cluster', 'c1', 0, 'yes: ready\n'],
-    ['is yes if a node of an earlier release names no cluster', undefined, 0, 'yes: ready\n'],
+    ['prints no if the nodes are in different clusters', 'c2', 1, 'no: the nodes are in different clusters: c1, c2\n'],
+    ['prints yes if the nodes are in the same cluster', 'c1', 0, 'yes: ready\n'],
+    ['prints yes if a node from an earlier release reports no cluster id', undefined, 0, 'yes: ready\n'],
   ])('%s', async (_, second, code, line) => {
     const readyIn = (id: string | undefined) => [jsonAnswer({ ok: true, detail: 'ready', cluster_id: id })];
     const answers = { [PATH]: readyIn('c1'), [`http://10.0.0.2:8080 ${PATH}`]: readyIn(second) };
@@ -296,7 +293,7 @@ describe('next', () => {
     expect([said.code, said.stdout]).toEqual([code, line]);
   });
 
-  test('--wait asks again until it is yes', async () => {
+  test('--wait polls until the answer is yes', async () => {
     const said = await run({ answer: script({ [PATH]: [no, no, yes] }) }, 'next', '--wait', '1m');
     expect([said.code, said.pauses.length]).toEqual([0, 2]);
   });
@@ -305,7 +302,7 @@ describe('next', () => {
 test.each([
   ['begun', 'has begun it'],
   ['in_a_cluster', 'is in a cluster already'],
-])('begin says what came of it: %s', async (status, text) => {
+])('begin reports the outcome: %s', async (status, text) => {
   const said = await run({ answer: script({ 'POST /v1/cluster/begin': [jsonAnswer({ status })] }) }, 'begin');
   expect([said.code, said.stderr]).toEqual([0, `repram-node: http://localhost:8080 ${text}\n`]);
 });
@@ -323,7 +320,7 @@ describe('merge', () => {
     expect([ran.code, ran.stderr]).toEqual([0, `repram-node: ${text}\n`]);
   });
 
-  test('--json prints the answer of the node', async () => {
+  test("--json prints the node's response", async () => {
     const ran = await run(answering(), 'merge', 'b1:8080', '--yes', '--json');
     expect(JSON.parse(ran.stdout)).toEqual(MERGED);
   });
@@ -332,7 +329,7 @@ describe('merge', () => {
     ['y', 0, 1],
     ['n', 1, 0],
     ['', 1, 0],
-  ])('asks on a terminal, and merges only after a yes: %j', async (typed, code, calls) => {
+  ])('merges only after confirmation on a terminal: %j', async (typed, code, calls) => {
     const ran = await run({ ...answering(), tty: true, typed: `${typed}\n` }, 'merge', 'b1:8080', '--url', 'a1');
     expect(ran.stderr).toContain('Merge the cluster of http://a1:8080 into the cluster of "b1:8080"?');
     expect([ran.code, ran.calls.length]).toEqual([code, calls]);
@@ -349,12 +346,12 @@ describe('merge', () => {
   test.each([
     [409, 4, 'b1:8080 rejects this node: it has another cluster secret'],
     [504, 5, 'No node that is in a cluster answers at b1:8080'],
-  ])('fails with the reason that the node gave: %i', async (status, code, reason) => {
+  ])("fails with the node's reason: %i", async (status, code, reason) => {
     const ran = await run(answering(answer(status, reason)), 'merge', 'b1:8080', '--yes');
     expect(ran).toMatchObject({ code, stderr: expect.stringContaining(reason) });
   });
 
-  test('never goes on to a second node, which may be in another cluster', async () => {
+  test('never fails over to a second node, which may be in another cluster', async () => {
     const ran = await run({ answer: failing('ECONNREFUSED') }, 'merge', 'b1:8080', '--yes', '--url', 'a1,a2');
     expect([ran.code, ran.calls.map(({ origin }) => origin)]).toEqual([5, ['http://a1:8080']]);
   });
@@ -364,7 +361,7 @@ describe('drain', () => {
   const drained = { ...task('running', ['leave', 'running']), kind: 'drain', target: 'a' };
   const path = 'GET /v1/cluster/tasks/t1';
 
-  test('ends with the node, where no other is known', async () => {
+  test('exits when the node stops, if no other node is known', async () => {
     const answers = { 'POST /v1/cluster/drain': [accepted(drained)], [path]: [failing('ECONNREFUSED')] };
     const ran = await run({ answer: script(answers) }, 'drain', '--yes');
     expect(ran).toMatchObject({
@@ -373,7 +370,7 @@ describe('drain', () => {
     });
   });
 
-  test('ends as the node says with its last answer, even where it stops before it says that it begins', async () => {
+  test("uses the node's final response, even if the node stops before acknowledging the drain", async () => {
     const ended = { ...drained, state: 'failed', steps: [{ name: 'data', state: 'failed', detail: '3 values' }] };
     const gone = failing('ECONNREFUSED');
     for (const begun of [accepted(drained), gone]) {
@@ -388,13 +385,13 @@ describe('drain', () => {
     }
   });
 
-  test('is not over because the node is silent', async () => {
+  test('does not assume that an unresponsive node has finished', async () => {
     const silent = () => Promise.reject(new DOMException('late', 'TimeoutError'));
     const answers = { 'POST /v1/cluster/drain': [accepted(drained)], [path]: [silent] };
     expect(await run({ answer: script(answers) }, 'drain', '--yes')).toMatchObject({ code: 1 });
   });
 
-  test('asks which node it is on a terminal', async () => {
+  test('names the node in the confirmation prompt', async () => {
     const status = { status: 'healthy', node_id: 'a', network: 'private', enclave: 'e' };
     const world = { answer: script({ 'GET /v1/status': [jsonAnswer(status)] }), tty: true, typed: 'n\n' };
     const ran = await run(world, 'drain', '--url', 'h');
@@ -408,7 +405,7 @@ describe('drain', () => {
 describe('tasks', () => {
   const failed = task('failed', ['tell', 'failed', 'nobody answers']);
 
-  test('ls and show print them', async () => {
+  test('ls and show print tasks', async () => {
     const world = {
       answer: script({
         'GET /v1/cluster/tasks': [jsonAnswer({ tasks: [failed] })],
@@ -422,7 +419,7 @@ describe('tasks', () => {
     expect(await run(world, 'tasks', 'show', 't2')).toMatchObject({ code: 1 });
   });
 
-  test('watch shows what begins and ends, until a signal, also when the node is away for a while', async () => {
+  test('watch reports tasks as they start and finish, survives an outage, and exits on a signal', async () => {
     const [other, again] = [failed, task('running')].map((known) => ({ ...known, id: 't0' }));
     const states = [[other], [task('running'), other], [failed, other], [failed, again]];
     const world: FakeWorld = new FakeWorld({

@@ -4,7 +4,7 @@ import { outputOf } from '../../../../src/node/cli/process-io.js';
 
 describe('an output', () => {
   test.each(['EPIPE', 'EOF'])(
-    'whose reader has gone (%s) drops what follows, quietly and without hanging',
+    'drops further writes without failing or hanging once its reader is gone (%s)',
     async (code) => {
       let attempts = 0;
       const stream = new Writable({
@@ -24,7 +24,7 @@ describe('an output', () => {
     },
   );
 
-  test('on a terminal that was closed (EIO) is no failure', async () => {
+  test('does not treat a closed terminal (EIO) as a failure', async () => {
     const gone = Object.assign(new Error('write EIO'), { code: 'EIO' });
     const stream = Object.assign(new Writable({ write: (_chunk, _encoding, callback) => callback(gone) }), {
       isTTY: true,
@@ -36,7 +36,7 @@ describe('an output', () => {
     expect([output.isClosed, output.failure]).toEqual([true, undefined]);
   });
 
-  test('that fails for another reason than a missing reader says so', async () => {
+  test('reports any other write error', async () => {
     const full = Object.assign(new Error('ENOSPC: no space left on device, write'), {
       code: 'ENOSPC',
       syscall: 'write',
@@ -49,7 +49,7 @@ describe('an output', () => {
     expect([output.isClosed, output.failure]).toEqual([true, full]);
   });
 
-  test('resolves a write once the stream has taken it, in order', async () => {
+  test('writes in order, and resolves once the stream has accepted the chunk', async () => {
     const stream = new PassThrough();
     const output = outputOf(stream);
     await Promise.all([output.write('a'), output.write(Uint8Array.from([98])), output.write('')]);

@@ -4,7 +4,7 @@ import { flagOf, variableOf } from '../../../../src/node/config/value-types.js';
 import { VERSION } from '../../../../src/node/version.js';
 import { COMMANDS, run } from './harness.js';
 
-describe('wrong usage ends with 2, says why on stderr and leaves stdout alone', () => {
+describe('a usage error exits with 2 and writes only to stderr', () => {
   test.each([
     [['statsu'], 'unknown command "statsu"; did you mean status?'],
     [['start', 'now'], 'unknown command "now"'],
@@ -41,14 +41,14 @@ describe('wrong usage ends with 2, says why on stderr and leaves stdout alone', 
     expect(ran.stderr).toMatch(/^repram-node: /);
   });
 
-  test('a bad REPRAM_URL is named as such', async () => {
+  test('names REPRAM_URL if its value is invalid', async () => {
     const ran = await run({ env: { REPRAM_URL: 'nonsense:port' } }, 'status');
     expect(ran).toMatchObject({ code: 2, stderr: expect.stringContaining('REPRAM_URL: "nonsense:port"') });
   });
 });
 
 describe('help', () => {
-  test('names each flag with its variable, though starting a node needs no command', async () => {
+  test('lists every command, and every node flag with its variable', async () => {
     const { code, stdout, stderr } = await run({}, '--help');
     expect([code, stderr]).toEqual([0, '']);
     const words = stdout.replace(/\s+/g, ' ');
@@ -61,14 +61,14 @@ describe('help', () => {
     for (const command of COMMANDS) expect(stdout).toMatch(new RegExp(`^ {2}${command}\\b`, 'm'));
   });
 
-  test.each(COMMANDS)('of %s has examples', async (command) => {
+  test.each(COMMANDS)('for %s includes examples', async (command) => {
     const { code, stdout } = await run({}, command, '--help');
     expect(code).toBe(0);
     expect(stdout).toContain(`Examples:`);
     expect(stdout).toContain(`repram-node ${command}`);
   });
 
-  test('--version prints the version of the package alone', async () => {
+  test('--version prints only the package version', async () => {
     expect(await run({}, '--version')).toMatchObject({ code: 0, stdout: `${VERSION}\n`, stderr: '' });
     expect(VERSION).toMatch(/^\d+\.\d+\.\d+/);
   });

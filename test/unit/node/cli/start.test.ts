@@ -14,7 +14,7 @@ beforeAll(async () => {
 afterAll(() => rm(directory, { recursive: true }));
 afterEach(() => void vi.useRealTimers());
 
-/** A promise that is settled from outside. */
+/** A promise that the test settles. */
 class Deferred {
   resolve: () => void = () => undefined;
   reject: (error: Error) => void = () => undefined;
@@ -24,7 +24,7 @@ class Deferred {
   });
 }
 
-/** Starts a node, records its configuration, and stops it at once. */
+/** Starts a node, stops it immediately, and returns its configuration. */
 async function configStartedWith(env: Readonly<Record<string, string>>, ...args: string[]): Promise<NodeConfig> {
   let started: NodeConfig | undefined;
   const world = new FakeWorld({
@@ -40,7 +40,7 @@ async function configStartedWith(env: Readonly<Record<string, string>>, ...args:
   return started;
 }
 
-test('a node that should not run is stopped, and ends with its reason', async () => {
+test('stops a node that refuses to run, and exits with its reason', async () => {
   let stops = 0;
   const refused = Promise.resolve(new RepramError('NO_ROOT_LIST', 'EXPIRED: the cached root list expired'));
   const stop = async (): Promise<void> => void stops++;
@@ -49,7 +49,7 @@ test('a node that should not run is stopped, and ends with its reason', async ()
   expect(ran.stderr).toContain('EXPIRED: the cached root list expired');
 });
 
-test('a node that leaves values behind which others should hold ends with a code of its own', async () => {
+test('exits with 75 if the node could not hand over all its values', async () => {
   const stopped = async (leftBehind: number): Promise<number> => {
     const world = new FakeWorld({
       startNode: async () => {
@@ -62,7 +62,7 @@ test('a node that leaves values behind which others should hold ends with a code
   expect([await stopped(0), await stopped(3)]).toEqual([0, 75]);
 });
 
-test('a node that was asked to stop from inside ends the process with the same codes', async () => {
+test('uses the same exit codes if the node stops without a signal', async () => {
   const ended = async (leftBehind: number, stop: () => Promise<void>): Promise<number> => {
     const { code } = await run({ startNode: async () => ({ stop, stopped: Promise.resolve(), leftBehind }) });
     return code;
@@ -73,7 +73,7 @@ test('a node that was asked to stop from inside ends the process with the same c
 });
 
 describe('flags', () => {
-  test('start a node with or without naming the command', async () => {
+  test('start a node with or without the start command', async () => {
     for (const command of [[], ['start']]) {
       expect(await configStartedWith({}, ...command, '--http-port', '0')).toMatchObject({ httpPort: 0 });
     }
@@ -86,18 +86,18 @@ describe('flags', () => {
     [['--trust-proxy=no'], false],
     [['--no-trust-proxy'], false],
     [['--trust-proxy', '--http-port', '0'], true],
-  ])('%j set a boolean to %j over the environment', async (args, expected) => {
+  ])('%j set a boolean to %j, overriding the environment', async (args, expected) => {
     const env = { REPRAM_TRUST_PROXY: String(!expected) };
     expect((await configStartedWith(env, ...args)).trustProxy).toBe(expected);
   });
 
-  test('--no-page is a switch of its own', async () => {
+  test('--no-page is a flag in its own right, not a negation', async () => {
     expect((await configStartedWith({})).noPage).toBe(false);
     expect((await configStartedWith({}, '--no-page')).noPage).toBe(true);
     expect((await configStartedWith({ REPRAM_NO_PAGE: '1' })).noPage).toBe(true);
   });
 
-  test('a list flag that is repeated adds up', async () => {
+  test('a repeated list flag accumulates', async () => {
     const { peers } = await configStartedWith({}, '--peers', 'localhost:1,[::1]:2', '--peers', '127.0.0.1:3');
     expect(peers.map(({ port }) => port)).toEqual([1, 2, 3]);
   });
@@ -112,7 +112,7 @@ describe('flags', () => {
 });
 
 describe('a bad configuration', () => {
-  test('ends with 78 and every problem, starting nothing', async () => {
+  test('exits with 78, lists every problem and starts nothing', async () => {
     const ran = await run(
       { env: { REPRAM_NETWORK: 'x', REPRAM_HTPP_PORT: '1' } },
       '--http-port',
@@ -139,7 +139,7 @@ describe('--print-config', () => {
     expect(ran.stdout).toContain('enclave\tdefault\tdefault\n');
   });
 
-  test('is a table on a terminal and an object with --json', async () => {
+  test('prints a table on a terminal, and an object with --json', async () => {
     expect((await run({ tty: true }, '--print-config')).stdout).toMatch(/^OPTION +VALUE +SOURCE\n/);
     const json = JSON.parse((await run({}, 'start', '--print-config', '--json', '--peers', 'localhost:1')).stdout);
     expect(json).toMatchObject({
@@ -152,16 +152,16 @@ describe('--print-config', () => {
   });
 
   test.each<[string, Readonly<Record<string, string>>, string]>([
-    ['an empty file of client tokens', { REPRAM_CLIENT_TOKENS_FILE: 'empty' }, 'it holds no token'],
-    ['a certificate that is none', { REPRAM_TLS_CERT_FILE: 'empty', REPRAM_TLS_KEY_FILE: 'empty' }, 'no certificate'],
-    ['a join token that does not count', { REPRAM_JOIN_TOKEN: 'x', REPRAM_CLUSTER_SECRET: 's' }, 'does not count'],
+    ['an empty client tokens file', { REPRAM_CLIENT_TOKENS_FILE: 'empty' }, 'it holds no token'],
+    ['an invalid certificate', { REPRAM_TLS_CERT_FILE: 'empty', REPRAM_TLS_KEY_FILE: 'empty' }, 'no certificate'],
+    ['an invalid join token', { REPRAM_JOIN_TOKEN: 'x', REPRAM_CLUSTER_SECRET: 's' }, 'does not count'],
     [
-      'a key that is none',
+      'an invalid public key',
       { REPRAM_OMEGA_FILE: 'empty', REPRAM_OMEGA_PUBKEY: Buffer.alloc(32, 0xff).toString('base64') },
       'is not an Ed25519 key',
     ],
     ['a data directory that is a file', { REPRAM_DATA_DIR: 'empty' }, 'cannot be written (ENOTDIR)'],
-  ])('refuses what a start refuses: %s', async (_, names, message) => {
+  ])('runs the same checks as a start: %s', async (_, names, message) => {
     await writeFile(join(directory, 'empty'), '');
     const env = Object.fromEntries(
       Object.entries(names).map(([name, value]) => [name, value === 'empty' ? join(directory, value) : value]),
@@ -173,7 +173,7 @@ describe('--print-config', () => {
     });
   });
 
-  test('makes no data directory', async () => {
+  test('does not create the data directory', async () => {
     const path = join(directory, 'data');
     expect((await run({}, '--print-config', '--data-dir', path)).code).toBe(0);
     await expect(access(path)).rejects.toThrow('ENOENT');
@@ -184,12 +184,12 @@ describe('a node that fails to start', () => {
   test.each([
     [new RepramError('CANNOT_BIND', 'port 8080 is taken'), 69, 'repram-node: port 8080 is taken\n'],
     ['a string', 1, 'repram-node: internal error: a string\n'],
-  ])('with %s ends with %i and one line', async (error, code, stderr) => {
+  ])('with %s exits with %i and a one-line message', async (error, code, stderr) => {
     expect(await run({ startNode: () => Promise.reject(error) })).toMatchObject({ code, stderr, stdout: '' });
   });
 });
 
-test('a fault of the program says where it comes from', async () => {
+test('prints a stack trace for an internal error', async () => {
   const { code, stderr } = await run({ startNode: () => Promise.reject(new TypeError('oops\u001b')) });
   expect(code).toBe(1);
   expect(stderr).toMatch(/^repram-node: internal error: TypeError: oops\\x1b\n {4}at .*start\.test\.ts:\d+:\d+\)?\n/);
@@ -223,7 +223,7 @@ describe('signals', () => {
     return { world, ended, stopping: stopping.promise, finishStop };
   }
 
-  test.each(['SIGTERM', 'SIGINT'] as const)('the first %s drains and ends with 0', async (signal) => {
+  test.each(['SIGTERM', 'SIGINT'] as const)('the first %s drains the node and exits with 0', async (signal) => {
     const { world, ended, stopping, finishStop } = await startRunning();
     world.signal(signal);
     await stopping;
@@ -236,7 +236,7 @@ describe('signals', () => {
     ['SIGTERM', 'SIGINT', 130],
     ['SIGINT', 'SIGTERM', 143],
     ['SIGINT', 'SIGINT', 130],
-  ] as const)('%s and then %s ends at once with %i', async (first, second, code) => {
+  ] as const)('%s followed by %s exits immediately with %i', async (first, second, code) => {
     const { world, ended, stopping, finishStop } = await startRunning();
     world.signal(first);
     await stopping;
@@ -246,7 +246,7 @@ describe('signals', () => {
     await ended;
   });
 
-  test('a signal while the node is still starting stops it once it has started', async () => {
+  test('a signal during startup stops the node once it has started', async () => {
     const stop = vi.fn(() => Promise.resolve());
     const world = new FakeWorld({
       startNode: async () => {
@@ -259,14 +259,14 @@ describe('signals', () => {
     expect(stop).toHaveBeenCalledOnce();
   });
 
-  test('a stop that fails ends with 1', async () => {
+  test('a failed stop exits with 1', async () => {
     const { world, ended, finishStop } = await startRunning();
     world.signal('SIGTERM');
     finishStop(new Error('stuck'));
     expect(await ended).toMatchObject({ code: 1, stderr: expect.stringContaining('stuck') });
   });
 
-  test('a stop that hangs does not keep the process beyond the drain timeout and a grace', async () => {
+  test('a hanging stop forces an exit after the drain timeout plus a grace period', async () => {
     vi.useFakeTimers();
     const { world, ended, stopping, finishStop } = await startRunning();
     world.signal('SIGTERM');

@@ -27,7 +27,7 @@ beforeAll(async () => {
 
 afterAll(() => rmSync(directory, { recursive: true }));
 
-test('each node has a certificate for its names, which openssl finds good for both sides', () => {
+test('issues each node a certificate that openssl accepts for server and client use', () => {
   for (const [file, ...name] of [
     ['a.test.crt', '-verify_hostname', 'a.test'],
     ['a.test.crt', '-verify_ip', '10.0.0.1'],
@@ -45,7 +45,7 @@ test('each node has a certificate for its names, which openssl finds good for bo
   );
 });
 
-test('nodes that were added later and those of the first run know each other', async () => {
+test('nodes added later and nodes from the first run trust each other', async () => {
   const pems = (name: string) => {
     const [cert, key, ca] = [`${name}.crt`, `${name}.key`, 'ca.crt'].map((file) => readFileSync(path(file), 'utf8'));
     return { cert, key, ca };
@@ -71,7 +71,7 @@ test.each([
   [['--nodes', ','], '--nodes takes at least one host'],
   [['--nodes', 'c.test', '--ca-dir', directory], 'cannot be read: ENOENT'],
   [['--nodes', 'c.test', '--days', '0'], 'It takes 1 to 3650'],
-])('%j changes nothing, and says why', async (args, why) => {
+])('rejects %j and changes nothing', async (args, why) => {
   const before = readdirSync(out);
   const { code, stderr } = await init(...args);
   expect([code, stderr]).toEqual([2, expect.stringContaining(why)]);

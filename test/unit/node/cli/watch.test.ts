@@ -16,7 +16,7 @@ describe('status', () => {
   };
   const world = { answer: () => jsonAnswer(status) };
 
-  test('is tab-separated without a terminal, fields of other implementations included', async () => {
+  test('prints tab-separated fields without a terminal, including those from other implementations', async () => {
     const { stdout } = await run(world, 'status');
     expect(stdout).toBe(
       'status\thealthy\nnode_id\tn\\x1b\nnetwork\tprivate\nenclave\te\nuptime\t1s\nmemory.rss\t7\ngoroutines\t12\n',
@@ -26,14 +26,14 @@ describe('status', () => {
   test.each([
     ['healthy', 'not ready'],
     ['draining', 'draining'],
-  ])('shows a waiting node that calls itself %s as "%s", with the reason', async (own, shown) => {
+  ])('shows a waiting node that reports %s as "%s", with the reason', async (own, shown) => {
     const waiting = { ...status, status: own, waiting: 'looking for its cluster', quorum: { needed: 2, live: 1 } };
     const lines = (await run({ answer: () => jsonAnswer(waiting) }, 'status')).stdout.split('\n');
     expect(lines).toEqual(expect.arrayContaining([`status\t${shown}`, 'waiting\tlooking for its cluster']));
     expect(JSON.parse((await run({ answer: () => jsonAnswer(waiting) }, 'status', '--json')).stdout)).toEqual(waiting);
   });
 
-  test('says on a terminal how the cluster does, sizes for people', async () => {
+  test('shows cluster health and human-readable sizes on a terminal', async () => {
     const members = { up: 0, down: 2 };
     const storage = { keys: 3, bytes: 2048, max_bytes: null };
     const lonely = { ...status, members, quorum: { needed: 2, live: 1 }, storage };
@@ -56,7 +56,7 @@ describe('peers', () => {
   ];
   const world = { answer: () => jsonAnswer({ node_id: 'a', enclave: 'default', peers }) };
 
-  test('is an aligned table on a terminal, in which the network cannot steer the terminal', async () => {
+  test('prints an aligned table on a terminal, and escapes control characters', async () => {
     expect((await run({ ...world, tty: true }, 'peers')).stdout.split('\n')).toEqual([
       'ID               ADDRESS       ENCLAVE',
       'b                [::1]:1       default',
@@ -65,7 +65,7 @@ describe('peers', () => {
     ]);
   });
 
-  test('shows who is attached to the node, and whom a node is attached to that cannot be dialled', async () => {
+  test("shows a substrate's children and a transient's parent", async () => {
     const children = [
       { id: 'laptop', enclave: '' },
       { id: 'phone\u202e', enclave: 'e' },
@@ -93,7 +93,7 @@ describe('peers', () => {
     );
   });
 
-  test('says on stderr that there are none: an empty list, null, or a node that is attached to nobody', async () => {
+  test('reports no peers on stderr for an empty list, null, or a detached transient', async () => {
     const detached = { role: 'transient', parent: null, children: [] };
     for (const none of [{ peers: [] }, { peers: null }, { peers: [], ...detached }]) {
       const ran = await run({ answer: () => jsonAnswer({ node_id: 'a', enclave: 'e', ...none }) }, 'peers');
@@ -112,7 +112,7 @@ const evicted = (id: number): StreamEvent => ({ id, at, kind: 'evicted', member,
 
 type Act = () => void;
 
-/** A node whose n-th stream sends the events of the n-th list and ends. Calls `then` at the end of the last one. */
+/** A fake node whose nth stream sends the nth list of events and closes. Calls `then` at the end of the last stream. */
 function saying(streams: readonly (readonly StreamEvent[])[], then: Act): () => HttpStream {
   let next = 0;
   return () => {
@@ -144,7 +144,7 @@ const answering = (status: number, text: string) => () => ({
 });
 
 describe('watch', () => {
-  test('prints a line an event on a terminal, in which the network cannot steer the terminal', async () => {
+  test('prints one line per event on a terminal, and escapes control characters', async () => {
     const strange: StreamEvent = { id: 3, at, kind: 'left', member: { ...member, id: 'x\u001b[2J' } };
     const recovery: StreamEvent = { id: 4, at, kind: 'recovery-ended', outcome: 'stopped' };
     const start = { manager: { group: 'g', logical_id: 'L3' }, by: 'a' };
@@ -168,7 +168,7 @@ describe('watch', () => {
   test.each([
     [false, []],
     [true, ['--json']],
-  ] as const)('prints events exactly, as JSON lines, on a terminal (%j) with %j', async (tty, flags) => {
+  ] as const)('prints events unchanged as JSON lines (terminal: %j, flags: %j)', async (tty, flags) => {
     const { stdout, code } = await watch([[hello(1), evicted(2)]], tty, ...flags);
     expect(
       stdout
@@ -179,7 +179,7 @@ describe('watch', () => {
     expect(code).toBe(0);
   });
 
-  test('goes on after the last event it saw when the stream ends, and says so once', async () => {
+  test('resumes after the last event when the stream closes, and warns once', async () => {
     const ran = await watch([[hello(1), evicted(2)], [], [hello(2)]], false, '--kinds', 'evicted,left');
     expect(ran.streamCalls.map(({ path }) => path)).toEqual([
       '/v1/events?kinds=evicted%2Cleft',
@@ -193,7 +193,7 @@ describe('watch', () => {
   });
 
   test.each([failing('ECONNREFUSED'), answering(503, 'Shutting down'), answering(429, 'Rate limit exceeded')])(
-    'stays, once it had a stream, while the node is away: %#',
+    'keeps retrying during an outage if it was connected before: %#',
     async (away) => {
       let calls = 0;
       const world: FakeWorld = new FakeWorld({
@@ -216,26 +216,26 @@ describe('watch', () => {
       5,
       'does not answer /v1/events as a REPRAM node does',
     ],
-  ])('ends where the first stream fails: %#', async (stream, code, message) => {
+  ])('exits if the first stream fails: %#', async (stream, code, message) => {
     const ran = await run({ stream }, 'watch');
     expect(ran).toMatchObject({ code, stdout: '', pauses: [] });
     expect(ran.stderr).toContain(message);
   });
 
-  test('does not come back to a node that refuses what is asked', async () => {
+  test('stops retrying if the node rejects the request', async () => {
     let calls = 0;
     const stream = () => (++calls === 1 ? saying([[hello(1)]], () => undefined)() : answering(404, 'Not found')());
     expect(await run({ stream }, 'watch')).toMatchObject({ code: 1 });
   });
 
-  test('ends when nobody reads any more', async () => {
+  test('exits once stdout is closed', async () => {
     const stream = saying([[hello(1), evicted(2), evicted(3)]], () => undefined);
     const ran = await run({ stream, closesStdout: true }, 'watch');
     expect(ran.code).toBe(0);
     expect(ran.stdout.trimEnd().split('\n')).toHaveLength(1);
   });
 
-  test('leaves out kinds that only a later version knows', async () => {
+  test('skips event kinds from a later release', async () => {
     const later = { ...evicted(2), kind: 'teleported' } as unknown as StreamEvent;
     const { stdout } = await watch([[hello(1), later, evicted(3)]], false);
     expect(stdout).not.toContain('teleported');

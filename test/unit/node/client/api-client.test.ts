@@ -4,11 +4,11 @@ import { ApiClient } from '../../../../src/node/client/api-client.js';
 import type { ApiClientOptions } from '../../../../src/node/client/calls.js';
 import type { HttpAnswer, HttpCall } from '../../../../src/node/client/http.js';
 
-/** By this, a client knows a node. */
+/** The header by which a client recognizes a node. */
 const NAMED = { 'x-repram-node': '1.0.0' };
 const adminToken = 'a-token-of-the-tests';
 
-/** A client and the calls that it makes, which are answered like this. */
+/** Returns a client whose requests are answered by `answer`, and records its calls and pauses. */
 function bench(answer: (call: HttpCall) => Partial<HttpAnswer>, options: Partial<ApiClientOptions> = {}) {
   const calls: HttpCall[] = [];
   const pauses: number[] = [];
@@ -22,7 +22,7 @@ function bench(answer: (call: HttpCall) => Partial<HttpAnswer>, options: Partial
   return { client, calls, pauses };
 }
 
-test('a TTL is sent in seconds, which older nodes understand too', async () => {
+test('sends a TTL in seconds, which older nodes also understand', async () => {
   const { client, calls } = bench(() => ({}));
   for (const options of [{}, { ttlSeconds: 600 }, { ttl: '5m' }, { ttl: '1h' }, { ttl: '9'.repeat(400) }]) {
     await client.put('k', new Uint8Array(), options);
@@ -32,7 +32,7 @@ test('a TTL is sent in seconds, which older nodes understand too', async () => {
   ]);
 });
 
-test('a TTL or an id that is none is an error, and nothing is sent', async () => {
+test('rejects an invalid TTL or id without sending a request', async () => {
   const { client, calls } = bench(() => ({}));
   const lifetimes = [{ ttl: 'soon' }, { ttl: '' }, { ttlSeconds: 0 }, { ttlSeconds: 1.5 }, { ttlSeconds: Number.NaN }];
   const mistakes = [
@@ -47,12 +47,12 @@ test('a TTL or an id that is none is an error, and nothing is sent', async () =>
   expect(calls).toEqual([]);
 });
 
-/** Answers as status and `Retry-After`, the pauses that follow from them, and what the call ends with. */
+/** Each row has the responses (status/`Retry-After`), the timeout, the expected pauses and the outcome. */
 test.each([
-  ['asks again when the node says so', '429/2 429/ 429/0 201/', 10_000, [2000, 1000, 1000], 'stored'],
-  ['gives up where a call may not take that long', '429/1 429/5', 6000, [1000], 429],
-  ['does not ask again after another refusal', '503/1', 10_000, [], 503],
-] as const)('who asks too often %s', async (_, answers, timeoutMs, expected, outcome) => {
+  ['retries after Retry-After', '429/2 429/ 429/0 201/', 10_000, [2000, 1000, 1000], 'stored'],
+  ['gives up if the wait would exceed the timeout', '429/1 429/5', 6000, [1000], 429],
+  ['does not retry other errors', '503/1', 10_000, [], 503],
+] as const)('a rate-limited client %s', async (_, answers, timeoutMs, expected, outcome) => {
   const left = answers.split(' ').map((answer) => answer.split('/'));
   const { client, calls, pauses } = bench(
     () => {
@@ -66,7 +66,7 @@ test.each([
   expect(calls.at(-1)?.timeoutMs).toBe(timeoutMs - pauses.reduce((sum, ms) => sum + ms, 0));
 });
 
-test('so does who asks for events too often', async () => {
+test('retries a rate-limited event stream', async () => {
   const statuses = [429, 200];
   const openStream = async () => ({
     status: statuses.shift() ?? 500,
@@ -75,14 +75,14 @@ test('so does who asks for events too often', async () => {
       yield Buffer.from('data: {"id":1,"at":"","kind":"hello","node_id":"n","members":[]}\n\n');
     })(),
   });
-  const request = () => Promise.reject(new Error('not asked'));
+  const request = () => Promise.reject(new Error('unexpected request'));
   const client = new ApiClient({ request, openStream, pause: async () => undefined }, { url: 'a', timeoutMs: 5000 });
   const kinds: string[] = [];
   for await (const { kind } of client.events()) kinds.push(kind);
   expect(kinds).toEqual(['hello']);
 });
 
-test('the admin token goes along with calls about the cluster, and with no other', async () => {
+test('sends the admin token only with cluster requests', async () => {
   const { client, calls } = bench(() => ({ status: 404 }), { adminToken: `${adminToken}\n` });
   expect([await client.node('b'), await client.task('t'), await client.get('k')]).toEqual(Array(3).fill(undefined));
   const headers = { authorization: `Bearer ${adminToken}` };
@@ -90,23 +90,26 @@ test('the admin token goes along with calls about the cluster, and with no other
   expect(calls[2]).not.toHaveProperty('headers');
 });
 
-test.each(['short', 'a token of the tests', `${adminToken}\nx: y`])('the admin token %j is not shown', (token) => {
-  const create = () => bench(() => ({}), { adminToken: token });
-  expect(create).toThrow('an admin token takes 16 to 1024 letters');
-  expect(create).not.toThrow(token);
-});
+test.each(['short', 'a token of the tests', `${adminToken}\nx: y`])(
+  'rejects the admin token %j without revealing it',
+  (token) => {
+    const create = () => bench(() => ({}), { adminToken: token });
+    expect(create).toThrow('an admin token takes 16 to 1024 letters');
+    expect(create).not.toThrow(token);
+  },
+);
 
-test('an answer that no node gives is not taken for a removal', async () => {
+test('does not mistake a foreign response for a successful removal', async () => {
   const { client } = bench(() => ({ status: 200, body: Buffer.from('{"status":"ok"}') }));
   await expect(client.removeNode('b')).rejects.toThrow('as a REPRAM node does');
 });
 
-describe('a client that is sent on', () => {
-  /** Each host answers with the place that it sends the client to. */
+describe('a redirected client', () => {
+  /** `places` maps each origin to the location it redirects to. */
   const sentOn = (places: Readonly<Record<string, string | undefined>>, options: Partial<ApiClientOptions> = {}) =>
     bench(({ origin }) => (origin in places ? { status: 307, headers: { location: places[origin] } } : {}), options);
 
-  test('makes the same call there, with its body, in the time that is left', async () => {
+  test('repeats the request, with its body, within the remaining timeout', async () => {
     const { client, calls } = sentOn({ 'http://a:1': 'http://b:2/v1/data/%2E%2E?ttl=600' });
     expect(await client.put('..', Buffer.from('x'), { ttl: '10m' })).toBe('stored');
     const call = { method: 'PUT', path: '/v1/data/%2E%2E?ttl=600', body: Buffer.from('x') };
@@ -118,7 +121,7 @@ describe('a client that is sent on', () => {
     expect(Number.isInteger(calls[1]?.timeoutMs)).toBe(true);
   });
 
-  test('gives up where there is no end to it', async () => {
+  test('gives up on a redirect loop', async () => {
     const { client, calls } = sentOn({ 'http://a:1': 'http://b:2/v1/data/k', 'http://b:2': 'http://a:1/v1/data/k' });
     await expect(client.put('k', Buffer.from('x'))).rejects.toMatchObject({ meta: { status: 307 } });
     expect(calls).toHaveLength(4);
@@ -126,13 +129,13 @@ describe('a client that is sent on', () => {
 
   test.each([
     ...[undefined, '', '/v1/data/k', 'ftp://b:2/v1/data/k', 'http://user:secret@b:2/v1/data/k', 'http://b:99999/'],
-  ])('stays where it is told to go to %j', async (location) => {
+  ])('does not follow a redirect to %j', async (location) => {
     const { client, calls } = sentOn({ 'http://a:1': location });
     await expect(client.get('k')).rejects.toMatchObject({ meta: { status: 307 } });
     expect(calls).toHaveLength(1);
   });
 
-  test('does not leave an encrypted connection for one that is not, and shows no other node the admin token', async () => {
+  test('never downgrades from HTTPS, and never sends the admin token to another node', async () => {
     const encrypted = sentOn({ 'https://a': 'http://b:2/v1/data/k' }, { url: 'https://a' });
     const order = sentOn({ 'http://a:1': 'http://b:2/v1/cluster/nodes/n' }, { adminToken });
     for (const call of [encrypted.client.get('k'), order.client.removeNode('n')]) {
@@ -141,7 +144,7 @@ describe('a client that is sent on', () => {
     expect([encrypted.calls.length, order.calls.length]).toEqual([1, 1]);
   });
 
-  test('names the node that it did not reach', async () => {
+  test('names the node that it could not reach', async () => {
     const { client } = bench(({ origin }) => {
       if (origin === 'http://b:2') throw Object.assign(new Error('x'), { code: 'ECONNREFUSED' });
       return { status: 307, headers: { location: 'http://b:2/v1/data/k' } };

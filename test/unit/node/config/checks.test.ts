@@ -8,7 +8,7 @@ import { formatPublicKey } from '../../../../src/omega/root-list.js';
 import { KEYS, OTHER_KEYS, signedLine } from '../../../support/root-lists.js';
 import { configOf, type GivenInput, problemsOf, resolve } from './input.js';
 
-/** Value and source of the profile and of the two options that it sets, as `--print-config` shows them. */
+/** The value and source of the profile and its two options, as `--print-config` shows them. */
 function shown(input: GivenInput): readonly (readonly [string, string])[] {
   const result = resolve(input);
   if (!result.ok) throw new Error(result.problems.join());
@@ -29,7 +29,7 @@ describe('the profile', () => {
     });
   });
 
-  test('says that it is where a value comes from, be it the default', () => {
+  test('is shown as the source of its values, even if it is the default', () => {
     expect(shown({})).toEqual([
       ['lan', 'default'],
       ['1s', 'profile lan'],
@@ -42,7 +42,7 @@ describe('the profile', () => {
     ]);
   });
 
-  test('yields to an interval and a timeout that are given, from whichever source', () => {
+  test('is overridden by an explicit interval or timeout from any source', () => {
     expect(shown({ flags: { profile: 'wan', 'ping-interval': '4s' }, env: { REPRAM_PING_TIMEOUT: '1s' } })).toEqual([
       ['wan', '--profile'],
       ['4s', '--ping-interval'],
@@ -50,7 +50,7 @@ describe('the profile', () => {
     ]);
   });
 
-  test('yields its timeout where only a shorter interval is given', () => {
+  test('shortens its timeout to fit a shorter explicit interval', () => {
     expect(shown({ flags: { 'ping-interval': '400ms' } }).slice(1)).toEqual([
       ['400ms', '--ping-interval'],
       ['200ms', 'half of ping-interval'],
@@ -58,20 +58,20 @@ describe('the profile', () => {
     expect(shown({ flags: { 'ping-interval': '500ms' } })[2]).toEqual(['500ms', 'profile lan']);
   });
 
-  test('that does not exist is refused, and with it nothing else', () => {
+  test('is rejected if unknown, without follow-up errors', () => {
     const problems = problemsOf({ flags: { profile: 'moon', 'ping-interval': '200ms' } });
     expect(problems).toHaveLength(1);
     expect(problems[0]).toContain('one of lan, wan, local');
   });
 
-  test('does not judge a timeout by an interval that is wrong in itself', () => {
+  test('does not compare a timeout with an invalid interval', () => {
     expect(problemsOf({ flags: { 'ping-interval': 'x', 'ping-timeout': '2s' } })).toHaveLength(1);
   });
 });
 
 const MIB = 2 ** 20;
 
-/** The cap in MiB and its source, as `--print-config` shows them, and the warnings. */
+/** The storage cap in MiB and its source, as `--print-config` shows them, plus any warnings. */
 function capOf(input: GivenInput): readonly [cap: string, source: string, warnings: readonly string[]] {
   const result = resolve(input);
   if (!result.ok) throw new Error(result.problems.join());
@@ -84,11 +84,11 @@ test.each<[MemoryLimit['from'], number, string, string]>([
   ['ulimit', 1074, '512', '1.0 GiB of memory (ulimit)'],
   ['machine', 1074, '256', '1.0 GiB of memory (machine)'],
   ['cgroup', 20, '1', '20.0 MiB of memory (cgroup)'],
-])('a node that is not told what it may hold takes it from the memory: %s, %i MiB', (from, mebibytes, cap, source) => {
+])('derives the default storage cap from the memory limit: %s, %i MiB', (from, mebibytes, cap, source) => {
   expect(capOf({ memory: { bytes: mebibytes * MIB, from } })).toEqual([cap, source, []]);
 });
 
-test('a cap counts as it is given, and one that does not fit is warned about', () => {
+test('uses an explicit storage cap, and warns if it does not fit in memory', () => {
   const env = (mebibytes: string) => ({ env: { REPRAM_MAX_STORAGE_MB: mebibytes } });
   expect(capOf(env('0'))).toEqual(['0', 'REPRAM_MAX_STORAGE_MB', []]);
   expect(capOf(env('250'))).toEqual(['250', 'REPRAM_MAX_STORAGE_MB', []]);
@@ -111,16 +111,16 @@ test('a certificate needs its key, and a CA file needs both', () => {
   ]);
 });
 
-test('a mode needs a certificate to speak TLS with', () => {
+test('a TLS mode needs a certificate', () => {
   const missing = '--tls-cert-file (REPRAM_TLS_CERT_FILE) and --tls-key-file (REPRAM_TLS_KEY_FILE)';
   expect(problemsOf({ flags: { 'tls-mode': 'allow' } })).toEqual([`--tls-mode needs ${missing} as well`]);
 });
 
-test('an empty variable is an error: the node would speak in the clear', () => {
+test('rejects an empty certificate variable instead of falling back to plaintext', () => {
   expect(problemsOf({ env: { REPRAM_TLS_CERT_FILE: '' } })).toEqual([expect.stringContaining('REPRAM_TLS_CERT_FILE')]);
 });
 
-test.each(['\n', ' '])('a key in the place of its path is not quoted (lines joined by %j)', (separator) => {
+test.each(['\n', ' '])('does not echo a private key passed instead of its path (lines joined by %j)', (separator) => {
   const key = ['-----BEGIN PRIVATE KEY-----', 'hunter2', '-----END PRIVATE KEY-----'].join(separator);
   const problems = problemsOf({ env: { REPRAM_TLS_CERT_FILE: 'a.pem', REPRAM_TLS_KEY_FILE: key } });
   expect(problems.join()).toContain('it is what such a file holds');
@@ -130,7 +130,7 @@ test.each(['\n', ' '])('a key in the place of its path is not quoted (lines join
 const SEAT = { REPRAM_GROUP: 'managers', REPRAM_GROUP_SIZE: '3', REPRAM_LOGICAL_ID: 'l3' };
 const TOKEN = 'hunter2-hunter2-hunter2';
 
-test('a manager is told its group, its size and its place', () => {
+test("configures a manager's group, group size and logical id", () => {
   const flags = { 'heal-after': '5s', 'heal-command': 'ssh host-$REPRAM_LOGICAL_ID start "$(date)" &' };
   expect(configOf({ env: SEAT, flags })).toMatchObject({
     group: 'managers',
@@ -142,26 +142,26 @@ test('a manager is told its group, its size and its place', () => {
   });
 });
 
-describe('refused, with the name of what was given:', () => {
+describe('rejects, naming the option:', () => {
   test.each<[string, GivenInput, string]>([
     [
-      'a group alone',
+      'a group without a size or logical id',
       { flags: { group: 'g' } },
       '--group makes this node a manager of a group; ' +
         'give --group-size (REPRAM_GROUP_SIZE) and --logical-id (REPRAM_LOGICAL_ID) as well',
     ],
     [
-      'a place without a group',
+      'a logical id without a group',
       { env: { REPRAM_LOGICAL_ID: 'L1' }, flags: { 'group-size': '3' } },
       '--group-size makes this node a manager of a group; give --group (REPRAM_GROUP) as well',
     ],
     [
-      'a place beyond the size',
+      'a logical id above the group size',
       { env: SEAT, flags: { 'logical-id': 'L4' } },
       '--logical-id: a group of 3 (REPRAM_GROUP_SIZE) has no L4; takes L1 to L3',
     ],
     [
-      'a manager that nobody can dial',
+      'a manager that accepts no inbound connections',
       { env: SEAT, flags: { inbound: 'false' } },
       '--inbound: other nodes have to reach a manager, which REPRAM_GROUP makes this node; takes auto or true',
     ],
@@ -172,7 +172,7 @@ describe('refused, with the name of what was given:', () => {
         'give --group, --group-size, --logical-id',
     ],
     [
-      'a command and a URL',
+      'both a command and a URL',
       { env: { ...SEAT, REPRAM_HEAL_COMMAND: 'x' }, flags: { 'heal-url': 'http://hook.test' } },
       'REPRAM_HEAL_COMMAND and --heal-url both say what starts managers; give one of them',
     ],
@@ -181,29 +181,29 @@ describe('refused, with the name of what was given:', () => {
       { env: { ...SEAT, REPRAM_HEAL_URL: 'http://me:secret@hook.test' } },
       'REPRAM_HEAL_URL: "http://me:secret@hook.test" is not allowed',
     ],
-    ['a place that none has', { env: { ...SEAT, REPRAM_LOGICAL_ID: '2' } }, 'REPRAM_LOGICAL_ID: "2" is not allowed'],
+    ['a malformed logical id', { env: { ...SEAT, REPRAM_LOGICAL_ID: '2' } }, 'REPRAM_LOGICAL_ID: "2" is not allowed'],
     ['a blank command', { env: SEAT, flags: { 'heal-command': ' ' } }, '--heal-command: " " is not allowed'],
   ])('%s', (_, input, message) => {
     expect(problemsOf(input)).toEqual([expect.stringContaining(message)]);
   });
 });
 
-test('a program that contradicts itself is told so when it starts the node', async () => {
+test('startNode rejects a contradictory configuration', async () => {
   const config = { ...configOf({}), group: 'g', groupSize: 3, logicalId: 4 };
   const expected = { code: 'BAD_CONFIG', message: expect.stringContaining('--logical-id: a group of 3') };
   await expect(startNode(config)).rejects.toThrow(expect.objectContaining(expected));
 });
 
-describe('a warning says', () => {
+describe('warns', () => {
   const warningsOf = (env: Record<string, string>) => resolve({ env: { ...SEAT, ...env } }).warnings;
 
-  test('that a manager can start no others, unless it is the only one', () => {
+  test('that a manager cannot start others, unless it is the only one', () => {
     expect(warningsOf({})).toEqual([expect.stringContaining('this manager can start no others')]);
     expect(warningsOf({ REPRAM_GROUP_SIZE: '1', REPRAM_LOGICAL_ID: 'L1' })).toEqual([]);
     expect(warningsOf({ REPRAM_HEAL_URL: 'http://hook.test' })).toEqual([]);
   });
 
-  test('that a token for a URL has no URL', () => {
+  test('that a heal token has no heal URL', () => {
     const env = { REPRAM_HEAL_COMMAND: 'x', REPRAM_HEAL_TOKEN: TOKEN };
     expect(warningsOf(env)).toEqual([expect.stringContaining('a token for --heal-url is given')]);
   });
@@ -213,14 +213,14 @@ const KEY = formatPublicKey(KEYS.publicKey);
 const OTHER = formatPublicKey(OTHER_KEYS.publicKey);
 const OF_FILE = { REPRAM_OMEGA_DOMAIN: 'n.test', REPRAM_OMEGA_PUBKEY_FILE: 'keys' };
 
-describe('the keys of the root list', () => {
-  test('of the option and of the file are trusted together', () => {
+describe('root list keys', () => {
+  test('are combined from the option and the file', () => {
     const env = { REPRAM_OMEGA_DOMAIN: 'n.test', REPRAM_OMEGA_PUBKEY: KEY, REPRAM_OMEGA_PUBKEY_FILE: 'keys' };
     const result = resolve({ env, files: { keys: `# both\n${OTHER}\n${KEY}\n` } });
     expect(result).toMatchObject({ ok: true, config: { omegaPublicKeys: [KEY, OTHER] } });
   });
 
-  test('of a file alone are shown to come from it', () => {
+  test('show the file as their source if it is the only one', () => {
     const result = resolve({ env: OF_FILE, files: { keys: KEY } });
     expect(result).toMatchObject({ ok: true, origins: { omegaPublicKeys: { name: 'REPRAM_OMEGA_PUBKEY_FILE' } } });
   });
@@ -229,19 +229,19 @@ describe('the keys of the root list', () => {
     ['cannot read "keys"', {}],
     ['holds no key', { keys: '# nothing\n' }],
     ['is no list of public keys', { keys: 'AAAA' }],
-  ])('a file is a problem: %s', (message, files) => {
+  ])('from a bad file are rejected: %s', (message, files) => {
     const result = resolve({ env: OF_FILE, files });
     expect(result).toMatchObject({ ok: false, problems: [expect.stringContaining(message)] });
   });
 
-  test('are at most eight, wherever they come from', () => {
+  test('are limited to eight across all sources', () => {
     const keys = Array.from({ length: 8 }, (_, i) => Buffer.alloc(32, i).toString('base64'));
     expect(collectPublicKeys([KEY], 'f', 'place', () => keys.join('\n')).problems).toEqual([
       'place: 9 keys are given; a node trusts at most 8',
     ]);
   });
 
-  test.each(['DOMAIN', 'URL', 'FILE', 'LIST'])('are missed where a list is given by REPRAM_OMEGA_%s', (source) => {
+  test.each(['DOMAIN', 'URL', 'FILE', 'LIST'])('are required if REPRAM_OMEGA_%s is set', (source) => {
     const text = { DOMAIN: 'n.test', URL: 'http://h.test', FILE: 'f', LIST: signedLine() }[source] ?? '';
     expect(resolve({ env: { [`REPRAM_OMEGA_${source}`]: text } })).toMatchObject({
       ok: false,
@@ -251,7 +251,7 @@ describe('the keys of the root list', () => {
     });
   });
 
-  test('that have nothing to verify are a warning, and ones that are no keys one problem', () => {
+  test('cause a warning if unused, and a single error if invalid', () => {
     expect(resolve({ env: { REPRAM_OMEGA_PUBKEY: KEY } })).toMatchObject({
       ok: true,
       warnings: [expect.stringContaining('has no effect; set --omega-domain')],

@@ -6,14 +6,14 @@ import type { MemoryLimit } from '../../../../src/node/runtime/memory-limit.js';
 export interface GivenInput {
   readonly flags?: ConfigInput['flags'];
   readonly env?: ConfigInput['env'];
-  /** Content by path. */
+  /** File contents by path. */
   readonly files?: Readonly<Record<string, string>>;
   readonly memory?: MemoryLimit;
 }
 
 const MEMORY: MemoryLimit = { bytes: 300 * 2 ** 20, from: 'cgroup' };
 
-/** Resolves with files that exist only in memory. */
+/** Resolves a configuration against in-memory files. */
 export function resolve({ flags = {}, env = {}, files = {}, memory = MEMORY }: GivenInput): ConfigResult {
   const readFile = (path: string): string => {
     const content = files[path];

@@ -24,7 +24,7 @@ const MANY_PEERS = Array.from({ length: 1001 }, (_, index) => `h${index}:80`).jo
 
 const at = (host: string, port: number) => ({ host, port });
 
-/** What each option makes of a text. */
+/** Valid inputs for each option, with their parsed values. */
 const GOOD: Partial<Record<SettingName, Readonly<Record<string, unknown>>>> = {
   httpPort: { 0: 0, 65535: 65_535, ' 8081 ': 8081 },
   host: { '0.0.0.0': '0.0.0.0', '::': '::', '[::1]': '::1', 'FE80::1%eth0': 'fe80::1%eth0', Localhost: 'localhost' },
@@ -57,7 +57,7 @@ const GOOD: Partial<Record<SettingName, Readonly<Record<string, unknown>>>> = {
   omegaUrl: { 'https://h.test/list?a=b': 'https://h.test/list?a=b' },
   omegaList: {
     [`${signedLine()}\n`]: signedLine(),
-    // As DNS shows a long record.
+    // The form in which DNS tools print a long record.
     [`"${signedLine().slice(0, 50)}" "${signedLine().slice(50)}"`]: signedLine(),
   },
   omegaPublicKeys: { [`${KEY}, ${OTHER},${KEY}`]: [KEY, OTHER] },
@@ -99,7 +99,7 @@ const BAD: Partial<Record<SettingName, readonly string[]>> = {
   omegaResolvers: ['dns.example.org', '10.0.0.1:0', Array.from({ length: 9 }, (_, i) => `10.0.0.${i}`).join()],
 };
 
-/** One row for each text. */
+/** Flattens a table into one test row per input. */
 function rowsOf<T>(
   table: Partial<Record<SettingName, T>>,
   texts: (row: T) => readonly (readonly [string, unknown?])[],
@@ -109,7 +109,7 @@ function rowsOf<T>(
   );
 }
 
-// Values of related options with which no cross-field check fails.
+// Values for related options that pass every cross-field check.
 const ROOM = {
   REPRAM_MIN_TTL: '1',
   REPRAM_MAX_TTL: '2147483647',
@@ -118,7 +118,7 @@ const ROOM = {
 };
 
 test.each(rowsOf(GOOD, Object.entries))(
-  '%s takes %j from a variable and a flag, and prints it so that it reads it back',
+  '%s accepts %j from a variable or a flag, and round-trips it',
   (name, text, value) => {
     const { type, name: flag } = OPTIONS[name];
     const field = name as keyof NodeConfig;
@@ -128,9 +128,9 @@ test.each(rowsOf(GOOD, Object.entries))(
   },
 );
 
-describe('a value that is not allowed', () => {
+describe('an invalid value', () => {
   test.each(rowsOf(BAD, (texts) => texts.map((text) => [text])))(
-    '%s refuses %j and names flag, variable, key and what is allowed',
+    '%s rejects %j, naming the flag, variable, file key and allowed values',
     (name, text) => {
       const option = OPTIONS[name];
       const problems = problemsOf({ env: { ...ROOM, [variableOf(option)]: text } });
@@ -143,26 +143,26 @@ describe('a value that is not allowed', () => {
     },
   );
 
-  test('names the item of a list that is at fault', () => {
+  test('is named in the error if it is one item of a list', () => {
     expect(problemsOf({ flags: { peers: 'a:80,b' } })[0]).toContain('"b" is not host:port');
   });
 
-  test('cannot steer the terminal through the message that quotes it', () => {
+  test('has its control characters escaped in the error', () => {
     const [problem = ''] = problemsOf({ env: { REPRAM_NODE_ID: '\u001b]0;owned\u0007\u202e' } });
     expect(problem).not.toMatch(/[\p{Cc}\p{Bidi_Control}]/u);
     expect(problem).toContain('\\x1b]0;owned\\x07\\u202e');
   });
 
-  test('is cut in the message where it is very long', () => {
+  test('is truncated in the error if it is very long', () => {
     expect(problemsOf({ env: { REPRAM_NODE_ID: 'x'.repeat(100_000) } })[0]?.length).toBeLessThan(500);
   });
 
-  test('an empty flag is not taken for a flag that was left out', () => {
+  test('includes an empty flag, which does not count as omitted', () => {
     expect(problemsOf({ flags: { 'node-id': '', 'http-port': '' } })).toHaveLength(2);
   });
 });
 
-test.each(SETTING_NAMES)('%s prints a default that it reads back', (name) => {
+test.each(SETTING_NAMES)('%s round-trips its default', (name) => {
   const { type, fallback } = OPTIONS[name];
   if (fallback === undefined) return;
   const text = textOf(type as ValueType<unknown>, fallback);

@@ -8,7 +8,7 @@ describe('precedence', () => {
   const env = { REPRAM_HTTP_PORT: '2', REPRAM_GOSSIP_PORT: '3' };
   const files = { 'f.toml': 'http_port = 4\ngossip_port = 5\nreplication = 6\n' };
 
-  test('is flag, variable, file, default, each named as the origin', () => {
+  test('is flag, variable, file, default, and each value records its origin', () => {
     const result = resolve({ flags, env, files });
     expect(result).toMatchObject({
       ok: true,
@@ -22,7 +22,7 @@ describe('precedence', () => {
     });
   });
 
-  test('of the file: --config before REPRAM_CONFIG', () => {
+  test('prefers --config to REPRAM_CONFIG', () => {
     const both = { 'a.toml': 'replication = 1', 'b.toml': 'replication = 2' };
     expect(configOf({ flags: { config: 'a.toml' }, env: { REPRAM_CONFIG: 'b.toml' }, files: both }).replication).toBe(
       1,
@@ -30,23 +30,23 @@ describe('precedence', () => {
     expect(configOf({ env: { REPRAM_CONFIG: 'b.toml' }, files: both }).replication).toBe(2);
   });
 
-  test('a switch that stands alone means true', () => {
+  test('a boolean flag overrides its variable', () => {
     expect(configOf({ flags: { 'trust-proxy': true }, env: { REPRAM_TRUST_PROXY: 'false' } }).trustProxy).toBe(true);
     expect(configOf({ flags: { 'trust-proxy': false }, env: { REPRAM_TRUST_PROXY: 'true' } }).trustProxy).toBe(false);
   });
 
-  test('an empty variable leaves the choice to the file', () => {
+  test('an empty variable falls back to the file', () => {
     const file = { flags: { config: 'f.toml' }, files };
     expect(configOf({ ...file, env: { REPRAM_REPLICATION: '' } }).replication).toBe(6);
   });
 });
 
-test('a program gets the defaults that the command line has', () => {
+test("defaultConfig matches the command line's defaults", () => {
   expect(defaultConfig()).toEqual(configOf({ memory: memoryLimit() }));
 });
 
 describe('problems', () => {
-  test('are all reported at once, whichever source they come from', () => {
+  test('from all sources are reported together', () => {
     const problems = problemsOf({
       flags: { 'http-port': 'x', config: 'f.toml' },
       env: { REPRAM_NETWORK: 'x' },
@@ -62,13 +62,13 @@ describe('problems', () => {
 });
 
 describe('checks between options', () => {
-  test('a minimum TTL above the maximum is refused, naming both and where they come from', () => {
+  test('rejects a minimum TTL above the maximum, naming both values and their sources', () => {
     expect(problemsOf({ env: { REPRAM_MAX_TTL: '100', REPRAM_MIN_TTL: '5m' } })).toEqual([
       'min-ttl 300 (REPRAM_MIN_TTL) must not be above max-ttl 100 (REPRAM_MAX_TTL)',
     ]);
   });
 
-  test('the default of one end of the TTLs follows the other end where that is given alone', () => {
+  test('adjusts the default of one TTL limit if only the other is set', () => {
     const short = resolve({ env: { REPRAM_MAX_TTL: '100' } });
     expect(short).toMatchObject({
       config: { minTtlSeconds: 100, maxTtlSeconds: 100 },
@@ -77,11 +77,11 @@ describe('checks between options', () => {
     expect(configOf({ env: { REPRAM_MIN_TTL: '48h' } })).toMatchObject({ maxTtlSeconds: 172_800 });
   });
 
-  test('equal minimum and maximum TTL are fine', () => {
+  test('accepts equal minimum and maximum TTLs', () => {
     expect(problemsOf({ env: { REPRAM_MIN_TTL: '60', REPRAM_MAX_TTL: '60' } })).toEqual([]);
   });
 
-  test('a ping timeout above the ping interval is refused', () => {
+  test('rejects a ping timeout above the ping interval', () => {
     expect(problemsOf({ flags: { 'ping-timeout': '1500ms' } })).toEqual([
       'ping-timeout 1500ms (--ping-timeout) must not be above ping-interval 1s (profile lan)',
     ]);
@@ -100,7 +100,7 @@ describe('checks between options', () => {
     expect(problemsOf({ env: { ...env, REPRAM_CLUSTER_SECRET: 's' } })).toEqual([]);
   });
 
-  test('unsigned messages count as well only next to a secret, and keep no join policy', () => {
+  test('also-accept-unsigned requires a secret, and conflicts with the token join policy', () => {
     const env = { REPRAM_ALSO_ACCEPT_UNSIGNED: 'yes' };
     expect(problemsOf({ env })).toEqual([
       expect.stringContaining('there is no cluster secret; set REPRAM_CLUSTER_SECRET'),
@@ -111,7 +111,7 @@ describe('checks between options', () => {
     ]);
   });
 
-  test('an option that is wrong in itself is not compared as well', () => {
+  test('skips the comparison if one of the options is invalid', () => {
     expect(problemsOf({ env: { REPRAM_MIN_TTL: 'x', REPRAM_MAX_TTL: '100' } })).toHaveLength(1);
   });
 });
@@ -125,24 +125,24 @@ describe('warnings', () => {
     ['REPRAM_PEER', 'REPRAM_PEERS'],
     ['REPRAM_MAX_STORAGE', 'REPRAM_MAX_STORAGE_MB'],
     ['REPRAM_SECRET', 'REPRAM_CLUSTER_SECRET or REPRAM_CLUSTER_SECRET_FILE or REPRAM_ALSO_ACCEPT_SECRET'],
-  ])('the unknown variable %s is answered with a suggestion', (name, suggestion) => {
+  ])('suggest a name for the unknown variable %s', (name, suggestion) => {
     expect(warningsOf({ [name]: 'x' })).toEqual([
       `${name} is not a variable of this node and has no effect; did you mean ${suggestion}?`,
     ]);
   });
 
-  test('an unknown variable like nothing we have gets no suggestion, and its value is not shown', () => {
+  test('make no suggestion if no name is similar, and never show the value', () => {
     expect(warningsOf({ REPRAM_ZZZZZZ: 'hunter2' })).toEqual([
       'REPRAM_ZZZZZZ is not a variable of this node and has no effect',
     ]);
   });
 
-  test('come with problems too', () => {
+  test('are reported even if there are errors', () => {
     const result = resolve({ env: { REPRAM_HTPP_PORT: '1', REPRAM_HTTP_PORT: 'x' } });
     expect([result.ok, result.warnings.length]).toEqual([false, 1]);
   });
 
-  test('REPRAM_URL, REPRAM_CONFIG and variables of others are none of our business', () => {
+  test('ignore REPRAM_URL, REPRAM_CONFIG and unrelated variables', () => {
     const files = { 'f.toml': '' };
     expect(
       resolve({ env: { REPRAM_URL: 'x', REPRAM_CONFIG: 'f.toml', PATH: '/', REPRAMX: '1' }, files }).warnings,
@@ -156,17 +156,17 @@ describe('warnings', () => {
     ['0.0.0.0', 1],
     ['::', 1],
     ['10.0.0.2', 0],
-  ])('a node that tells remote peers to dial it at %s is warned about %i times', (address, count) => {
+  ])('for advertising %s to remote peers: %i', (address, count) => {
     expect(warningsOf({ REPRAM_ADDRESS: address, REPRAM_PEERS: '10.0.0.1:8080' })).toHaveLength(count);
   });
 
-  test('a node that takes in only whom it knows, and has no seeds, is warned about', () => {
+  test('include a token join policy without seeds', () => {
     const env = { REPRAM_JOIN_POLICY: 'token', REPRAM_CLUSTER_SECRET: 's' };
     expect(warningsOf(env)).toEqual([expect.stringContaining('set --peers')]);
     expect(warningsOf({ ...env, REPRAM_PEERS: 'localhost:8081' })).toEqual([]);
   });
 
-  test('a cluster on loopback is not warned about', () => {
+  test('are not raised for a cluster on loopback', () => {
     expect(warningsOf({ REPRAM_PEERS: 'localhost:8081,127.0.0.1:8082,[::1]:8083' })).toEqual([]);
   });
 });

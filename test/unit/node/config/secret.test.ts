@@ -9,11 +9,11 @@ describe('the cluster secret', () => {
     ['/s', 'hunter2'],
     ['/two', 'hunter2\n'],
     ['/crlf', 'hunter2'],
-  ])('read from %s loses one newline and nothing else', (path, secret) => {
+  ])('loses only one trailing newline when read from %s', (path, secret) => {
     expect(configOf({ env: { REPRAM_CLUSTER_SECRET_FILE: path }, files }).clusterSecrets).toEqual([secret]);
   });
 
-  test('comes from a file named by flag or configuration file, and says so', () => {
+  test('is read from a file named by a flag or the configuration file, and records its origin', () => {
     const flag = resolve({
       flags: { 'cluster-secret-file': '/s' },
       env: { REPRAM_CLUSTER_SECRET_FILE: '/gone' },
@@ -31,33 +31,33 @@ describe('the cluster secret', () => {
   });
 
   const refused: readonly (readonly [string, GivenInput, string])[] = [
-    ['empty name of a file', { env: { REPRAM_CLUSTER_SECRET_FILE: '' } }, 'REPRAM_CLUSTER_SECRET_FILE'],
-    ['empty file', { env: { REPRAM_CLUSTER_SECRET_FILE: '/empty' } }, 'holds no secret'],
-    ['file with a newline only', { env: { REPRAM_CLUSTER_SECRET_FILE: '/newline' } }, 'holds no secret'],
-    ['missing file', { env: { REPRAM_CLUSTER_SECRET_FILE: '/gone' } }, 'cannot read "/gone"'],
+    ['an empty file name', { env: { REPRAM_CLUSTER_SECRET_FILE: '' } }, 'REPRAM_CLUSTER_SECRET_FILE'],
+    ['an empty file', { env: { REPRAM_CLUSTER_SECRET_FILE: '/empty' } }, 'holds no secret'],
+    ['a file with only a newline', { env: { REPRAM_CLUSTER_SECRET_FILE: '/newline' } }, 'holds no secret'],
+    ['a missing file', { env: { REPRAM_CLUSTER_SECRET_FILE: '/gone' } }, 'cannot read "/gone"'],
     [
-      'variable and file',
+      'both a variable and a file',
       { env: { REPRAM_CLUSTER_SECRET: 'hunter2', REPRAM_CLUSTER_SECRET_FILE: '/s' } },
       'both give the cluster secret',
     ],
     [
-      'variable and flag',
+      'both a variable and a file flag',
       { env: { REPRAM_CLUSTER_SECRET: 'hunter2' }, flags: { 'cluster-secret-file': '/s' } },
       'both give',
     ],
     ['flag', { flags: { 'cluster-secret': 'hunter2' } }, 'every user of the machine can read the flags'],
-    ['flag without a value', { flags: { 'cluster-secret': true } }, 'REPRAM_CLUSTER_SECRET_FILE'],
-    ['key in the file', { flags: { config: 'f.toml' } }, 'cluster_secret_file'],
+    ['a flag without a value', { flags: { 'cluster-secret': true } }, 'REPRAM_CLUSTER_SECRET_FILE'],
+    ['a key in the configuration file', { flags: { config: 'f.toml' } }, 'cluster_secret_file'],
   ];
 
-  test.each(refused)('%s is refused without showing the secret', (_, input, message) => {
+  test.each(refused)('rejects %s without revealing the secret', (_, input, message) => {
     const problems = problemsOf({ files: { ...files, 'f.toml': 'cluster_secret = "hunter2"' }, ...input });
     expect(problems).toHaveLength(1);
     expect(problems[0]).toContain(message);
     expect(problems[0]).not.toContain('hunter2');
   });
 
-  test.each(['', ' ', '\r'])('that is %j in its variable is none, with a warning', (blank) => {
+  test.each(['', ' ', '\r'])('counts as unset, with a warning, if its variable is %j', (blank) => {
     const result = resolve({ env: { REPRAM_CLUSTER_SECRET: blank } });
     expect(result).toMatchObject({ ok: true, config: { clusterSecrets: [] } });
     expect(result.warnings).toEqual([
@@ -84,7 +84,7 @@ describe('the cluster secret', () => {
     ['hunter\u00a02', 'no plain space'],
     ['$(SECRET)', 'in place of its value'],
     ['hunter\uFFFD', 'UTF-8'],
-  ])('%j is taken as it is, as other nodes have it, with a warning that does not show it', (secret, why) => {
+  ])('keeps %j unchanged to match other nodes, and warns without revealing it', (secret, why) => {
     const places: readonly GivenInput[] = [
       { env: { REPRAM_CLUSTER_SECRET: secret } },
       { env: { REPRAM_CLUSTER_SECRET_FILE: '/pasted' }, files: { '/pasted': `${secret}\n` } },
@@ -98,7 +98,7 @@ describe('the cluster secret', () => {
     }
   });
 
-  test('keeps the carriage return of an environment file, with a warning', () => {
+  test('keeps a carriage return from an env file, with a warning', () => {
     const result = resolve({ env: { REPRAM_CLUSTER_SECRET: 'hunter2\r' } });
     expect(result).toMatchObject({ ok: true, config: { clusterSecrets: ['hunter2\r'] } });
     expect(result.warnings).toEqual([expect.stringContaining('a line end')]);
@@ -111,11 +111,11 @@ describe('the cluster secret', () => {
     'd2VsbCBkb25lLCB5b3UgaGF2ZSBkZWNvZGVkIGl0IQ==',
     '3f9c0a7be21d4f66a0c5d8e91b7a4c02',
     'geheim für 👩‍💻',
-  ])('%j is meant as it is, and no warning', (secret) => {
+  ])('accepts %j without a warning', (secret) => {
     expect(resolve({ env: { REPRAM_CLUSTER_SECRET: secret } })).toMatchObject({ ok: true, warnings: [] });
   });
 
-  test('is redacted wherever the configuration is printed', () => {
+  test('is redacted in the printed configuration', () => {
     const result = resolve({ env: { REPRAM_CLUSTER_SECRET: 'hunter2' } });
     if (!result.ok) throw new Error('must resolve');
     const printed =
@@ -128,11 +128,11 @@ describe('the cluster secret', () => {
   });
 });
 
-describe('further secrets', () => {
+describe('additional secrets', () => {
   const rotation = { ...files, '/new': 'n,e\nw\n', '/third': 'third', '/same': 'hunter2' };
   const first = { REPRAM_CLUSTER_SECRET: 'hunter2' };
 
-  test('come after the one that signs, from the variable and from files in their order', () => {
+  test('follow the signing secret: the variable first, then the files in order', () => {
     const input = {
       env: { ...first, REPRAM_ALSO_ACCEPT_SECRET: 'a, b\n' },
       flags: { 'also-accept-secret-file': '/new,/third' },
@@ -141,13 +141,13 @@ describe('further secrets', () => {
     expect(configOf(input).clusterSecrets).toEqual(['hunter2', 'a, b\n', 'n,e\nw', 'third']);
   });
 
-  test('come from a list in the configuration file', () => {
+  test('can be listed as files in the configuration file', () => {
     const toml = 'cluster_secret_file = "/s"\nalso_accept_secret_file = ["/new", "/third"]';
     const config = configOf({ flags: { config: 'f.toml' }, files: { ...rotation, 'f.toml': toml } });
     expect(config.clusterSecrets).toEqual(['hunter2', 'n,e\nw', 'third']);
   });
 
-  test('are shown by their number and where they came from, and nothing else of them', () => {
+  test('are printed only as placeholders, with their sources', () => {
     const result = resolve({
       env: { ...first, REPRAM_ALSO_ACCEPT_SECRET: 'geheim' },
       flags: { 'also-accept-secret-file': '/new' },
@@ -166,33 +166,41 @@ describe('further secrets', () => {
   });
 
   const refused: readonly (readonly [string, GivenInput, string])[] = [
-    ['empty variable', { env: { ...first, REPRAM_ALSO_ACCEPT_SECRET: '' } }, 'REPRAM_ALSO_ACCEPT_SECRET: this value'],
     [
-      'empty list of files',
+      'an empty variable',
+      { env: { ...first, REPRAM_ALSO_ACCEPT_SECRET: '' } },
+      'REPRAM_ALSO_ACCEPT_SECRET: this value',
+    ],
+    [
+      'an empty list of files',
       { env: { ...first, REPRAM_ALSO_ACCEPT_SECRET_FILE: ' , ' } },
       'REPRAM_ALSO_ACCEPT_SECRET_FILE',
     ],
-    ['empty file', { env: first, flags: { 'also-accept-secret-file': '/empty' } }, '"/empty" holds no secret'],
-    ['missing file', { env: first, flags: { 'also-accept-secret-file': '/gone' } }, 'cannot read "/gone"'],
+    ['an empty file', { env: first, flags: { 'also-accept-secret-file': '/empty' } }, '"/empty" holds no secret'],
+    ['a missing file', { env: first, flags: { 'also-accept-secret-file': '/gone' } }, 'cannot read "/gone"'],
     [
-      'secret that signs already',
+      'a copy of the signing secret',
       { env: first, flags: { 'also-accept-secret-file': '/same' } },
       'REPRAM_CLUSTER_SECRET and --also-accept-secret-file ("/same") give the same secret',
     ],
-    ['file named twice', { env: first, flags: { 'also-accept-secret-file': '/third,/third' } }, 'give the same secret'],
-    ['secret without a first', { env: { REPRAM_ALSO_ACCEPT_SECRET: 'hunter2' } }, 'there is none to sign with'],
+    [
+      'a file listed twice',
+      { env: first, flags: { 'also-accept-secret-file': '/third,/third' } },
+      'give the same secret',
+    ],
+    ['a missing signing secret', { env: { REPRAM_ALSO_ACCEPT_SECRET: 'hunter2' } }, 'there is none to sign with'],
     ['flag', { env: first, flags: { 'also-accept-secret': 'hunter2' } }, 'use REPRAM_ALSO_ACCEPT_SECRET, '],
-    ['key in the file', { env: first, flags: { config: 'f.toml' } }, 'also_accept_secret_file'],
+    ['a key in the configuration file', { env: first, flags: { config: 'f.toml' } }, 'also_accept_secret_file'],
   ];
 
-  test.each(refused)('%s is refused without showing a secret', (_, input, message) => {
+  test.each(refused)('reject %s without revealing a secret', (_, input, message) => {
     const problems = problemsOf({ files: { ...rotation, 'f.toml': 'also_accept_secret = "hunter2"' }, ...input });
     expect(problems).toHaveLength(1);
     expect(problems[0]).toContain(message);
     expect(problems[0]).not.toMatch(/hunter2|third(?!")/);
   });
 
-  test('are eight at most, with the first', () => {
+  test('are limited to eight, including the signing secret', () => {
     const paths = Array.from({ length: 8 }, (_, i) => `/${i}`);
     const many = Object.fromEntries(paths.map((path) => [path, `secret of ${path}`]));
     const given = (count: number) => {
@@ -217,7 +225,7 @@ describe('the admin token', () => {
     ...{ 'f.toml': `admin_token = "${TOKEN}"`, 'named.toml': 'admin_token_file = "/t"' },
   };
 
-  test('comes from a variable or a file, without white space around it', () => {
+  test('is read from a variable or a file, and trimmed', () => {
     const places: readonly GivenInput[] = [
       { env: { REPRAM_ADMIN_TOKEN: ` ${TOKEN}\r` } },
       { env: { REPRAM_ADMIN_TOKEN_FILE: '/t' } },
@@ -243,13 +251,13 @@ describe('the admin token', () => {
     [{ env: { REPRAM_ADMIN_TOKEN: TOKEN }, flags: { 'admin-token-file': '/t' } }, 'both give the admin token'],
     [{ flags: { 'admin-token': TOKEN } }, 'use REPRAM_ADMIN_TOKEN, REPRAM_ADMIN_TOKEN_FILE or --admin-token-file'],
     [{ flags: { config: 'f.toml' } }, 'name that with admin_token_file'],
-  ])('is refused without being shown: %#', (input, message) => {
+  ])('is rejected without being revealed: %#', (input, message) => {
     const problems = problemsOf({ files: tokens, ...input });
     expect(problems).toEqual([expect.stringContaining(message)]);
     expect(problems.join()).not.toContain('hunter2');
   });
 
-  test('is redacted where the configuration is printed, with the place that it is from', () => {
+  test('is redacted in the printed configuration, which shows its source', () => {
     const result = resolve({ env: { REPRAM_ADMIN_TOKEN_FILE: '/t' }, files: tokens });
     if (!result.ok) throw new Error('must resolve');
     const json = printConfigJson(result.config, result.origins);

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { configOf, problemsOf, resolve } from './input.js';
 
 describe('environment', () => {
-  /** What Kubernetes sets for a Service of this name with one port. */
+  /** The variables that Kubernetes sets for a single-port Service with this name. */
   function service(name: string): Record<string, string> {
     const prefix = name.toUpperCase().replaceAll('-', '_');
     const url = 'tcp://10.43.0.9:8080';
@@ -24,20 +24,20 @@ describe('environment', () => {
       ['repram-http', 'REPRAM_HTTP_PORT and 7 more ignored'],
       ['repram-gossip', 'REPRAM_GOSSIP_PORT and 7 more ignored'],
       ['repram-seed-1', 'REPRAM_SEED_1_SERVICE_HOST and 7 more ignored'],
-    ])('named %s are ignored, and one line says so', (name, line) => {
+    ])('named %s are ignored with a single warning', (name, line) => {
       const result = resolve({ env: service(name) });
       expect(result).toMatchObject({ ok: true, config: { httpPort: 8080, gossipPort: 9090 } });
       expect(result.warnings).toEqual([expect.stringContaining(line)]);
     });
 
-    test('leave the choice to the file', () => {
+    test('do not override the file', () => {
       const env = service('repram-http');
       expect(configOf({ env, flags: { config: 'f' }, files: { f: 'http_port = 1' } }).httpPort).toBe(1);
     });
   });
 
-  describe('what env files leave around a value', () => {
-    test('is no part of it', () => {
+  describe('quotes and line endings from env files', () => {
+    test('are stripped', () => {
       const env = {
         REPRAM_ENCLAVE: '"blue team"',
         REPRAM_NODE_ID: 'n1\r',
@@ -52,7 +52,7 @@ describe('environment', () => {
       });
     });
 
-    test('is told where older nodes take a name otherwise', () => {
+    test('cause a warning if older nodes would read a name differently', () => {
       const env = { REPRAM_ENCLAVE: '"default"', REPRAM_NODE_ID: 'n1 # the first', REPRAM_HTTP_PORT: '"80"' };
       expect(resolve({ env }).warnings).toEqual([
         expect.stringContaining('REPRAM_NODE_ID: what follows the #'),
@@ -60,31 +60,31 @@ describe('environment', () => {
       ]);
     });
 
-    test('stays where a flag or a file gives it, which shells and TOML have unquoted already', () => {
+    test('are kept in a flag, which the shell has already unquoted', () => {
       expect(configOf({ flags: { enclave: '"blue"' } }).enclave).toBe('"blue"');
     });
   });
 
-  describe('white space around a value', () => {
+  describe('whitespace', () => {
     const places = (key: string, value: string) => [
       { env: { [`REPRAM_${key.toUpperCase()}`]: value } },
       { flags: { [key.replaceAll('_', '-')]: value } },
       { flags: { config: 'f' }, files: { f: `${key} = ${JSON.stringify(value)}` } },
     ];
 
-    test('is no part of it, wherever it is given', () => {
+    test('around a value is trimmed, whatever the source', () => {
       for (const place of places('enclave', ' orders\u00a0')) expect(configOf(place).enclave).toBe('orders');
       for (const place of places('cluster', 'prod ')) expect(configOf(place).cluster).toBe('prod');
       for (const place of places('cache_dir', '/cache ')) expect(configOf(place).cacheDir).toBe('/cache');
       for (const place of places('node_id', ' ')) expect(resolve(place)).not.toMatchObject({ config: { nodeId: ' ' } });
     });
 
-    test('is told where older nodes take it as part of a name', () => {
+    test('around a name causes a warning if older nodes would keep it', () => {
       const told = expect.stringMatching(/^(--enclave|f:enclave): the white space around it is left out/);
       expect(places('enclave', 'orders ').map((place) => resolve(place).warnings)).toEqual([[], [told], [told]]);
     });
 
-    test('that nobody sees within a name is a warning, since it keeps nodes apart', () => {
+    test('that is invisible inside a name causes a warning, because it would separate nodes', () => {
       for (const place of places('enclave', 'ord\u200bers')) {
         expect(resolve(place)).toMatchObject({
           ok: true,
@@ -95,7 +95,7 @@ describe('environment', () => {
     });
   });
 
-  test('a name that was not filled in is an error that says who does so', () => {
+  test('rejects an unexpanded variable reference, and mentions Kubernetes', () => {
     expect(problemsOf({ env: { REPRAM_NODE_ID: '$(POD_NAME)' } })).toEqual([
       expect.stringMatching(/^REPRAM_NODE_ID: "\$\(POD_NAME\)" is not allowed: it names a variable.*Kubernetes/),
     ]);
@@ -106,7 +106,7 @@ describe('file', () => {
   const withFile = (toml: string) => ({ flags: { config: 'r.toml' }, files: { 'r.toml': toml } });
 
   describe('a configuration file', () => {
-    test('takes numbers, booleans, durations and lists in their own TOML types', () => {
+    test('accepts numbers, booleans, durations and lists as native TOML types', () => {
       const toml = `
       http_port = 8_081
       trust_proxy = true
@@ -130,7 +130,7 @@ describe('file', () => {
       });
     });
 
-    test('names key and file of a bad value', () => {
+    test('reports a bad value with its file and key', () => {
       expect(problemsOf(withFile('http_port = 70000'))).toEqual([
         'r.toml:http_port: "70000" is not allowed; takes a port from 0 to 65535 (--http-port, REPRAM_HTTP_PORT, http_port in the file)',
       ]);
@@ -146,12 +146,12 @@ describe('file', () => {
       ['__proto__ = 1', 'r.toml: unknown key "__proto__"'],
       ['"toString" = 1', 'r.toml: unknown key "toString"'],
       ['"\\u001b[2J" = 1', 'r.toml: unknown key "\\x1b[2J"'],
-    ])('%j is an error', (toml, problem) => {
+    ])('rejects %j', (toml, problem) => {
       expect(problemsOf(withFile(toml))).toEqual([problem]);
     });
 
     test.each(['http_port = ', '= 1', '\u0000', 'a = 1\na = 2', 'http_port = 99999999999999999999'])(
-      '%j that is no TOML gives a place, not an exception',
+      'reports the line and column of invalid TOML: %j',
       (toml) => {
         const problems = problemsOf(withFile(toml));
         expect(problems).toHaveLength(1);
@@ -167,13 +167,13 @@ describe('file', () => {
       ],
       ['a = 1\nb\u00a0= 1', /:2:2: .*; the line has a U\+00A0, which looks like a plain space$/],
       ['cache_dir = "C:\\repram"', /control character, as .* between double quotes in TOML; use single ones/],
-    ])('%j names what a page or Windows has put there', (toml, problem) => {
+    ])('explains typographic characters or Windows backslashes in %j', (toml, problem) => {
       expect(problemsOf(withFile(toml))).toEqual([
         typeof problem === 'string' ? problem : expect.stringMatching(problem),
       ]);
     });
 
-    test('that cannot be read is an error that names it', () => {
+    test('is named in the error if it cannot be read', () => {
       expect(problemsOf({ flags: { config: '/gone' } })).toEqual([
         `the configuration file "/gone" cannot be read: ENOENT: no such file or directory, open '/gone'`,
       ]);

@@ -24,7 +24,7 @@ const replay = (after: number) => {
 };
 
 describe('EventLog', () => {
-  it('numbers without holes from the time of the start, so that the next process goes on above', () => {
+  it('numbers events consecutively from the start time, so that the next process uses higher ids', () => {
     const seen: NodeEvent[] = [];
     events.subscribe((event) => seen.push(event));
     emit();
@@ -37,7 +37,7 @@ describe('EventLog', () => {
     expect(new EventLog({ clock, log }).lastId).toBeGreaterThan(events.lastId);
   });
 
-  it('keeps the last, and says where there is a hole', () => {
+  it('keeps the latest events, and reports a gap if older ones are requested', () => {
     emit(MAX_KEPT_EVENTS + 10);
     const complete = replay(10);
     expect(complete).toMatchObject({ from: 10, hasGap: false });
@@ -46,13 +46,13 @@ describe('EventLog', () => {
     expect(replay(9).ids).toEqual(complete.ids);
   });
 
-  it('an id of a former process or of the future is a gap', () => {
+  it('treats an id from an earlier process or from the future as a gap', () => {
     emit(2);
     expect(replay(-1)).toEqual({ from: 0, hasGap: true, ids: [1, 2] });
     expect(replay(3)).toEqual({ from: 0, hasGap: true, ids: [1, 2] });
   });
 
-  it('one of two subscriptions of a function ends by itself, also in the middle of an event', () => {
+  it("removes only one of a listener's two subscriptions, even during an event", () => {
     const seen: string[] = [];
     const both = () => void seen.push('both');
     const ends: (() => void)[] = [];
@@ -65,7 +65,7 @@ describe('EventLog', () => {
     expect(seen).toEqual(['both']);
   });
 
-  it('a listener that throws harms nobody, and is logged', () => {
+  it('logs a listener that throws, and still calls the others', () => {
     const seen: NodeEvent[] = [];
     events.subscribe(() => {
       throw new Error('my fault');

@@ -17,7 +17,7 @@ const told = (event: MemberEvent) =>
   );
 
 describe('memberEvents', () => {
-  it('a member is shown as topology shows it with its incarnation where it has one', () => {
+  it('formats a member like the topology does, plus its incarnation if it has one', () => {
     const { id, address, enclave } = member();
     const shown = { id, address: address.host, http_port: address.port, enclave, state: 'alive' };
     expect(memberEvents({ kind: 'joined', member: member() })).toEqual([
@@ -55,7 +55,7 @@ describe('memberEvents', () => {
   });
 
   it.each(['restarted', 'moved'] as const)(
-    'a fast restart is a loss of data, so it is leaving and joining %s',
+    'reports a fast restart as left and joined, because the data is lost: %s',
     (kind) => {
       const previous = member({ state: 'suspect' });
       expect(memberEvents({ kind, member: later, previous })).toMatchObject([
@@ -65,7 +65,7 @@ describe('memberEvents', () => {
     },
   );
 
-  it.each(['spoke', 'mentioned'] as const)('%s is no change yet', (kind) => {
+  it.each(['spoke', 'mentioned'] as const)('emits nothing for %s', (kind) => {
     expect(memberEvents({ kind, member: member() })).toEqual([]);
   });
 });
@@ -96,7 +96,7 @@ function kindsOf(...tasks: readonly Task[]) {
   });
 }
 
-test('a start is told once when it begins, and once when it ends', () => {
+test('reports a manager start once when it begins and once when it finishes', () => {
   expect(kindsOf(start('running', { steps: [] }), start('running'), start('running'), start('done'))).toEqual([
     'healing-started',
     undefined,
@@ -111,12 +111,12 @@ test('a start is told once when it begins, and once when it ends', () => {
   expect(events.of(start('failed'))).toMatchObject({ kind: 'healing-failed', by: 'a', cause: 'it is failed' });
 });
 
-test('what happened before this node was there is no news', () => {
+test('ignores healing that happened before this node started', () => {
   expect(kindsOf(start('running', { beganMs: 10 }), start('done', { changedMs: 10 }))).toEqual([undefined, undefined]);
   expect(kindsOf(start('done', { beganMs: 10 }))).toEqual(['healing-done']);
 });
 
-test('other tasks are none of it', () => {
+test('ignores tasks other than manager starts', () => {
   expect(kindsOf(task('r'), start('running', { target: 'L3' }), start('running', { target: 'g/b' }))).toEqual([
     undefined,
     undefined,

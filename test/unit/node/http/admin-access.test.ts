@@ -11,7 +11,7 @@ describe('with a token', () => {
   test.each([
     ['from another machine', '192.0.2.1', { host: 'node.example' }],
     ['through a proxy', '127.0.0.1', { host: 'node.example', 'x-forwarded-for': '192.0.2.1', via: '1.1 proxy' }],
-  ])('who shows it may, %s', (_, address, headers) => {
+  ])('admits a request that presents it %s', (_, address, headers) => {
     for (const authorization of [`Bearer ${TOKEN}`, `bearer  ${TOKEN}`]) {
       expect(access.refusalOf(fakeRequest({ ...headers, authorization }, address))).toBeUndefined();
     }
@@ -22,10 +22,10 @@ describe('with a token', () => {
     ['another scheme', { authorization: `Basic ${TOKEN}` }, 401],
     ['no token after the scheme', { authorization: 'Bearer ' }, 401],
     ['another token', { authorization: 'Bearer another-token-of-tests' }, 403],
-    ['the beginning of it', { authorization: `Bearer ${TOKEN.slice(0, -1)}` }, 403],
-    ['more than it', { authorization: `Bearer ${TOKEN}s` }, 403],
-    ['it in another case', { authorization: `Bearer ${TOKEN.toUpperCase()}` }, 403],
-  ])('who shows %s may not, not even on loopback', (_, headers, status) => {
+    ['a prefix of the token', { authorization: `Bearer ${TOKEN.slice(0, -1)}` }, 403],
+    ['the token with a suffix', { authorization: `Bearer ${TOKEN}s` }, 403],
+    ['the token in upper case', { authorization: `Bearer ${TOKEN.toUpperCase()}` }, 403],
+  ])('rejects a request that presents %s, even on loopback', (_, headers, status) => {
     const refusal = access.refusalOf(fakeRequest({ ...LOCAL, ...headers }, '127.0.0.1'));
     expect(refusal).toMatchObject({ status, headers: status === 401 ? ['WWW-Authenticate', 'Bearer'] : [] });
     expect(refusal?.text).not.toContain(TOKEN);
@@ -42,7 +42,7 @@ describe('without a token', () => {
     ['127.0.0.2', { host: 'LOCALHOST', origin: 'http://localhost', 'sec-fetch-site': 'same-origin' }],
     ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'none' }],
     ['127.0.0.1', { ...LOCAL, authorization: 'Bearer of-another-node' }],
-  ])('who is on the same machine may: %s, %j', (address, headers) => {
+  ])('admits a request from the same machine: %s, %j', (address, headers) => {
     expect(access.refusalOf(fakeRequest(headers, address))).toBeUndefined();
   });
 
@@ -64,14 +64,14 @@ describe('without a token', () => {
     ['127.0.0.1', { ...LOCAL, origin: 'null' }, 'a web page'],
     ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'cross-site' }, 'a web page'],
     ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'same-site' }, 'a web page'],
-  ])('others may not, and are told why and what to do: %s, %j', (address, headers, why) => {
+  ])('rejects other requests, and explains why and what to do: %s, %j', (address, headers, why) => {
     const refusal = access.refusalOf(fakeRequest(headers, address));
     expect(refusal).toMatchObject({ status: 401, headers: ['WWW-Authenticate', 'Bearer'] });
     expect(refusal?.text).toContain(why);
     expect(refusal?.text).toContain('REPRAM_ADMIN_TOKEN or --admin-token-file');
   });
 
-  test('nor may HTTP/1.0, by which proxies may give no sign of themselves', () => {
+  test('rejects HTTP/1.0, because a proxy using it may add no headers', () => {
     const req = fakeRequest(LOCAL, '127.0.0.1');
     req.httpVersionMinor = 0;
     expect(access.refusalOf(req)).toMatchObject({ status: 401, text: expect.stringContaining('HTTP/1.0') });

@@ -16,7 +16,7 @@ import { fakeRequest, fakeResponse } from './exchange.js';
 describe('unread budget', () => {
   const TENTH = Math.floor(MAX_UNREAD_BYTES / 10);
 
-  /** Opens answers of a tenth of the budget each, and collects the names of displaced ones. */
+  /** `open` starts a response that takes a tenth of the budget. `displaced` collects the names of evicted responses. */
   function budgetOfTenths() {
     const budget = new UnreadBudget();
     const displaced: string[] = [];
@@ -24,7 +24,7 @@ describe('unread budget', () => {
     return { budget, displaced, open };
   }
 
-  test('refuses nobody: what was read from longest ago makes room', () => {
+  test('always admits a response, evicting the least recently read one', () => {
     const { budget, displaced, open } = budgetOfTenths();
     const shares = Array.from({ length: 10 }, (_, i) => open(`a${i}`));
     shares[0]?.progressed();
@@ -37,14 +37,14 @@ describe('unread budget', () => {
     expect([budget.heldBytes, budget.addresses]).toEqual([2 * TENTH, 2]);
   });
 
-  test('has an address that holds more than half make room before others', () => {
+  test('evicts first from an address that uses more than half the budget', () => {
     const { displaced, open } = budgetOfTenths();
     for (let i = 0; i < 4; i++) open(`patient${i}`);
     for (let i = 0; i < 20; i++) open(`greedy${i}`, 'greedy');
     expect(displaced).toEqual(Array.from({ length: 14 }, (_, i) => `greedy${i}`));
   });
 
-  test('counts a value once the store lets go of it, and once for all its readers', () => {
+  test('counts a value only after the store releases it, and only once for all its readers', () => {
     const budget = new UnreadBudget();
     const [value, other] = [new ArrayBuffer(1000), new ArrayBuffer(10)];
     const shares = ['a', 'b'].map((address) => budget.openStored(address, value, () => undefined));
@@ -59,7 +59,7 @@ describe('unread budget', () => {
     expect([budget.heldBytes, budget.addresses]).toEqual([0, 0]);
   });
 
-  test('forgets a value that the store still holds with its last reader', () => {
+  test('stops tracking a stored value when its last reader finishes', () => {
     const budget = new UnreadBudget();
     const value = new ArrayBuffer(1000);
     const shares = ['a', 'b'].map((address) => budget.openStored(address, value, () => undefined));
@@ -71,7 +71,7 @@ describe('unread budget', () => {
     expect([budget.heldBytes, budget.readsStored]).toEqual([0, false]);
   });
 
-  test('ends all readers of a value that makes room', () => {
+  test('closes all readers of an evicted value', () => {
     const { budget, displaced, open } = budgetOfTenths();
     const value = new ArrayBuffer(TENTH);
     for (const name of ['x', 'y']) budget.openStored(name, value, () => displaced.push(name));
@@ -81,7 +81,7 @@ describe('unread budget', () => {
   });
 });
 
-describe('unread answers', () => {
+describe('unread responses', () => {
   let metrics: ReadableMetrics;
   let clock: VirtualClock;
   let unread: UnreadAnswers;
@@ -93,7 +93,7 @@ describe('unread answers', () => {
 
   const held = () => metrics.value('repram_answers_held_bytes');
 
-  /** An answer without a connection, so nothing that is written to it is ever read. */
+  /** A response without a connection, so nothing written to it is ever read. */
   function answerOf(bytes: number): ServerResponse {
     const res = fakeResponse(fakeRequest());
     res.writeHead(200, { 'Content-Length': bytes });
@@ -101,7 +101,7 @@ describe('unread answers', () => {
     return res;
   }
 
-  test('cost peers nothing where they are of clients', () => {
+  test('to clients never evict responses to peers', () => {
     const [ofPeer, ofClient] = [answerOf(1000), answerOf(0)];
     unread.count(ofPeer, 'peers');
     unread.follow(ofClient, MAX_UNREAD_BYTES);
@@ -110,7 +110,7 @@ describe('unread answers', () => {
     expect(metrics.value('repram_answers_displaced_total')).toBe(1);
   });
 
-  test('count from when the store lets go of the value', () => {
+  test('count from the moment the store releases the value', () => {
     const value = entry(clock.nowMs(), { key: 'k', bytes: new Uint8Array(5000) });
     unread.follow(answerOf(0), value.bytes.buffer);
     expect(held()).toBe(0);
@@ -118,7 +118,7 @@ describe('unread answers', () => {
     expect(held()).toBe(5000);
   });
 
-  test('count for a short value alone, and not for those that the store keeps with it', () => {
+  test("count only a short value's own bytes, not the buffer it shares with others", () => {
     const store = new MemoryStore({ clock, metrics, log: new RecordingLog() }, { maxBytes: 0 });
     store.onRelease((released) => unread.releasedByStore(released));
     for (const key of ['k', 'other']) store.put(entry(clock.nowMs(), { key, bytes: new Uint8Array(1000) }));

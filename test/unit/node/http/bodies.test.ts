@@ -17,7 +17,7 @@ import { ReadableMetrics } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 import { fakeRequest } from './exchange.js';
 
-test('a body that comes byte by byte is kept in few buffers, and in order', () => {
+test('collects a body that arrives byte by byte into few buffers, in order', () => {
   const chunks = new Chunks();
   const text = Array.from({ length: 100_000 }, (_, i) => String(i % 10)).join('');
   for (const letter of text) chunks.add(Buffer.from(letter));
@@ -41,7 +41,7 @@ describe('body budget', () => {
     return shares;
   }
 
-  test('has room for small bodies of an address besides its large ones, and for both of other addresses', () => {
+  test('admits small bodies from an address at its large-body limit, and large ones from others', () => {
     const budget = new BodyBudget({ clock: new VirtualClock() });
     expect(budget.open('a', 0, never).grow(MAX_LARGE_BODIES_BYTES / 2)).toBe(true);
     expect(budget.open('a', 0, never).grow(SMALL_BODY_BYTES + 1)).toBe(false);
@@ -49,14 +49,14 @@ describe('body budget', () => {
     expect(budget.open('b', 0, never).grow(SMALL_BODY_BYTES + 1)).toBe(true);
   });
 
-  test('has room for others, however many small bodies one address sends', () => {
+  test('leaves room for others, however many small bodies one address sends', () => {
     const budget = new BodyBudget({ clock: new VirtualClock() });
     fill(budget, 'a', MAX_BODIES_BYTES / 2);
     expect(budget.open('a', 0, never).grow(1)).toBe(false);
     expect(budget.open('b', 0, never).grow(SMALL_BODY_BYTES)).toBe(true);
   });
 
-  test('counts a body that grows large as large with all it has, and one that says so from its first byte', () => {
+  test('counts a body as large in full once it grows large, or from the start if declared large', () => {
     const budget = new BodyBudget({ clock: new VirtualClock() });
     expect(budget.open('a', 0, never).grow(MAX_LARGE_BODIES_BYTES / 2 - SMALL_BODY_BYTES)).toBe(true);
     const growing = budget.open('a', 0, never);
@@ -66,7 +66,7 @@ describe('body budget', () => {
     expect(budget.open('a', SMALL_BODY_BYTES + 1, never).grow(1)).toBe(false);
   });
 
-  test('counts nothing for what is only announced, nor after the release', () => {
+  test('counts neither declared lengths nor released bodies', () => {
     const budget = new BodyBudget({ clock: new VirtualClock() });
     const shares = Array.from({ length: 100 }, (_, i) => budget.open(`a${i}`, MAX_BODIES_BYTES, never));
     expect([budget.heldBytes, budget.addresses]).toEqual([0, 0]);
@@ -77,7 +77,7 @@ describe('body budget', () => {
     expect(budget.open('a1', 0, never).grow(MAX_LARGE_BODIES_BYTES / 2)).toBe(true);
   });
 
-  test('gives the room of small bodies that take their time to younger ones, the oldest first', () => {
+  test('evicts slow small bodies for new ones, oldest first', () => {
     const clock = new VirtualClock();
     const budget = new BodyBudget({ clock });
     const displaced: string[] = [];
@@ -99,7 +99,7 @@ describe('body budget', () => {
     expect(budget.heldBytes).toBe(MAX_BODIES_BYTES);
   });
 
-  test('has large bodies neither make room nor displace others', () => {
+  test('never evicts a large body, and never evicts for one', () => {
     const clock = new VirtualClock();
     const budget = new BodyBudget({ clock });
     for (const address of ['a', 'b'])
@@ -122,7 +122,7 @@ describe('body watch', () => {
         end();
       },
     );
-    /** Twelve times as long as a body may stall, at `bytesPerStall`. */
+    /** Feeds the body `bytesPerStall` bytes per stall timeout, for twelve timeouts. */
     const drip = (bytesPerStall: number): void => {
       for (let i = 0; i < 24; i++) {
         body.size += bytesPerStall / 2;
@@ -132,7 +132,7 @@ describe('body watch', () => {
     return { clock, body, drip };
   }
 
-  test('finds a body that brings nothing, neither early nor twice', () => {
+  test('reports a stalled body once, and not before the timeout', () => {
     const { clock, body } = watched(0);
     clock.advance(MAX_STALL_MS - 1);
     expect(body.stalls).toBe(0);
@@ -140,7 +140,7 @@ describe('body watch', () => {
     expect([body.stalls, clock.pendingTimers]).toEqual([1, 0]);
   });
 
-  test('lets a small body drip, and wants more of a large one', () => {
+  test('lets a small body trickle, but requires a minimum rate from a large one', () => {
     const small = watched(0);
     small.drip(2);
     expect(small.body.stalls).toBe(0);
@@ -153,12 +153,12 @@ describe('body watch', () => {
   });
 });
 
-describe('a body that is read', () => {
+describe('body reader', () => {
   const metrics = new ReadableMetrics();
   const clock = new VirtualClock();
   const bodies = new BodyReader({ clock, metrics }, { trustProxy: false });
 
-  test('does not pin the buffer that the network filled, where it is of a client', async () => {
+  test("copies a client's body instead of pinning the network buffer", async () => {
     const network = Buffer.alloc(65_536, 'n');
     const req = fakeRequest();
     const reading = bodies.read(req, 100, 'clients');
@@ -171,7 +171,7 @@ describe('a body that is read', () => {
     expect(result.bytes.toString()).toBe('nnnnn');
   });
 
-  test('is given up where it is small and slow, once small ones take everything and another comes', async () => {
+  test('evicts a slow small body when the budget is full and another arrives', async () => {
     const slow = Array.from({ length: MAX_BODIES_BYTES / SMALL_BODY_BYTES }, (_, i) => {
       const req = fakeRequest({}, `192.0.2.${i % 2}`);
       const reading = bodies.read(req, 100_000, 'peers');

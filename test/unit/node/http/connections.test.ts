@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { Connections } from '../../../../src/node/http/connections.js';
 import { Entrance } from '../../../../src/node/http/fast-lane.js';
 
-test('making room ends the oldest idle connections, and none that is owed an answer', () => {
+test('makes room by closing the oldest idle connections, never one that awaits a response', () => {
   const connections = new Connections();
   const sockets = Array.from({ length: 30 }, () => new Socket());
   const ended: number[] = [];
@@ -19,7 +19,7 @@ test('making room ends the oldest idle connections, and none that is owed an ans
   expect([ended, told]).toEqual([[2, 3, 4], 3]);
 });
 
-test('requests wait while connections come in, each turn answers some, and none overtakes another', async () => {
+test('queues requests during a connection burst, and answers some in order on each turn', async () => {
   const entrance = new Entrance();
   const answered: number[] = [];
   let asked = 0;
@@ -30,14 +30,14 @@ test('requests wait while connections come in, each turn answers some, and none 
       const request = asked++;
       entrance.wait(() => {
         answered.push(request);
-        // Longer than requests have in a turn.
+        // Busy-wait for longer than a turn's time budget for requests.
         for (const endMs = performance.now() + 0.3; performance.now() < endMs; );
       });
     }
     await nextTurn();
     expect(answered).toHaveLength(turn);
   }
-  // No more come in.
+  // The burst is over.
   await nextTurn();
   expect(answered).toEqual(Array.from({ length: asked }, (_, request) => request));
   expect(entrance.isCrowded).toBe(false);

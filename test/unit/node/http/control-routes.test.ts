@@ -12,8 +12,8 @@ afterEach(() => world.stop());
 
 const PARENT = { id: 'parent', address: 'seed.test', http_port: 8080 };
 
-describe('what a node says of the tree', () => {
-  it('a substrate: who is attached, and how many more may be', () => {
+describe('tree status', () => {
+  it('a substrate reports its children and its free capacity', () => {
     expect(treeStatus(world.tree)).toEqual({ role: 'substrate', children: 0, room: 2 });
     expect(treeTopology(world.tree)).toEqual({ role: 'substrate', children: [] });
     world.child('a');
@@ -28,7 +28,7 @@ describe('what a node says of the tree', () => {
     });
   });
 
-  it('a transient without a parent: that there is none', async () => {
+  it('a detached transient reports no parent, and its waiting writes', async () => {
     world.tree.becomeTransient();
     await world.bench.clock.run(0);
     expect(treeStatus(world.tree)).toMatchObject({ role: 'transient', attachment: 'detached', parent: null });
@@ -38,7 +38,7 @@ describe('what a node says of the tree', () => {
     expect(treeStatus(world.tree)).toMatchObject({ writes_waiting: 1 });
   });
 
-  it('a transient with one: which, and how often, why and how fast it had to find another', async () => {
+  it('an attached transient reports its parent, and the count, cause and duration of reattachments', async () => {
     const first = world.parentAnswers('parent');
     world.tree.becomeTransient();
     await world.bench.clock.run(2000);
@@ -56,7 +56,7 @@ describe('what a node says of the tree', () => {
     first.terminate();
     await world.bench.clock.run(0);
     expect(treeStatus(world.tree)).toMatchObject({
-      // The members that the first parent named come before the seeds.
+      // Members listed by the first parent are tried before the seeds.
       parent: { ...PARENT, address: 'parent.test' },
       reattachments: {
         ...counts,

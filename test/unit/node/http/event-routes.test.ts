@@ -19,9 +19,9 @@ describe('event query', () => {
       ['kinds=joined%2Cleft', undefined, ['joined', 'left'], undefined],
       ['since=7', undefined, undefined, 7],
       ['since=0', undefined, undefined, 0],
-      // A browser reconnects with its first URL.
+      // A browser reconnects with its original URL, so the header must win.
       ['since=7', '9', undefined, 9],
-    ])('%j with Last-Event-ID %j', (query, lastEventId, kinds, since) => {
+    ])('parses %j with Last-Event-ID %j', (query, lastEventId, kinds, since) => {
       expect(asked(query, lastEventId)).toEqual({ ok: true, kinds: kinds && new Set(kinds), since });
     });
 
@@ -36,7 +36,7 @@ describe('event query', () => {
       ['since=1e3', undefined, 'Invalid since'],
       ['since=9999999999999999', undefined, 'Invalid since'],
       ['since=7', 'x', 'Invalid Last-Event-ID'],
-    ])('%j with Last-Event-ID %j is refused', (query, lastEventId, fault) => {
+    ])('rejects %j with Last-Event-ID %j', (query, lastEventId, fault) => {
       const answer = asked(query, lastEventId);
       expect(answer.ok ? '' : answer.fault).toContain(fault);
     });
@@ -44,7 +44,7 @@ describe('event query', () => {
 });
 
 describe('event stream', () => {
-  /** An answer without a connection, so nothing that is written to it is ever read. */
+  /** A response without a connection, so nothing written to it is ever read. */
   function unread(): ServerResponse {
     const res = new ServerResponse(new IncomingMessage(new Socket()));
     res.writeHead(200);
@@ -52,7 +52,7 @@ describe('event stream', () => {
   }
 
   describe('EventStream', () => {
-    test('is cut off at its bound where its reader reads nothing, and only once', () => {
+    test('disconnects a stalled reader at the backlog limit, and only once', () => {
       const res = unread();
       let slow = 0;
       const stream = new EventStream(res, Buffer.alloc(3 * MAX_BACKLOG_BYTES), () => slow++);
@@ -64,7 +64,7 @@ describe('event stream', () => {
       expect(res.writableLength).toBeLessThan(5 * MAX_BACKLOG_BYTES);
     });
 
-    test('is cut off after some heartbeats as well, though little happens', () => {
+    test('also disconnects a stalled reader after several heartbeats, even with few events', () => {
       const res = unread();
       let slow = 0;
       const stream = new EventStream(res, Buffer.from('opening'), () => slow++);
@@ -74,7 +74,7 @@ describe('event stream', () => {
       expect([res.destroyed, slow]).toEqual([true, 1]);
     });
 
-    test('ends without waiting for a reader that is behind', () => {
+    test('closes without waiting for a slow reader', () => {
       const res = unread();
       new EventStream(res, Buffer.from('opening'), () => undefined).end();
       expect(res.destroyed).toBe(true);

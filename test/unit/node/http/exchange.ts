@@ -1,7 +1,7 @@
 import { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 
-/** A request without a connection. `remoteAddress` is its pretended source. */
+/** A request without a connection that appears to come from `remoteAddress`. */
 export function fakeRequest(
   headers: Readonly<Record<string, string>> = {},
   remoteAddress = '192.0.2.1',
@@ -18,7 +18,7 @@ export function fakeRequest(
   return req;
 }
 
-/** The response to a request. `statusCode` and `getHeaders` return what was answered. */
+/** A response without a connection. Inspect it with `statusCode` and `getHeaders`. */
 export function fakeResponse(req: IncomingMessage): ServerResponse {
   return new ServerResponse(req);
 }

@@ -33,14 +33,14 @@ describe('keyList', () => {
     { limit: 1000 },
     { limit: 1001 },
     { prefix: 'a', cursor: KEYS[14] as string, limit: 100 },
-  ])('%j gives what the store gives, in parts', (query) => {
+  ])("yields the store's result for %j in parts", (query) => {
     const replica = replicaWith(KEYS);
     const { keys, nextCursor } = replica.store.keys(query);
     const whole = { keys, ...(nextCursor !== undefined && { next_cursor: nextCursor }) };
     expect(partsOf(replica, query).join('')).toBe(JSON.stringify(whole));
   });
 
-  it('is a part where it is short, and otherwise parts of some length', () => {
+  it('yields a short list in one part, and a long list in parts of similar size', () => {
     expect(partsOf(replicaWith([]))).toEqual(['{"keys":[]}']);
     const parts = partsOf(replicaWith(KEYS));
     expect(parts.length).toBeGreaterThan(2);
@@ -48,7 +48,7 @@ describe('keyList', () => {
       expect(Math.abs(part.length - 1.2 * PART_LENGTH)).toBeLessThan(0.2 * PART_LENGTH);
   });
 
-  it('looks at a bounded number of keys for a part, where most have expired', () => {
+  it('scans a limited number of keys per part, even if most have expired', () => {
     const replica = new Replica(new VirtualClock());
     const now = replica.clock.nowMs();
     for (let i = 0; i < 9000; i++) replica.put(`gone/${i}`, { expiresAtMs: now + 1000 });
@@ -69,7 +69,7 @@ describe('keyList', () => {
     expect(partsOf(replica, { limit: 3 }).join('')).toBe('{"keys":["a","x","y"]}');
   });
 
-  it('goes on with what is there when a part is asked for', () => {
+  it('reads each part from the current store, so later keys appear', () => {
     const replica = replicaWith(KEYS);
     const list = keyList(replica.store, {});
     let text = list.next().value.toString();

@@ -35,7 +35,7 @@ function handler(...secrets: string[]): PeerHandler {
   return new PeerHandler(bench.metrics, { gossip: bench.gossip, ...guards });
 }
 
-/** A request of a member, sent `agoMs` milliseconds ago. */
+/** A member's "give" request, sent `agoMs` milliseconds ago. */
 function giveOf(agoMs = 0, parts: { readonly from?: string; readonly enclave?: string } = {}): Uint8Array {
   const sentMs = bench.clock.nowMs() - agoMs;
   const entries = [entry(bench.clock.nowMs())];
@@ -50,7 +50,7 @@ function giveOf(agoMs = 0, parts: { readonly from?: string; readonly enclave?: s
   });
 }
 
-/** The answer of the handler, which must not be a promise. */
+/** Calls the handler, which must answer synchronously. */
 function ask(handler: PeerHandler, ...question: Parameters<PeerHandler['answer']>): PeerReply {
   return now(handler.answer(...question));
 }
@@ -59,10 +59,10 @@ function textOf({ status, body }: PeerReply): readonly [number, string] {
   return [status, Buffer.from(body).toString()];
 }
 
-/** A request to join, as sent by an older node that is embedded in another program. */
+/** A join request from an older node that is embedded in another program. */
 const EMBEDDED = Buffer.from('{"node_id":"agent","address":"localhost","gossip_port":0,"http_port":0}');
 
-test('a node that is attached itself sends on whoever can only be attached, and nobody else', () => {
+test('an attached node refers joiners that can only attach to its parent, and rejects the rest', () => {
   const status = { parent: { id: 'parent' } };
   const tree = { role: 'transient', transient: { members: [infoOf('parent')], status } } as never;
   const guards = peerGuards([], { ...bench, maxAgeMs: 0 });
@@ -79,13 +79,13 @@ test('a node that is attached itself sends on whoever can only be attached, and 
 });
 
 describe('without a secret', () => {
-  test('a joiner that signs is refused, as it would refuse what this node says; an older one is let in', () => {
+  test('rejects a joiner that signs, since it would reject our replies, but admits an embedded older node', () => {
     const refused = [403, 'Signed, and this node has no cluster secret'];
     expect(textOf(ask(handler(), BOOTSTRAP_PATH, JOIN, signBody('s', JOIN)))).toEqual(refused);
     expect(ask(handler(), BOOTSTRAP_PATH, EMBEDDED, 'ab').status).toBe(200);
   });
 
-  test('a write is taken, and its acknowledgement comes unsigned', () => {
+  test('accepts a write, and acknowledges it unsigned', () => {
     expect(ask(handler(), BOOTSTRAP_PATH, JOIN, undefined).status).toBe(200);
     const answer = ask(handler(), MESSAGE_PATH, PUT, undefined);
     expect(answer.status).toBe(200);
@@ -94,7 +94,7 @@ describe('without a secret', () => {
     expect(bench.store.get('k')).toBeDefined();
   });
 
-  test('a SYNC that asks for an answer is answered with the nodes known, and within the interval with nothing', () => {
+  test('answers a SYNC with the known nodes, but only once per interval', () => {
     const nodeInfo = infoOf('peer', { incarnation: 1 });
     const body = encodeMessage({
       type: 'SYNC',
@@ -110,30 +110,30 @@ describe('without a secret', () => {
     expect(textOf(ask(handler(), MESSAGE_PATH, body, undefined))).toEqual([200, '{"success":true}']);
   });
 
-  test('a type that is not known is taken all the same, and changes nothing', () => {
+  test('accepts and ignores an unknown message type', () => {
     const body = Buffer.from('{"type":"GREETING","from":"peer"}');
     expect(textOf(ask(handler(), MESSAGE_PATH, body, undefined))).toEqual([200, '{"success":true}']);
     expect(bench.metrics.value('repram_unknown_messages_total')).toBe(1);
   });
 
   test.each([MESSAGE_PATH, BOOTSTRAP_PATH, REPLICA_PATH] as const)(
-    'rubbish posted to %s is refused and counted',
+    'rejects and counts garbage posted to %s',
     (path) => {
       expect(ask(handler(), path, Buffer.from('rubbish'), undefined).status).toBe(400);
       expect(bench.metrics.value('repram_malformed_messages_total')).toBe(1);
     },
   );
 
-  test('the node itself, at its own seed, hears so', () => {
+  test('returns 421 if a node dials itself as a seed', () => {
     const body = encodeBootstrapRequest(selfBootstrapRequest(SELF));
     expect(ask(handler(), BOOTSTRAP_PATH, body, undefined).status).toBe(421);
   });
 });
 
-describe('questions between replicas', () => {
+describe('replica requests', () => {
   beforeEach(() => bench.gossip.members.learn(infoOf('peer', { incarnation: 1 }), 'direct'));
 
-  test('are answered as CBOR', () => {
+  test('are answered in CBOR', () => {
     const answer = ask(handler(), REPLICA_PATH, giveOf(), undefined);
     expect(answer).toMatchObject({ status: 200, headers: { 'content-type': 'application/cbor' } });
     expect(decodeReplicaAnswer(answer.body, 'give', new ClusterClock(bench.clock))).toMatchObject({
@@ -147,12 +147,12 @@ describe('questions between replicas', () => {
   test.each([
     [{ from: 'nobody' }, 'Not a member here: introduce yourself first'],
     [{ enclave: 'other' }, 'Of another enclave or cluster: its data is none of this node’s'],
-  ])('of %j are refused, and change nothing', (parts, text) => {
+  ])('with %j are rejected and change nothing', (parts, text) => {
     expect(textOf(ask(handler(), REPLICA_PATH, giveOf(0, parts), undefined))).toEqual([403, text]);
     expect(bench.store.get('k')).toBeUndefined();
   });
 
-  test('that bring values are sent elsewhere while draining, and others are answered', () => {
+  test('get 503 while draining if they carry values, but reads are answered', () => {
     bench.gossip.serving.drain();
     expect(textOf(ask(handler(), REPLICA_PATH, giveOf(), undefined))).toEqual([503, 'Shutting down']);
     const sentMs = bench.clock.nowMs();
@@ -167,7 +167,7 @@ describe('questions between replicas', () => {
     expect(ask(handler(), REPLICA_PATH, read, undefined).status).toBe(200);
   });
 
-  test('count only signed and recent where there is a secret, and so are their answers', () => {
+  test('must be signed and recent if there is a secret, and get signed responses', () => {
     expect(ask(handler(SECRET), REPLICA_PATH, giveOf(), undefined).status).toBe(403);
     const old = giveOf(600_000);
     const refusal = ask(handler(SECRET), REPLICA_PATH, old, signBody(SECRET, old));
@@ -184,8 +184,8 @@ describe('questions between replicas', () => {
 describe('while draining', () => {
   test.each([
     ['a write', MESSAGE_PATH, PUT],
-    ['a node that wants to join', BOOTSTRAP_PATH, JOIN],
-  ] as const)('%s is sent elsewhere', (_, path, body) => {
+    ['a join request', BOOTSTRAP_PATH, JOIN],
+  ] as const)('%s gets 503', (_, path, body) => {
     bench.gossip.serving.drain();
     const answer = ask(handler(), path, body, undefined);
     expect(textOf(answer)).toEqual([503, 'Shutting down']);
@@ -193,7 +193,7 @@ describe('while draining', () => {
     expect(bench.store.get('k')).toBeUndefined();
   });
 
-  test('messages other than writes still count: the writes that are left need their acknowledgements', () => {
+  test('other messages are still accepted, because pending writes need their acknowledgements', () => {
     bench.gossip.serving.drain();
     const ping = encodeMessage({ type: 'PING', from: 'peer', timestampS: 1, messageId: 'p', to: '' });
     expect(ask(handler(), MESSAGE_PATH, ping, undefined).status).toBe(200);
@@ -201,14 +201,14 @@ describe('while draining', () => {
 });
 
 describe('with a secret', () => {
-  test('what is signed gets in, and the reply is signed in turn', () => {
+  test('accepts a signed message, and signs the reply', () => {
     expect(ask(handler(SECRET), BOOTSTRAP_PATH, JOIN, signBody(SECRET, JOIN)).status).toBe(200);
     const answer = ask(handler(SECRET), MESSAGE_PATH, PUT, signBody(SECRET, PUT));
     expect(answer.status).toBe(200);
     expect(verifyBody(SECRET, answer.body, answer.headers['x-repram-signature'])).toBe('ok');
   });
 
-  test('a list of nodes is signed like any reply', () => {
+  test('signs a node list like any other reply', () => {
     const nodeInfo = infoOf('peer', { incarnation: 1 });
     const body = encodeMessage({
       type: 'SYNC',
@@ -225,9 +225,9 @@ describe('with a secret', () => {
 
   test.each([
     ['none', undefined, 'Missing signature'],
-    ['an empty one', '', 'Missing signature'],
-    ['one of another secret', signBody('other', PUT), 'Invalid signature'],
-  ])('with %s for a signature, nothing gets in', (_, signature, text) => {
+    ['an empty string', '', 'Missing signature'],
+    ["a different secret's signature", signBody('other', PUT), 'Invalid signature'],
+  ])('rejects a message with %s as its signature', (_, signature, text) => {
     const answer = ask(handler(SECRET), MESSAGE_PATH, PUT, signature);
     expect(textOf(answer)).toEqual([403, text]);
     expect(refusesUnsigned(answer)).toBe(true);
@@ -235,14 +235,14 @@ describe('with a secret', () => {
     expect(bench.store.get('k')).toBeUndefined();
   });
 
-  test('a request that cannot be signed is refused before its body is known, once', () => {
+  test('rejects an unsigned request before reading its body, and counts it once', () => {
     expect(handler(SECRET).refusalOf(undefined)).toMatchObject({ status: 403 });
     expect(bench.metrics.value('repram_signature_failures_total')).toBe(1);
     expect(handler(SECRET).refusalOf('any')).toBeUndefined();
     expect(handler().refusalOf(undefined)).toBeUndefined();
   });
 
-  test('a peer that is refused for other reasons is still a peer', () => {
+  test('does not treat other 403 responses as signature failures', () => {
     const own = encodeBootstrapRequest(selfBootstrapRequest({ ...SELF, id: 'peer', instance: 'bbbb' }));
     const answer = ask(handler(SECRET), BOOTSTRAP_PATH, own, signBody(SECRET, own));
     expect(answer.status).toBe(403);
@@ -251,7 +251,7 @@ describe('with a secret', () => {
 });
 
 describe('with several secrets', () => {
-  test('a message signed by any of them gets in, and the answer is signed by the first', () => {
+  test('accepts a message signed with any of them, and signs the reply with the first', () => {
     const join = ask(handler('new', 'old'), BOOTSTRAP_PATH, JOIN, signBody('old', JOIN));
     expect([join.status, verifyBody('new', join.body, join.headers['x-repram-signature'])]).toEqual([200, 'ok']);
     const answer = ask(handler('new', 'old'), MESSAGE_PATH, PUT, signBody('old', PUT));
@@ -260,7 +260,7 @@ describe('with several secrets', () => {
   });
 });
 
-test('what a node of a former version gives lives as long here, though the cluster is a minute ahead of its clock', () => {
+test('keeps the expiry of a value from an earlier release, even if cluster time is a minute ahead', () => {
   const parts = handler();
   const ahead = encodeMessage(putOf('peer', 'ahead', { key: 'other', sentMs: bench.clock.nowMs() + 60_000 }));
   for (const [path, body] of [
@@ -276,7 +276,7 @@ test('what a node of a former version gives lives as long here, though the clust
   expect(bench.store.get('k')?.expiresAtMs).toBe(held.expiresAtMs);
 });
 
-describe('a message from long ago', () => {
+describe('an old message', () => {
   const syncOf = (ageMs: number) =>
     encodeMessage({
       type: 'SYNC',
@@ -286,7 +286,7 @@ describe('a message from long ago', () => {
       nodeInfo: infoOf('peer', { incarnation: 1 }),
     });
 
-  test('is refused with the time it is here, and changes nothing', () => {
+  test("is rejected with this node's time, and changes nothing", () => {
     const body = syncOf(600_000);
     const answer = ask(handler(SECRET), MESSAGE_PATH, body, signBody(SECRET, body));
     expect(textOf(answer)).toEqual([403, 'Stale message']);
@@ -299,8 +299,8 @@ describe('a message from long ago', () => {
   test.each([
     ['this node', 'self', 'peer', [403, 'Stale message']],
     ['another node', 'former', 'peer', [421, 'Misdirected: this is another node']],
-    ['another node, and signed wrong', 'former', 'stranger', [403, 'Invalid signature']],
-  ] as const)('is no answer of another node where it is a PING for %s', (_whom, to, signer, expected) => {
+    ['another node, with a bad signature', 'former', 'stranger', [403, 'Invalid signature']],
+  ] as const)('gets the right rejection if it is a PING for %s', (_whom, to, signer, expected) => {
     const timestampS = Math.floor(bench.clock.nowMs() / 1000) - 600;
     const nodeInfo = infoOf('peer', { incarnation: 1 });
     const body = encodeMessage({ type: 'PING', from: 'peer', timestampS, messageId: 'p', to, nodeInfo });
@@ -309,19 +309,19 @@ describe('a message from long ago', () => {
     expect(bench.gossip.members.get('peer')).toBeUndefined();
   });
 
-  test('within the bound is taken', () => {
+  test('is accepted within the age limit', () => {
     const body = syncOf(200_000);
     expect(ask(handler(SECRET), MESSAGE_PATH, body, signBody(SECRET, body)).status).toBe(200);
     expect(bench.gossip.members.get('peer')).toBeDefined();
   });
 
-  test('is not even looked at for its time where the signature is wrong', () => {
+  test('is not checked for age if its signature is invalid', () => {
     const body = syncOf(600_000);
     expect(textOf(ask(handler(SECRET), MESSAGE_PATH, body, signBody('other', body)))[1]).toBe('Invalid signature');
     expect(bench.metrics.value('repram_stale_messages_total')).toBe(0);
   });
 
-  test('is taken all the same when it is a write: its version decides', () => {
+  test('is still accepted if it is a write, because its version decides', () => {
     ask(handler(SECRET), BOOTSTRAP_PATH, JOIN, signBody(SECRET, JOIN));
     const body = encodeMessage(putOf('peer', 'late', { timestampS: 1 }));
     expect(ask(handler(SECRET), MESSAGE_PATH, body, signBody(SECRET, body)).status).toBe(200);

@@ -13,19 +13,19 @@ import { fakeRequest } from './exchange.js';
 
 test.each([
   ['IPv4', '192.0.2.7', '192.0.2.7'],
-  ['IPv4 on a socket for both', '::ffff:192.0.2.7', '192.0.2.7'],
+  ['IPv4 on a dual-stack socket', '::ffff:192.0.2.7', '192.0.2.7'],
   ['IPv6', '2001:db8:1:2:3:4:5:6', '2001:db8:1:2::/64'],
-  ['IPv6 with a gap', '2001:db8::6', '2001:db8:0:0::/64'],
-  ['IPv6 with a gap in front', '::1', '0:0:0:0::/64'],
-  ['IPv6 with a gap behind', 'fe80::', 'fe80:0:0:0::/64'],
+  ['IPv6 with :: in the middle', '2001:db8::6', '2001:db8:0:0::/64'],
+  ['IPv6 with a leading ::', '::1', '0:0:0:0::/64'],
+  ['IPv6 with a trailing ::', 'fe80::', 'fe80:0:0:0::/64'],
   ['IPv6 with a zone', 'fe80::1%eth0', 'fe80:0:0:0::/64'],
   ['IPv6 with an IPv4 tail', '64:ff9b::192.0.2.7', '64:ff9b:0:0::/64'],
-  ['nothing, the socket being gone', '', ''],
-])('%s', (_, remote, expected) => {
+  ['a closed socket', '', ''],
+])('derives the client address for %s', (_, remote, expected) => {
   expect(clientAddress(fakeRequest({}, remote), false)).toBe(expected);
 });
 
-test('two addresses of one /64 are one client', () => {
+test('treats two addresses in one /64 as the same client', () => {
   const [one, other] = ['2001:db8:0:1::1', '2001:db8:0:1:ffff::2'].map((ip) =>
     clientAddress(fakeRequest({}, ip), false),
   );
@@ -33,31 +33,35 @@ test('two addresses of one /64 are one client', () => {
 });
 
 test.each([
-  ['its only entry', '198.51.100.1', '198.51.100.1'],
-  ['the last of several entries: the others are the client’s to forge', '203.0.113.9, 198.51.100.1', '198.51.100.1'],
-  ['no entry that is no address', 'unknown', '192.0.2.1'],
-  ['an entry without its port', '203.0.113.9:1, 198.51.100.1:51234', '198.51.100.1'],
-  ['an entry without its quotes', '"198.51.100.1:51234"', '198.51.100.1'],
-  ['an IPv6 entry without port and brackets', '[2001:db8::1]:443', '2001:db8:0:0::/64'],
-  ['the same in quotes', '"[2001:db8::1]"', '2001:db8:0:0::/64'],
-  ['no entry that is nearly an address', '198.51.100.1:port', '192.0.2.1'],
-  ['no empty entry', '198.51.100.1, ', '192.0.2.1'],
-  ['an IPv6 entry by its /64', '2001:db8::1', '2001:db8:0:0::/64'],
-])('behind a trusted proxy, X-Forwarded-For gives %s', (_, forwarded, expected) => {
+  ['yields its only entry', '198.51.100.1', '198.51.100.1'],
+  ['yields its last entry, because the client can forge the others', '203.0.113.9, 198.51.100.1', '198.51.100.1'],
+  ['is ignored if the entry is not an address', 'unknown', '192.0.2.1'],
+  ['has its port stripped', '203.0.113.9:1, 198.51.100.1:51234', '198.51.100.1'],
+  ['has its quotes stripped', '"198.51.100.1:51234"', '198.51.100.1'],
+  ['has the port and brackets stripped from an IPv6 entry', '[2001:db8::1]:443', '2001:db8:0:0::/64'],
+  ['has the quotes and brackets stripped from an IPv6 entry', '"[2001:db8::1]"', '2001:db8:0:0::/64'],
+  ['is ignored if the port is invalid', '198.51.100.1:port', '192.0.2.1'],
+  ['is ignored if the last entry is empty', '198.51.100.1, ', '192.0.2.1'],
+  ['yields the /64 of an IPv6 entry', '2001:db8::1', '2001:db8:0:0::/64'],
+])('behind a trusted proxy, X-Forwarded-For %s', (_, forwarded, expected) => {
   const headers = { 'x-forwarded-for': forwarded };
   expect(clientAddress(fakeRequest(headers), true)).toBe(expected);
   expect(clientAddress(fakeRequest(headers), false)).toBe('192.0.2.1');
 });
 
 test.each([
-  ['counts where it is alone', { 'x-real-ip': '198.51.100.1' }, '198.51.100.1'],
+  ['is used if there is no X-Forwarded-For', { 'x-real-ip': '198.51.100.1' }, '198.51.100.1'],
   ['may have a port', { 'x-real-ip': '[2001:db8::1]:443' }, '2001:db8:0:0::/64'],
   [
-    'is the client’s to forge where the proxy names it elsewhere',
+    'is ignored if X-Forwarded-For is present, because the client could forge it',
     { 'x-real-ip': '203.0.113.9', 'x-forwarded-for': '198.51.100.1' },
     '198.51.100.1',
   ],
-  ['is so too where that cannot be read', { 'x-real-ip': '203.0.113.9', 'x-forwarded-for': 'unknown' }, '192.0.2.1'],
+  [
+    'is ignored even if X-Forwarded-For is invalid',
+    { 'x-real-ip': '203.0.113.9', 'x-forwarded-for': 'unknown' },
+    '192.0.2.1',
+  ],
 ])('behind a trusted proxy, X-Real-IP %s', (_, headers, expected) => {
   expect(clientAddress(fakeRequest(headers), true)).toBe(expected);
   expect(clientAddress(fakeRequest(headers), false)).toBe('192.0.2.1');
@@ -82,18 +86,18 @@ describe('rate limiter', () => {
     return count;
   }
 
-  test('a burst goes through, and no more', () => {
+  test('allows one burst and no more', () => {
     expect(taken(limiter({ perSecond: 10, burst: 20 }), 'a', 100)).toBe(20);
     expect(metrics.value('limited')).toBe(80);
   });
 
-  test('budgets of two addresses are apart', () => {
+  test('keeps a separate budget per address', () => {
     const limit = limiter({ perSecond: 10, burst: 20 });
     taken(limit, 'a', 100);
     expect(taken(limit, 'b', 100)).toBe(20);
   });
 
-  test('the budget refills at its rate, up to the burst', () => {
+  test('refills at its rate, up to the burst size', () => {
     const limit = limiter({ perSecond: 10, burst: 20 });
     taken(limit, 'a', 100);
     clock.advance(500);
@@ -102,7 +106,7 @@ describe('rate limiter', () => {
     expect(taken(limit, 'a', 100)).toBe(20);
   });
 
-  test('being refused does not put off the refill', () => {
+  test('does not delay the refill for rejected requests', () => {
     const limit = limiter({ perSecond: 1, burst: 1 });
     limit.take('a');
     for (let i = 0; i < 9; i++) {
@@ -113,7 +117,7 @@ describe('rate limiter', () => {
     expect(limit.take('a')).toBe(true);
   });
 
-  test('a wall clock that jumps changes nothing', () => {
+  test('ignores jumps of the wall clock', () => {
     const limit = limiter({ perSecond: 10, burst: 20 });
     taken(limit, 'a', 20);
     clock.jump(3_600_000);
@@ -123,7 +127,7 @@ describe('rate limiter', () => {
     expect(limit.take('a')).toBe(true);
   });
 
-  test('addresses are forgotten beyond the bound, the longest unseen first', () => {
+  test('forgets the least recently seen addresses above the limit', () => {
     const limit = limiter({ perSecond: 0.001, burst: 1 });
     limit.take('first');
     limit.take('second');
@@ -135,13 +139,13 @@ describe('rate limiter', () => {
     expect(metrics.value('forgotten')).toBe(2);
   });
 
-  describe('the time to come again', () => {
+  describe('Retry-After', () => {
     test.each([
       [100, 1],
       [1, 1],
       [0.4, 3],
       [0.01, 100],
-    ])('at %d a second is %d s', (perSecond, seconds) => {
+    ])('at %d per second is %d s', (perSecond, seconds) => {
       expect(limiter({ perSecond, burst: 1 }).retryAfterSeconds).toBe(seconds);
     });
   });
@@ -150,7 +154,7 @@ describe('rate limiter', () => {
 describe('admission', () => {
   const from = (remoteAddress: string) => ({ headers: {}, socket: { remoteAddress } }) as unknown as IncomingMessage;
 
-  test('counts upgrades against the budget of their address, and passes them while draining', () => {
+  test('rate-limits upgrades per address, and allows them while draining', () => {
     const [clock, metrics] = [new VirtualClock(), new ReadableMetrics()];
     const gate = new RequestAdmission({ clock, metrics }, { rateLimit: 2, trustProxy: false }, { isDraining: true });
     const ask = (address: string) => gate.refusalOfUpgrade(from(address));

@@ -26,7 +26,7 @@ describe('percent-decoding', () => {
     ['a+b', 'a+b'],
     ['%00', '\0'],
     ['', ''],
-  ])('%s gives %j', (text, decoded) => {
+  ])('decodes %s to %j', (text, decoded) => {
     expect(percentDecode(text)).toBe(decoded);
   });
 });
@@ -42,7 +42,7 @@ describe('a Host field', () => {
     '[2001:DB8::1]:65535',
     '[::ffff:1.2.3.4]',
     'x:0',
-  ])('%s is one', (text) => {
+  ])('may be %s', (text) => {
     expect(isHostField(text)).toBe(true);
   });
 
@@ -71,7 +71,7 @@ describe('a Host field', () => {
     'x:80:80',
     'x\n',
     'a'.repeat(256),
-  ])('%j is none', (text) => {
+  ])('may not be %j', (text) => {
     expect(isHostField(text)).toBe(false);
   });
 });

@@ -14,7 +14,7 @@ function setUp() {
   return { ...ports, store, waits, hold };
 }
 
-test('all who wait for a key are woken, however many, and nothing is left behind', async () => {
+test('wakes every request that waits for a key, and leaves no timers behind', async () => {
   const { clock, metrics, store, hold } = setUp();
   const waiting = Array.from({ length: 1000 }, (_, i) => hold(`192.0.2.${i % 250}`, 'k', 60_000));
   const late = hold('192.0.2.1', 'other', 60_000);
@@ -30,7 +30,7 @@ test('all who wait for a key are woken, however many, and nothing is left behind
   expect([metrics.value('repram_waits'), clock.pendingTimers]).toEqual([0, 0]);
 });
 
-test('those whose time is over at once are answered in turns', async () => {
+test('answers requests that time out together in batches', async () => {
   const { clock, metrics, hold } = setUp();
   const waiting = Array.from({ length: 1000 }, (_, i) => hold(`192.0.2.${i % 250}`, 'k', 1000));
   clock.advance(1000);
@@ -41,7 +41,7 @@ test('those whose time is over at once are answered in turns', async () => {
   expect([metrics.value('repram_waits'), clock.pendingTimers]).toEqual([0, 0]);
 });
 
-test('the places are limited, in all and for one address', () => {
+test('limits waiting requests in total and per address', () => {
   const { metrics, waits, hold } = setUp();
   waits.limitConnections(16);
   for (const address of ['192.0.2.1', '192.0.2.1', '192.0.2.2', '192.0.2.3']) void hold(address, 'k', 1000);

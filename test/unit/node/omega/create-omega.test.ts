@@ -48,7 +48,7 @@ describe('create omega', () => {
       ['a URL', { omegaUrl: 'https://net.test/list?token=1' }],
       ['a file', { omegaFile: '/list' }],
       ['the configuration', { omegaList: signedLine() }],
-    ])('finds the roots by %s', async (_, config) => {
+    ])('finds the roots through %s', async (_, config) => {
       files.files.set('/list', signedLine());
       const made = await started(config);
       expect(made.seeds()).toEqual([SELF, { host: 'b.test', port: 8080 }]);
@@ -71,7 +71,7 @@ describe('create omega', () => {
       expect(clock.pendingTimers).toBe(0);
     });
 
-    it('no source, no omega, and a public node says why', () => {
+    it('returns undefined without a source, and logs why on a public network', () => {
       expect(omega({})).toBeUndefined();
       expect(omega({ peers: [PEER] })).toBeUndefined();
       expect(log.messages('info')).toEqual([
@@ -82,13 +82,13 @@ describe('create omega', () => {
       expect(log.lines).toHaveLength(2);
     });
 
-    it.each([[[]], [['nonsense']], [[Buffer.alloc(32, 0xff).toString('base64')]]])('refuses the keys %j', (keys) => {
+    it.each([[[]], [['nonsense']], [[Buffer.alloc(32, 0xff).toString('base64')]]])('rejects the keys %j', (keys) => {
       expect(() => omega({ omegaDomain: 'net.test', omegaPublicKeys: keys })).toThrow(
         expect.objectContaining({ code: 'BAD_CONFIG' }),
       );
     });
 
-    it('public node that is not listed admits nobody private ones do', async () => {
+    it('admits no joiners on an unlisted public node, but does on a private node', async () => {
       const other = { host: 'other.test', port: 8080 };
       const publicNode = await started({ omegaDomain: 'net.test' }, other);
       expect([publicNode.status().root, publicNode.admitsJoiners()]).toEqual([false, false]);
@@ -98,7 +98,7 @@ describe('create omega', () => {
       privateNode.stop();
     });
 
-    it('joiner turned away has a newer list looked for once in a while', async () => {
+    it('looks for a newer list after rejecting a joiner, at a limited rate', async () => {
       let asked = 0;
       const answer = txt;
       const made = await started({ omegaDomain: 'net.test' }, { host: 'other.test', port: 8080 });
@@ -114,7 +114,7 @@ describe('create omega', () => {
       made.stop();
     });
 
-    it('list taken is told to whoever asked for seeds', async () => {
+    it('notifies subscribers when it accepts a list', async () => {
       const made = omega({ omegaDomain: 'net.test' });
       const told: string[][] = [];
       made?.subscribe(() => void told.push(made.seeds().map(({ host }) => host)));
@@ -124,7 +124,7 @@ describe('create omega', () => {
       made?.stop();
     });
 
-    it('peers by hand win on a public network with a warning, and come first on a private one', async () => {
+    it('uses explicit peers instead of the list on a public network, and before it on a private one', async () => {
       const publicNode = await started({ omegaDomain: 'net.test', peers: [PEER] });
       expect(publicNode.seeds()).toEqual([PEER]);
       expect(log.messages('warn')).toEqual([expect.stringContaining('instead of the signed root list')]);
@@ -134,7 +134,7 @@ describe('create omega', () => {
       privateNode.stop();
     });
 
-    it('list that is not to be had leaves no seeds, and says what failed last', async () => {
+    it('has no seeds if the list is unavailable, and reports the last failure', async () => {
       txt = () => ({ kind: 'failed', reason: 'ETIMEOUT' });
       const made = await started({ omegaDomain: 'net.test' });
       expect([made.seeds(), made.admitsJoiners()]).toEqual([[], false]);
@@ -159,18 +159,18 @@ describe('refusal', () => {
   }
 
   describe('refusalOf', () => {
-    it('public node with an expired list alone is refused, and says why', () => {
+    it('stops a public node that has only an expired list, and explains why', () => {
       const refusal = refusalOf({ network: 'public', peers: [] }, omega('expired'));
       expect(refusal?.code).toBe('NO_ROOT_LIST');
       expect(refusal?.message).toContain('EXPIRED: the cached root list expired at 2027-01-15T08:00:00Z');
       expect(refusal?.message).toContain('(dns net.test: DNS_FAILED)');
     });
 
-    it.each(['none', 'valid', 'grace'] as const)('public node whose list is %s is not', (state) => {
+    it.each(['none', 'valid', 'grace'] as const)('lets a public node run if its list state is %s', (state) => {
       expect(refusalOf({ network: 'public', peers: [] }, omega(state))).toBeUndefined();
     });
 
-    it('peers by hand or a private network do without a list', () => {
+    it('needs no list with explicit peers or on a private network', () => {
       expect(refusalOf({ network: 'public', peers: [PEER] }, omega('expired'))).toBeUndefined();
       expect(refusalOf({ network: 'private', peers: [] }, omega('expired'))).toBeUndefined();
     });

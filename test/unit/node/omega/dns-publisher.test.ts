@@ -30,7 +30,7 @@ afterEach(async () => {
   for (const stop of stops.splice(0)) await stop();
 });
 
-/** The library sets `rcode`, which its types lack. */
+/** The library sets `rcode`, but its types omit it. */
 type Answered = DecodedPacket & { readonly rcode: string };
 
 function ask(name: string, type: string, parts: Partial<Packet> = {}, transport: 'udp' | 'tcp' = 'udp'): Answered {
@@ -61,7 +61,7 @@ const EDNS: Partial<Packet> = {
 };
 
 describe('the zone', () => {
-  it('answers both hops, as authority, whatever the case of the name', () => {
+  it('answers both lookups authoritatively and case-insensitively', () => {
     const first = ask('_BOOTstrap.net.TEST', 'TXT');
     expect([first.id, first.rcode, first.flag_aa, first.flag_tc]).toEqual([99, 'NOERROR', true, false]);
     expect(first.questions?.[0]?.name).toBe('_BOOTstrap.net.TEST');
@@ -69,7 +69,7 @@ describe('the zone', () => {
     expect(textOf(ask(zone.listName, 'TXT'))).toBe(SHORT);
   });
 
-  it('says what there is not: with its SOA for a type or a name, by refusing for another domain', () => {
+  it('returns its SOA for a missing type, NXDOMAIN for a missing name, and REFUSED for other domains', () => {
     const noData = ask(zone.listName, 'A');
     expect([noData.rcode, noData.answers?.length, noData.authorities?.[0]?.type]).toEqual(['NOERROR', 0, 'SOA']);
     expect(ask('nobody.net.test', 'TXT').rcode).toBe('NXDOMAIN');
@@ -78,20 +78,20 @@ describe('the zone', () => {
     expect(ask(zone.listName, 'ANY').answers).toHaveLength(1);
   });
 
-  it('long list over UDP is cut to nothing, and whole over TCP', () => {
+  it('truncates a long list over UDP, and sends it whole over TCP', () => {
     line = LONG;
     const cut = ask(zone.listName, 'TXT', EDNS);
     expect([cut.flag_tc, cut.answers?.length]).toEqual([true, 0]);
     expect(textOf(ask(zone.listName, 'TXT', EDNS, 'tcp'))).toBe(LONG);
   });
 
-  it('middling list needs EDNS for UDP', () => {
+  it('needs EDNS to send a medium-sized list over UDP', () => {
     line = signedLine({ nodes: Array.from({ length: 20 }, (_, i) => `node-${i}.example.org:8080`) });
     expect(ask(zone.listName, 'TXT').flag_tc).toBe(true);
     expect(textOf(ask(zone.listName, 'TXT', EDNS))).toBe(line);
   });
 
-  it('bytes of any kind are answered shortly or not at all', () => {
+  it('answers a malformed query with an error or not at all', () => {
     const query = encode({ type: 'query', id: 5, questions: [{ name: 'net.test', type: 'TXT' }] });
     for (let length = 0; length < query.length; length++) {
       const answer = zone.answer(Buffer.from(query.subarray(0, length)), 'udp');
@@ -113,7 +113,7 @@ it.each([
   [255, 1],
   [256, 2],
   [511, 3],
-])('a text of %i bytes takes %i DNS strings', (length, count) => {
+])('a text of %i bytes needs %i DNS strings', (length, count) => {
   const text = 'x'.repeat(length);
   expect(segmentsOf(text)).toHaveLength(count);
   expect(segmentsOf(text).join('')).toBe(text);
@@ -128,8 +128,8 @@ describe('over sockets', () => {
 
   it.each([
     ['short', SHORT],
-    ['long, which takes TCP', LONG],
-  ])('a list that is %s reaches the platform’s resolver whole', async (_, text) => {
+    ['long enough to need TCP', LONG],
+  ])("a list that is %s reaches the platform's resolver intact", async (_, text) => {
     line = text;
     const resolver = new DnsResolver([{ host: '127.0.0.1', port: await dnsServer() }]);
     const source = new DnsSource(resolver, 'net.test');
@@ -138,7 +138,7 @@ describe('over sockets', () => {
     expect(await resolver.txt('other.test')).toMatchObject({ kind: 'failed' });
   });
 
-  it('garbage over UDP and TCP ends nothing but its own connection', async () => {
+  it('keeps serving after garbage over UDP and TCP', async () => {
     const port = await dnsServer();
     const udp = createSocket('udp4');
     udp.send(Buffer.alloc(600, 0xff), port, '127.0.0.1');
@@ -151,7 +151,7 @@ describe('over sockets', () => {
     expect(await resolver.txt(zone.listName)).toEqual({ kind: 'found', records: [SHORT] });
   });
 
-  it('a port that is taken is a rejection, and leaves nothing open', async () => {
+  it('fails to listen on a port that is in use, and leaves nothing open', async () => {
     const port = await dnsServer();
     const second = new DnsServer(zone);
     await expect(second.listen({ host: '127.0.0.1', port })).rejects.toMatchObject({ code: 'EADDRINUSE' });

@@ -15,7 +15,7 @@ beforeEach(async () => {
 afterEach(() => rm(directory, { recursive: true }));
 
 describe('files', () => {
-  it('are written for their owner alone, with their directory, and leave nothing else behind', async () => {
+  it('are written owner-only, with parent directories, and leave no temporary files', async () => {
     const path = join(directory, 'a', 'b', 'list.json');
     expect(await systemFiles.writeAtomic(path, 'one')).toEqual({ kind: 'written' });
     await chmod(path, 0o644);
@@ -26,7 +26,7 @@ describe('files', () => {
     expect(await readFile(path, 'utf8')).toBe('two');
   });
 
-  it('that cannot be written or read say why', async () => {
+  it('report why they cannot be written or read', async () => {
     await writeFile(join(directory, 'file'), 'x'.repeat(11));
     const below = join(directory, 'file', 'list.json');
     expect(await systemFiles.writeAtomic(below, '')).toEqual({ kind: 'failed', reason: 'ENOTDIR' });
@@ -36,13 +36,13 @@ describe('files', () => {
     expect(await systemFiles.read(join(directory, 'file'), 11)).toEqual({ kind: 'read', text: 'x'.repeat(11) });
   });
 
-  it('without an end are left after what they may have', async () => {
+  it('are read only up to the limit, even if endless', async () => {
     await symlink('/dev/zero', join(directory, 'endless'));
     expect(await systemFiles.read(join(directory, 'endless'), 1000)).toEqual({ kind: 'failed', reason: 'EFBIG' });
   });
 });
 
-it('new files are written all, or none, and overwrite nothing', async () => {
+it('writeNew writes all files or none, and never overwrites', async () => {
   const [first, second, third] = ['1', '2', '3'].map((name) => join(directory, name));
   const mode = 0o600;
   await writeFile(third, 'precious');
@@ -54,7 +54,7 @@ it('new files are written all, or none, and overwrite nothing', async () => {
   expect(await readFile(second, 'utf8')).toBe('new');
 });
 
-it('the cache is where it was set, else at home, else system-wide', () => {
+it('the cache uses the configured directory, or else the home and system directories', () => {
   expect(cachePaths({ cacheDir: '/c' }, '/home/u')).toEqual(['/c/root-list.json']);
   expect(cachePaths({ cacheDir: undefined }, '/home/u')).toEqual([
     '/home/u/.repram/cache/root-list.json',
@@ -73,7 +73,7 @@ it.each([
   expect(platformCode(error)).toBe(code);
 });
 
-test('a full disk is called a full disk, and what has no better name by its code', () => {
+test('describes a full disk in words, and an unknown error by its code', () => {
   expect([faultText('ENOSPC'), faultText('EXYZ')]).toEqual(['the disk is full (ENOSPC)', 'EXYZ']);
   expect([unwritable('it', 'EROFS', 'it takes a file'), unwritable('it', 'EISDIR', 'it takes a file')]).toEqual([
     'it cannot be written (EROFS): the file system is read-only',

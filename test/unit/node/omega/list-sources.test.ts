@@ -10,7 +10,7 @@ import { listening } from '../../../support/listening.js';
 
 const network = vi.hoisted(() => ({ isOpen: true }));
 
-/** While the network is closed, a guard that fails meets this error, and no host. */
+/** While `network.isOpen` is false, a broken guard hits this error instead of reaching a real host. */
 vi.mock('undici', async (importOriginal) => {
   const undici = await importOriginal<typeof import('undici')>();
   class Agent extends undici.Agent {
@@ -28,7 +28,7 @@ afterEach(() => {
   for (const socket of open.splice(0)) socket.close();
 });
 
-/** The answer of a server to a query; `undefined` if it is silent. */
+/** A server's response to a query, or `undefined` for no response. */
 type Answer = (query: Packet) => Packet | undefined;
 
 const RCODES = { FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP: 4, REFUSED: 5 } as const;
@@ -45,7 +45,10 @@ const knows =
     ({ type: 'response', id, questions, answers: [{ type: 'TXT', name: 'a.test', ttl: 1, data: [text] }] }) as Packet;
 const isSilent: Answer = () => undefined;
 
-/** A DNS server on loopback. Over TCP it answers with `overTcp`, and has that port first: others take those of TCP all the time. */
+/**
+ * Starts a DNS server on loopback. With `overTcp` it also listens on TCP, and binds that port first because TCP ports
+ * are more often in use.
+ */
 async function serve(answer: Answer, overTcp?: Answer) {
   const tcp = createServer((socket) => {
     socket.on('data', (bytes) => socket.end(streamEncode(overTcp?.(decode(bytes.subarray(2))) as Packet)));
@@ -66,27 +69,31 @@ async function serve(answer: Answer, overTcp?: Answer) {
 const FOUND = { kind: 'found', records: ['second'] };
 
 it.each([
-  ['says SERVFAIL', says('SERVFAIL'), FOUND],
-  ['says REFUSED', says('REFUSED'), FOUND],
-  ['says NOTIMP', says('NOTIMP'), FOUND],
-  ['says FORMERR', says('FORMERR'), FOUND],
-  ['is silent', isSilent, FOUND],
-  ['answers another question', ((query) => ({ ...knows('forged')(query), id: (query.id ?? 0) ^ 1 })) as Answer, FOUND],
-  ['says that there is no such name', says('NXDOMAIN'), { kind: 'none' }],
+  ['returns SERVFAIL', says('SERVFAIL'), FOUND],
+  ['returns REFUSED', says('REFUSED'), FOUND],
+  ['returns NOTIMP', says('NOTIMP'), FOUND],
+  ['returns FORMERR', says('FORMERR'), FOUND],
+  ['does not respond', isSilent, FOUND],
+  [
+    'responds with the wrong query id',
+    ((query) => ({ ...knows('forged')(query), id: (query.id ?? 0) ^ 1 })) as Answer,
+    FOUND,
+  ],
+  ['returns NXDOMAIN', says('NXDOMAIN'), { kind: 'none' }],
   ['knows', knows('first'), { kind: 'found', records: ['first'] }],
-])('where the first server %s, the second is asked unless that is an answer', async (_, first, expected) => {
+])('falls back to the second server unless the first gives a definite answer: first %s', async (_, first, expected) => {
   const servers = [await serve(first), await serve(knows('second'))];
   expect(await new DnsResolver(servers, 300).txt('a.test')).toEqual(expected);
 });
 
-it('an answer that does not fit a datagram is had over TCP', async () => {
+it('retries over TCP if the answer is truncated', async () => {
   const cut: Answer = ({ id, questions }) => ({ type: 'response', id, questions, flags: TRUNCATED }) as Packet;
   const long = 'x'.repeat(200);
   const servers = [await serve(cut, knows(long)), await serve(knows('second'))];
   expect(await new DnsResolver(servers).txt('a.test')).toEqual({ kind: 'found', records: [long] });
 });
 
-it('where no server answers, the failure says so, and a lost datagram is none', async () => {
+it('reports the failure if all servers fail, and retries a lost datagram', async () => {
   const servers = [await serve(says('REFUSED')), await serve(says('SERVFAIL'))];
   expect(await new DnsResolver(servers).txt('a.test')).toEqual({ kind: 'failed', reason: 'ESERVFAIL' });
   let asked = 0;
@@ -109,12 +116,12 @@ describe('HTTP', () => {
     server.close();
   });
 
-  it('gives the document, asked for with its query', async () => {
+  it('fetches the document, preserving the query string', async () => {
     handler = (request, response) => response.end(`${request.method} ${request.url}`);
     expect(await httpGet.get(`${origin}/l?a=b`, 100)).toEqual({ kind: 'ok', text: 'GET /l?a=b' });
   });
 
-  it.each([301, 404, 500, 204])('says the status %i, and follows nothing', async (status) => {
+  it.each([301, 404, 500, 204])('reports status %i, and follows no redirect', async (status) => {
     let asked = 0;
     handler = (_, response) => {
       asked++;
@@ -124,7 +131,7 @@ describe('HTTP', () => {
     expect(asked).toBe(1);
   });
 
-  it('leaves a document that has no end', async () => {
+  it('aborts an endless response', async () => {
     handler = (_, response) => {
       response.on('error', () => undefined);
       const write = (): void => void (response.writable && response.write('x'.repeat(1000), write));
@@ -133,7 +140,7 @@ describe('HTTP', () => {
     expect(await httpGet.get(origin, 10_000)).toEqual({ kind: 'too-long' });
   });
 
-  it('says the code of what failed', async () => {
+  it('reports the error code of a failure', async () => {
     handler = (request) => request.socket.destroy();
     expect(await httpGet.get(origin, 100)).toMatchObject({ kind: 'failed' });
     expect(await httpGet.get(`http://127.0.0.1:${await freePort()}`, 100)).toEqual({
@@ -143,7 +150,7 @@ describe('HTTP', () => {
     expect(await httpGet.get('nonsense', 100)).toEqual({ kind: 'failed', reason: 'ERR_INVALID_URL' });
   });
 
-  it.each(['http://169.254.169.254/latest', 'http://[fe80::1]/'])('refuses %s before it connects', async (url) => {
+  it.each(['http://169.254.169.254/latest', 'http://[fe80::1]/'])('rejects %s before connecting', async (url) => {
     network.isOpen = false;
     onTestFinished(() => {
       network.isOpen = true;
@@ -152,7 +159,7 @@ describe('HTTP', () => {
   });
 });
 
-it('a resolver that nobody answers is a failure with a code', async () => {
+it('reports an unreachable DNS server with an error code', async () => {
   const resolver = new DnsResolver([{ host: '127.0.0.1', port: await freePort() }]);
   expect(await resolver.txt('a.test')).toEqual({ kind: 'failed', reason: expect.stringMatching(/^E[A-Z]+$/) });
 });

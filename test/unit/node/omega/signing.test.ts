@@ -32,7 +32,7 @@ describe('Signer', () => {
     return verdict.list;
   };
 
-  it('start signs the nodes once in one spelling', async () => {
+  it('signs a normalized, deduplicated node list on start', async () => {
     const by = signer();
     expect(await by.start()).toMatchObject({ ok: true });
     expect(listOf(by)).toMatchObject({ nodes: ['a.test:8080', 'b.test:8080'], expiresS: START_S + LIFETIME_S });
@@ -40,7 +40,7 @@ describe('Signer', () => {
     expect(clock.pendingTimers).toBe(0);
   });
 
-  it('half time signs anew, so that a list always has half its life left', async () => {
+  it('signs again at half the lifetime, so that the list is always valid for at least that long', async () => {
     const by = signer();
     await by.start();
     await clock.run((LIFETIME_S / 2) * 1000 - LOOK_MS);
@@ -51,7 +51,7 @@ describe('Signer', () => {
     by.stop();
   });
 
-  it('changed nodes are signed within a look, and expire later', async () => {
+  it('signs a changed node file at the next poll, with a later expiry', async () => {
     const by = signer();
     await by.start();
     const [before, serial] = [listOf(by), by.published.serial];
@@ -63,7 +63,7 @@ describe('Signer', () => {
     by.stop();
   });
 
-  it('clock set back still signs lists that expire later', async () => {
+  it('keeps increasing the expiry after the clock is set back', async () => {
     const by = signer();
     await by.start();
     const before = listOf(by).expiresS;
@@ -74,7 +74,7 @@ describe('Signer', () => {
     by.stop();
   });
 
-  it('nodes that cannot be read leave the former list, and are said once', async () => {
+  it('keeps the previous list if the node file is invalid, and reports each problem once', async () => {
     const by = signer();
     await by.start();
     const { line: before } = by.published;
@@ -96,7 +96,7 @@ describe('Signer', () => {
       'more than 1000 nodes',
       () => files.files.set('/nodes', Array.from({ length: 1001 }, (_, i) => `n${i}:1`).join('\n')),
     ],
-  ])('without a first list nothing starts, and it says why: %s', async (why, damage) => {
+  ])('fails to start if it cannot sign the first list: %s', async (why, damage) => {
     damage();
     const by = signer();
     const signed = await by.start();
@@ -106,7 +106,7 @@ describe('Signer', () => {
   });
 });
 
-it('times that have no date are shown as they are', () => {
+it('isoTime falls back to Unix seconds outside the range of Date', () => {
   expect(isoTime(0)).toBe('1970-01-01T00:00:00Z');
   expect(isoTime(9_007_199_254_740_991)).toBe('9007199254740991 (Unix seconds)');
 });

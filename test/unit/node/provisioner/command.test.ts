@@ -37,7 +37,7 @@ function isRunning(pid: number): boolean {
   }
 }
 
-/** The number that a command has written there. */
+/** Waits for a command to write a pid to `file`, and returns it. */
 async function pidIn(file: string): Promise<number> {
   const read = (): number => Number(readFileSync(join(folder, file), 'utf8'));
   await expect.poll(() => read()).toBeGreaterThan(0);
@@ -55,11 +55,11 @@ describe('a command that starts managers', () => {
     ["sh -c 'exit 1'", 'describe', 'failed', 'exit code 1'],
     ['kill -9 $$;', 'start', 'failed', 'the command was ended by SIGKILL'],
     ['/nowhere/provision.sh', 'start', 'failed', 'exit code 127'],
-  ])('%s, asked to %s: %s', async (line, verb, kind, detail) => {
+  ])('%s with the verb %s: %s', async (line, verb, kind, detail) => {
     expect(await run(line, verb)).toEqual({ kind, detail: expect.stringContaining(detail) });
   });
 
-  test('is quoted by the end of what it says, on one line and without secrets', async () => {
+  test('has the end of its output quoted on one line, with secrets redacted', async () => {
     const secrets = '"$REPRAM_JOIN_TOKEN" "$REPRAM_CLUSTER_SECRET" "$REPRAM_ADMIN_TOKEN"';
     const says = `seq 10000; printf '\\033[1m%s\\n%s\\n%s\\n' ${secrets}; echo`;
     const { detail = '' } = (await run(says)) ?? {};
@@ -67,13 +67,13 @@ describe('a command that starts managers', () => {
     expect(Buffer.byteLength(detail)).toBeLessThanOrEqual(200);
   });
 
-  test('is quoted without any part of a secret that begins with another one', async () => {
+  test('has a secret fully redacted even if another secret is a prefix of it', async () => {
     const clusterSecrets = ['winter', 'winter-2027'];
     const { detail } = (await run('echo with winter and winter-2027;', 'start', { clusterSecrets })) ?? {};
     expect(detail).toMatch(/^exit code \d+: .*with \(secret\) and \(secret\)/);
   });
 
-  test('is killed with all that it has started when it takes too long', async () => {
+  test('is killed with its children on timeout', async () => {
     const line = `sh -c 'sleep 600 & echo $! > ${folder}/slow; wait'`;
     const answer = await run(line, 'start', { healTimeoutMs: 1000 });
     expect(answer).toEqual({ kind: 'failed', detail: 'the command took longer than 1s and was killed' });
@@ -81,21 +81,21 @@ describe('a command that starts managers', () => {
     await expect.poll(() => isRunning(pid)).toBe(false);
   });
 
-  test('fails where the system cannot run it', async () => {
+  test('fails if it cannot be spawned', async () => {
     const answer = await run('true', 'start', { clusterSecrets: ['a\0b'] });
     expect(answer).toEqual({ kind: 'failed', detail: expect.stringContaining('the command cannot be run') });
   });
 });
 
 describe('a command that ends in &', () => {
-  test('has done its part once its program runs, which goes on', async () => {
+  test('succeeds once its program has started, and leaves it running', async () => {
     expect(await run(`sh -c 'echo $$ > ${folder}/background; exec sleep 600' &`)).toMatchObject({ kind: 'done' });
     const pid = await pidIn('background');
     expect(isRunning(pid)).toBe(true);
     process.kill(pid);
   });
 
-  test.each(['describe', 'destroy'] as const)('is not run to %s', async (verb) => {
+  test.each(['describe', 'destroy'] as const)('is not run for %s', async (verb) => {
     const answer = await run(`touch ${folder}/touched &`, verb);
     expect(answer).toEqual({
       kind: 'failed',
@@ -118,7 +118,7 @@ describe('the environment of a command', () => {
   const given = (env: Record<string, string>, order: ManagerOrder = ORDER) =>
     JSON.parse(JSON.stringify(environmentFor(configOf({ env: { ...GROUP, ...env } }), order, own)));
 
-  test('is that of the node for the tools of the command, and what a new manager needs instead of its own', () => {
+  test("keeps the node's other variables, and replaces its REPRAM settings with the new manager's", () => {
     const { joinToken: _, ...order } = ORDER;
     expect(given({}, order)).toEqual({
       ...tools,
@@ -129,7 +129,7 @@ describe('the environment of a command', () => {
     });
   });
 
-  test('has what all managers share, so that a node takes it as its configuration', () => {
+  test('includes the settings that all managers share, and is a valid node configuration', () => {
     const shared = {
       REPRAM_ENCLAVE: 'blue team',
       REPRAM_CLUSTER: 'c',
@@ -151,7 +151,7 @@ describe('the environment of a command', () => {
     expect(configOf({ env })).toMatchObject({ ...expected, ...own });
   });
 
-  test('has managers start in the round that a change of the cluster has come to', () => {
+  test('passes on the current stage of a secret or TLS rollout', () => {
     const round = {
       REPRAM_CLUSTER_SECRET: 's',
       REPRAM_ALSO_ACCEPT_UNSIGNED: 'true',
@@ -162,7 +162,7 @@ describe('the environment of a command', () => {
     expect(given(round)).toMatchObject(round);
   });
 
-  test('names the start', () => {
+  test('includes the start id', () => {
     expect(given({}, { ...ORDER, start: 'start-1f' })).toMatchObject({ REPRAM_HEAL_START: 'start-1f' });
   });
 });

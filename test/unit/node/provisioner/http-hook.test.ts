@@ -40,7 +40,7 @@ function ask(verb: ProvisionerVerb, order: ManagerOrder = ORDER, healTimeoutMs =
   return createProvisioner({ ...configOf({ env }), healTimeoutMs })?.run(verb, order);
 }
 
-test('a service is told who is to be started, and through whom it can join', async () => {
+test('tells the service which manager to start and which peers it can join', async () => {
   answer = (res) => res.writeHead(202).end('machine 7\nboots');
   expect(await ask('start', { ...ORDER, joinToken: 'token' })).toEqual({
     kind: 'done',
@@ -59,7 +59,7 @@ test('a service is told who is to be started, and through whom it can join', asy
   });
 });
 
-test('a service is told which node is to be destroyed', async () => {
+test('tells the service which node to destroy', async () => {
   answer = (res) => res.writeHead(204).end();
   expect(await ask('destroy', { ...ORDER, start: 'start-1f' })).toEqual({ kind: 'done', detail: 'HTTP 204' });
   expect(requests[0]?.body).toMatchObject({ verb: 'destroy', start: 'start-1f' });
@@ -77,14 +77,14 @@ test.each<[ProvisionerVerb, number, string]>([
   expect(requests).toHaveLength(1);
 });
 
-test('of a long answer only the beginning is read and quoted, without secrets', async () => {
+test('reads and quotes only the start of a long response, with secrets redacted', async () => {
   answer = (res) => void res.writeHead(500).write(`no ${TOKEN} ${'x'.repeat(100_000)}`);
   const { kind, detail = '' } = (await ask('start')) ?? {};
   expect([kind, detail.slice(0, 25)]).toEqual(['failed', 'HTTP 500: no (secret) xxx']);
   expect(Buffer.byteLength(detail)).toBeLessThanOrEqual(200);
 });
 
-test('a service that is silent, or not there, has failed', async () => {
+test('fails if the service is unresponsive or unreachable', async () => {
   answer = () => undefined;
   expect(await ask('start', ORDER, 100)).toEqual({ kind: 'failed', detail: 'it did not answer within 100ms' });
   answer = (res) => void res.writeHead(200).write('begun');

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { eventLine } from '../../../../src/node/runtime/log.js';
 
-test('an event is one line for people, whatever the network put into its fields', () => {
+test('formats an event as one readable line, escaping control characters', () => {
   const event = {
     level: 30,
     time: 'now',

@@ -6,12 +6,12 @@ beforeEach(() => {
   metrics = new PrometheusMetrics();
 });
 
-/** The lines with samples, without the comment lines. */
+/** The sample lines, without comments. */
 async function samples(): Promise<string[]> {
   return (await metrics.text()).split('\n').filter((line) => line !== '' && !line.startsWith('#'));
 }
 
-test('a counter counts, and is there before it has', async () => {
+test('a counter starts at 0 and counts up', async () => {
   const counter = metrics.counter('a_total', 'A.');
   expect(await samples()).toEqual(['a_total 0']);
   counter.inc();
@@ -19,20 +19,20 @@ test('a counter counts, and is there before it has', async () => {
   expect(await samples()).toEqual(['a_total 3']);
 });
 
-test('being read does not change a counter', async () => {
+test('reading a counter does not change it', async () => {
   metrics.counter('a_total', 'A.').inc();
   await samples();
   expect(await samples()).toEqual(['a_total 1']);
 });
 
-test('the same name and labels are the same series, other labels another', async () => {
+test('name and labels together identify a series', async () => {
   metrics.counter('a_total', 'A.', { kind: 'x' }).inc();
   metrics.counter('a_total', 'A.', { kind: 'x' }).inc();
   metrics.counter('a_total', 'A.', { kind: 'y' }).inc();
   expect(await samples()).toEqual(['a_total{kind="x"} 2', 'a_total{kind="y"} 1']);
 });
 
-test('a gauge is asked at each collection', async () => {
+test('a gauge is read at each collection', async () => {
   let value = 1;
   metrics.gauge('a', 'A.', () => value);
   expect(await samples()).toEqual(['a 1']);
@@ -40,7 +40,7 @@ test('a gauge is asked at each collection', async () => {
   expect(await samples()).toEqual(['a 2']);
 });
 
-test('a histogram sorts into its buckets', async () => {
+test('a histogram counts observations in buckets', async () => {
   const histogram = metrics.histogram('a_seconds', 'A.', [0.1, 1]);
   for (const value of [0.05, 0.5, 5]) histogram.observe(value);
   expect(await samples()).toEqual([
@@ -52,7 +52,7 @@ test('a histogram sorts into its buckets', async () => {
   ]);
 });
 
-test('a histogram keeps apart what has other labels, and is one by name', async () => {
+test('a histogram has one series per label set', async () => {
   const histogram = (cause: string) => metrics.histogram('a_seconds', 'A.', [1], { cause });
   histogram('x').observe(0.5);
   histogram('y').observe(2);
@@ -62,7 +62,7 @@ test('a histogram keeps apart what has other labels, and is one by name', async 
   );
 });
 
-test('two nodes in one process count apart', async () => {
+test('two nodes in one process have separate counters', async () => {
   metrics.counter('a_total', 'A.').inc();
   new PrometheusMetrics().counter('a_total', 'A.').inc();
   expect(await samples()).toEqual(['a_total 1']);

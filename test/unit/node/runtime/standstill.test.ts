@@ -18,14 +18,14 @@ beforeEach(() => {
   clock.advance(10_000);
 });
 
-test('a process that runs, late at times, is measured, and has nothing to tell', () => {
+test('measures a short event loop delay without logging it', () => {
   clock.standStill(2000);
   clock.advance(10_000);
   expect([standstill.isRecent, log.lines]).toEqual([false, []]);
   expect(Math.max(...metrics.observations('repram_event_loop_lag_seconds'))).toBeCloseTo(2, 1);
 });
 
-test('after a standstill it is named, and no clock is blamed for what waited meanwhile', () => {
+test('logs a stall, and does not blame clock skew for the messages it delayed', () => {
   const bound = new AgeBound({ clock: new ClusterClock(clock), log, metrics, standstill }, { maxAgeMs: 0 });
   const sentMs = clock.nowMs();
   const read = () => {
@@ -45,7 +45,7 @@ test('after a standstill it is named, and no clock is blamed for what waited mea
   expect(log.messages('warn')).toHaveLength(3);
 });
 
-test.each([3600, -3600])('a clock that jumps by %i s is told of once', (aheadS) => {
+test.each([3600, -3600])('logs a clock jump of %i s once', (aheadS) => {
   clock.jump(aheadS * 1000);
   clock.advance(10_000);
   expect(log.lines).toEqual([

@@ -3,7 +3,7 @@ import { sleepAwareTime } from '../../../../src/node/runtime/system-clock.js';
 
 const HOUR_MS = 3_600_000;
 
-it('goes on while the machine sleeps, and does not follow a clock that is set', () => {
+it('keeps counting while the machine sleeps, and ignores changes to the wall clock', () => {
   const machine = { wallMs: 1e12, awakeMs: 5000, sleptMs: 0 };
   const now = sleepAwareTime({
     wallMs: () => machine.wallMs,
@@ -13,12 +13,12 @@ it('goes on while the machine sleeps, and does not follow a clock that is set', 
   expect(now()).toBe(5000);
   machine.wallMs += HOUR_MS;
   machine.awakeMs += 1;
-  expect(now(), 'set on').toBe(5001);
+  expect(now(), 'clock set ahead').toBe(5001);
   machine.wallMs += HOUR_MS;
   machine.sleptMs += HOUR_MS;
   machine.awakeMs += 1;
   expect(now(), 'asleep for an hour').toBe(5002 + HOUR_MS);
   machine.wallMs -= 5 * HOUR_MS;
   machine.awakeMs += 10;
-  expect(now(), 'set back').toBe(5012 + HOUR_MS);
+  expect(now(), 'clock set back').toBe(5012 + HOUR_MS);
 });

@@ -16,7 +16,7 @@ function setUp() {
   return { virtual, store, changes, write };
 }
 
-test('what is written and what expires is recorded, for as long as somebody reads and a while more', () => {
+test('records writes and expiries while there is a reader, and briefly afterwards', () => {
   const { virtual, store, changes, write } = setUp();
   write('before');
   const begin = changes.lastId;
@@ -38,7 +38,7 @@ test('what is written and what expires is recorded, for as long as somebody read
   expect(changes.after(begin + 3)).toMatchObject({ hasGap: true, events: [] });
 });
 
-test('a deletion is told of once, and its end is no news', () => {
+test('reports a deletion once, and not again when its record expires', () => {
   const { virtual, store, changes, write } = setUp();
   const begin = changes.lastId;
   changes.begin();
@@ -56,7 +56,7 @@ test('a deletion is told of once, and its end is no news', () => {
   expect(Object.keys(events[1] ?? {}).sort()).toEqual(['at', 'id', 'key', 'kind']);
 });
 
-test('the oldest changes go where there are too many', () => {
+test('drops the oldest changes above the limit', () => {
   const { changes, write } = setUp();
   const begin = changes.lastId;
   changes.begin();

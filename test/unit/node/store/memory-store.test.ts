@@ -30,7 +30,7 @@ const read = (key = 'k'): string | undefined => {
 const at = (ms: number, logical = 0, origin = 'n') => ({ ms, logical, origin });
 const held = (): [number, number] => [metrics.value('repram_store_entries'), metrics.value('repram_store_bytes')];
 
-it('tells of each value that it holds no more, however that came', () => {
+it('notifies listeners of each released value, whether overwritten or expired', () => {
   const gone: string[] = [];
   store.onRelease(({ bytes }) => gone.push(Buffer.from(bytes).toString()));
   put({ text: 'overwritten' });
@@ -43,7 +43,7 @@ it('tells of each value that it holds no more, however that came', () => {
   expect(gone).toEqual(['overwritten', 'expired']);
 });
 
-it('writes a short value over the one before it, also while somebody watches, unless that was read', () => {
+it('overwrites a short value in place, even while observed, unless it was read', () => {
   const places = new Set<ArrayBufferLike>();
   store.onRelease(({ bytes }) => places.add(bytes.buffer));
   const stop = store.observe({ stored: () => undefined, removed: () => undefined });
@@ -59,7 +59,7 @@ it('writes a short value over the one before it, also while somebody watches, un
 });
 
 describe('reading', () => {
-  it('looks at no more keys than it may, and says where to go on', () => {
+  it('stops at the scan limit, and returns a cursor', () => {
     for (const key of ['a', 'b', 'c']) put({ key, expiresAtMs: clock.nowMs() + 1000 });
     for (const key of ['d', 'e']) put({ key });
     clock.advance(1000);
@@ -70,7 +70,7 @@ describe('reading', () => {
 });
 
 describe('versions', () => {
-  it('remembers so many versions that have expired, and forgets those removed first', () => {
+  it('remembers a limited number of expired versions, and forgets the oldest first', () => {
     for (let i = 0; i <= MAX_EXPIRED_VERSIONS; i++) {
       expect(put({ key: `k${i}`, version: at(9), expiresAtMs: clock.nowMs() })).toBe('expired');
     }
@@ -81,7 +81,7 @@ describe('versions', () => {
 });
 
 describe('ownership', () => {
-  it.each([1, 2048, 2049, 5000])('never pins the buffer that a value of %i bytes came in', (length) => {
+  it.each([1, 2048, 2049, 5000])('never pins the larger buffer that a value of %i bytes arrived in', (length) => {
     const larger = Buffer.alloc(100_000, 'a');
     put({ bytes: larger.subarray(3, 3 + length) });
     larger.fill('b');
@@ -89,13 +89,13 @@ describe('ownership', () => {
     expect(store.get('k')?.bytes.buffer.byteLength).toBe(length > 2048 ? length : 65_536);
   });
 
-  it('takes over the buffer of a long value if it holds nothing else, without copying it', () => {
+  it("adopts a long value's buffer without copying if the value fills it", () => {
     const bytes = new Uint8Array(2049);
     put({ bytes });
     expect(store.get('k')?.bytes.buffer).toBe(bytes.buffer);
   });
 
-  it('keeps keys apart that only differ in what UTF-8 cannot say', () => {
+  it('distinguishes keys that would be equal in UTF-8', () => {
     put({ key: 'k\ud800', text: 'a' });
     put({ key: 'k\ufffd', text: 'b' });
     expect([read('k\ud800'), read('k\ufffd')]).toEqual(['a', 'b']);
@@ -103,7 +103,7 @@ describe('ownership', () => {
 });
 
 describe('the storage cap', () => {
-  it('is warned about before it is reached, once until a fifth is free again', () => {
+  it('warns when nearly full, and not again until a fifth has been freed', () => {
     open(10 * footprint(1, 0));
     const fill = (...keys: readonly string[]) => {
       for (const key of keys) put({ key, text: '', expiresAtMs: clock.nowMs() + 1000 });
@@ -119,7 +119,7 @@ describe('the storage cap', () => {
     expect(fill('2', '3', '4', '5', '6', '7', '8')).toBe(2);
   });
 
-  it('keeps its last part for writes that other replicas have taken', () => {
+  it('reserves headroom for writes that other replicas have accepted', () => {
     open(100 * footprint(1, 0));
     const fill = (from: string, isNew: boolean) => {
       let count = 0;
@@ -131,7 +131,7 @@ describe('the storage cap', () => {
     expect([again(''), again('x')]).toEqual(['stored', 'full']);
   });
 
-  it('is joined by one for the heap, where keys are: without any other cap too', () => {
+  it('has a separate heap limit for keys, which applies even without a cap', () => {
     open(0, 1000);
     const key = (first: string) => first.padEnd(400, 'x');
     expect([put({ key: key('a') }), put({ key: key('b') })]).toEqual(['stored', 'full']);
@@ -139,7 +139,7 @@ describe('the storage cap', () => {
     expect(log.lines.at(-1)?.fields).toMatchObject({ entries: 1, maxHeapBytes: 1000 });
   });
 
-  it('says so in the log once a minute, and never which key', () => {
+  it('logs rejected writes once a minute, without the key', () => {
     open(1);
     const refuse = () => put({ key: 'secret' });
     refuse();
@@ -153,7 +153,7 @@ describe('the storage cap', () => {
 });
 
 describe('sweeping', () => {
-  it('frees what has expired within two seconds, and nothing else', () => {
+  it('frees expired entries within two seconds, and nothing else', () => {
     store.start();
     for (let i = 0; i < 50; i++) put({ key: `k${i}`, expiresAtMs: clock.nowMs() + 100 * (i + 1) });
     clock.advance(2000);
@@ -164,7 +164,7 @@ describe('sweeping', () => {
     expect(metrics.value('repram_store_expired_total')).toBe(50);
   });
 
-  it('frees a great many in slices, between which others run', () => {
+  it('frees many entries in batches, yielding between them', () => {
     store.start();
     const expiresAtMs = clock.nowMs() + 1000;
     for (let i = 0; i < 5000; i++) put({ key: `k${i}`, expiresAtMs });
@@ -181,7 +181,7 @@ describe('sweeping', () => {
     expect(held()).toEqual([0, 0]);
   });
 
-  it('leaves no timer behind once stopped, and starts once', () => {
+  it('starts only one timer, and clears it on stop', () => {
     store.start();
     store.start();
     expect(clock.pendingTimers).toBe(1);
@@ -212,7 +212,7 @@ describe('a marker', () => {
   it.each([
     ['first', () => [old, short]],
     ['last', () => [short, old]],
-  ])('keeps out an older value that arrived %s, however many other keys expire', (_, order) => {
+  ])('blocks an older value that arrived %s, however many other keys expire', (_, order) => {
     for (const each of order()) store.put(each);
     clock.advance(10_000);
     for (let i = 0; i <= MAX_EXPIRED_VERSIONS; i++) put({ key: `other${i}`, expiresAtMs: 1 });
@@ -238,7 +238,7 @@ describe('a marker', () => {
     expect(metrics.value('repram_store_expired_total')).toBe(1);
   });
 
-  it('is passed on to the next value of its key', () => {
+  it("carries over to the key's next value", () => {
     store.put(old);
     store.put(short);
     clock.advance(7000);
@@ -248,7 +248,7 @@ describe('a marker', () => {
     expect(store.entryOrMarker('k')?.version).toEqual(at(3));
   });
 
-  it('is not needed if each value outlives the one before', () => {
+  it('is not needed if each value outlives the previous one', () => {
     store.put(short);
     clock.advance(1000);
     put({ ttlSeconds: 5, version: at(3) });
@@ -256,12 +256,12 @@ describe('a marker', () => {
     expect(held()).toEqual([0, 0]);
   });
 
-  it('of another replica is refused by a full store', () => {
+  it('from another replica is rejected if the store is full', () => {
     open(1);
     expect(store.put({ ...make({ text: '', expiresAtMs: 1 }), keptUntilMs: clock.nowMs() + DAY_MS })).toBe('full');
   });
 
-  it('is made when an unknown older value shows up within the longest TTL', () => {
+  it('is created when an unknown older value arrives within the maximum TTL', () => {
     store = new MemoryStore({ clock, metrics: new ReadableMetrics(), log }, { maxBytes: 0 }, 86_400);
     store.start();
     store.put(short);

@@ -31,15 +31,15 @@ const put = (key: string, parts: Parameters<typeof entry>[1] = {}) =>
 const keysIn = (leaf: number) => store.inventory.entries(leaf).map(({ key }) => key);
 const hex = (digest: Uint8Array) => Buffer.from(digest).toString('hex');
 
-/** Keys of one leaf, so that the list of a leaf has more than one entry. */
+/** Returns `count` keys that hash to the same leaf. */
 function keysOfOneLeaf(count: number): readonly string[] {
   const keys: string[] = [];
   for (let i = 0; keys.length < count; i++) if (leafOf(`k/${i}`) === leafOf('k/0')) keys.push(`k/${i}`);
   return keys;
 }
 
-describe('the digests of a store', () => {
-  it('are those of the protocol: nodes of other versions compute the same', () => {
+describe("a store's digests", () => {
+  it('match the protocol, so that other releases compute the same values', () => {
     const hash = new EntryHash().take('naïve/☃').mix(1_795_215_340_123, 7, 'node-1');
     expect([hash.leaf, hash.high, hash.low]).toMatchInlineSnapshot(`
       [
@@ -53,7 +53,7 @@ describe('the digests of a store', () => {
     expect(hex(store.inventory.root())).toBe(digest);
   });
 
-  it('tell every part of a version apart, and nothing else', () => {
+  it('depend on the key and every part of the version, but not on the value or TTL', () => {
     const version = { ms: 1_795_215_340_123, logical: 7, origin: 'node-1' };
     const rootOf = (parts: Parameters<typeof entry>[1]) => {
       store = open();
@@ -73,15 +73,15 @@ describe('the digests of a store', () => {
   });
 });
 
-describe('the digests of many leaves', () => {
-  it('free what has expired once a question, however many branches it names: freeing holds up everything else', () => {
+describe('leaf digests', () => {
+  it('free expired entries once per request, not once per branch, because freeing blocks', () => {
     let freed = 0;
     const index = new RangeIndex({ clock }, new Slots(), () => freed++);
     expect(index.leaves(Array.from({ length: BRANCHES }, (_, branch) => branch))).toHaveLength(LEAVES * DIGEST_BYTES);
     expect(freed).toBe(1);
   });
 
-  it('come in the order of the branches that were named', () => {
+  it('are returned in the order of the requested branches', () => {
     put('key');
     const branch = Math.floor(leafOf('key') / LEAVES_PER_BRANCH);
     const [alone, empty] = [store.inventory.leaves([branch]), store.inventory.leaves([(branch + 1) % BRANCHES])];
@@ -91,7 +91,7 @@ describe('the digests of many leaves', () => {
 });
 
 describe('the entries of a leaf', () => {
-  it('are found however they come and go, and in whatever order', () => {
+  it('stay correct through writes, overwrites and expiry', () => {
     const keys = keysOfOneLeaf(4);
     const leaf = leafOf('k/0');
     for (const [at, key] of keys.entries()) put(key, { ttlSeconds: 10 + at });
@@ -100,7 +100,7 @@ describe('the entries of a leaf', () => {
     put(third, { ttlSeconds: 5 });
     expect(keysIn(leaf).sort()).toEqual([...keys].sort());
     clock.advance(5000);
-    // The third has expired, and stays as a marker for as long as its first value would have lived.
+    // The third key has expired. It remains as a marker until its first value would have expired.
     expect(store.inventory.entries(leaf).find(({ key }) => key === third)?.bytes).toHaveLength(0);
     clock.advance(5000);
     store.inventory.root();

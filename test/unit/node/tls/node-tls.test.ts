@@ -14,11 +14,11 @@ const DAY_MS = 24 * 60 * 60 * 1000;
 let certificates: Certificates;
 let first: TlsFiles;
 let second: TlsFiles;
-/** Of the CA `between`, for which `ca` vouches. */
+/** Issued by the intermediate CA `between`, which `ca` signed. */
 let below: TlsFiles;
 let clock: VirtualClock;
 let log: RecordingLog;
-/** Which file is read in the place of another. */
+/** Redirects reads from one path to another, like symlinks. */
 let links: Map<string, string>;
 
 const files: Pick<Files, 'read'> = {
@@ -44,7 +44,7 @@ async function start(config: TlsFiles = first, address = '127.0.0.1') {
   const changes: Credentials[] = [];
   tls.onChange = (credentials) => void changes.push(credentials);
   tls.start({ clock, log, metrics }, address);
-  /** The next look is planned when one has ended. */
+  /** Advances to the next poll and waits for it to finish, which is when it sets a new timer. */
   const look = async (afterMs = LOOK_MS): Promise<void> => {
     clock.advance(afterMs);
     await expect.poll(() => clock.pendingTimers).toBe(1);
@@ -52,7 +52,7 @@ async function start(config: TlsFiles = first, address = '127.0.0.1') {
   return { tls, changes, look, metrics };
 }
 
-test('new files are taken, once they fit each other', async () => {
+test('loads new files once the certificate and key match', async () => {
   const { changes, look, tls, metrics } = await start();
   await look();
   expect(changes).toEqual([]);
@@ -69,7 +69,7 @@ test('new files are taken, once they fit each other', async () => {
   expect(log.messages('warn')).toEqual([]);
 });
 
-test('files that cannot be used are a warning, once, and the former ones stay', async () => {
+test('warns once about unusable files, and keeps the previous ones', async () => {
   const { changes, look } = await start();
   links.set(first.tlsKeyFile, second.tlsKeyFile);
   for (let looks = 0; looks < 4; looks++) await look();
@@ -77,7 +77,7 @@ test('files that cannot be used are a warning, once, and the former ones stay', 
   expect(log.messages('warn')).toEqual([expect.stringContaining('first.key" holds the key of another certificate')]);
 });
 
-test('a certificate that expires soon is a warning each day, and an expired one an error', async () => {
+test('warns daily about an expiring certificate, and logs an error once it has expired', async () => {
   const { look } = await start();
   await look(7 * DAY_MS);
   expect(log.lines).toEqual([]);
@@ -91,21 +91,21 @@ test('a certificate that expires soon is a warning each day, and an expired one 
   expect(log.messages('error')).toEqual(['the TLS certificate of this node has expired: others refuse it']);
 });
 
-test('a certificate for another address than that of the node is a warning', async () => {
+test("warns if the certificate does not cover the node's address", async () => {
   await start(first, 'node.example');
   expect(log.lines).toMatchObject([
     { level: 'warn', fields: { address: 'node.example', names: 'IP Address:127.0.0.1' } },
   ]);
 });
 
-/** A file with these texts, one below the other. */
+/** Writes the concatenated texts to a file and returns its path. */
 function written(name: string, ...texts: readonly string[]): string {
   const path = certificates.path(name);
   writeFileSync(path, texts.join(''));
   return path;
 }
 
-test('what was copied out of YAML, JSON or a single line is read as it was', async () => {
+test('accepts PEM that was pasted from YAML or JSON, or joined into one line', async () => {
   const [cert, key, ca] = ['first.pem', 'first.key', 'ca.pem'].map((name) => certificates.read(name)) as [
     string,
     string,
@@ -121,11 +121,11 @@ test('what was copied out of YAML, JSON or a single line is read as it was', asy
 });
 
 test.each<readonly [string, (ca: string) => string]>([
-  ['without its end', (ca) => ca.split('\n').slice(0, 4).join('\n')],
-  ['without its beginning', (ca) => ca.replace(/^.*\n/, '')],
-  ['with a character too few', (ca) => ca.replace(/\nM/, '\n')],
-  ['with another character', (ca) => ca.replace(/\nM/, '\n-')],
-])('a second CA %s is named, since OpenSSL would leave it out', async (_, damaged) => {
+  ['without its END line', (ca) => ca.split('\n').slice(0, 4).join('\n')],
+  ['without its BEGIN line', (ca) => ca.replace(/^.*\n/, '')],
+  ['with a missing character', (ca) => ca.replace(/\nM/, '\n')],
+  ['with a corrupted character', (ca) => ca.replace(/\nM/, '\n-')],
+])('reports a second CA %s, which OpenSSL would silently skip', async (_, damaged) => {
   const [ca, other] = [certificates.read('ca.pem'), certificates.read('other.pem')];
   const tlsCaFile = written('damaged.pem', ca, damaged(other), '\n', ca);
   await expect(start({ ...first, tlsCaFile })).rejects.toMatchObject({
@@ -138,14 +138,19 @@ test.each<readonly [string, (ca: string) => string]>([
 
 test.each<readonly [string, keyof TlsFiles, string, string]>([
   ['an encrypted key', 'tlsKeyFile', 'pkcs8 -topk8 -passout pass:pw -in first.key', 'a key that is encrypted'],
-  ['an encrypted key of old', 'tlsKeyFile', 'ec -aes128 -passout pass:pw -in first.key', 'a key that is encrypted'],
+  [
+    'an encrypted key in the legacy format',
+    'tlsKeyFile',
+    'ec -aes128 -passout pass:pw -in first.key',
+    'a key that is encrypted',
+  ],
   ['a key in DER', 'tlsKeyFile', 'pkcs8 -topk8 -nocrypt -outform DER -in first.key', 'it is a private key in DER'],
   ['a certificate in DER', 'tlsCertFile', 'x509 -outform DER -in first.pem', 'it is a certificate in DER'],
   ['a CA in DER', 'tlsCaFile', 'x509 -outform DER -in ca.pem', 'it is a certificate in DER'],
   ['PKCS #7', 'tlsCertFile', 'crl2pkcs7 -nocrl -certfile first.pem', 'no certificate in PEM, but "PKCS7"'],
   ['PKCS #7 in DER', 'tlsCertFile', 'crl2pkcs7 -nocrl -outform DER -certfile first.pem', 'it is a PKCS #7 file'],
   ['PKCS #12', 'tlsKeyFile', 'pkcs12 -export -passout pass:pw -inkey first.key -in first.pem', 'it is a PKCS #12 file'],
-])('%s is called what it is, with the command that mends it', async (_, name, made, what) => {
+])('identifies %s, and suggests a command that converts it', async (_, name, made, what) => {
   const path = certificates.path('pasted');
   const openssl = (command: string, ...more: readonly string[]) =>
     execFileSync('openssl', [...command.split(' '), ...more], { cwd: certificates.directory, stdio: 'pipe' });
@@ -160,7 +165,7 @@ test.each<readonly [string, keyof TlsFiles, string, string]>([
   await start({ ...first, [name]: `${path}.pem` });
 });
 
-test('a certificate below that of its CA is told to come first', async () => {
+test("explains that the node's certificate must come before its CA's", async () => {
   const tlsCertFile = written('upside-down.pem', certificates.read('between.pem'), certificates.read('below.pem'));
   await expect(start({ ...below, tlsCertFile })).rejects.toThrow(
     'holds the certificate of this key below that of a CA; it comes first: cat NODE.pem CA.pem > chain.pem',
@@ -169,26 +174,34 @@ test('a certificate below that of its CA is told to come first', async () => {
 
 test.each<readonly [string, () => TlsFiles, string]>([
   ['that is missing', () => ({ ...first, tlsKeyFile: '/missing' }), '--tls-key-file "/missing" cannot be read: ENOENT'],
-  ['that holds something else', () => ({ ...first, tlsCertFile: first.tlsKeyFile }), 'first.key" holds no certificate'],
   [
-    'whose key was cut off',
+    'that contains no certificate',
+    () => ({ ...first, tlsCertFile: first.tlsKeyFile }),
+    'first.key" holds no certificate',
+  ],
+  [
+    'whose key is truncated',
     () => ({ ...first, tlsKeyFile: written('cut.key', certificates.read('first.key').slice(0, 90)) }),
     'a private key that cannot be read: copy it there again',
   ],
-  ['with the key of another', () => ({ ...first, tlsKeyFile: second.tlsKeyFile }), 'the key of another certificate'],
-  ['of another CA', () => ({ ...first, tlsCaFile: certificates.path('other.pem') }), 'of another CA'],
   [
-    'of a CA whose root is missing',
+    "that contains another certificate's key",
+    () => ({ ...first, tlsKeyFile: second.tlsKeyFile }),
+    'the key of another certificate',
+  ],
+  ['from another CA', () => ({ ...first, tlsCaFile: certificates.path('other.pem') }), 'of another CA'],
+  [
+    'from a CA whose root is missing',
     () => ({ ...below, tlsCaFile: certificates.path('between.pem') }),
     'the root above it: add the root',
   ],
   [
-    'without the CA between',
+    'without the intermediate CA',
     () => ({ ...below, tlsCaFile: certificates.path('ca.pem') }),
     'lacks one between them: add that below it',
   ],
   ['that has expired', () => certificates.issue('ca', 'old', { days: -1 }), 'old.pem": the certificate has expired'],
-])('a node does not start with a file %s', async (_, config, reason) => {
+])('fails to start with a file %s', async (_, config, reason) => {
   const opening = NodeTls.open(config(), files, clock.nowMs());
   await expect(opening).rejects.toMatchObject({ code: 'BAD_CONFIG', message: expect.stringContaining(reason) });
 });

@@ -32,14 +32,14 @@ describe('name lookup', () => {
     await first;
   };
 
-  it('whoever asks meanwhile shares the answer', async () => {
+  it('shares one lookup between concurrent callers', async () => {
     const both = [names.resolve('a.test', {}), names.resolve('a.test', {})];
     expect(asked).toHaveLength(1);
     asked[0]?.(A);
     expect(await Promise.all(both)).toEqual([A, A]);
   });
 
-  it('silent resolver, the last answer is used, and the next one when it comes', async () => {
+  it('uses the last answer if the resolver is slow, and caches the late answer', async () => {
     await knowA();
     const second = names.resolve('a.test', {});
     await vi.advanceTimersByTimeAsync(PATIENCE_MS);
@@ -51,14 +51,14 @@ describe('name lookup', () => {
     expect(await third).toEqual(B);
   });
 
-  it('no resolver answering, the last answer is used', async () => {
+  it('uses the last answer if the resolver fails temporarily', async () => {
     await knowA();
     const second = names.resolve('a.test', {});
     asked[1]?.(Object.assign(new Error('try again'), { code: 'EAI_AGAIN' }));
     expect(await second).toEqual(A);
   });
 
-  it('name that is gone is said to be, though it was there', async () => {
+  it('reports that a name is gone, even if it has a cached answer', async () => {
     await knowA();
     const second = names.resolve('a.test', {});
     asked[1]?.(Object.assign(new Error('gone'), { code: 'ENOTFOUND' }));
@@ -102,22 +102,22 @@ describe('a name', () => {
       guardedLookup(name, { all }, (error, address) => resolve({ error, address })),
     );
 
-  test('that resolves to a forbidden address only is refused', async () => {
+  test('is rejected if it resolves only to forbidden addresses', async () => {
     for (const all of [true, false]) {
       expect((await lookup('169.254.169.254', all)).error).toMatchObject({ code: 'EACCES' });
     }
   });
 
-  test('resolves as it would otherwise', async () => {
+  test('resolves normally otherwise', async () => {
     expect(await lookup('127.0.0.1', false)).toEqual({ error: null, address: '127.0.0.1' });
     expect(await lookup('127.0.0.1', true)).toEqual({ error: null, address: [{ address: '127.0.0.1', family: 4 }] });
   });
 });
 
-/** No test here may open a connection: a guard that fails must meet this mock, and no host. */
+/** These tests must never open a connection. A broken guard hits this mock instead of a real host. */
 vi.mock('ws', () => ({ WebSocket: vi.fn(), WebSocketServer: vi.fn() }));
 
-test.each(['169.254.169.254', 'fe80::1', 'xn--a'])('a parent at %s is refused and not dialled', async (host) => {
+test.each(['169.254.169.254', 'fe80::1', 'xn--a'])('rejects a parent at %s without dialling it', async (host) => {
   const links = new WsLinks({ log: new RecordingLog(), metrics: new ReadableMetrics() });
   const outcome = await new WsDialer(links).dial({ host, port: 80 }, 1000, new AbortController().signal);
   expect(outcome).toEqual({ kind: 'refused' });

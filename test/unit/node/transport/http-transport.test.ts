@@ -11,7 +11,7 @@ import { signBody } from '../../../../src/node/wire/signature.js';
 import { peerGuards } from '../../../support/peer-guards.js';
 import { ReadableMetrics } from '../../../support/ports.js';
 
-/** No test here may open a connection: a guard that fails must meet this mock, and no host. */
+/** These tests must never open a connection. A broken guard hits this mock instead of a real host. */
 vi.mock('node:http', async (original) => ({ ...(await original()), request: vi.fn() }));
 
 const PING: Message = { type: 'PING', from: 'a', timestampS: 1, messageId: '', to: '' };
@@ -39,18 +39,18 @@ beforeEach(() => {
 afterEach(() => transport.close());
 
 test.each([
-  ['a label that is no punycode', 'xn--a'],
-  ['such a label within a name', 'node.xn--0.example'],
+  ['an invalid punycode label', 'xn--a'],
+  ['a name with an invalid punycode label', 'node.xn--0.example'],
   ['link-local metadata', '169.254.169.254'],
   ['link-local metadata as IPv6', '::ffff:169.254.169.254'],
-])('%s, which somebody gossiped, is refused and throws nothing', async (_, host) => {
+])('rejects %s learned by gossip, without throwing', async (_, host) => {
   expect(await transport.send({ host, port: 80 }, PING, 1000)).toEqual({ kind: 'refused', unreachable: true });
   expect(await transport.bootstrap({ host, port: 80 }, REQUEST, 1000)).toEqual({ kind: 'failed', reason: 'refused' });
   transport.forget({ host, port: 80 });
   expect(request).not.toHaveBeenCalled();
 });
 
-test('all that is sent to a peer travels on one link', async () => {
+test('sends all messages to a peer over one link', async () => {
   const link = new CountingLink();
   const dial = vi.fn(() => link);
   const dialling = new HttpTransport(new ReadableMetrics(), dial, peerGuards());
@@ -108,28 +108,28 @@ describe('writes to a peer', () => {
   const forms = () => link.bodies.map((body) => (isPutsCbor(body) ? 'cbor' : 'json'));
   afterEach(() => sender.close());
 
-  test('that reads CBOR go as CBOR, and are acknowledged in ranges', async () => {
+  test('use CBOR if the peer supports it, and are acknowledged in ranges', async () => {
     await connect();
     const outcome = await sender.send(PEER, PUTS, 1000);
     expect(outcome).toMatchObject({ kind: 'ok', reply: { type: 'ACK', from: 'peer', messageId: 'm', lacking: [1] } });
     expect(forms()).toEqual(['cbor']);
   });
 
-  test('that has not said so, or whose connection has ended, go as JSON', async () => {
+  test('use JSON if the link has not announced CBOR support', async () => {
     await connect();
     link.takesCbor = false;
     expect(await sender.send(PEER, PUTS, 1000)).toEqual({ kind: 'ok' });
     expect(forms()).toEqual(['json']);
   });
 
-  test('that was replaced by an older version go once more, as JSON', async () => {
+  test('are resent as JSON if the peer was replaced by an earlier release', async () => {
     await connect();
     link.status = 400;
     expect(await sender.send(PEER, PUTS, 1000)).toEqual({ kind: 'ok' });
     expect(forms()).toEqual(['cbor', 'json']);
   });
 
-  test('of a cluster with a secret count as acknowledged only where the answer is signed', async () => {
+  test('need a signed acknowledgement if the cluster has a secret', async () => {
     await connect(['secret']);
     expect(await sender.send(PEER, PUTS, 1000)).toEqual({ kind: 'ok' });
     link.headers = { 'x-repram-signature': signBody('secret', ACK) };

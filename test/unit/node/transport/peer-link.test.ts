@@ -9,7 +9,7 @@ test.each([
   ['HPE_INVALID_CONSTANT', 'reset'],
   ['constructor', 'reset'],
   ['__proto__', 'reset'],
-])('the error %s is %s', (code, kind) => {
+])('maps the error %s to %s', (code, kind) => {
   expect(outcomeOfError(Object.assign(new Error('failed'), { code }))).toEqual({ kind });
 });
 
@@ -30,11 +30,11 @@ test.each([
   ['ENOTFOUND', failed('ENOTFOUND'), true],
   ['EHOSTUNREACH', failed('EHOSTUNREACH'), true],
   ['EACCES', failed('EACCES'), true],
-])('%s is refused, and not by the machine itself where that is not certain', (_, error, unreachable) => {
+])('maps %s to refused, and marks it unreachable unless the host itself clearly refused', (_, error, unreachable) => {
   expect(outcomeOfError(error)).toEqual({ kind: 'refused', unreachable });
 });
 
-test.each([new Error('no code'), 'text', null, undefined])('%s, whatever it is, counts as a reset', (error) => {
+test.each([new Error('no code'), 'text', null, undefined])('treats the unrecognized error %s as a reset', (error) => {
   expect(outcomeOfError(error)).toEqual({ kind: 'reset' });
 });
 
@@ -46,7 +46,7 @@ test.each([
   [403, { kind: 'rejected', status: 403 }],
   [500, { kind: 'rejected', status: 500 }],
   [507, { kind: 'rejected', status: 507 }],
-])('the status %i is %j', (status, outcome) => {
+])('maps status %i to %j', (status, outcome) => {
   expect(outcomeOfStatus(status, undefined)).toEqual(outcome);
 });
 
@@ -60,6 +60,6 @@ test.each([
   ['soon', undefined],
   ['Sat, 21 Nov 2026 00:00:00 GMT', undefined],
   ['99999999999999999999', undefined],
-])('busy with Retry-After %s means to wait %s ms', (header, retryAfterMs) => {
+])('maps a busy response with Retry-After %s to a delay of %s ms', (header, retryAfterMs) => {
   for (const status of [429, 503]) expect(outcomeOfStatus(status, header)).toEqual({ kind: 'busy', retryAfterMs });
 });

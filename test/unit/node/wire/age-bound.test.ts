@@ -30,29 +30,29 @@ const base = (ageMs: number) => ({
 const ours = infoOf('peer', { incarnation: 1 });
 const theirs = infoOf('peer');
 
-describe('the bound', () => {
+describe('the age limit', () => {
   test.each([
     [0, true],
     [MAX_AGE_MS, true],
     [MAX_AGE_MS + 1, false],
-  ])('a time %i ms ago counts: %s', (ageMs, expected) => {
+  ])('admits a message sent %i ms ago: %s', (ageMs, expected) => {
     expect(bound.admitsFrom('peer', clock.nowMs() - ageMs)).toBe(expected);
   });
 
-  test('follows a time that is ahead, and then knows what is old', () => {
+  test('adopts a time that is ahead, and judges later messages by it', () => {
     const aheadMs = 365 * 86_400_000;
     expect(bound.admitsFrom('peer', clock.nowMs() + aheadMs)).toBe(true);
     expect(own.clusterMs()).toBe(clock.nowMs() + aheadMs);
     expect(bound.admitsFrom('another', clock.nowMs())).toBe(false);
   });
 
-  test('of 0 lets everything pass', () => {
+  test('is disabled by 0', () => {
     const off = new AgeBound({ clock: own, log, metrics }, { maxAgeMs: 0 });
     expect(off.admits({ type: 'LEAVE', ...base(1e9), incarnation: 1 })).toBe(true);
   });
 });
 
-describe('a message an hour old', () => {
+describe('an hour-old message', () => {
   const HOUR_MS = 3_600_000;
   const bearing = (): readonly (readonly [Message, boolean])[] => {
     const dated = base(HOUR_MS);
@@ -74,13 +74,13 @@ describe('a message an hour old', () => {
     ];
   };
 
-  test('counts where its repetition does no harm or an older node says it, and else does not', () => {
+  test('is admitted only if a replay is harmless or it comes from an older node', () => {
     for (const [message, expected] of bearing()) expect([message, bound.admits(message)]).toEqual([message, expected]);
     const refused = bearing().filter(([, expected]) => !expected).length;
     expect(metrics.value('repram_stale_messages_total')).toBe(refused);
   });
 
-  test('is no better for bearing no time at all', () => {
+  test('cannot get through by omitting its timestamp', () => {
     expect(bound.admits({ type: 'LEAVE', ...base(0), timestampS: 0, incarnation: 1 })).toBe(false);
   });
 });
@@ -92,7 +92,7 @@ describe('data', () => {
     [11_000, 100_000, true],
     [50_000, 1_000_000, true],
     [51_000, 1_000_000, false],
-  ])('%i ms on its way, of %i bytes, counts: %s, also where nothing is signed', (ageMs, bytes, expected) => {
+  ])('that took %i ms for %i bytes is admitted: %s, with or without signatures', (ageMs, bytes, expected) => {
     const unsigned = new AgeBound({ clock: own, log, metrics }, { maxAgeMs: 0 });
     const put = putOf('peer', 'm', { sentMs: clock.nowMs() - ageMs, data: new Uint8Array(bytes) });
     expect([bound.admits(put), unsigned.admits(put)]).toEqual([expected, expected]);
@@ -103,12 +103,12 @@ test.each([
   [0, true],
   [MAX_AGE_MS, true],
   [MAX_AGE_MS + 1, false],
-])('a question of an earlier version, which names its own time alone, counts %i ms later: %s', (ageMs, expected) => {
+])('admits a replica request from an earlier release, without cluster time, after %i ms: %s', (ageMs, expected) => {
   expect(bound.admitsReplica('peer', { sentMs: clock.nowMs() - ageMs, clusterMs: undefined }, 0)).toBe(expected);
 });
 
-describe('the operator', () => {
-  test('is told of stale messages, once a minute', async () => {
+describe('the log', () => {
+  test('warns about stale messages once a minute', async () => {
     for (let times = 0; times < 3; times++) bound.admitsFrom('peer', clock.nowMs() - 600_000);
     expect(log.lines).toEqual([
       {
@@ -123,7 +123,7 @@ describe('the operator', () => {
     expect(log.messages('warn')).toHaveLength(2);
   });
 
-  test.each([3600, -3600])('is told once of each node whose clock is %i s ahead', (aheadS) => {
+  test.each([3600, -3600])('warns once for each node whose clock is %i s ahead', (aheadS) => {
     for (const peer of ['a', 'b', 'a']) bound.met(peer, clock.nowMs() + aheadS * 1000);
     bound.met('right', clock.nowMs() + 2000);
     bound.met('of an earlier version', undefined);
@@ -136,19 +136,19 @@ describe('the operator', () => {
   test.each([
     [0, 400_000],
     [MAX_AGE_MS, 0],
-  ])(
-    'is told on the other side, too; with a bound of %i ms, as where messages are signed, the time moves on by %i ms',
-    (maxAgeMs, movedMs) => {
-      const ahead = new ClusterClock(new VirtualClock(clock.nowMs() + 400_000));
-      const header = new AgeBound({ clock: ahead, log, metrics }, { maxAgeMs }).refusalHeaders()[TIME_HEADER];
-      expect(new AgeBound({ clock: own, log, metrics }, { maxAgeMs }).isStaleRefusal(PEER, header)).toBe(true);
-      expect(log.lines.map(({ fields }) => fields)).toEqual([{ peer: 'peer.test:8080', aheadMs: 400_000 }]);
-      expect(own.clusterMs()).toBe(clock.nowMs() + movedMs);
+  ])('warns the sender too; with an age limit of %i ms, its cluster time advances by %i ms', (maxAgeMs, movedMs) => {
+    const ahead = new ClusterClock(new VirtualClock(clock.nowMs() + 400_000));
+    const header = new AgeBound({ clock: ahead, log, metrics }, { maxAgeMs }).refusalHeaders()[TIME_HEADER];
+    expect(new AgeBound({ clock: own, log, metrics }, { maxAgeMs }).isStaleRefusal(PEER, header)).toBe(true);
+    expect(log.lines.map(({ fields }) => fields)).toEqual([{ peer: 'peer.test:8080', aheadMs: 400_000 }]);
+    expect(own.clusterMs()).toBe(clock.nowMs() + movedMs);
+  });
+
+  test.each([undefined, '', 'soon', '-1', '1e3', '9'.repeat(16)])(
+    'stays empty for the invalid time header %j',
+    (header) => {
+      expect(bound.isStaleRefusal(PEER, header)).toBe(false);
+      expect(log.lines).toEqual([]);
     },
   );
-
-  test.each([undefined, '', 'soon', '-1', '1e3', '9'.repeat(16)])('is told nothing by the header %j', (header) => {
-    expect(bound.isStaleRefusal(PEER, header)).toBe(false);
-    expect(log.lines).toEqual([]);
-  });
 });

@@ -18,15 +18,15 @@ function verified(position: number): number {
 }
 
 describe('without a secret', () => {
-  test('nothing is signed, and everything counts', () => {
+  test('signs nothing and accepts everything', () => {
     const keys = keysOf();
     expect([keys.areGiven, keys.areRequired, keys.sign(BODY)]).toEqual([false, false, undefined]);
     expect([keys.verify(BODY, undefined), keys.verify(BODY, 'rubbish')]).toEqual(['ok', 'ok']);
   });
 });
 
-describe('with a secret, and what is not signed counts as well', () => {
-  test('an operator sees how much comes without a signature, and a wrong one does not count', () => {
+describe('with a secret and unsigned messages allowed', () => {
+  test('accepts and counts unsigned messages, but rejects a wrong signature', () => {
     metrics = new ReadableMetrics();
     const keys = new ClusterKeys({ metrics }, ['first'], true);
     expect([keys.areGiven, keys.areRequired, keys.sign(BODY)]).toEqual([true, false, signBody('first', BODY)]);
@@ -37,11 +37,11 @@ describe('with a secret, and what is not signed counts as well', () => {
 });
 
 describe('with several secrets', () => {
-  test('the first signs', () => {
+  test('signs with the first', () => {
     expect(keysOf('new', 'old').sign(BODY)).toBe(signBody('new', BODY));
   });
 
-  test.each(['first', 'second', 'third'])('a signature by the %s counts', (secret) => {
+  test.each(['first', 'second', 'third'])('accepts a signature made with the %s', (secret) => {
     const keys = keysOf('first', 'second', 'third');
     const signature = signBody(secret, BODY);
     expect([keys.verify(BODY, signature), keys.verify(BODY, signature.toUpperCase())]).toEqual(['ok', 'ok']);
@@ -49,21 +49,21 @@ describe('with several secrets', () => {
 
   test.each([
     ['none', undefined, 'missing'],
-    ['an empty one', '', 'missing'],
-    ['one by a secret nobody has', signBody('fourth', BODY), 'invalid'],
-    ['one by a good secret for another body', signBody('second', OTHER_BODY), 'invalid'],
-    ['something else', 'g'.repeat(64), 'invalid'],
-    ['something else of as many characters, but more bytes', 'ü'.repeat(64), 'invalid'],
-    ['a good one cut short', signBody('first', BODY).slice(0, 62), 'invalid'],
-    ['a good one with a line break behind it', `${signBody('first', BODY)}\n`, 'invalid'],
-    ['one by all of them in a row', signBody('first', BODY) + signBody('second', BODY), 'invalid'],
-  ])('with %s for a signature, nothing counts, and nothing is counted', (_, header, expected) => {
+    ['an empty string', '', 'missing'],
+    ['a signature made with an unknown secret', signBody('fourth', BODY), 'invalid'],
+    ['a valid signature of another body', signBody('second', OTHER_BODY), 'invalid'],
+    ['64 non-hex characters', 'g'.repeat(64), 'invalid'],
+    ['64 multi-byte characters', 'ü'.repeat(64), 'invalid'],
+    ['a truncated signature', signBody('first', BODY).slice(0, 62), 'invalid'],
+    ['a signature with a trailing newline', `${signBody('first', BODY)}\n`, 'invalid'],
+    ['two concatenated signatures', signBody('first', BODY) + signBody('second', BODY), 'invalid'],
+  ])('rejects %s as the signature, and counts no verification', (_, header, expected) => {
     const keys = keysOf('first', 'second');
     expect(keys.verify(BODY, header)).toBe(expected);
     expect([verified(1), verified(2)]).toEqual([0, 0]);
   });
 
-  test('an operator sees whether the old one is still in use', () => {
+  test('counts verifications per secret, to show whether the old one is still in use', () => {
     const keys = keysOf('new', 'old');
     keys.verify(BODY, signBody('old', BODY));
     keys.verify(BODY, signBody('old', BODY));
@@ -71,7 +71,7 @@ describe('with several secrets', () => {
     expect([verified(1), verified(2)]).toEqual([1, 2]);
   });
 
-  test('a secret with commas and newlines is one secret', () => {
+  test('treats a secret with commas and newlines as one secret', () => {
     const keys = keysOf('a,b\nc');
     expect(keys.verify(BODY, signBody('a,b\nc', BODY))).toBe('ok');
     expect(keys.verify(BODY, signBody('a', BODY))).toBe('invalid');
@@ -85,7 +85,7 @@ describe('rotation', () => {
     [0, 1],
     [1, 2],
     [2, 3],
-  ] as const)('between stages %i and %i, either side understands the other', (before, after) => {
+  ] as const)('lets nodes in stages %i and %i verify each other', (before, after) => {
     const [one, other] = [keysOf(...STAGES[before]), keysOf(...STAGES[after])];
     expect(one.verify(BODY, other.sign(BODY))).toBe('ok');
     expect(other.verify(BODY, one.sign(BODY))).toBe('ok');

@@ -5,7 +5,7 @@ import { framesOf, MAX_HEAD_BYTES, writeFrameHead } from '../../../../src/node/w
 
 const SIZES = [0, 1, 125, 126, 65_535, 65_536, 200_000];
 
-it.each([true, false])('the library reads what a peer sends, masked: %s', async (isMasked) => {
+it.each([true, false])('ws parses a peer frame, masked: %s', async (isMasked) => {
   for (const size of SIZES) {
     const frame = Buffer.alloc(MAX_HEAD_BYTES + size, 7);
     const receiver = new Receiver({ isServer: isMasked });
@@ -16,7 +16,7 @@ it.each([true, false])('the library reads what a peer sends, masked: %s', async 
   }
 });
 
-it('the library reads several messages in one piece, text and bytes', async () => {
+it('ws parses several text and binary messages from one buffer', async () => {
   const receiver = new Receiver({ isServer: false });
   const messages = on(receiver, 'message');
   const sent = ['größer', Buffer.alloc(200, 1), '', Buffer.alloc(70_000, 2)];

@@ -6,13 +6,13 @@ const HEAL_AFTER_MS = 20_000;
 const HOUR_MS = 3_600_000;
 const NOW_MS = 10 * HOUR_MS;
 
-/** Every subset of the places of a group. */
+/** Every subset of a group's slots. */
 const viewsOf = (size) =>
   Array.from({ length: 2 ** size }, (_, bits) =>
     Array.from({ length: size }, (_, i) => i + 1).filter((place) => Math.floor(bits / 2 ** (place - 1)) % 2 === 1),
   );
 
-/** The rules as they are told to people, word for word. */
+/** A literal transcription of the documented healing rules. */
 const asTold = (size, live) => {
   const missing = [];
   for (let place = 1; place <= size; place++) if (!live.includes(place)) missing.push(place);
@@ -31,18 +31,18 @@ const planned = (size, live, history = [], sinceMs = 0) =>
   plan({ live, sinceMs }, { size, healAfterMs: HEAL_AFTER_MS }, history, NOW_MS);
 
 describe('the plan without a history', () => {
-  it.each([1, 2, 3, 4, 5, 6, 7])('is as the rules are told, for every view of %i managers', (size) => {
+  it.each([1, 2, 3, 4, 5, 6, 7])('follows the documented rules for every view of %i managers', (size) => {
     for (const live of viewsOf(size)) expect(planned(size, live).map(inWords)).toEqual(asTold(size, live));
   });
 
-  it('waits until the view has stood for long enough', () => {
+  it('waits until the view has been stable for long enough', () => {
     const sinceMs = NOW_MS - 5000;
     expect(planned(3, [1, 2], [], sinceMs)).toMatchObject([{ atMs: sinceMs + HEAL_AFTER_MS }]);
     expect(planned(3, [1], [], sinceMs)).toMatchObject([{ atMs: sinceMs + HEAL_AFTER_MS }]);
   });
 });
 
-describe('the plan after starts', () => {
+describe('the plan with earlier starts', () => {
   const start = (place, state, agoMs, lastedMs = 0) => ({
     place,
     state,
@@ -50,17 +50,17 @@ describe('the plan after starts', () => {
     changedMs: NOW_MS - agoMs,
   });
 
-  it('has one manager started at a time with a majority, and each survivor start its own without', () => {
+  it('runs one start at a time with a majority, and one per survivor without', () => {
     expect(planned(5, [1, 2, 3], [start(4, 'running', 100)])).toEqual([]);
     expect(planned(5, [4, 5], [start(1, 'running', 100)])).toMatchObject([{ by: 5, place: 2 }]);
   });
 
-  it('has no survivor start a second one while its first is on its way, also one begun with a majority', () => {
+  it('gives a survivor no second start while its first is running, even if that began with a majority', () => {
     expect(planned(3, [1], [{ ...start(3, 'running', 100), by: 1 }])).toEqual([]);
     expect(planned(7, [1, 2, 3], [{ ...start(4, 'running', 100), by: 2 }])).toMatchObject([{ by: 3, place: 6 }]);
   });
 
-  it('passes a place that failed on to the next manager, and lets it wait twice as long each time', () => {
+  it('passes a failed slot to the next manager, and doubles the backoff each time', () => {
     const failures = [start(3, 'failed', 300_000), start(3, 'failed', 200_000), start(3, 'failed', 1000)];
     expect(planned(3, [1, 2], failures.slice(2))).toMatchObject([{ by: 2, atMs: NOW_MS - 1000 + 2 * HEAL_AFTER_MS }]);
     expect(planned(3, [1, 2], failures.slice(1))).toMatchObject([{ by: 1, atMs: NOW_MS - 1000 + 4 * HEAL_AFTER_MS }]);
@@ -72,11 +72,11 @@ describe('the plan after starts', () => {
     expect(planned(3, [1, 2], history)).toMatchObject([{ by: 1, atMs: NOW_MS }]);
   });
 
-  it('goes on with another place while one that failed waits', () => {
+  it('moves on to another slot while a failed one is in backoff', () => {
     expect(planned(5, [1, 2, 3], [start(4, 'failed', 1000)])).toMatchObject([{ by: 1, place: 5, atMs: NOW_MS }]);
   });
 
-  it('has no more than the stated number of managers started within an hour', () => {
+  it('limits the number of starts per hour', () => {
     const most = mostStartsAnHour(3);
     const history = Array.from({ length: most }, (_, i) => start(3, 'done', (i + 1) * 60_000));
     expect(planned(3, [1, 2], history.slice(1))).toMatchObject([{ atMs: NOW_MS }]);
@@ -104,7 +104,7 @@ const situations = fc.integer({ min: 1, max: 9 }).chain((size) =>
   }),
 );
 
-it.prop([situations])('whatever happened before, no plan starts too many or too early', (situation) => {
+it.prop([situations])('never starts too many managers or starts too early, whatever the history', (situation) => {
   const { size, live, history, sinceMs } = situation;
   const acts = planned(size, live, history, sinceMs);
   const places = acts.map(({ place }) => place);

@@ -23,7 +23,7 @@ beforeEach(() => {
   own = new OwnRecord(memory, { clock, log });
 });
 
-test('a record that cannot be forgotten is told once, and forgotten when the disk allows', async () => {
+test('logs once if the record cannot be cleared, and clears it when the disk recovers', async () => {
   disk.refuses = 'clear';
   await own.forget();
   await own.forget();
@@ -34,7 +34,7 @@ test('a record that cannot be forgotten is told once, and forgotten when the dis
   expect(disk.text).toBe('');
 });
 
-test('a later record stays, though the one before it was still to be forgotten', async () => {
+test('keeps a new record, even if clearing the previous one was still pending', async () => {
   disk.refuses = 'clear';
   await own.forget();
   disk.refuses = '';
@@ -43,7 +43,7 @@ test('a later record stays, though the one before it was still to be forgotten',
   expect(disk.text).toBe('later');
 });
 
-test('the former record is forgotten where a later one cannot be written', async () => {
+test('still clears the old record if a new one cannot be written', async () => {
   disk.refuses = 'clear write';
   await own.forget();
   expect(await own.write('later')).toBe('why');

@@ -10,7 +10,7 @@ test.each([
   [1536, '1.5 KiB'],
   [10 * MIB, '10.0 MiB'],
   [3 * 1024 * MIB, '3.0 GiB'],
-])('%d bytes are %s', (bytes, text) => {
+])('formats %d bytes as %s', (bytes, text) => {
   expect(sizeText(bytes)).toBe(text);
 });
 
@@ -23,14 +23,14 @@ test.each([
   [{ values: 30, bytes: 3 * MIB }, { values: 10, bytes: MIB }, '10 of 30 keys, 1.0 MiB of 3.0 MiB, 0 bytes/s'],
   [{ values: 30, bytes: 3 * MIB }, { values: 31, bytes: 4 * MIB }, '31 keys, 4.0 MiB, comparing'],
   [undefined, { values: 15, bytes: 2 * MIB }, '15 keys, 2.0 MiB, 512.0 KiB/s'],
-])('of %j, %j after two seconds is "%s"', async (wanted, held, text) => {
+])('with target %j and %j after two seconds, reports "%s"', async (wanted, held, text) => {
   const clock = new VirtualClock();
   const progress = new Progress(clock, { values: 10, bytes: MIB }, wanted);
   await clock.advance(2000);
   expect(progress.textOf(held)).toBe(text);
 });
 
-test('says no time left once nothing has come for a while', async () => {
+test('omits the time left if nothing has arrived for a while', async () => {
   const clock = new VirtualClock();
   const progress = new Progress(clock, { values: 0, bytes: 0 }, { values: 30, bytes: 3 * MIB });
   const held = { values: 10, bytes: MIB };
