@@ -1,0 +1,55 @@
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { freePort } from '../../scripts/lib/node-process.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { commandsIn, GuideFolder } from './support/guide.js';
+
+const SECRET = { REPRAM_CLUSTER_SECRET: 'of the guide' };
+
+const [SETUP = '', ...STEPS] = commandsIn('docs/replace-a-machine.md');
+const FIRST_OF_MIGRATION = STEPS.findIndex((commands) => commands.includes('node-4'));
+
+let cluster: ProcessCluster;
+let folder: GuideFolder;
+
+beforeEach(() => {
+  cluster = new ProcessCluster(SECRET);
+  folder = new GuideFolder();
+});
+
+afterEach(async () => {
+  await cluster.stop();
+  await folder.end();
+});
+
+/** Adapts the guide's commands to local nodes. The new node runs in the background, followed by `afterStart`. */
+function scriptOf(steps: readonly string[], ports: readonly number[], afterStart = ''): string {
+  const portOf = (number: string) => ports[Number(number) - 1];
+  const local = [SETUP, ...steps]
+    .join('')
+    .replace(/node-(\d):8080/g, (_, n: string) => `127.0.0.1:${portOf(n)}`)
+    .replace(/--address node-(\d) --http-port 8080/, (_, n: string) => `--address 127.0.0.1 --http-port ${portOf(n)}`)
+    .replace('/var/lib/repram', 'data')
+    .replace(/^(repram-node start .*)$/m, `$1 --host 127.0.0.1 2>start.log &\ntrap "kill $!" EXIT\n${afterStart}`);
+  return `set -eu\n${local}`;
+}
+
+test('the guide replaces a lost machine, and a value written there reaches the other nodes', async () => {
+  await cluster.start(3);
+  const ports = cluster.nodes.map(({ port }) => port);
+  await cluster.node(2).kill();
+  const { code, output } = await folder.run(scriptOf(STEPS.slice(0, FIRST_OF_MIGRATION), ports), SECRET);
+  expect(code, output).toBe(0);
+  expect(output.match(/written on the new node/g), output).toHaveLength(2);
+});
+
+test('the guide migrates a running machine, and the old node exits', async () => {
+  await cluster.start(3, (number) => ({ REPRAM_DATA_DIR: join(folder.path, `data-${number}`) }));
+  await cluster.node(0).put('before', 'the migration');
+  const ports = [...cluster.nodes.map(({ port }) => port), await freePort()];
+  const untilKnown = 'until repram-node migrate start node-3 node-4 --dry-run; do sleep 0.2; done';
+  const { code, output } = await folder.run(scriptOf(STEPS.slice(FIRST_OF_MIGRATION), ports, untilKnown), SECRET);
+  expect(code, output).toBe(0);
+  expect(output).toContain('stored on the new node too');
+  expect(await cluster.node(2).exited()).toBe(0);
+});
