@@ -12,12 +12,12 @@ beforeAll(async () => {
   const peers = [{ host: '127.0.0.1', port: first.port }];
   nodes.push(first, ...(await Promise.all(['second', 'third'].map((nodeId) => startTestNode({ nodeId, peers })))));
   await Promise.all(nodes.map((node) => node.joined));
-  // Until the voters are known, nothing can be decided.
+  // Conditional writes can't be decided until the voters are known.
   await connect(first.url).create('begin', 'x');
 });
 afterAll(() => Promise.all(nodes.map((node) => node.stop())));
 
-/** Clients that each ask another node first. */
+/** Creates clients whose node lists are rotated, so that they don't all try the same node first. */
 const clients = (count: number, options?: ConnectOptions): Repram[] =>
   Array.from({ length: count }, (_, i) => {
     const urls = nodes.map(({ url }) => url);
@@ -25,18 +25,18 @@ const clients = (count: number, options?: ConnectOptions): Repram[] =>
   });
 
 const WAYS = [
-  ['requests', false],
+  ['HTTP', false],
   ['sessions', WebSocket],
 ] as const;
 
-test.each(WAYS)('a list that many write by %s loses nobody, and has nobody twice', async (how, Socket) => {
+test.each(WAYS)('concurrent appends to a list over %s lose no entry and duplicate none', async (how, Socket) => {
   const key = `list/${how}`;
   await connect(nodes[0]?.url).create(key, []);
   const add = async (repram: Repram, name: number) => {
     for (;;) {
       const entry = await repram.getEntry(key, { quorum: true });
       const names = entry?.json<number[]>() ?? [];
-      // Where nobody knew what became of a write, the list tells.
+      // If the outcome of the last write was unknown, the list shows whether it was applied.
       if (entry === undefined || names.includes(name)) return;
       const writing = repram.replace(key, [...names, name], { etag: entry });
       await writing.catch((error) => expect(error).toBeInstanceOf(OutcomeUnknown));
@@ -47,7 +47,7 @@ test.each(WAYS)('a list that many write by %s loses nobody, and has nobody twice
   expect(names?.sort()).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8]);
 });
 
-test.each(WAYS)('a name has one holder at a time, whichever node is asked by %s', async (how, Socket) => {
+test.each(WAYS)('a claim has one holder at a time across all nodes, over %s', async (how, Socket) => {
   let holders = 0;
   const fences: number[] = [];
   const work = async (repram: Repram) => {
@@ -62,7 +62,7 @@ test.each(WAYS)('a name has one holder at a time, whichever node is asked by %s'
   expect(new Set(fences).size).toBe(12);
 });
 
-test('conditional writes give the same by a session as by requests', async () => {
+test('conditional writes return the same results over a session as over HTTP', async () => {
   const [node] = nodes as [RunningNode];
   const story = async (repram: Repram, key: string) => {
     const first = await repram.create(key, 'ü', { ttl: 20 });

@@ -11,7 +11,7 @@ beforeEach(async () => {
 });
 afterEach(() => node.stop());
 
-/** Loses the answers to the first calls of this kind. */
+/** Drops the responses to the first `count` calls with this method. */
 function loseFirst(method: string, count = 1): void {
   let lost = 0;
   node.mishap = (call) => (call.method === method && lost++ < count ? 'lost' : undefined);
@@ -24,7 +24,7 @@ const aborted = (signal: AbortSignal): Promise<unknown> =>
   });
 
 describe('conditional writes', () => {
-  test('create writes only where there is nothing, and replace and delete only what is named', async () => {
+  test('create writes only if the key is absent; replace and delete only if the version matches', async () => {
     const first = await repram.create('k', { n: 1 }, { ttl: 10 });
     expect(first).toEqual({ key: 'k', ttl: 10, version: '"1001"', fence: 1001 });
     expect(await repram.create('k', 'other')).toBeUndefined();
@@ -38,7 +38,7 @@ describe('conditional writes', () => {
     expect(await repram.replace('k', 'four', { etag: '*' })).toBeUndefined();
   });
 
-  test('a version that is none is a mistake, and nothing is deleted or written', async () => {
+  test('an invalid etag throws before any request is sent', async () => {
     await repram.put('k', 'x').catch(() => undefined);
     node.calls.length = 0;
     await expect(repram.delete('k', { etag: undefined } as object)).rejects.toThrow(/^etag undefined is no version/);
@@ -47,15 +47,18 @@ describe('conditional writes', () => {
     expect(node.calls).toEqual([]);
   });
 
-  test.each(['create', 'delete'] as const)('%s whose answer is lost is not made twice, and says so', async (method) => {
-    if (method === 'delete') node.set('k', 'x', 10);
-    loseFirst(method === 'delete' ? 'DELETE' : 'PUT');
-    const call = method === 'delete' ? repram.delete('k') : repram.create('k', 'x');
-    await expect(call).rejects.toBeInstanceOf(OutcomeUnknown);
-    expect(node.calls).toHaveLength(1);
-  });
+  test.each(['create', 'delete'] as const)(
+    '%s is not retried if its response is lost, and throws OutcomeUnknown',
+    async (method) => {
+      if (method === 'delete') node.set('k', 'x', 10);
+      loseFirst(method === 'delete' ? 'DELETE' : 'PUT');
+      const call = method === 'delete' ? repram.delete('k') : repram.create('k', 'x');
+      await expect(call).rejects.toBeInstanceOf(OutcomeUnknown);
+      expect(node.calls).toHaveLength(1);
+    },
+  );
 
-  test('replace is made again where the version that it names is still there, and only there', async () => {
+  test('replace is retried only if the expected version is still current', async () => {
     const { tag } = node.set('k', '1', 10);
     let isFirst = true;
     node.mishap = ({ method }) => {
@@ -71,7 +74,7 @@ describe('conditional writes', () => {
     expect(await repram.get('k')).toBe('3');
   });
 
-  test('another node is asked where one has surely changed nothing', async () => {
+  test('a call fails over to the next node if the first certainly changed nothing', async () => {
     const other = await new RegisterNode().start();
     try {
       for (const status of [501, 503, 507]) {
@@ -89,7 +92,7 @@ describe('conditional writes', () => {
 });
 
 describe('a claim', () => {
-  test('has one holder at a time, whose number rises, and who waits has a turn and asks nothing meanwhile', async () => {
+  test('has one holder at a time and a rising fence; waiters are served in order and do not poll', async () => {
     const first = await repram.claim('name');
     node.calls.length = 0;
     let holders = 0;
@@ -105,7 +108,8 @@ describe('a claim', () => {
       await claim.release();
     };
     const all = Promise.all(Array.from({ length: 10 }).map(work));
-    // Each has tried, and looked who has the name. One waits for the end of that, and the others for their turn.
+    // Each waiter has tried once and looked up the holder. The first waits for the release, and the rest queue behind
+    // it.
     await expect.poll(() => node.calls.length).toBe(21);
     await first.release();
     await all;
@@ -114,18 +118,18 @@ describe('a claim', () => {
     expect(new Set(fences).size).toBe(11);
   });
 
-  test('of a holder that has gone is taken when its lifetime has ended', async () => {
+  test('can be acquired once the claim of a vanished holder expires', async () => {
     node.set('name', 'gone', 1);
     expect(await repram.claim('name')).toMatchObject({ key: 'name' });
   });
 
-  test('of a holder that has gone is taken also where a proxy lets nobody wait', async () => {
+  test('can be acquired after expiry even if a proxy times out every wait', async () => {
     node.set('name', 'gone', 2);
     node.mishap = ({ isWait }) => (isWait ? 504 : undefined);
     expect(await repram.claim('name', { wait: 10 })).toMatchObject({ key: 'name' });
   });
 
-  test('that is held is undefined when the time to wait is over, and at once without one', async () => {
+  test('returns undefined if still held when the wait ends, or immediately with wait: 0', async () => {
     const claim = await repram.claim('name', { value: 'me' });
     expect(await repram.getJson('name')).toEqual({ holder: expect.stringMatching(/^[\da-f]{32}$/), value: 'me' });
     expect(await repram.claim('name', { wait: 0 })).toBeUndefined();
@@ -135,7 +139,7 @@ describe('a claim', () => {
     expect(claim.signal.aborted).toBe(false);
   });
 
-  test('is taken, renewed and released over answers that are lost', async () => {
+  test('is acquired, renewed and released despite lost responses', async () => {
     loseFirst('PUT');
     const claim = await repram.claim('name', { ttl: 1, wait: 0 });
     const first = node.get('name')?.tag;
@@ -148,7 +152,7 @@ describe('a claim', () => {
     expect(node.get('name')).toBeUndefined();
   });
 
-  test('is renewed sooner where a node gives it less time than the one before', async () => {
+  test('is renewed sooner if a node grants a shorter TTL than before', async () => {
     const claim = await repram.claim('name', { ttl: 3 });
     node.maxTtl = 1;
     await expect.poll(() => node.calls.length, { timeout: 5000 }).toBeGreaterThan(5);
@@ -156,7 +160,7 @@ describe('a claim', () => {
     await claim.release();
   });
 
-  test('is lost as soon as somebody else has written its key', async () => {
+  test('is lost as soon as another client writes its key', async () => {
     const claim = await repram.claim('name', { ttl: 1 });
     const lost = aborted(claim.signal);
     node.set('name', 'other', 10);
@@ -165,7 +169,7 @@ describe('a claim', () => {
     expect(node.get('name')?.bytes.toString()).toBe('other');
   });
 
-  test('is lost when its lifetime has ended, where no node renews it', async () => {
+  test('is lost on expiry if no node accepts the renewal', async () => {
     const claim = await repram.claim('name', { ttl: 1 });
     const lost = aborted(claim.signal);
     node.mishap = () => 503;
@@ -174,14 +178,14 @@ describe('a claim', () => {
   });
 
   test.each([Promise.resolve(1), new Map([[1, 2]]), new Uint8Array(2), () => 1])(
-    'refuses %o as its value, of which JSON would keep nothing',
+    'rejects %o as its value, because JSON cannot represent it',
     async (value) => {
       await expect(repram.claim('name', { value })).rejects.toThrow(/^the value of a claim is text or JSON, not /);
       expect(node.calls).toEqual([]);
     },
   );
 
-  test('that its caller gives up is not left behind', async () => {
+  test('is not left behind if the caller aborts', async () => {
     const abort = new AbortController();
     node.mishap = ({ method }) => {
       if (method === 'PUT') abort.abort('enough');

@@ -17,7 +17,9 @@ const outcomeOf = (call: PromiseLike<unknown>): PromiseLike<unknown> =>
     ({ name, status, message }) => ({ name, status, message }),
   );
 
-/** Calls of every kind, and what came of them. Versions are told apart, but are others each time. */
+/**
+ * Makes every kind of call and returns the outcomes. Versions differ between runs, so each is replaced by its index.
+ */
 async function story(repram: Repram): Promise<unknown[]> {
   const versions: string[] = [];
   const plain = (outcome: unknown): unknown => {
@@ -60,7 +62,7 @@ async function story(repram: Repram): Promise<unknown[]> {
   return results;
 }
 
-/** A second may pass between two answers. */
+/** Rounds `expiresIn` up to ten seconds, because a second may pass between two responses. */
 const toTenSeconds = (answer) =>
   answer?.expiresIn > 0 ? { ...answer, expiresIn: Math.ceil(answer.expiresIn / 10) * 10 } : answer;
 
@@ -71,16 +73,16 @@ describe('a client with a session', () => {
   });
   afterAll(() => node.stop());
 
-  // Node.js 22 and later have that of undici.
+  // The built-in WebSocket of Node.js 22 and later comes from undici.
   test.each([
     ['ws', WebSocket],
     ['undici', PlatformWebSocket],
-  ])('gets from every call what it gets by requests, with the WebSocket of %s', async (_name, Socket) => {
+  ])('gets the same results as over HTTP, using the WebSocket from %s', async (_name, Socket) => {
     const before = await callsBySession(node.port);
     const byRequests = await story(connect(node.url, { WebSocket: false }));
     expect(await callsBySession(node.port)).toBe(before);
     const repram = await connectBySession(node.port, { WebSocket: Socket });
-    // Without a call for long, as on a busy machine, it would be closed.
+    // Keep calling, because an idle session is closed and a busy machine can cause long gaps.
     let isOver = false;
     const keepOpen = async () => {
       while (!isOver) await callOften(repram);
@@ -93,7 +95,7 @@ describe('a client with a session', () => {
     expect(await callsBySession(node.port)).toBeGreaterThan(before + 20);
   });
 
-  test('makes no call that its caller gives up at once', async () => {
+  test('does not send a call that is aborted immediately', async () => {
     const repram = await connectBySession(node.port);
     const abort = new AbortController();
     const writing = repram.put('given up', 'x', { signal: abort.signal });
@@ -102,7 +104,7 @@ describe('a client with a session', () => {
     expect(await repram.exists('given up')).toBe(false);
   });
 
-  test('waits and watches by it, and needs no connection for each', async () => {
+  test('runs all waits and watches over one connection', async () => {
     const repram = connect(node.url, { WebSocket });
     const ended = new AbortController();
     const seen: string[] = [];
@@ -120,7 +122,7 @@ describe('a client with a session', () => {
     await Promise.all(watching);
   });
 
-  test('makes many calls at a time, and closes the session once it makes none', async () => {
+  test('makes many concurrent calls and closes the session when idle', async () => {
     const repram = await connectBySession(node.port);
     const keys = Array.from({ length: 1500 }, (_, i) => `many/${i}`);
     const written = await Promise.all(keys.map((key) => repram.put(key, key)));
@@ -130,7 +132,7 @@ describe('a client with a session', () => {
   });
 });
 
-describe('a node', () => {
+describe('a client', () => {
   const servers: Server[] = [];
   afterEach(() => {
     for (const server of servers.splice(0)) {
@@ -141,7 +143,10 @@ describe('a node', () => {
 
   const HEADERS = { 'x-repram-node': '1.0.0', 'x-original-ttl': '9', etag: '"1"' };
 
-  /** Has every value by requests, and does with the calls of a session what a test says. Without that, it offers none. */
+  /**
+   * Starts a server that returns a value for every HTTP request and passes session calls to `onCalls`. Without
+   * `onCalls`, it offers no sessions.
+   */
   const serve = async (onCalls?: (ws: WebSocket) => void) => {
     const seen = { requests: 0, upgrades: 0 };
     const server = createServer((req, res) => {
@@ -159,7 +164,7 @@ describe('a node', () => {
     return { url: `http://127.0.0.1:${await listening(server)}`, seen };
   };
 
-  test('that offers no session is asked for one once, and calls go on by requests', async () => {
+  test('tries only once to open a session if the node offers none, and keeps using HTTP', async () => {
     const { url, seen } = await serve();
     const repram = connect(url, { WebSocket });
     await callOften(repram);
@@ -169,7 +174,7 @@ describe('a node', () => {
     expect(seen).toEqual({ requests: 22, upgrades: 1 });
   });
 
-  test('that drops a session without an answer is asked again by requests', async () => {
+  test('retries over HTTP if the node drops the session without answering', async () => {
     let asked = 0;
     const { url } = await serve((ws) => {
       asked++;
@@ -180,9 +185,9 @@ describe('a node', () => {
   });
 
   test.each([
-    ['says nothing', () => undefined],
-    ['says what nobody understands', (ws: WebSocket) => ws.send('what?')],
-  ])('that %s in a session leaves its share of the time to others, or to requests', async (_what, behave) => {
+    ['does not answer', () => undefined],
+    ['sends an invalid answer', (ws: WebSocket) => ws.send('what?')],
+  ])('falls back to HTTP or another node within its timeout if a node %s in a session', async (_what, behave) => {
     let asked = 0;
     const { url } = await serve((ws) => {
       asked++;
@@ -195,7 +200,7 @@ describe('a node', () => {
     expect(asked).toBe(1);
   });
 
-  test('is not waited for by callers that give up', async () => {
+  test('stops waiting for a session response when the caller aborts', async () => {
     const abort = new AbortController();
     const { url } = await serve(() => abort.abort('enough'));
     const repram = connect(url, { WebSocket });
@@ -206,7 +211,7 @@ describe('a node', () => {
   });
 });
 
-test('waits and watches go on where their node starts anew', async () => {
+test('waits and watches resume after their node restarts', async () => {
   const first = await startTestNode();
   const repram = connect(first.url, { WebSocket });
   const changes = repram.watch('again/');
@@ -222,7 +227,7 @@ test('waits and watches go on where their node starts anew', async () => {
   await changes.return();
 });
 
-test('no write fails while the node of the session stops', async () => {
+test('no write fails while the node that serves the session stops', async () => {
   const first = await startTestNode({ nodeId: 'first' });
   const second = await startTestNode({ nodeId: 'second', peers: [{ host: '127.0.0.1', port: first.port }] });
   await second.joined;

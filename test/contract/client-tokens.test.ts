@@ -38,7 +38,7 @@ const statusOf = async (method: string, path: string, request = {}) =>
 
 const changesFor = (token: string) => connect(first.url, { token }).watch('later', { existing: true });
 
-/** Turns the link to another file, as Kubernetes does. */
+/** Points the symlink at a new file, as Kubernetes does when it updates a secret. */
 async function turnTo(name: string, text: string): Promise<void> {
   await writeFile(join(directory, name), text);
   await symlink(name, join(directory, 'new'));
@@ -68,7 +68,7 @@ afterAll(async () => {
   await rm(directory, { recursive: true });
 });
 
-test('clients show a token, and peers and supervisors need none', async () => {
+test('clients need a token, but peers and supervisors do not', async () => {
   const paths = ['/v1/data/k', '/v1/keys', '/v1/watch', '/v1/events', '/v1/status', '/v1/topology', '/v1/overview'];
   for (const path of paths) {
     expect(await ask(first.port, 'GET', path)).toMatchObject({
@@ -85,12 +85,12 @@ test('clients show a token, and peers and supervisors need none', async () => {
   expect(await ask(first.port, 'DELETE', '/v1/data/k', bearer(READER))).toMatchObject({ status: 403 });
   expect(await statusOf('PUT', '/v1/data/k', { ...bearer(WRITER), body: 'x' })).toBe(201);
   expect(await statusOf('GET', '/v1/data/k', bearer(READER))).toBe(200);
-  // One does not pass for the other.
+  // Admin and client tokens are not interchangeable.
   expect(await statusOf('GET', '/v1/keys', bearer(SECRETS.admin))).toBe(403);
   expect(await statusOf('GET', '/v1/cluster/nodes', bearer(WRITER))).toBe(403);
 });
 
-test('metrics ask for a token where an operator wants it, under either path', async () => {
+test('both metrics paths require a token if metrics are protected', async () => {
   const { port } = await nodes.start({ clientToken: READER, protectMetrics: true });
   for (const path of ['/v1/metrics', '/metrics']) {
     expect([path, (await ask(port, 'GET', path)).status]).toEqual([path, 401]);
@@ -98,7 +98,7 @@ test('metrics ask for a token where an operator wants it, under either path', as
   }
 });
 
-test('nodes go on telling each other who is attached to them', async () => {
+test('nodes still report their children to each other', async () => {
   const carried = async () => {
     const { nodes: all } = json(await ask(first.port, 'GET', '/v1/overview', bearer(READER))) as { nodes: object[] };
     return all;
@@ -106,7 +106,7 @@ test('nodes go on telling each other who is attached to them', async () => {
   await expect.poll(carried).toContainEqual(expect.objectContaining({ id: 'second', children: ['laptop'] }));
 });
 
-test('the clients show it, and say what is wrong', async () => {
+test('the clients send their token and report why it was rejected', async () => {
   const [writer, reader] = [WRITER, READER].map((token) => connect(laptop.url, { token }));
   await writer?.put('a-key-of-a-client', 'a-value-of-a-client');
   await expect.poll(() => reader?.get('a-key-of-a-client')).toBe('a-value-of-a-client');
@@ -123,7 +123,7 @@ test('the clients show it, and say what is wrong', async () => {
   await expect(new ApiClient({ request: createHttpRequest() }, options).status()).rejects.toThrow('answered 401');
 });
 
-test('a token that is taken out of the file stops working, and so do its streams, but no others', async () => {
+test('removing a token from the file revokes it and closes its streams, without affecting other tokens', async () => {
   const writer = connect(first.url, { token: WRITER });
   const session = await openSession(first.port);
   const askSession = async (id: number) => {
@@ -150,7 +150,7 @@ test('a token that is taken out of the file stops working, and so do its streams
   expect(await statusOf('GET', '/v1/keys', bearer(LATER))).toBe(200);
 });
 
-test('nothing is remembered of a request whose connection is gone', async () => {
+test('a request is no longer tracked once its connection has closed', async () => {
   const config = { clientToken: WRITER, clientTokensFile: undefined, clusterSecrets: [] };
   const tokens = await ClientTokens.open(config, systemFiles);
   const access = new ClientAccess(tokens, {});
@@ -171,7 +171,7 @@ test('nothing is remembered of a request whose connection is gone', async () => 
   }
 });
 
-test('no log line, no printed configuration and no error shows a token, a secret, a key or a value', () => {
+test('logs, printed configuration and errors never contain a token, secret, key or value', () => {
   const env = {
     REPRAM_CLIENT_TOKEN: WRITER,
     REPRAM_ADMIN_TOKEN: SECRETS.admin,
@@ -184,14 +184,14 @@ test('no log line, no printed configuration and no error shows a token, a secret
     flags,
     env: { REPRAM_CLIENT_TOKEN: `${WRITER} ${READER}`, REPRAM_ADMIN_TOKEN: `${SECRETS.admin}!` },
   });
-  if (!good.ok || bad.ok) throw new Error('the one is good, and the other is not');
+  if (!good.ok || bad.ok) throw new Error('expected one valid and one invalid configuration');
   const shown = [JSON.stringify(log.lines), printConfigJson(good.config, good.origins), ...bad.problems].join('\n');
   expect(log.lines.some(({ level }) => level === 'debug')).toBe(true);
   expect(ALL.filter((text) => shown.includes(text))).toEqual([]);
   expect(bad.problems.join()).toContain('use REPRAM_CLIENT_TOKEN, REPRAM_CLIENT_TOKENS_FILE or --client-tokens-file');
 });
 
-describe('a node whose place another one has taken', () => {
+describe('a node that has been replaced', () => {
   const seen: (string | undefined)[] = [];
   const servers: Server[] = [];
   const serve = async (location?: string) => {
@@ -215,7 +215,7 @@ describe('a node whose place another one has taken', () => {
     for (const server of servers) server.close();
   });
 
-  test('sends clients on with their token, to the same path only', async () => {
+  test('redirects clients, which forward their token only if the path is unchanged', async () => {
     const target = await serve();
     const [moved, elsewhere] = [await serve(target), await serve(`${target}/other`)];
     const apiAt = (url: string) =>

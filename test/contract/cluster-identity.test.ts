@@ -17,7 +17,7 @@ async function start(options) {
   return node;
 }
 
-test('a request to one address of a name goes to that address and carries the name', async () => {
+test('a request pinned to one IP address connects to it and sends the host name in the Host header', async () => {
   const server = createServer((req, res) => res.end(req.headers.host)).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
   await once(server, 'listening');
@@ -28,7 +28,7 @@ test('a request to one address of a name goes to that address and carries the na
   expect(Buffer.from(answer.body).toString()).toBe(`nodes.invalid:${port}`);
 });
 
-test('a node with a data directory returns to its cluster on a new port and without seeds', async () => {
+test('a node with a data directory rejoins its cluster on a new port without seeds', async () => {
   const dataDir = await mkdtemp(join(tmpdir(), 'cluster-identity-'));
   onTestFinished(() => rm(dataDir, { recursive: true }));
   const first = await start({});

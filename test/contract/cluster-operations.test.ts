@@ -14,9 +14,9 @@ function clientOf({ port }: RunningNode): ApiClient {
   return new ApiClient({ request: createHttpRequest() }, { url: `127.0.0.1:${port}`, timeoutMs: 60_000, adminToken });
 }
 
-test('a dead node can be removed through one that never knew it', async () => {
+test('a dead node can be removed through a node that never saw it alive', async () => {
   const [a] = await nodes.substrates('a');
-  if (a === undefined) throw new Error('it was started');
+  if (a === undefined) throw new Error('the node did not start');
   const peer = await FakePeer.start();
   await peer.join(a.port);
   await expect.poll(() => metric(a.port, 'repram_quorum_basis')).toBe(2);
@@ -26,7 +26,7 @@ test('a dead node can be removed through one that never knew it', async () => {
   const listed = await clientOf(late).nodes();
   expect(listed.map(({ id, state }) => `${id} ${state}`)).toEqual(['late alive', 'a alive', `${peer.id} dead`]);
   const task = await clientOf(late).removeNode(peer.id);
-  if (task === 'already-removed') throw new Error('it was not removed before');
+  if (task === 'already-removed') throw new Error('the node was already removed');
   await expect.poll(async () => (await clientOf(a).task(task.id))?.state).toBe('done');
   expect(await clientOf(a).removeNode(peer.id)).toBe('already-removed');
   expect(await metric(a.port, 'repram_quorum_basis')).toBe(2);
@@ -37,10 +37,10 @@ describe('a join token', () => {
   const invited = new TreeNodes({ adminToken, clusterSecrets });
   afterEach(() => invited.stop());
 
-  test('made on a member lets a node in that runs alone, which then knows all', async () => {
+  test('created on a member admits a standalone node, which then learns of all members', async () => {
     const [a] = await invited.substrates('a', 'b');
     const [fresh] = await invited.substrates('fresh');
-    if (a === undefined || fresh === undefined) throw new Error('they were started');
+    if (a === undefined || fresh === undefined) throw new Error('the nodes did not start');
     const { token, once, enclave } = await clientOf(a).joinToken({ ttl: '5m', once: true });
     expect({ once, enclave }).toEqual({ once: true, enclave: 'default' });
     await expect(clientOf(fresh).join(`${token}x`)).rejects.toMatchObject({ meta: { status: 400 } });
@@ -49,9 +49,9 @@ describe('a join token', () => {
     await expect(clientOf(fresh).join(token)).rejects.toMatchObject({ meta: { status: 409 } });
   });
 
-  test('is none to be had without a cluster secret, nor for a time that is none', async () => {
+  test('cannot be created without a cluster secret or with an invalid TTL', async () => {
     const [a] = await nodes.substrates('a');
-    if (a === undefined) throw new Error('it was started');
+    if (a === undefined) throw new Error('the node did not start');
     await expect(clientOf(a).joinToken()).rejects.toMatchObject({ meta: { status: 409 } });
     await expect(clientOf(a).joinToken({ ttl: '200h' })).rejects.toMatchObject({ meta: { status: 400 } });
   });

@@ -8,7 +8,7 @@ import { expectBaseHeaders } from './support/base-headers.js';
 import { type ScriptedNode, startScriptedNode } from './support/scripted-node.js';
 
 const TOKEN = 'a-token-of-the-tests';
-/** Ids that paths, queries and headers read otherwise where they are not encoded. */
+/** Ids that would be misread in a path, query or header unless encoded. */
 const ODD_IDS = ['a/b', '..', '.', 'a%2Fb', 'a b?force=true#x', 'ünï→🌍', '+&=;', 'é'.repeat(128)];
 
 let node: ScriptedNode;
@@ -17,7 +17,7 @@ beforeEach(async () => {
 });
 afterEach(() => node.stop());
 
-/** As a program on the same machine asks. */
+/** Sends a request as a program on the same machine would. */
 function askLocally(port: number, method: string, path: string, headers: readonly string[] = []) {
   const host = headers.some((header) => header.startsWith('Host:')) ? [] : ['Host: localhost'];
   return ask(port, method, path, { headers: [...host, ...headers] });
@@ -28,7 +28,7 @@ function clientOf({ port }: ScriptedNode, adminToken?: string): ApiClient {
 }
 
 describe('nodes', () => {
-  test('are listed with all that is known of them', async () => {
+  test('are listed with all their details', async () => {
     node.operations.reports = [
       report('a', { isSelf: true, answer: { role: 'substrate', children: ['c'], peers: ['b'], version: '1.2.3' } }),
       report('b', { state: 'dead', incarnation: 7, silentMs: 1500, failedProbes: 3 }),
@@ -49,12 +49,12 @@ describe('nodes', () => {
     expect(await clientOf(node).node('b')).toEqual(b);
   });
 
-  test('that are not known are a 404', async () => {
+  test('return 404 if unknown', async () => {
     expect(await askLocally(node.port, 'GET', '/v1/cluster/nodes/b')).toMatchObject({ status: 404 });
     expect(await clientOf(node).node('b')).toBeUndefined();
   });
 
-  test.each(ODD_IDS)('are found by the id %s', async (id) => {
+  test.each(ODD_IDS)('can be addressed by the id %s', async (id) => {
     node.operations.reports = [report(id)];
     node.operations.removal = { kind: 'accepted', task: task(id) };
     expect(await clientOf(node).node(id)).toMatchObject({ id });
@@ -62,7 +62,7 @@ describe('nodes', () => {
     expect(node.operations.asked).toEqual([`remove ${id} by force`]);
   });
 
-  test.each(['', '%00', '%zz', '%ff', 'x'.repeat(257)])('the id %j is refused', async (id) => {
+  test.each(['', '%00', '%zz', '%ff', 'x'.repeat(257)])('cannot be addressed by the invalid id %j', async (id) => {
     const answer = await askLocally(node.port, 'GET', `/v1/cluster/nodes/${id}`);
     expect(answer).toMatchObject({ status: 400, body: expect.anything() });
     expect(answer.body.toString()).toMatch(/^Invalid id: it must be/);
@@ -86,7 +86,7 @@ describe('removing a node', () => {
     ],
     [{ kind: 'already-removed' }, 200, '{"status":"already_removed"}'],
     [{ kind: 'outside' }, 503, 'This node was removed from its cluster'],
-  ])('%j is answered %i', async (removal, status, text) => {
+  ])('maps %j to status %i', async (removal, status, text) => {
     node.operations.removal = removal;
     const answer = await askLocally(node.port, 'DELETE', '/v1/cluster/nodes/b');
     expect(answer.status).toBe(status);
@@ -97,7 +97,7 @@ describe('removing a node', () => {
     else await expect(called).rejects.toMatchObject({ code: 'REQUEST_FAILED', meta: { status } });
   });
 
-  test('gives the task, and where it is found', async () => {
+  test('returns the task and its location', async () => {
     node.operations.removal = { kind: 'accepted', task: task('t/1') };
     node.operations.known = [task('t/1')];
     const answer = await askLocally(node.port, 'DELETE', '/v1/cluster/nodes/b?force=false');
@@ -106,7 +106,7 @@ describe('removing a node', () => {
     expect(json(await askLocally(node.port, 'GET', '/v1/cluster/tasks/t%2F1'))).toEqual(json(answer));
   });
 
-  test.each(['force', 'force=', 'force=1', 'force=True', 'force=true&force=false'])('?%s is refused', async (query) => {
+  test.each(['force', 'force=', 'force=1', 'force=True', 'force=true&force=false'])('rejects ?%s', async (query) => {
     const answer = await askLocally(node.port, 'DELETE', `/v1/cluster/nodes/b?${query}`);
     expect(answer.status).toBe(400);
     expect(answer.body.toString()).toMatch(/^Invalid force ".*": it must be true or false$/);
@@ -115,7 +115,7 @@ describe('removing a node', () => {
 });
 
 describe('tasks', () => {
-  test('come with their steps, and with times as the clock of the machine shows them', async () => {
+  test('include their steps and wall-clock times', async () => {
     const [beganMs, changedMs] = [Date.now() - 5000, Date.now() - 1000];
     const steps = [{ name: 'tell', state: 'done' as const, detail: 'all of 3 know' }];
     node.operations.known = [task('t', { state: 'done', steps, beganMs, changedMs })];
@@ -124,14 +124,14 @@ describe('tasks', () => {
       ...{ id: 't', kind: 'remove', target: 'b', by: 'a', state: 'done', steps },
       ...{ began_at: expect.any(String), changed_at: expect.any(String) },
     });
-    // The clock of the cluster counts whole milliseconds.
+    // The cluster clock has millisecond resolution.
     expect(Math.abs(Date.parse(known?.began_at ?? '') - beganMs)).toBeLessThan(100);
     expect(Math.abs(Date.parse(known?.changed_at ?? '') - changedMs)).toBeLessThan(100);
     expect(await clientOf(node).task('t')).toEqual(known);
     expect(await clientOf(node).task('other')).toBeUndefined();
   });
 
-  test('can be followed while the node drains, which other requests cannot', async () => {
+  test('can be queried while the node drains and rejects other requests', async () => {
     expect(await clientOf(node).drain()).toMatchObject({ kind: 'drain', target: 'a' });
     expect(await clientOf(node).drain({ wait: true })).toMatchObject({ kind: 'drain', state: 'done' });
     expect((await askLocally(node.port, 'POST', '/v1/cluster/drain?wait=1')).status).toBe(400);
@@ -153,18 +153,18 @@ test.each([
   expect(node.operations.asked).toEqual([]);
 });
 
-test('other paths are a 404', async () => {
+test('other paths return 404', async () => {
   for (const path of ['/v1/cluster/', '/v1/cluster/nodesx', '/v1/cluster/drain/b']) {
     expect(await askLocally(node.port, 'GET', path)).toMatchObject({ status: 404 });
   }
 });
 
-describe('who may', () => {
+describe('access control', () => {
   test.each([
     ['a web page', ['Origin: https://page.example']],
-    ['a host name that a page has rebound', ['Host: rebound.example']],
+    ['a web page using DNS rebinding', ['Host: rebound.example']],
     ['a proxy', ['X-Forwarded-For: 192.0.2.1']],
-  ])('without a token, not %s', async (_, headers) => {
+  ])('without an admin token, rejects %s', async (_, headers) => {
     for (const [method, path] of [
       ['POST', '/v1/cluster/drain'],
       ['DELETE', '/v1/cluster/nodes/b'],
@@ -177,7 +177,7 @@ describe('who may', () => {
     expect(node.operations.asked).toEqual([]);
   });
 
-  test('a preflight allows no page anything here, and all that it did elsewhere', async () => {
+  test('a preflight grants no cross-origin access to cluster routes, but still does to data routes', async () => {
     const headers = ['Origin: https://page.example', 'Access-Control-Request-Method: DELETE'];
     const refused = await askLocally(node.port, 'OPTIONS', '/v1/cluster/nodes/b', headers);
     expect(Object.keys(refused.headers).filter((name) => name.startsWith('access-control'))).toEqual([]);
@@ -185,10 +185,10 @@ describe('who may', () => {
     expect(data.headers).toMatchObject({ 'access-control-allow-origin': 'https://page.example' });
   });
 
-  test('with a token, who shows it; guesses count as requests of a client', async () => {
+  test('requires the admin token if one is set, and counts wrong guesses against the rate limit', async () => {
     const guarded = await startScriptedNode({ adminToken: TOKEN, rateLimit: 0.001 });
     try {
-      // The burst of this limit is one request, and 127.0.0.1 has made none yet.
+      // This limit allows a burst of one request, and 127.0.0.1 hasn't made any yet.
       await expect(clientOf(guarded, 'another-token-of-tests').nodes()).rejects.toMatchObject({
         meta: { status: 403 },
       });

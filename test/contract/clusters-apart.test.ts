@@ -26,7 +26,7 @@ const get = async ({ port }: RunningNode, path: string) => json(await ask(port, 
 const says = ({ log }: { readonly log: RecordingLog }, line: string) =>
   expect.poll(() => log.messages('warn')).toContainEqual(expect.stringContaining(line));
 
-test('a seed in another cluster does not make one of two, and both sides say so', async () => {
+test('a seed in another cluster does not merge the two clusters, and both sides log a warning', async () => {
   const blue = await start('blue', [], { cluster: 'blue' });
   const green = await start('green', [], { cluster: 'green' });
   const stray = await start('stray', [blue, green], { cluster: 'blue' });
@@ -39,10 +39,10 @@ test('a seed in another cluster does not make one of two, and both sides say so'
 });
 
 test.each([
-  ['it has another secret', ['one'], ['two'], 'it has another cluster secret'],
+  ['it has a different secret', ['one'], ['two'], 'it has another cluster secret'],
   ['it has no secret', ['one'], [], 'it has a cluster secret, and this node has none'],
-  ['the others have none', [], ['two'], 'it has no cluster secret, and this node has one'],
-])('a node that is shut out because %s says so, and is not ready', async (_why, theirs, own, detail) => {
+  ['the cluster has no secret', [], ['two'], 'it has no cluster secret, and this node has one'],
+])('a node that is rejected because %s reports the reason and is not ready', async (_why, theirs, own, detail) => {
   const seed = await start('seed', [], { clusterSecrets: theirs });
   const node = await start('node', [seed], { clusterSecrets: own });
   await says(node, `a seed turns this node away: ${detail}`);
@@ -55,7 +55,7 @@ test.each([
   expect([readiness.status, readiness.body.toString()]).toEqual([503, expect.stringContaining(detail)]);
 });
 
-test('a stranger with the secret and no join token is kept out where one is needed, and both sides say so', async () => {
+test('a new node with the secret but without a required join token is rejected, and both sides log a warning', async () => {
   const clusterSecrets = ['shared'];
   const first = await start('first', [], { clusterSecrets, joinPolicy: 'token' });
   const stranger = await start('stranger', [first], { clusterSecrets });

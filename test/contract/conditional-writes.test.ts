@@ -26,7 +26,7 @@ afterAll(() => node.stop());
 const change = (method: 'PUT' | 'DELETE', headers: readonly string[] = [], query = '') =>
   ask(node.port, method, `/v1/data/k${query}`, { headers, body: method === 'PUT' ? 'value' : '' });
 
-/** Has the voters decide so, and notes what they are asked. */
+/** Makes the voters return `outcome`, and records the calls. */
 function decide(outcome: ChangeOutcome) {
   const write = vi.spyOn(ConditionalWriter.prototype, 'write').mockResolvedValue(outcome);
   const remove = vi.spyOn(ConditionalWriter.prototype, 'delete').mockResolvedValue(outcome);
@@ -46,37 +46,40 @@ const [OWN, OTHER] = [
 ];
 const SOON = { 'retry-after': '1' };
 const outcomes: readonly (readonly [string, ChangeOutcome, number, RegExp, Record<string, unknown>])[] = [
-  ['a new value', { kind: 'written', entry: written, isNew: true }, 201, /^OK$/, OWN],
-  ['another value', { kind: 'written', entry: written, isNew: false }, 200, /^OK$/, OWN],
-  ['no value any more', { kind: 'deleted', entry: written }, 200, /^Deleted$/, {}],
-  ['no value, as before', { kind: 'absent' }, 404, /nothing to delete/, {}],
-  ['the former value', { kind: 'unmet', present }, 412, /^Nothing has changed: .*"other"/, OTHER],
-  ['no value to compare with', { kind: 'unmet' }, 412, /^Nothing has changed: .* there is no value/, {}],
+  ['a created value', { kind: 'written', entry: written, isNew: true }, 201, /^OK$/, OWN],
+  ['a replaced value', { kind: 'written', entry: written, isNew: false }, 200, /^OK$/, OWN],
+  ['a deleted value', { kind: 'deleted', entry: written }, 200, /^Deleted$/, {}],
+  ['nothing to delete', { kind: 'absent' }, 404, /nothing to delete/, {}],
+  ['a mismatch with the current value', { kind: 'unmet', present }, 412, /^Nothing has changed: .*"other"/, OTHER],
+  ['a mismatch with an absent value', { kind: 'unmet' }, 412, /^Nothing has changed: .* there is no value/, {}],
   ['no majority', { kind: 'undecided', why: 'no majority' }, 503, /^Nothing has changed: no majority/, SOON],
-  ['too many others', { kind: 'overloaded' }, 503, /^Too many writes/, SOON],
-  ['doubt', { kind: 'unknown' }, 504, /consistency=quorum/, {}],
+  ['too many concurrent writes', { kind: 'overloaded' }, 503, /^Too many writes/, SOON],
+  ['an unknown outcome', { kind: 'unknown' }, 504, /consistency=quorum/, {}],
   ['a full store', { kind: 'full' }, 507, /capacity/, {}],
 ];
 
-describe('a change under a condition', () => {
-  test.each(outcomes)('that ends with %s is answered as that is', async (_end, outcome, status, text, headers) => {
-    decide(outcome);
-    const answer = await change('PUT', ['If-None-Match: *']);
-    expect([answer.status, answer.body.toString()]).toEqual([status, expect.stringMatching(text)]);
-    expect(answer.headers).toMatchObject(headers);
-    const told = ['etag', 'x-created-at', 'x-fencing-number'].filter((name) => name in answer.headers);
-    expect(told).toHaveLength(headers === OWN ? 3 : headers === OTHER ? 2 : 0);
-  });
+describe('a conditional write', () => {
+  test.each(outcomes)(
+    'returns the right status, body and headers for %s',
+    async (_end, outcome, status, text, headers) => {
+      decide(outcome);
+      const answer = await change('PUT', ['If-None-Match: *']);
+      expect([answer.status, answer.body.toString()]).toEqual([status, expect.stringMatching(text)]);
+      expect(answer.headers).toMatchObject(headers);
+      const told = ['etag', 'x-created-at', 'x-fencing-number'].filter((name) => name in answer.headers);
+      expect(told).toHaveLength(headers === OWN ? 3 : headers === OTHER ? 2 : 0);
+    },
+  );
 
   test.each<readonly [string, Condition]>([
     ['If-None-Match: *', { ifNoneMatch: '*' }],
     ['If-Match: *', { ifMatch: '*' }],
     ['If-Match: "a,b" ,"c"', { ifMatch: '"a,b", "c"' }],
-    // A weak tag matches nothing there.
+    // A weak tag never matches in If-Match.
     ['If-Match: W/"a", "b"', { ifMatch: '"b"' }],
     ['If-Match: W/"a"', { ifMatch: '' }],
     ['If-None-Match: W/"a"', { ifNoneMatch: '"a"' }],
-  ])('with %s asks the voters for %o', async (header, condition) => {
+  ])('translates %s into the condition %o', async (header, condition) => {
     const { write, remove } = decide({ kind: 'unmet' });
     const since = 'If-Unmodified-Since: Thu, 01 Jan 2026 00:00:00 GMT';
     await change('PUT', [header, ...('ifMatch' in condition ? [since] : [])], '?ttl=2s');
@@ -85,7 +88,7 @@ describe('a change under a condition', () => {
     expect(remove.mock.calls).toEqual([['k', condition]]);
   });
 
-  test('is refused where it is not understood, and a deletion needs none', async () => {
+  test('is rejected if its condition is malformed; a delete needs no condition', async () => {
     const { write, remove } = decide({ kind: 'deleted', entry: written });
     for (const header of ['If-Match: abc', 'If-None-Match: "a" b', 'If-Match: ,']) {
       const answers = [await change('PUT', [header]), await change('DELETE', [header])];
@@ -97,7 +100,7 @@ describe('a change under a condition', () => {
   });
 });
 
-/** A session that makes one call for the key `k` at a time. */
+/** Opens a session and returns a function that makes one call at a time for the key `k`. */
 async function openCaller() {
   const { ws, answers } = await openSession(node.port);
   onTestFinished(() => ws.close());
@@ -110,22 +113,22 @@ async function openCaller() {
   };
 }
 
-/** What a session answers, by the answer to the request. */
+/** Converts an HTTP response into the equivalent session answer. */
 function inSession({ status, headers, body }: RawAnswer) {
   const ttl = Number(headers['x-original-ttl'] ?? headers['retry-after'] ?? 0);
   const text = status < 300 ? (headers['x-fencing-number'] ?? '') : body.toString();
   return { status, tag: headers['etag'] ?? '', ttl, text, size: 'x-fencing-number' in headers ? 5 : 0 };
 }
 
-describe('a change in a session', () => {
-  test.each(outcomes)('that ends with %s is answered as a request is', async (_end, outcome) => {
+describe('a conditional write in a session', () => {
+  test.each(outcomes)('returns the same answer as HTTP for %s', async (_end, outcome) => {
     decide(outcome);
     const call = await openCaller();
     expect(await call(CHANGE, '-\nvalue')).toMatchObject(inSession(await change('PUT', ['If-None-Match: *'])));
     expect(await call(DELETE, '"a"')).toMatchObject(inSession(await change('DELETE', ['If-Match: "a"'])));
   });
 
-  test('asks the voters for the same', async () => {
+  test('passes the same conditions to the voters as HTTP', async () => {
     const { write, remove } = decide({ kind: 'absent' });
     const call = await openCaller();
     await call(CHANGE, '"a"\n1\n2', 5);
@@ -142,7 +145,7 @@ describe('a change in a session', () => {
     ]);
   });
 
-  test('is refused where its condition is not understood, and sent to HTTP where it is too long', async () => {
+  test('is rejected if its condition is malformed, and redirected to HTTP if it is too long', async () => {
     const call = await openCaller();
     for (const body of ['', 'value', 'a\nvalue', '\nvalue']) {
       expect(await call(CHANGE, body)).toMatchObject({ status: 400, text: expect.stringMatching(/^Invalid /) });
@@ -156,7 +159,7 @@ describe('a node', () => {
     ask(node.port, method, `/v1/data/${key}`, { headers, body });
   const read = (key: string, headers: readonly string[] = []) => send('GET', key, headers);
 
-  test('lets one of many create a value, and who knows it replace and delete it', async () => {
+  test('lets exactly one concurrent create succeed, and requires the current ETag to replace or delete', async () => {
     const creates = Array.from({ length: 20 }, (_, i) => send('PUT', 'lock?ttl=5', ['If-None-Match: *'], `${i}`));
     const answers = await Promise.all(creates);
     const won = answers.find(({ status }) => status === 201)?.headers ?? {};
@@ -176,7 +179,7 @@ describe('a node', () => {
     expect(statuses).toEqual([412, 200, 412, 404]);
   });
 
-  test('shows nothing of what was deleted, until it is written again', async () => {
+  test('hides a deleted key until it is written again', async () => {
     const held = async () => json(await ask(node.port, 'GET', '/v1/topology'))['storage'];
     await send('PUT', 'gone/1', [], 'x');
     const before = (await held()) as { readonly keys: number; readonly bytes: number };
@@ -192,7 +195,7 @@ describe('a node', () => {
     expect((await read('gone/2')).body.toString()).toBe('again');
   });
 
-  test('tells who waits with a tag, and who watches, that a value was deleted', async () => {
+  test('reports a deletion to watchers and to clients that wait with an ETag', async () => {
     const { headers } = await send('PUT', 'watched', [], 'x');
     const watching = await EventReader.open(node.port, '?prefix=watched', {}, '/v1/watch');
     onTestFinished(() => watching.close());
@@ -215,7 +218,7 @@ describe('a node', () => {
   });
 });
 
-test('what is deleted at one node is gone at all of them, attached ones too, until somebody writes it again', async () => {
+test('a delete on any node removes the key from all nodes, including attached ones, until it is written again', async () => {
   const tree = new TreeNodes();
   onTestFinished(() => tree.stop());
   const substrates = await tree.substrates('a', 'b', 'c');

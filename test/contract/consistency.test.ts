@@ -8,7 +8,7 @@ const put = (node: RunningNode, key: string, body: string) =>
   ask(node.port, 'PUT', `/v1/data/${key}?ttl=600`, { body });
 const get = (node: RunningNode, target: string) => ask(node.port, 'GET', `/v1/data/${target}`);
 
-describe('a node alone', () => {
+describe('a single node', () => {
   let node: RunningNode;
   beforeAll(async () => {
     node = await startTestNode();
@@ -17,7 +17,7 @@ describe('a node alone', () => {
   afterAll(() => node.stop());
 
   test.each(['', '?consistency=one', '?consistency=quorum', '?consistency=quorum&x=1'])(
-    'answers with its own copy to %j',
+    'returns its own copy for the query %j',
     async (query) => {
       const answer = await get(node, `k${query}`);
       expect(answer).toMatchObject({ status: 200, body: Buffer.from('value'), headers: { 'x-original-ttl': '600' } });
@@ -27,7 +27,7 @@ describe('a node alone', () => {
   );
 
   test.each(['', 'all', 'QUORUM', 'one,quorum', '%00'])(
-    'refuses consistency=%s, naming what there is',
+    'rejects consistency=%s and lists the allowed values',
     async (level) => {
       for (const method of ['GET', 'HEAD'] as const) {
         expect((await ask(node.port, method, `/v1/data/k?consistency=${level}`)).status).toBe(400);
@@ -38,7 +38,7 @@ describe('a node alone', () => {
   );
 });
 
-describe('two members of which one answers nothing', () => {
+describe('two members, one of them unresponsive', () => {
   let node: RunningNode;
   let peer: FakePeer;
   beforeAll(async () => {
@@ -51,7 +51,7 @@ describe('two members of which one answers nothing', () => {
   });
   beforeEach(() => peer.join(node.port));
 
-  test('a read on quorum is refused, saying how many answered of how many, and any other is served', async () => {
+  test('a quorum read fails and reports how many replicas answered; a plain read succeeds', async () => {
     await put(node, 'k', 'value');
     const answer = await get(node, 'k?consistency=quorum');
     expect(answer).toMatchObject({ status: 503, headers: { 'retry-after': '1' } });
@@ -74,7 +74,7 @@ describe('three nodes', () => {
     await Promise.all(nodes.map((node) => node.stop()));
   });
 
-  test('each read on quorum sees the write before it, whichever node it is asked of, up to the largest value', async () => {
+  test('a quorum read sees the preceding write to another node, even at the maximum value size', async () => {
     await expect
       .poll(() => Promise.all(nodes.map(({ port }) => metric(port, 'repram_quorum_basis'))))
       .toEqual([3, 3, 3]);

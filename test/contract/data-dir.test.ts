@@ -13,7 +13,7 @@ beforeEach(async () => {
 
 afterEach(() => rm(dataDir, { recursive: true }));
 
-test('a node keeps its id, and starts with a record that it cannot read', async () => {
+test('a node keeps its id and starts despite an unreadable migration record', async () => {
   const first = await startTestNode({ dataDir });
   expect(await metric(first.port, 'repram_move_records_unreadable_total')).toBe(0);
   await first.stop();
@@ -28,7 +28,7 @@ test('a node keeps its id, and starts with a record that it cannot read', async 
   await second.stop();
 });
 
-test('a node that cannot start lets go of its directory', async () => {
+test('a node that fails to start releases its data directory', async () => {
   const other = await startTestNode();
   const taken = startTestNode({ dataDir, httpPort: other.port });
   await expect(taken).rejects.toMatchObject({ code: 'CANNOT_BIND' });
@@ -38,7 +38,7 @@ test('a node that cannot start lets go of its directory', async () => {
   await Promise.all([other.stop(), node.stop()]);
 });
 
-test('a node grants nothing that its former process may have granted, unless an operator says so', async () => {
+test('a restarted node rejects conditional writes that could conflict with earlier ones, until an operator overrides it', async () => {
   const headers = ['Host: localhost', 'If-None-Match: *', 'X-TTL: 60'];
   const create = async (port) => (await ask(port, 'PUT', '/v1/data/lock', { headers, body: 'x' })).status;
   const first = await startTestNode({ dataDir });

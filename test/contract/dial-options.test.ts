@@ -6,12 +6,15 @@ import { openMux } from '../../src/node/transport/mux-client.js';
 import { ATTEMPT_MS } from '../../src/node/transport/peer-link.js';
 import { startTestNode } from './support/test-node.js';
 
-/** What of a connection says how long each address of a name but the last has to answer. */
+/**
+ * Returns the distinct per-address connect timeouts that were used. They apply to every address of a name except the
+ * last.
+ */
 function attempts(connect: { readonly mock: { readonly calls: readonly unknown[][] } }): Set<unknown> {
   return new Set(connect.mock.calls.map(([options]) => Object(options).autoSelectFamilyAttemptTimeout));
 }
 
-test('a name whose addresses answer slowly is given time by everything that dials on a wide area', async () => {
+test('every kind of outgoing connection uses the WAN timeout for each address of a name', async () => {
   const connect = vi.spyOn(net, 'connect');
   onTestFinished(() => connect.mockRestore());
   const seed = await startTestNode({ profile: 'wan' });

@@ -34,7 +34,7 @@ async function read(port: number, query = '', headers: Readonly<Record<string, s
   return reader;
 }
 
-/** A member that says it is there. Nobody answers at its address, so it becomes suspect and is evicted later on. */
+/** Announces a member. Nothing listens at its address, so it becomes suspect and is eventually evicted. */
 async function join(node: RunningNode, id: string, incarnation = 1): Promise<void> {
   const x = { incarnation, instance: `${id}-${incarnation}` };
   const who = { node_id: id, address: '127.0.0.2', gossip_port: 1, http_port: 1, enclave: 'lab', x };
@@ -53,7 +53,7 @@ function memberOf(event: StreamEvent) {
 }
 
 describe('GET /v1/events', () => {
-  test('begins with who lives now, and goes on with what happens', async () => {
+  test('starts with the live members, then streams events', async () => {
     const node = await start();
     await join(node, 'early');
     const reader = await read(node.port, '?kinds=joined');
@@ -73,13 +73,13 @@ describe('GET /v1/events', () => {
     expect(Date.parse(joined.at)).toBeGreaterThan(Date.parse(hello.at) - 1);
   });
 
-  test('is readable by a page of another origin', async () => {
+  test('allows cross-origin reads', async () => {
     const node = await start();
     const { answer } = await read(node.port, '', { origin: 'https://dashboard.test' });
     expect(answer.headers['access-control-allow-origin']).toBe('https://dashboard.test');
   });
 
-  test('shows a member that says goodbye, and a fast restart as leaving and joining', async () => {
+  test('reports a graceful leave, and a fast restart as a leave followed by a join', async () => {
     const node = await start();
     const reader = await read(node.port, '?kinds=joined,left');
     await reader.next();
@@ -98,7 +98,7 @@ describe('GET /v1/events', () => {
     ]);
   });
 
-  test('shows a node that is alone and looks for its seeds', async () => {
+  test('reports when an isolated node starts and finishes recovery', async () => {
     const peers = [{ host: '127.0.0.1', port: 1 }];
     const node = await start({ peers, recoveryIntervalMs: 200 });
     const reader = await read(node.port, '?since=0&kinds=recovery-started,recovery-ended');
@@ -107,7 +107,7 @@ describe('GET /v1/events', () => {
     expect(await reader.next()).toMatchObject({ kind: 'recovery-ended', outcome: 'recovered' });
   });
 
-  test('replays what a reader that comes back has missed, and nothing twice', async () => {
+  test('replays missed events to a reconnecting reader, without duplicates', async () => {
     const node = await start();
     const first = await read(node.port, '?kinds=joined');
     await first.next();
@@ -115,7 +115,7 @@ describe('GET /v1/events', () => {
     const { id } = await first.next();
     first.close();
     await join(node, 'b');
-    // A browser that comes back repeats the URL it began with.
+    // A reconnecting browser repeats its original URL.
     for (const [since, headers] of [[0, { 'last-event-id': String(id) }] as const, [id, {}] as const]) {
       const reader = await read(node.port, `?kinds=joined&since=${since}`, headers);
       expect(await reader.next()).toMatchObject({ kind: 'hello', id });
@@ -125,7 +125,7 @@ describe('GET /v1/events', () => {
     expect(await last.kinds(4)).toEqual(['hello', 'gap', 'joined', 'joined']);
   });
 
-  test('says so where a reader has missed what is no longer kept, such as the events of a former process', async () => {
+  test('reports a gap if the missed events are gone, for example after a restart', async () => {
     const node = await start();
     await join(node, 'a');
     const reader = await read(node.port, '?kinds=joined', { 'last-event-id': '7' });
@@ -135,7 +135,7 @@ describe('GET /v1/events', () => {
     expect(memberOf(joined)?.id).toBe('a');
   });
 
-  test('refuses what it does not understand, naming what is allowed', async () => {
+  test('rejects invalid requests and lists what is allowed', async () => {
     const node = await start();
     const strange = await ask(node.port, 'GET', '/v1/events?kinds=joined,died');
     expect(strange.status).toBe(400);
@@ -148,13 +148,13 @@ describe('GET /v1/events', () => {
     expect(head).toMatchObject({ status: 200, headers: { 'content-type': 'text/event-stream' } });
   });
 
-  test('counts against the rate limit of its address', async () => {
+  test('counts against the rate limit of the client address', async () => {
     const node = await start({ rateLimit: 1 });
     const readers = [await read(node.port), await read(node.port), await read(node.port)];
     expect(readers.map(({ answer }) => answer.statusCode)).toEqual([200, 200, 429]);
   });
 
-  test('has a browser come back that is turned away: an EventSource gives up on anything but a stream', async () => {
+  test('tells a rate-limited browser to retry with a 200 stream, because EventSource gives up on any other response', async () => {
     const { port } = await start({ rateLimit: 0.5 });
     const accept = ['Accept: text/event-stream'];
     expect((await ask(port, 'GET', '/v1/health')).status).toBe(200);
@@ -173,7 +173,7 @@ describe('GET /v1/events', () => {
     }
   });
 
-  test('serves a bounded number of readers, and another one when a place is free', async () => {
+  test('limits the number of readers, and accepts a new reader when a slot is free', async () => {
     const node = await start({ trustProxy: true });
     const readFrom = (i: number) =>
       read(node.port, '', { 'x-forwarded-for': `192.0.2.${Math.floor(i / MAX_EVENT_STREAMS_PER_ADDRESS)}` });
@@ -189,7 +189,7 @@ describe('GET /v1/events', () => {
     expect(await metric(node.port, 'repram_event_streams_refused_total')).toBeGreaterThan(0);
   });
 
-  test('leaves others their places, however many one address asks for', async () => {
+  test('limits the readers per address, so that other addresses can still connect', async () => {
     const node = await start({ trustProxy: true });
     const greedy = { 'x-forwarded-for': '192.0.2.1' };
     const readers = await Promise.all(
@@ -204,7 +204,7 @@ describe('GET /v1/events', () => {
     await expect.poll(async () => (await read(node.port, '', greedy)).answer.statusCode).toBe(200);
   });
 
-  test('ends for a reader that closes its side: it has gone, most likely', async () => {
+  test('ends the stream if the reader half-closes the connection', async () => {
     const node = await start();
     const connection = await RawConnection.open(node.port);
     onTestFinished(() => connection.close());
@@ -214,7 +214,7 @@ describe('GET /v1/events', () => {
     expect(await connection.ended()).toBe(true);
   });
 
-  test('does not hold up a shutdown, neither by readers nor by one that reads nothing', async () => {
+  test('does not delay a shutdown, even if a reader has stalled', async () => {
     const node = await start({ drainTimeoutMs: 60_000 });
     const reader = await read(node.port);
     await reader.next();
@@ -231,8 +231,8 @@ describe('GET /v1/events', () => {
   });
 });
 
-describe('in a program', () => {
-  test('a running node tells its events, also those of before', async () => {
+describe('events in a program', () => {
+  test('a running node delivers past and new events to a subscriber', async () => {
     const node = await start();
     await join(node, 'a');
     const seen: NodeEvent[] = [];
@@ -244,7 +244,7 @@ describe('in a program', () => {
     expect(joined).toEqual(['a', 'b']);
   });
 
-  test('a client iterates over the events of a node until it has enough', async () => {
+  test('a client iterates over the events of a node until it aborts', async () => {
     const node = await start();
     const client = new ApiClient(
       { request: createHttpRequest(), openStream: createHttpStreams() },
@@ -262,7 +262,7 @@ describe('in a program', () => {
 });
 
 describe('a stream', () => {
-  /** The routes alone, with a clock that stands still and events as large as a test likes. */
+  /** Serves only the event routes, with a virtual clock and an event log that accepts events of any size. */
   async function serve() {
     const [clock, metrics] = [new VirtualClock(), new ReadableMetrics()];
     const events = new EventLog({ clock, log: new RecordingLog() });
@@ -272,7 +272,7 @@ describe('a stream', () => {
     return { clock, metrics, events, port: await listening(server) };
   }
 
-  test('has a heartbeat while nothing happens, and no timer once nobody reads', async () => {
+  test('sends heartbeats while idle, and stops its timer after the last reader leaves', async () => {
     const { clock, metrics, port } = await serve();
     const reader = await read(port);
     reader.answer.setEncoding('utf8');
@@ -284,7 +284,7 @@ describe('a stream', () => {
     await expect.poll(() => [metrics.value('repram_event_streams'), clock.pendingTimers]).toEqual([0, 0]);
   });
 
-  test('that is not read is cut off, and the others go on', async () => {
+  test('is dropped if its reader stalls, without affecting other streams', async () => {
     const { metrics, events, port } = await serve();
     const slow = await RawConnection.open(port);
     onTestFinished(() => slow.close());

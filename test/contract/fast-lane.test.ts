@@ -10,8 +10,8 @@ import { type RawAnswer, RawConnection, statusOf } from './support/raw-connectio
 import { silentLog, startTestNode } from './support/test-node.js';
 
 /**
- * Sends pieces one by one, each read before the next, and then ends its side. Gives all that comes back, but for what the
- * time changes.
+ * Sends the pieces one at a time, letting the server read each, then half-closes. Returns everything received, with
+ * time-dependent values removed.
  */
 async function converse(port: number, pieces: readonly string[]): Promise<string> {
   const socket = connect({ host: '127.0.0.1', port, noDelay: true, allowHalfOpen: true });
@@ -26,7 +26,7 @@ async function converse(port: number, pieces: readonly string[]): Promise<string
   await new Promise((resolve) => socket.on('connect', resolve));
   for (const piece of pieces) {
     socket.write(Buffer.from(piece, 'latin1'));
-    // The server runs in this process, and reads what has come once a turn.
+    // The server runs in this process and reads once per event loop turn.
     await nextTurn();
     await nextTurn();
   }
@@ -39,10 +39,13 @@ async function converse(port: number, pieces: readonly string[]): Promise<string
     .replace(WITH_TAG, (_, length, rest, tag) => `Content-Length: ${length - tag.length}${rest}`);
 }
 
-/** An answer whose body names an entity tag. Tags differ in length, so `Content-Length` is compared without the tag. */
+/**
+ * Matches a response whose body contains an ETag. Tags differ in length, so `Content-Length` is compared without the
+ * tag.
+ */
 const WITH_TAG = /Content-Length: (\d+)(\r\n(?:.+\r\n)*\r\n.*?the value that is there is) ("[^"]+")/g;
 
-describe('a node answers as it does without the lane', () => {
+describe('a node responds the same with and without the fast lane', () => {
   let nodes: readonly RunningNode[];
   beforeAll(async () => {
     const start = (hasFastLane: boolean) => startTestNode({}, silentLog, { hasFastLane });
@@ -52,7 +55,7 @@ describe('a node answers as it does without the lane', () => {
 
   let runs = 0;
   const expectAlike = async (pieces: readonly string[]): Promise<void> => {
-    // Whatever was written before, the keys of a run are new.
+    // Each run uses new keys, so that earlier writes don't affect it.
     const run = String(runs++).padStart(3, '0');
     const sent = pieces.map((piece) => piece.replaceAll('KEY', run));
     const [withLane, without] = await Promise.all(nodes.map(({ port }) => converse(port, sent)));
@@ -67,7 +70,7 @@ describe('a node answers as it does without the lane', () => {
   );
   const method = fc.constantFrom('GET', 'PUT', 'HEAD', 'OPTIONS', 'POST', 'DELETE', 'get', 'PRI', '');
   const body = fc.constantFrom(
-    // The system takes an answer of that length at once, so that it arrives though the client says more than it may.
+    // The kernel accepts a response of this size in one write, so it arrives even if the client sends extra bytes.
     ...['', 'abc', '0\r\n\r\n', '\r\n\r\n', '\r\n', 'x'.repeat(20_000)],
     requestText('GET', `${value}-smuggled`),
   );
@@ -98,10 +101,10 @@ describe('a node answers as it does without the lane', () => {
     maxLength: 6,
   });
 
-  test('to whatever comes, a request at a time', () =>
+  test('for random requests sent one at a time', () =>
     fc.assert(fc.asyncProperty(requests, expectAlike), { numRuns: 300 }));
 
-  test('to whatever comes, cut anywhere', async () => {
+  test('for random requests split at random points', async () => {
     const cutting = fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { maxLength: 5 });
     const claim = fc.asyncProperty(requests, cutting, async (texts, cuts) => {
       const text = texts.join('');
@@ -115,7 +118,10 @@ describe('a node answers as it does without the lane', () => {
 describe('a connection', () => {
   const OK = { status: 200, headers: [], body: Buffer.from('lane') };
 
-  /** A server whose lane answers a GET at once, a PUT when it is told to, and fails with a POST that it has begun. */
+  /**
+   * Starts a server whose fast lane answers a GET immediately, answers a PUT when the test releases it, and throws
+   * after starting a POST.
+   */
   async function serve(options: { readonly keepAliveMs?: number } = {}) {
     const server = new HttpServer(options);
     onTestFinished(() => server.destroy());
@@ -146,7 +152,7 @@ describe('a connection', () => {
   const textOf = async (connection: RawConnection): Promise<string> =>
     ((await connection.answer()) as RawAnswer).body.toString();
 
-  test('stays in the lane until a request comes that is not plain, and is then for node:http', async () => {
+  test('stays in the fast lane until the first non-plain request, then stays with node:http', async () => {
     const { send } = await serve();
     const connection = await send('GET');
     const texts = [await textOf(connection)];
@@ -157,7 +163,7 @@ describe('a connection', () => {
     expect(texts).toEqual(['lane', 'lane', 'node:http', 'node:http']);
   });
 
-  test('has what comes while a write is under way answered after it, whoever answers', async () => {
+  test('answers a request pipelined behind a pending write in order, in the fast lane or in node:http', async () => {
     const { writes, send } = await serve();
     for (const [fields, next] of [
       [[], 'lane'],
@@ -174,7 +180,7 @@ describe('a connection', () => {
     }
   });
 
-  test('whose client has closed its side is answered, also while others come in', async () => {
+  test('gets its response after a half-close, even while other clients are connecting', async () => {
     const { port } = await serve();
     const open = () => Array.from({ length: 100 }, () => RawConnection.open(port));
     const clients = await Promise.all(open());
@@ -187,7 +193,7 @@ describe('a connection', () => {
     for (const other of await Promise.all(others)) other.close();
   });
 
-  test('has a write that failed answered once, though it may still find its quorum', async () => {
+  test('gets only one response for a failed write, even if the write later reaches its quorum', async () => {
     const { writes, send } = await serve();
     const connection = await send('POST');
     expect(statusOf(await connection.answer())).toBe(500);
@@ -197,7 +203,7 @@ describe('a connection', () => {
     expect(await textOf(connection)).toBe('PUT');
   });
 
-  test('is closed once it has been idle for long, and not while its write is under way', async () => {
+  test('is closed after the idle timeout, but not while a write is pending', async () => {
     const { writes, send } = await serve({ keepAliveMs: 20 });
     const [writing, idle] = [await send('PUT'), await send('GET')];
     expect(statusOf(await idle.answer())).toBe(200);
@@ -207,7 +213,7 @@ describe('a connection', () => {
     expect(await writing.ended()).toBe(true);
   });
 
-  test('has its write answered before the server closes', async () => {
+  test('gets the response to a pending write before the server closes', async () => {
     const { server, writes, send } = await serve();
     const [writing, idle] = [await send('PUT'), await send('GET')];
     await idle.answer();

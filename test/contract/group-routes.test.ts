@@ -6,7 +6,7 @@ import { ask, json } from './support/ask.js';
 import { type ScriptedNode, startScriptedNode } from './support/scripted-node.js';
 
 const PATH = '/v1/cluster/groups';
-/** Names that paths, queries and headers read otherwise where they are not encoded. */
+/** Names that would be misread in a path, query or header unless encoded. */
 const ODD_NAMES = ['plan', 'a/plan', 'pause/resume', '..', 'a%2Fb', 'a b?x#y', 'ünï→🌍'];
 
 const GROUP = {
@@ -27,12 +27,12 @@ beforeEach(async () => {
 });
 afterEach(() => node.stop());
 
-/** As a program on the same machine asks. */
+/** Sends a request as a program on the same machine would. */
 function askLocally(method: string, path: string, headers: readonly string[] = []) {
   return ask(node.port, method, path, { headers: ['Host: localhost', ...headers] });
 }
 
-test('all groups are a plain list', async () => {
+test('lists all groups as a plain array', async () => {
   const lost = groupReport('x', { leader: undefined, isPaused: true });
   node.groups.reports = [...node.groups.reports, lost];
   const groups = [GROUP, { ...GROUP, name: 'x', leader: null, paused: true }];
@@ -43,7 +43,7 @@ test('all groups are a plain list', async () => {
   expect(await client.groups()).toEqual([]);
 });
 
-test('a plan says who starts whom, and changes nothing', async () => {
+test('a plan shows which node would start which manager, and changes nothing', async () => {
   node.groups.starts = [{ logicalId: 'L3', by: 'L1', nodeId: 'a', needsConsent: true, inMs: 1500 }];
   const starts = [{ logical_id: 'L3', by: 'a', by_logical_id: 'L1', needs_consent: true, in_ms: 1500 }];
   const plan = { name: 'managers', detail: '2 of 3 managers live', starts };
@@ -52,14 +52,14 @@ test('a plan says who starts whom, and changes nothing', async () => {
   expect(node.groups.asked).toEqual([]);
 });
 
-test('pausing and resuming answer with the group as it stands then', async () => {
+test('pause and resume return the updated group', async () => {
   expect(json(await askLocally('POST', `${PATH}/managers/pause`))).toEqual({ ...GROUP, paused: true });
   expect(await client.resumeGroup('managers')).toEqual(GROUP);
   expect(await client.pauseGroup('managers')).toEqual({ ...GROUP, paused: true });
   expect(node.groups.asked).toEqual(['pause managers', 'resume managers', 'pause managers']);
 });
 
-test('a group that is not known is a 404, which names those that are', async () => {
+test('an unknown group returns 404 and lists the known groups', async () => {
   for (const [method, path] of [
     ['GET', 'x'],
     ['GET', 'x/plan'],
@@ -75,14 +75,14 @@ test('a group that is not known is a 404, which names those that are', async () 
   await expect(client.pauseGroup('x')).rejects.toMatchObject({ code: 'REQUEST_FAILED', meta: { status: 404 } });
 });
 
-test.each(ODD_NAMES)('a group is found by the name %s', async (name) => {
+test.each(ODD_NAMES)('a group can be addressed by the name %s', async (name) => {
   node.groups.reports = [groupReport(name)];
   expect(await client.group(name)).toMatchObject({ name });
   expect(await client.groupPlan(name)).toMatchObject({ name });
   expect(await client.pauseGroup(name)).toMatchObject({ name, paused: true });
 });
 
-test.each(['', '/plan', '%zz', '%00/pause'])('the name in %j is refused', async (path) => {
+test.each(['', '/plan', '%zz', '%00/pause'])('rejects the invalid group name in %j', async (path) => {
   expect(await askLocally('GET', `${PATH}/${path}`)).toMatchObject({ status: 400 });
 });
 
@@ -97,7 +97,7 @@ test.each([
   expect(node.groups.asked).toEqual([]);
 });
 
-test('no web page may pause a group', async () => {
+test('a web page cannot pause a group', async () => {
   const answer = await askLocally('POST', `${PATH}/managers/pause`, ['Origin: https://page.example']);
   expect(answer.status).toBe(401);
   expect(node.groups.asked).toEqual([]);

@@ -24,7 +24,7 @@ function nextHealing(node: RunningNode): Promise<NodeEvent> {
   });
 }
 
-test('any node tells how a group stands and why it does not heal, and can pause it', async () => {
+test("any node can report a group's state and why healing fails, and can pause the group", async () => {
   const group = { group: 'managers', groupSize: 2, logicalId: 1, healAfterMs: 200 };
   const manager = await start({ nodeId: 'a', ...group });
   const other = await start({ nodeId: 'b', peers: [{ host: '127.0.0.1', port: manager.port }] });
@@ -36,7 +36,7 @@ test('any node tells how a group stands and why it does not heal, and can pause 
   expect(events).toMatchObject([failure, failure]);
 
   const client = clientOf(other);
-  // The start is tried again and again: on a busy machine the next one may be under way.
+  // Poll, because the start is retried and another attempt may be in progress on a busy machine.
   await expect
     .poll(() => client.groups())
     .toEqual([

@@ -25,7 +25,7 @@ beforeAll(async () => {
 
 afterAll(() => node.stop());
 
-/** The node serves, holds what it held, and nothing escaped a handler. */
+/** Checks that the node still serves the canary value and that no error escaped a handler. */
 async function expectWell(): Promise<void> {
   const connection = await RawConnection.open(node.port);
   connection.send(requestText('GET', '/v1/data/canary'));
@@ -56,22 +56,22 @@ describe.each([
   ['raw sockets', RAW_INPUTS],
   ['HTTP', HTTP_INPUTS],
   ['gossip', GOSSIP_INPUTS],
-  ['news of members', NEWS_INPUTS],
-  ['questions between replicas', REPLICA_INPUTS],
+  ['membership news', NEWS_INPUTS],
+  ['replica requests', REPLICA_INPUTS],
   ['bootstrap', bootstrapInputs(NODE_ID)],
-] as const)('over %s', (_, inputs) => {
+] as const)('%s', (_, inputs) => {
   test.each(inputs)('$name → $expect', async (input) => {
     await expectMet(input);
     await expectWell();
   });
 });
 
-test('an older joiner at our own address → 200', async () => {
+test('an older node joining from our own address → 200', async () => {
   await expectMet(bootstrapFrom('127.0.0.1', node.port));
   await expectWell();
 });
 
-test('answers keep the order of their requests when the last of them is broken', async () => {
+test('pipelined responses stay in order if the last request is malformed', async () => {
   const connection = await RawConnection.open(node.port);
   connection.send(requestText('GET', '/v1/data/canary'));
   connection.send(requestText('GET', '/v1/data/nothing'));
@@ -82,7 +82,7 @@ test('answers keep the order of their requests when the last of them is broken',
   connection.close();
 });
 
-test('a client that never stops sending a broken head still sees why', async () => {
+test('a client that keeps sending oversized headers still receives the 431', async () => {
   const connection = await RawConnection.open(node.port);
   connection.send(`GET / HTTP/1.1\r\nHost: node\r\nX-Y: ${'a'.repeat(4 * 1024 * 1024)}`);
   expect(statusOf(await connection.answer())).toBe(431);

@@ -34,14 +34,14 @@ describe('methods', () => {
     ['/v1/data/k', 'GET, HEAD, PUT, DELETE, OPTIONS', 'POST'] as const,
     ['/v1/gossip/message', 'POST, OPTIONS', 'GET'] as const,
     ['/v1/bootstrap', 'POST, OPTIONS', 'PUT'] as const,
-  ])('%s allows %s and says so to %s', async (path, allow, wrong) => {
+  ])('%s sends Allow: %s in its 405 for %s', async (path, allow, wrong) => {
     for (const method of [wrong, 'PATCH', ...(allow.includes('DELETE') ? [] : ['DELETE'])]) {
       const answer = await ask(node.port, method, path);
       expect(answer).toMatchObject({ status: 405, headers: { allow } });
     }
   });
 
-  test.each(CONTROL)('HEAD %s is GET without the body', async (path) => {
+  test.each(CONTROL)('HEAD %s matches GET, without the body', async (path) => {
     const [get, head] = [await ask(node.port, 'GET', path), await ask(node.port, 'HEAD', path)];
     expect(head.status).toBe(get.status);
     expect(head.headers['content-type']).toBe(get.headers['content-type']);
@@ -49,12 +49,15 @@ describe('methods', () => {
   });
 });
 
-test.each(['/v1/ws', '/v1/gossip/mux'])('%s without an upgrade says what it takes', async (path) => {
-  const headers = { connection: 'Upgrade', upgrade: 'websocket' };
-  expect(await ask(node.port, 'GET', path)).toMatchObject({ status: 426, headers });
-});
+test.each(['/v1/ws', '/v1/gossip/mux'])(
+  '%s returns 426 without an upgrade and names the required protocol',
+  async (path) => {
+    const headers = { connection: 'Upgrade', upgrade: 'websocket' };
+    expect(await ask(node.port, 'GET', path)).toMatchObject({ status: 426, headers });
+  },
+);
 
-test('a client that offers HTTP/2 with each request, as some do, is answered like any other', async () => {
+test('a client that offers an HTTP/2 upgrade with every request is served normally', async () => {
   const offer = ['Connection: Upgrade, HTTP2-Settings', 'Upgrade: h2c', 'HTTP2-Settings: AAMAAABk'];
   const connection = await RawConnection.open(node.port);
   connection.send(requestBytes('PUT', '/v1/data/offered', 'value', offer));
@@ -75,7 +78,7 @@ describe('CORS', () => {
     ['GET', '/nowhere'],
     ['DELETE', '/v1/data/k'],
     ['POST', '/v1/gossip/message'],
-  ])('%s %s echoes the origin, and says nothing without one', async (method, target) => {
+  ])('%s %s echoes the origin, and sends no CORS headers without one', async (method, target) => {
     const answer = await ask(node.port, method, target, { headers: ORIGIN });
     expect(answer.headers).toMatchObject({
       'access-control-allow-origin': 'https://app.example',
@@ -88,7 +91,7 @@ describe('CORS', () => {
   });
 
   test.each(['/v1/data/k', '/v1/gossip/message', '/nowhere', '*'])(
-    'OPTIONS %s is a preflight answer',
+    'OPTIONS %s returns a preflight response',
     async (target) => {
       const answer = await ask(node.port, 'OPTIONS', target, {
         headers: [...ORIGIN, 'Access-Control-Request-Method: PUT'],
@@ -115,14 +118,14 @@ describe('a preflight request', () => {
     return answer.headers['access-control-allow-headers'];
   };
 
-  test('is allowed whatever headers the tools of a page add', async () => {
+  test("allows any headers that a page's libraries add", async () => {
     expect(await allowedFor('baggage,sentry-trace, x-requested-with')).toMatch(
       /X-Repram-Signature, baggage,sentry-trace, x-requested-with$/,
     );
     expect(await allowedFor('<script>')).toMatch(/X-Repram-Signature$/);
   });
 
-  test('counts towards no limit', async () => {
+  test('does not count against the rate limit', async () => {
     const slow = await startTestNode({ rateLimit: 1 });
     const answers = await Promise.all(
       Array.from({ length: 20 }, () => ask(slow.port, 'OPTIONS', '/v1/data/k', { headers })),
@@ -132,8 +135,8 @@ describe('a preflight request', () => {
   });
 });
 
-describe('about the node', () => {
-  test('health names the node, its network and its enclave', async () => {
+describe('node information', () => {
+  test('health reports the node id, network and enclave', async () => {
     const answer = await ask(node.port, 'GET', '/v1/health');
     expect(answer.headers['content-type']).toMatch(/^application\/json/);
     expect(json(answer)).toEqual({ status: 'healthy', node_id: 'api', network: 'private', enclave: 'lab' });
@@ -148,7 +151,7 @@ describe('about the node', () => {
     expect(status).toMatchObject({ members: { up: 0, down: 0 }, quorum: { needed: 1, live: 1 }, storage: {} });
   });
 
-  test('topology lists who has joined', async () => {
+  test('topology lists the nodes that have joined', async () => {
     const storage = { keys: expect.any(Number), bytes: expect.any(Number), max_bytes: expect.any(Number) };
     const voters = {
       list: expect.any(String),
@@ -169,7 +172,7 @@ describe('about the node', () => {
     expect(verbose?.['x']).toMatchObject({ state: expect.stringMatching(/^(alive|suspect)$/) });
   });
 
-  test('probes of a supervisor', async () => {
+  test('the liveness and readiness probes succeed', async () => {
     expect(await ask(node.port, 'GET', '/livez')).toMatchObject({ status: 200, body: Buffer.from('ok') });
     expect(await ask(node.port, 'GET', '/readyz')).toMatchObject({ status: 200, body: Buffer.from('ready') });
     const verbose = await ask(node.port, 'GET', '/readyz?verbose');
@@ -179,10 +182,10 @@ describe('about the node', () => {
   });
 });
 
-test('a node that looks for others is not ready, and says so', async () => {
+test('a node that is still looking for its cluster reports that it is not ready', async () => {
   const looking = await startTestNode({ peers: [{ host: '127.0.0.1', port: 1 }] });
   const answer = await ask(looking.port, 'GET', '/readyz?verbose');
-  // What a load balancer asks.
+  // Load balancers probe this path.
   expect(await ask(looking.port, 'GET', '/')).toMatchObject({ status: 503, body: Buffer.from('not ready') });
   await looking.stop();
   expect(answer.status).toBe(503);
@@ -191,7 +194,7 @@ test('a node that looks for others is not ready, and says so', async () => {
   );
 });
 
-test('a fault of the node is a 500 without details, and the log says of which request it is and where', async () => {
+test('an internal error returns 500 without details, and logs the request and the stack', async () => {
   const log = new RecordingLog();
   const faulty = await startTestNode({}, log);
   onTestFinished(() => faulty.stop());
@@ -200,7 +203,7 @@ test('a fault of the node is a 500 without details, and the log says of which re
     throw new Error('broken');
   });
   onTestFinished(() => get.mockRestore());
-  // The second one is for node:http.
+  // The second request bypasses the fast lane and goes to node:http.
   for (const headers of [[], ['X-Odd: 1']]) {
     const answer = await ask(faulty.port, 'GET', '/v1/data/k', { headers });
     expect(answer).toMatchObject({ status: 500, body: Buffer.from('Internal error') });
@@ -218,7 +221,7 @@ describe('metrics', () => {
     /^([a-zA-Z_:][\w:]*)(?:\{(?:[a-zA-Z_]\w*="(?:[^"\\\n]|\\.)*",?)*\})? (?:[+-]?(?:\d+(?:\.\d+)?(?:e[+-]?\d+)?|Inf)|NaN)$/;
   const COMMENT = /^# (HELP [a-zA-Z_:][\w:]* \S.*|TYPE [a-zA-Z_:][\w:]* (counter|gauge|histogram|summary|untyped))$/;
 
-  test('are Prometheus text, each series after its type', async () => {
+  test('use the Prometheus text format and declare each type before its series', async () => {
     const answer = await ask(node.port, 'GET', '/metrics');
     expect(answer.headers['content-type']).toMatch(/^text\/plain; version=0\.0\.4/);
     const text = answer.body.toString();
@@ -237,10 +240,10 @@ describe('metrics', () => {
   });
 
   test.each([
-    ['a key that is no UTF-8', requestBytes('GET', '/v1/data/%ff', '')],
-    ['a Host header that is none', 'GET / HTTP/1.1\r\nHost: a b\r\n\r\n'],
-    ['a target that is none', 'GET nowhere HTTP/1.1\r\nHost: node\r\n\r\n'],
-    ['what is no HTTP', 'BROKEN\r\n\r\n'],
+    ['a key with invalid UTF-8', requestBytes('GET', '/v1/data/%ff', '')],
+    ['an invalid Host header', 'GET / HTTP/1.1\r\nHost: a b\r\n\r\n'],
+    ['an invalid target', 'GET nowhere HTTP/1.1\r\nHost: node\r\n\r\n'],
+    ['non-HTTP input', 'BROKEN\r\n\r\n'],
   ])('count %s as malformed', async (_what, bytes) => {
     const before = await malformed();
     await exchange(node.port, bytes);
@@ -255,7 +258,7 @@ describe('metrics', () => {
     'repram_peer_joins_total',
     'repram_ping_failures_total',
     'repram_rate_limited_requests_total',
-  ])('hold %s, as in the field', async (name) => {
+  ])('include %s, which older nodes export too', async (name) => {
     expect(await metric(node.port, name)).toBeGreaterThanOrEqual(0);
   });
 });

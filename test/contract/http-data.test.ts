@@ -20,7 +20,7 @@ const put = (key: string, body: string | Uint8Array = 'x', headers: readonly str
 const get = (key: string) => ask(node.port, 'GET', `/v1/data/${key}`);
 
 describe('a value', () => {
-  test('comes back with what is known about it', async () => {
+  test('is returned with its metadata', async () => {
     const beforeMs = Date.now();
     expect(await put('hello', 'world', ['X-TTL: 600'])).toMatchObject({ status: 201, body: Buffer.from('OK') });
     const answer = await get('hello');
@@ -37,7 +37,7 @@ describe('a value', () => {
     expectBaseHeaders(answer.headers);
   });
 
-  test('to HEAD, is its headers alone', async () => {
+  test('returns only its headers for HEAD', async () => {
     await put('headed', 'value');
     const [full, head] = [await get('headed'), await ask(node.port, 'HEAD', '/v1/data/headed')];
     const comparable = ({ headers }: typeof full) => ({ ...headers, date: '', 'x-remaining-ttl': '' });
@@ -46,12 +46,12 @@ describe('a value', () => {
     expect(head.body).toHaveLength(0);
   });
 
-  test('that is not there is 404 with nothing in it, to GET and to HEAD', async () => {
+  test('returns an empty 404 for GET and HEAD if it does not exist', async () => {
     expect(await get('never')).toMatchObject({ status: 404, body: Buffer.alloc(0) });
     expect(await ask(node.port, 'HEAD', '/v1/data/never')).toMatchObject({ status: 404 });
   });
 
-  test('may be empty, binary, overwritten', async () => {
+  test('can be empty, binary or overwritten', async () => {
     await put('empty', '');
     expect(await get('empty')).toMatchObject({
       status: 200,
@@ -65,13 +65,13 @@ describe('a value', () => {
     expect((await get('binary')).body.toString()).toBe('text now');
   });
 
-  test('may have 10 MiB', async () => {
+  test('can be 10 MiB', async () => {
     const value = randomBytes(MAX_VALUE_BYTES);
     expect((await put('large', value)).status).toBe(201);
     expect(digest((await get('large')).body)).toBe(digest(value));
   });
 
-  test('may come in chunks', async () => {
+  test('can be sent with chunked encoding', async () => {
     const connection = await RawConnection.open(node.port);
     connection.send(requestText('PUT', '/v1/data/chunked', ['Transfer-Encoding: chunked']));
     connection.send('3\r\nabc\r\n2;ext=1\r\nde\r\n0\r\nX-Trailer: y\r\n\r\n');
@@ -81,7 +81,7 @@ describe('a value', () => {
   });
 });
 
-describe('a write that is not honoured as it was sent', () => {
+describe('a write with an invalid or unsupported header', () => {
   test.each([
     ['If-Match: 1', 400],
     ['If-Match: "1', 400],
@@ -89,7 +89,7 @@ describe('a write that is not honoured as it was sent', () => {
     ['if-match:', 400],
     ['If-Unmodified-Since: Thu, 01 Jan 2026 00:00:00 GMT', 501],
     ['Content-Range: bytes 3-5/6', 400],
-  ])('is refused, and nothing is stored: %s → %i', async (header, status) => {
+  ])('is rejected and stores nothing: %s → %i', async (header, status) => {
     await put('conditional', 'before');
     const answer = await put('conditional', 'after', [header]);
     expect([answer.status, answer.body.toString()]).toEqual([
@@ -100,8 +100,8 @@ describe('a write that is not honoured as it was sent', () => {
   });
 });
 
-describe('a client that closes its side once it has asked', () => {
-  test('gets the whole answer, however long', async () => {
+describe('a client that half-closes after its request', () => {
+  test('receives the whole response, even for the largest value', async () => {
     await ask(node.port, 'PUT', '/v1/data/long', { body: Buffer.alloc(MAX_VALUE_BYTES, 'x') });
     const connection = await RawConnection.open(node.port);
     connection.socket.end(requestText('GET', '/v1/data/long'));
@@ -112,7 +112,7 @@ describe('a client that closes its side once it has asked', () => {
 });
 
 describe('a value that is too large', () => {
-  test('is refused to a client that is still sending, which then can go on', async () => {
+  test('is rejected while the client is still sending, and the connection stays usable', async () => {
     const connection = await RawConnection.open(node.port);
     connection.send(requestText('PUT', '/v1/data/huge', [`Content-Length: ${MAX_VALUE_BYTES + 1}`]));
     const half = Buffer.alloc(MAX_VALUE_BYTES / 2);
@@ -126,7 +126,7 @@ describe('a value that is too large', () => {
     expect((await get('huge')).status).toBe(404);
   });
 
-  test('is refused in chunks, at the byte that is one too many', async () => {
+  test('is rejected at the first byte over the limit if it is chunked', async () => {
     const connection = await RawConnection.open(node.port);
     connection.send(requestText('PUT', '/v1/data/huge', ['Transfer-Encoding: chunked']));
     connection.send(`${MAX_VALUE_BYTES.toString(16)}\r\n`);
@@ -144,7 +144,7 @@ describe('a value that is too large', () => {
     ['/v1/status', 405],
     ['/nowhere', 404],
   ])(
-    'sent to %s where the connection is to be closed, is read before it is: a proxy that still sends sees the %i',
+    'is read to the end if sent to %s with Connection: close, so a proxy that is still sending sees the %i',
     async (target, status) => {
       const connection = await RawConnection.open(node.port);
       connection.send(requestText('PUT', target, ['Connection: close', `Content-Length: ${MAX_VALUE_BYTES + 1}`]));
@@ -157,7 +157,7 @@ describe('a value that is too large', () => {
     },
   );
 
-  test('is cut off when it does not end', async () => {
+  test('has its connection closed if the client keeps sending', async () => {
     const connection = await RawConnection.open(node.port);
     connection.send(requestText('PUT', '/v1/data/huge', ['Content-Length: 1000000000000']));
     expect(statusOf(await connection.answer())).toBe(413);
@@ -165,7 +165,7 @@ describe('a value that is too large', () => {
     expect(await connection.ended()).toBe(true);
   });
 
-  test('is not asked for with 100 Continue, and the connection ends with the answer', async () => {
+  test('gets no 100 Continue, and the connection closes after the response', async () => {
     const connection = await RawConnection.open(node.port);
     const length = `Content-Length: ${MAX_VALUE_BYTES + 1}`;
     connection.send(requestText('PUT', '/v1/data/huge', ['Expect: 100-continue', length]));
@@ -175,7 +175,7 @@ describe('a value that is too large', () => {
 });
 
 describe('100 Continue', () => {
-  test('is said before a body that is welcome, and the connection stays', async () => {
+  test('is sent for an acceptable body, and the connection stays open', async () => {
     const connection = await RawConnection.open(node.port);
     connection.send(requestText('PUT', '/v1/data/asked', ['Expect: 100-continue', 'Content-Length: 3']));
     expect(statusOf(await connection.answer())).toBe(100);
@@ -191,7 +191,7 @@ describe('100 Continue', () => {
     ['PATCH', '/v1/data/k', 405],
     ['PUT', '/v1/health', 405],
     ['POST', '/nowhere', 404],
-  ])('is not said before %s %s → %i', async (method, target, status) => {
+  ])('is not sent for %s %s → %i', async (method, target, status) => {
     const connection = await RawConnection.open(node.port);
     connection.send(requestText(method, target, ['Expect: 100-continue', 'Content-Length: 3']));
     expect(statusOf(await connection.answer())).toBe(status);
@@ -203,47 +203,47 @@ describe('TTL', () => {
   const [MIN, MAX, DEFAULT] = ['300', '86400', '3600'];
 
   test.each([
-    ['nothing', '', [], DEFAULT],
+    ['the default if none is given', '', [], DEFAULT],
     ['?ttl=', '?ttl=600', [], '600'],
     ['X-TTL', '', ['X-TTL: 700'], '700'],
-    ['?ttl= before X-TTL', '?ttl=600', ['X-TTL: 700'], '600'],
-    ['an empty ?ttl=, then X-TTL', '?ttl=', ['X-TTL: 700'], '700'],
-    ['an empty X-TTL', '', ['X-TTL: '], DEFAULT],
+    ['?ttl= over X-TTL', '?ttl=600', ['X-TTL: 700'], '600'],
+    ['X-TTL if ?ttl= is empty', '?ttl=', ['X-TTL: 700'], '700'],
+    ['the default if X-TTL is empty', '', ['X-TTL: '], DEFAULT],
     ['the same ?ttl= twice', '?ttl=600&ttl=600', [], '600'],
-    ['?ttl= among others', '?a=b&ttl=600&c', [], '600'],
-    ['text in X-TTL behind a good ?ttl=', '?ttl=600', ['X-TTL: soon'], '600'],
+    ['?ttl= among other parameters', '?a=b&ttl=600&c', [], '600'],
+    ['a valid ?ttl= despite an invalid X-TTL', '?ttl=600', ['X-TTL: soon'], '600'],
     ['seconds', '?ttl=600s', [], '600'],
     ['minutes', '', ['X-TTL: 10m'], '600'],
     ['hours', '?ttl=1.5h', [], '5400'],
-    ['white space', '?ttl=%20600', [], '600'],
-    ['leading zeros', '?ttl=000600', [], '600'],
-    ['too short', '?ttl=1', [], MIN],
-    ['just long enough', '?ttl=300', [], '300'],
-    ['just short enough', '?ttl=86400', [], '86400'],
-    ['too long', '?ttl=86401', [], MAX],
-    ['beyond 2^53', '?ttl=99999999999999999999', [], MAX],
-    ['400 digits', `?ttl=${'9'.repeat(400)}`, [], MAX],
-  ] as const)('%s', async (_, query, headers, expected) => {
+    ['a value with whitespace', '?ttl=%20600', [], '600'],
+    ['a value with leading zeros', '?ttl=000600', [], '600'],
+    ['the minimum for a value below it', '?ttl=1', [], MIN],
+    ['exactly the minimum', '?ttl=300', [], '300'],
+    ['exactly the maximum', '?ttl=86400', [], '86400'],
+    ['the maximum for a value above it', '?ttl=86401', [], MAX],
+    ['the maximum for a value above 2^53', '?ttl=99999999999999999999', [], MAX],
+    ['the maximum for 400 digits', `?ttl=${'9'.repeat(400)}`, [], MAX],
+  ] as const)('uses %s', async (_, query, headers, expected) => {
     expect((await put(`ttl${query}`, 'x', headers)).status).toBe(201);
     expect((await get('ttl')).headers['x-original-ttl']).toBe(expected);
   });
 
   test.each([
     ['zero', '?ttl=0', []],
-    ['zero, whatever X-TTL says', '?ttl=0', ['X-TTL: 700']],
+    ['zero, even with a valid X-TTL', '?ttl=0', ['X-TTL: 700']],
     ['negative', '?ttl=-600', []],
     ['a fraction of a second', '?ttl=600.5', []],
     ['an exponent', '?ttl=6e2', []],
     ['hexadecimal', '?ttl=0x258', []],
     ['text', '?ttl=soon', []],
-    ['a unit alone', '?ttl=m', []],
+    ['a unit without a number', '?ttl=m', []],
     ['text in X-TTL', '', ['X-TTL: soon']],
-    ['two ?ttl=', '?ttl=600&ttl=700', []],
-    ['two X-TTL', '', ['X-TTL: 600', 'X-TTL: 700']],
+    ['two different ?ttl= values', '?ttl=600&ttl=700', []],
+    ['two different X-TTL headers', '', ['X-TTL: 600', 'X-TTL: 700']],
     ['a sign', '?ttl=%2B600', []],
-    ['bad percent-encoding', '?ttl=%zz', []],
-    ['other digits', '?ttl=%D9%A6%D9%A0%D9%A0', []],
-  ] as const)('%s is refused by name, and nothing is written', async (_, query, headers) => {
+    ['invalid percent-encoding', '?ttl=%zz', []],
+    ['non-ASCII digits', '?ttl=%D9%A6%D9%A0%D9%A0', []],
+  ] as const)('rejects %s, names the parameter and writes nothing', async (_, query, headers) => {
     const { status, body } = await put(`no-ttl${query}`, 'x', headers);
     expect([status, body.toString()]).toEqual([
       400,
@@ -256,19 +256,19 @@ describe('TTL', () => {
 describe('keys', () => {
   test.each([
     ['a slash', 'a/b/c', 'a/b/c'],
-    ['dots that are no path', '..', '..'],
+    ['only dots', '..', '..'],
     ['dots and slashes', '../../etc/passwd', '../../etc/passwd'],
     ['a double slash', 'a//b', 'a//b'],
-    ['an encoded slash, the same key', 'a%2Fb%2Fc', 'a/b/c'],
+    ['an encoded slash, which equals a plain one', 'a%2Fb%2Fc', 'a/b/c'],
     ['NUL', 'nul%00nul', 'nul\0nul'],
-    ['a plus, which is no space', 'a+b', 'a+b'],
+    ['a plus, which is not decoded as a space', 'a+b', 'a+b'],
     ['a space', 'a%20b', 'a b'],
     ['emoji', '%F0%9F%94%A5', '🔥'],
     ['an encoded question mark', 'what%3F', 'what?'],
-    ['a name objects inherit', '__proto__', '__proto__'],
+    ['the name of an inherited object property', '__proto__', '__proto__'],
     ['1024 bytes', 'k'.repeat(1024), 'k'.repeat(1024)],
     ['1024 bytes of emoji', '%F0%9F%94%A5'.repeat(256), '🔥'.repeat(256)],
-  ])('may have %s', async (name, encoded, key) => {
+  ])('can contain %s', async (name, encoded, key) => {
     expect((await put(encoded, name)).status).toBe(201);
     expect((await get(encoded)).body.toString()).toBe(name);
     const listed = json(await ask(node.port, 'GET', `/v1/keys?prefix=${encodeURIComponent(key)}`));
@@ -284,11 +284,11 @@ describe('listing', () => {
     for (const key of [...keys].reverse()) await put(encodeURIComponent(key));
   });
 
-  test('is in the order of the bytes', async () => {
+  test('is sorted by bytes', async () => {
     expect(await page('prefix=list/')).toEqual({ keys });
   });
 
-  test('comes in pages that join without a gap', async () => {
+  test('is paginated without gaps', async () => {
     const seen: unknown[] = [];
     let cursor = '';
     for (let pages = 0; pages < keys.length; pages++) {
@@ -300,7 +300,7 @@ describe('listing', () => {
     expect(seen).toEqual(keys);
   });
 
-  test('is whole, however long it is', async () => {
+  test('is complete even if it is long', async () => {
     const long = Array.from({ length: 200 }, (_, i) => `long/${String(i).padStart(1000, '0')}`);
     for (const key of long) await put(encodeURIComponent(key));
     const list = async (query: string) => (await fetch(`${node.url}/v1/keys?${query}`)).json();
@@ -310,11 +310,11 @@ describe('listing', () => {
     expect(head).toMatchObject({ status: 200, headers: { 'content-type': 'application/json' } });
   });
 
-  test.each(['', '99999999999999999999'])('is whole with limit=%s', async (limit) => {
+  test.each(['', '99999999999999999999'])('is complete with limit=%s', async (limit) => {
     expect(await page(`prefix=list/&limit=${limit}`)).toEqual({ keys });
   });
 
-  test.each(['0', '-1', '1.5', 'abc', '1e1', '%', '1&limit=2'])('is refused with limit=%s', async (limit) => {
+  test.each(['0', '-1', '1.5', 'abc', '1e1', '%', '1&limit=2'])('is rejected with limit=%s', async (limit) => {
     const answer = await fetch(`${node.url}/v1/keys?prefix=list/&limit=${limit}`);
     expect([answer.status, await answer.text()]).toEqual([
       400,
@@ -322,7 +322,7 @@ describe('listing', () => {
     ]);
   });
 
-  test('goes on after a cursor that is no key, and from the start of the prefix for one before it', async () => {
+  test('continues after a cursor that is not a key, and starts at the prefix if the cursor precedes it', async () => {
     expect(await page('prefix=list/&cursor=list/b!')).toEqual({ keys: keys.slice(2) });
     expect(await page('prefix=list/&cursor=a')).toEqual({ keys });
     expect(await page('prefix=list/&cursor=zzz')).toEqual({ keys: [] });

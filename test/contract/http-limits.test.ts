@@ -17,7 +17,7 @@ async function start(overrides: Partial<NodeConfig>): Promise<number> {
   return node.port;
 }
 
-/** Too slow to be refilled while a test runs. */
+/** So slow that no token is refilled during a test. */
 const SLOW_RATE = 0.01;
 
 const PING = JSON.stringify({ type: 'PING', from: 'peer', timestamp: 1 });
@@ -26,7 +26,7 @@ const message = (port: number, body: string, headers: readonly string[] = []) =>
 const health = (port: number, headers: readonly string[] = []) => ask(port, 'GET', '/v1/health', { headers });
 
 describe('the rate limit', () => {
-  test('answers 429 with Retry-After once a client has used up its burst', async () => {
+  test('returns 429 with Retry-After once a client has used up its burst', async () => {
     const port = await start({ rateLimit: 2 });
     const statuses: number[] = [];
     for (let i = 0; i < 4; i++) statuses.push((await health(port)).status);
@@ -40,13 +40,13 @@ describe('the rate limit', () => {
     expectBaseHeaders(limited.headers);
   });
 
-  test('below one request in two seconds still lets a request through, and says when to come again', async () => {
+  test('allows one request even at a very low rate, and says when to retry', async () => {
     const port = await start({ rateLimit: SLOW_RATE });
     expect((await health(port)).status).toBe(200);
     expect(await health(port)).toMatchObject({ status: 429, headers: { 'retry-after': '100' } });
   });
 
-  test('counts every way in for clients, the unknown ones too', async () => {
+  test('counts every client route, including unknown paths', async () => {
     const ways = [
       ['GET', '/v1/data/k'],
       ['PUT', '/v1/data/k'],
@@ -58,14 +58,14 @@ describe('the rate limit', () => {
     ] as const;
     const port = await start({ rateLimit: ways.length / 2, trustProxy: true });
     for (const [method, target] of ways) expect((await ask(port, method, target)).status).not.toBe(429);
-    // One more request may be allowed meanwhile, where this machine takes its time; not two.
+    // On a slow machine one token may be refilled in the meantime, but not two.
     for (const [method, target] of ways) {
       const statuses = [(await ask(port, method, target)).status, (await ask(port, method, target)).status];
       expect(statuses).toContain(429);
     }
   });
 
-  test('holds up neither gossip nor the probes of a supervisor', async () => {
+  test('does not apply to gossip or supervisor probes', async () => {
     const port = await start({ rateLimit: SLOW_RATE });
     await health(port);
     expect((await health(port)).status).toBe(429);
@@ -73,13 +73,13 @@ describe('the rate limit', () => {
     for (const probe of ['/livez', '/readyz', '/']) expect((await ask(port, 'GET', probe)).status).not.toBe(429);
   });
 
-  test('is not spent by gossip', async () => {
+  test('is not consumed by gossip', async () => {
     const port = await start({ rateLimit: SLOW_RATE });
     for (let i = 0; i < 20; i++) await message(port, PING);
     expect((await health(port)).status).toBe(200);
   });
 
-  test('is spent by gossip that is not signed where it must be', async () => {
+  test('is consumed by gossip that lacks a valid signature', async () => {
     const port = await start({ rateLimit: 2, clusterSecrets: ['s'] });
     const statuses: number[] = [];
     for (let i = 0; i < 3; i++) statuses.push((await message(port, PING)).status);
@@ -91,7 +91,7 @@ describe('the rate limit', () => {
     expect((await message(port, PING, [`X-Repram-Signature: ${hmac('s', PING)}`])).status).toBe(200);
   });
 
-  test('goes by the address the proxy names, where the proxy is trusted, and then by its own entry', async () => {
+  test('uses the last X-Forwarded-For entry if the proxy is trusted', async () => {
     const port = await start({ rateLimit: SLOW_RATE, trustProxy: true });
     const from = (forwarded: string) => health(port, [`X-Forwarded-For: ${forwarded}`]).then(({ status }) => status);
     expect(await from('192.0.2.1')).toBe(200);
@@ -107,7 +107,7 @@ describe('the rate limit', () => {
     expect(await metric(port, 'repram_rate_limited_requests_total', ['X-Forwarded-For: 192.0.2.250'])).toBe(5);
   });
 
-  test('pays no heed to X-Forwarded-For otherwise', async () => {
+  test('ignores X-Forwarded-For if the proxy is not trusted', async () => {
     const port = await start({ rateLimit: SLOW_RATE });
     expect((await health(port, ['X-Forwarded-For: 192.0.2.1'])).status).toBe(200);
     expect((await health(port, ['X-Forwarded-For: 192.0.2.2'])).status).toBe(429);
@@ -119,9 +119,9 @@ describe('the cluster secret', () => {
   const BOOTSTRAP = JSON.stringify({ node_id: 'b', address: '127.0.0.1', http_port: 1 });
 
   test.each([
-    ['a good signature', (body: string) => [hmac(SECRET, body)], 200, undefined],
-    ['no signature', () => [], 403, 'Missing signature'],
-    ['two signatures', (body: string) => [hmac(SECRET, body), hmac(SECRET, body)], 403, 'Invalid signature'],
+    ['accepts a valid signature', (body: string) => [hmac(SECRET, body)], 200, undefined],
+    ['rejects a missing signature', () => [], 403, 'Missing signature'],
+    ['rejects two signatures', (body: string) => [hmac(SECRET, body), hmac(SECRET, body)], 403, 'Invalid signature'],
   ])('%s', async (_, sign, status, text) => {
     const port = await start({ clusterSecrets: [SECRET] });
     for (const [path, body] of [
@@ -136,7 +136,7 @@ describe('the cluster secret', () => {
     }
   });
 
-  test('is no business of clients', async () => {
+  test('is not required from clients', async () => {
     const port = await start({ clusterSecrets: [SECRET] });
     expect((await ask(port, 'PUT', '/v1/data/k', { body: 'v' })).status).toBe(201);
     expect((await health(port)).status).toBe(200);
@@ -161,7 +161,7 @@ describe('the storage cap', () => {
       }),
     );
 
-  test('is 507 for clients and peers alike, and what is held stays as it was', async () => {
+  test('returns 507 to clients and peers, and leaves stored values unchanged', async () => {
     const port = await start({ maxStorageBytes: MIB });
     expect((await put(port, 'a', MIB / 2)).status).toBe(201);
     const full = await put(port, 'b', MIB);
@@ -174,7 +174,7 @@ describe('the storage cap', () => {
     expect((await put(port, 'b', 1000)).status).toBe(201);
   });
 
-  test('does not make a refused write of a peer look like a repetition when it comes again', async () => {
+  test("does not treat a peer's retry of a rejected write as a duplicate", async () => {
     const port = await start({ maxStorageBytes: MIB });
     await put(port, 'a', MIB / 2);
     expect((await gossipPut(port, 'm-1', MIB / 2)).status).toBe(507);

@@ -6,7 +6,7 @@ import { type LinksWorld, listenTo, simLinksWorld, type Told, wsWorld } from './
 
 const MIB = 1024 * 1024;
 
-/** The simulation is worth what its links are: they have to do whatever the real ones do. */
+/** The simulation is only useful if its links behave like real ones, so both run the same tests. */
 const WORLDS: readonly (readonly [string, () => Promise<LinksWorld>])[] = [
   ['real', () => wsWorld()],
   ['simulated', () => simLinksWorld()],
@@ -31,36 +31,36 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
     if (outcome.kind !== 'open') throw new Error(`not open: ${outcome.kind}`);
     const heardNear = listenTo(outcome.link);
     const far = world.accepted.at(-1);
-    if (far === undefined) throw new Error('nothing was accepted');
+    if (far === undefined) throw new Error('no link was accepted');
     return { near: outcome.link, far, heardNear, heardFar: listenTo(far) };
   }
 
   describe('dialling', () => {
-    it('both ends speak CBOR', async () => {
+    it('negotiates CBOR on both ends', async () => {
       const { near, far } = await attached();
       expect([near.codec, far.codec]).toEqual(['cbor', 'cbor']);
       expect(near.remote).toBe(`${world.address.host}:${world.address.port}`);
     });
 
-    it('is refused where nobody listens', async () => {
+    it('is refused if nothing is listening', async () => {
       expect(await dial(world.deserted)).toEqual({ kind: 'refused' });
     });
 
-    it('times out where nothing is answered', async () => {
+    it('times out if the other end does not answer', async () => {
       const startedMs = world.nowMs();
       expect(await dial(world.mute, 200)).toEqual({ kind: 'timeout' });
       expect(world.nowMs() - startedMs).toBeGreaterThanOrEqual(199);
       expect(world.nowMs() - startedMs).toBeLessThan(4000);
     });
 
-    it.each(['full', 'no links'] as const)('rejected where the other end: %s', async (reception) => {
+    it.each(['full', 'no links'] as const)('is rejected if the other end is set to: %s', async (reception) => {
       world.receive(reception);
       expect(await dial()).toEqual({ kind: 'rejected' });
       world.receive('accepts');
       expect((await dial()).kind).toBe('open');
     });
 
-    it('can be aborted before it begins, and while it is under way', async () => {
+    it('can be aborted before it starts or while in progress', async () => {
       expect(await dial(world.address, 5000, AbortSignal.abort())).toEqual({ kind: 'aborted' });
       const abort = new AbortController();
       const dialling = world.dial(world.mute, 60_000, abort.signal);
@@ -69,7 +69,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect(await world.passing(dialling)).toEqual({ kind: 'aborted' });
     });
 
-    it('that is given up leaves the other end without a link', async () => {
+    it('leaves no open link at the other end if aborted', async () => {
       world.pause(true);
       const abort = new AbortController();
       const dialling = world.dial(world.address, 5000, abort.signal);
@@ -80,7 +80,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       await world.until(() => told.every(({ closes }) => closes.length === 1));
     });
 
-    it('of many at once gives each a link of its own', async () => {
+    it('opens a separate link for each concurrent dial', async () => {
       const outcomes = await world.passing(
         Promise.all(Array.from({ length: 20 }, () => world.dial(world.address, 5000))),
       );
@@ -94,7 +94,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
   });
 
   describe('messages', () => {
-    it('messages arrive in order both ways', async () => {
+    it('arrive in order in both directions', async () => {
       const { near, far, heardNear, heardFar } = await attached();
       for (let i = 0; i < 200; i++) {
         near.send(Uint8Array.of(i, 1));
@@ -105,7 +105,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect(heardNear.messages.map(([i, of]) => [i, of])).toEqual(Array.from({ length: 200 }, (_, i) => [i, 2]));
     });
 
-    it('a message that the accepting end sends at once is heard by the one that dialled', async () => {
+    it('reach the dialling end even if sent immediately after the accept', async () => {
       world.greet(bytes(10));
       const dialling = world
         .dial(world.address, 5000)
@@ -114,7 +114,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       await world.until(() => told !== false && told.messages.length === 1);
     });
 
-    it('a message of ten megabytes arrives, and one after it', async () => {
+    it('of 10 MiB arrive intact and in order', async () => {
       const { near, far, heardNear, heardFar } = await attached();
       near.send(bytes(1));
       near.send(bytes(10 * MIB, 3));
@@ -126,21 +126,21 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect(Buffer.compare(heardNear.messages[0] as Uint8Array, bytes(10 * MIB, 5))).toBe(0);
     });
 
-    it('a message has memory of its own', async () => {
+    it('do not share their buffer', async () => {
       const { near, heardFar } = await attached();
       for (let i = 0; i < 3; i++) near.send(bytes(1000, i));
       await world.until(() => heardFar.messages.length === 3);
       for (const message of heardFar.messages) expect((message as Uint8Array).buffer.byteLength).toBe(1000);
     });
 
-    it('an empty message is a message', async () => {
+    it('can be empty', async () => {
       const { near, heardFar } = await attached();
       near.send(new Uint8Array(0));
       await world.until(() => heardFar.messages.length === 1);
       expect(heardFar.messages[0]).toHaveLength(0);
     });
 
-    it('a message of the other kind ends the link', async () => {
+    it('of the wrong frame type close the link', async () => {
       const { near, heardNear, heardFar } = await attached();
       near.send('text on a link for bytes');
       near.send(bytes(3));
@@ -149,7 +149,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect(heardFar.messages).toEqual([]);
     });
 
-    it('a message that is longer than any may be ends the link', async () => {
+    it('over the size limit close the link', async () => {
       const { near, heardNear, heardFar } = await attached();
       near.send(bytes(1));
       near.send(bytes(MAX_FRAME_BYTES + 1));
@@ -159,8 +159,8 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
     });
   });
 
-  describe('signs of life', () => {
-    it('a PING is answered, and both are bytes that come in', async () => {
+  describe('liveness', () => {
+    it('a PING is answered, and both PING and PONG count as received bytes', async () => {
       const { near, far, heardNear } = await attached();
       const before = [near.bytesReceived, far.bytesReceived];
       near.ping();
@@ -169,7 +169,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect(far.bytesReceived).toBeGreaterThan(before[1] ?? 0);
     });
 
-    it('a PING is not answered while the other end reads nothing', async () => {
+    it('a PING is not answered while the other end is not reading', async () => {
       const { near, heardNear } = await attached();
       world.pause(true);
       near.ping();
@@ -179,7 +179,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       await world.until(() => heardNear.pongs === 1);
     });
 
-    it('bytes queued grow while the other end reads nothing, and go out once it does', async () => {
+    it('bytesQueued grows while the other end is not reading, and drains when it resumes', async () => {
       const { near, heardFar } = await attached();
       near.send(bytes(1));
       await world.until(() => heardFar.messages.length === 1);
@@ -193,7 +193,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect(near.bytesQueued).toBe(0);
     });
 
-    it('bytes received grow with parts of a message', async () => {
+    it('bytesReceived counts partially received messages', async () => {
       const { near, far, heardFar } = await attached();
       near.send(bytes(1));
       await world.until(() => heardFar.messages.length === 1);
@@ -209,22 +209,22 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
     });
   });
 
-  describe('the end', () => {
-    it.each(Object.values(CLOSE))('a close by the one that dialled is heard by both: %i', async (code: CloseCode) => {
+  describe('closing', () => {
+    it.each(Object.values(CLOSE))('both ends see a close by the dialling end: %i', async (code: CloseCode) => {
       const { near, heardNear, heardFar } = await attached();
       near.close(code, 'because');
       await world.until(() => heardNear.closes.length === 1 && heardFar.closes.length === 1);
       expect([heardNear.closes, heardFar.closes]).toEqual([[code], [code]]);
     });
 
-    it('a close by the one that accepted is heard by both', async () => {
+    it('both ends see a close by the accepting end', async () => {
       const { far, heardNear, heardFar } = await attached();
       far.close(CLOSE.tryAgainLater, 'ü'.repeat(200));
       await world.until(() => heardNear.closes.length === 1 && heardFar.closes.length === 1);
       expect([heardNear.closes, heardFar.closes]).toEqual([[CLOSE.tryAgainLater], [CLOSE.tryAgainLater]]);
     });
 
-    it('a close by both at once ends both', async () => {
+    it('a simultaneous close closes both ends', async () => {
       const { near, far, heardNear, heardFar } = await attached();
       near.close(CLOSE.normal, '');
       far.close(CLOSE.goingAway, '');
@@ -232,7 +232,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect([heardNear.closes, heardFar.closes]).toEqual([[CLOSE.goingAway], [CLOSE.normal]]);
     });
 
-    it('messages arrive before the close that follows them', async () => {
+    it('messages sent before a close arrive first', async () => {
       const { near, heardFar } = await attached();
       near.send(bytes(1));
       near.send(bytes(4 * MIB));
@@ -243,7 +243,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect(heardFar.closes).toEqual([CLOSE.normal]);
     });
 
-    it('what the other end had queued still arrives after a close', async () => {
+    it('messages queued by the other end still arrive after a close', async () => {
       const { near, far, heardNear } = await attached();
       far.send(bytes(3));
       near.close(CLOSE.normal, '');
@@ -251,7 +251,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect(heardNear.messages).toHaveLength(1);
     });
 
-    it('a close is cut after a second where the other end reads nothing', async () => {
+    it('a close is forced after one second if the other end is not reading', async () => {
       const { near, heardNear } = await attached();
       world.pause(true);
       const startedMs = world.nowMs();
@@ -262,7 +262,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect(world.nowMs() - startedMs).toBeLessThan(20_000);
     });
 
-    it('a link that closes sends nothing more, and everything may be called', async () => {
+    it('a closing link sends nothing more, and all its methods remain safe to call', async () => {
       const { near, far, heardNear, heardFar } = await attached();
       near.close(CLOSE.normal, 'first');
       near.close(CLOSE.policy, 'second');
@@ -280,7 +280,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect(near.bytesQueued).toBe(0);
     });
 
-    it('a terminated link ends after the call, and both hear', async () => {
+    it('terminate() closes the link asynchronously, and both ends see it', async () => {
       const { near, far, heardNear, heardFar } = await attached();
       far.send(bytes(1));
       near.terminate();
@@ -293,7 +293,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect(heardNear.closes).toHaveLength(1);
     });
 
-    it('no message follows one that terminates the link', async () => {
+    it('no more messages are delivered after a handler terminates the link', async () => {
       const { near, far, heardFar, heardNear } = await attached();
       far.onMessage = (data) => {
         heardFar.messages.push(data);
@@ -304,7 +304,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
       expect(heardFar.messages).toHaveLength(1);
     });
 
-    it('the death of the other end is heard', async () => {
+    it('the link closes if the other end dies', async () => {
       const { near, heardNear } = await attached();
       await world.kill();
       await world.until(() => heardNear.closes.length === 1);

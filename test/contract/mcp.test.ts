@@ -12,7 +12,7 @@ const HEADERS = ['Content-Type: application/json', 'Accept: application/json, te
 const STORE = { name: 'repram_store', arguments: { key: 'note', data: 'text' } };
 const READ = { name: 'repram_retrieve', arguments: { key: 'note' } };
 
-/** One request without a handshake, as clients of 2025 may send it as well. */
+/** Sends one request without a handshake, which the 2025 protocol versions also allow. */
 function rpc({ port }, method: string, params = {}, headers: readonly string[] = []) {
   const body = JSON.stringify({ jsonrpc: '2.0', id: 1, method, params });
   return ask(port, 'POST', '/mcp', { headers: [...HEADERS, ...headers], body });
@@ -32,7 +32,7 @@ async function call({ url }, params, authorization?: string) {
   return data === undefined ? { status: response.status } : JSON.parse(data).result;
 }
 
-test('any node has the tools at a URL, unless they are turned off', async () => {
+test('every node serves the MCP tools at /mcp unless they are disabled', async () => {
   const node = await nodes.start({});
   expect(await call(node, STORE)).toMatchObject({
     content: [{ text: expect.stringContaining('"ttl_seconds": 3600') }],
@@ -42,7 +42,7 @@ test('any node has the tools at a URL, unless they are turned off', async () => 
   expect(await rpc(await nodes.start({ noMcp: true }), 'tools/list')).toMatchObject({ status: 404 });
 });
 
-test('what is no message is refused with a reason, and the next one is answered', async () => {
+test('an invalid message is rejected with a reason, and the next message is answered', async () => {
   const node = await nodes.start({});
   const answer = await ask(node.port, 'POST', '/mcp', { headers: HEADERS, body: '{"jsonrpc":' });
   expect([answer.status, json(answer)]).toMatchObject([400, { error: { code: -32700 } }]);
@@ -51,7 +51,7 @@ test('what is no message is refused with a reason, and the next one is answered'
   expect(await rpc(node, 'tools/list')).toMatchObject({ status: 200 });
 });
 
-test('web pages of other origins get nothing, whatever name they give the node', async () => {
+test('cross-origin requests are rejected, whichever host name they use', async () => {
   const node = await nodes.start({});
   const own = `127.0.0.1:${node.port}`;
   for (const [host, origin, status] of [
@@ -68,7 +68,7 @@ test('web pages of other origins get nothing, whatever name they give the node',
   expect(headers).not.toHaveProperty('access-control-allow-origin');
 });
 
-test('a client token that is for reading only reads, and no token gets nothing', async () => {
+test('a read-only client token can only read, and a request without a token is rejected', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'mcp-'));
   const clientTokensFile = join(directory, 'tokens');
   await writeFile(clientTokensFile, 'token-of-the-reader reader read\ntoken-of-the-writer writer read,write\n');

@@ -23,7 +23,7 @@ beforeEach(async () => {
 });
 afterEach(() => node.stop());
 
-/** As a program on the same machine asks. */
+/** Sends a request as a program on the same machine would. */
 function askLocally(method, path, body = undefined, headers = []) {
   return ask(node.port, method, path, {
     headers: ['Host: localhost', ...headers],
@@ -31,7 +31,7 @@ function askLocally(method, path, body = undefined, headers = []) {
   });
 }
 
-test('migrations say how far they have come', async () => {
+test('migrations report their progress', async () => {
   const times = { began_at: expect.stringMatching(/Z$/), changed_at: expect.stringMatching(/Z$/) };
   expect(json(await askLocally('GET', PATH))).toEqual({ migrations: [{ ...MIGRATION, ...times }] });
   expect(json(await askLocally('GET', `${PATH}/move-1`))).toEqual({ ...MIGRATION, ...times });
@@ -42,7 +42,7 @@ test('migrations say how far they have come', async () => {
   expect(await client.migration('move-1')).toBeUndefined();
 });
 
-test('a migration is accepted with where it is found', async () => {
+test('an accepted migration returns 202 and its location', async () => {
   node.moves.answer = { kind: 'accepted', task: moveTask('move 3') };
   const answer = await askLocally('POST', PATH, JSON.stringify(WISH));
   expect(answer).toMatchObject({ status: 202, headers: { location: `${PATH}/move%203` } });
@@ -51,7 +51,7 @@ test('a migration is accepted with where it is found', async () => {
   expect(node.moves.asked).toEqual([1, 2].map(() => ({ ...WISH, dryRun: false })));
 });
 
-test('a dry run says that it would be', async () => {
+test('a dry run reports that the migration is possible', async () => {
   node.moves.answer = { kind: 'possible' };
   const answer = await askLocally('POST', PATH, JSON.stringify({ ...WISH, dry_run: true }));
   expect([answer.status, json(answer)]).toEqual([200, { status: 'possible', ...WISH }]);
@@ -63,7 +63,7 @@ test.each([
   ['unknown', 404],
   ['refused', 409],
   ['no-answer', 504],
-])('what is %s is answered %i with the reason', async (kind, status) => {
+])('the outcome %s returns %i with the reason', async (kind, status) => {
   node.moves.answer = { kind, reason: 'b is dead' };
   const answer = await askLocally('POST', PATH, JSON.stringify(WISH));
   expect([answer.status, answer.body.toString()]).toEqual([status, 'Refused: b is dead']);
@@ -82,17 +82,17 @@ test.each([
   ['{"source": "b", "target": "c", "dry_run": "yes"}', 'Invalid dry_run: it must be true or false'],
   ['{"source": "b", "target": "c", "dryrun": true}', 'Unknown field "dryrun"; did you mean dry_run?'],
   ['{"source": "b", "target": "c", "__proto__": true}', 'Unknown field "__proto__"'],
-])('the body %s is refused', async (body, text) => {
+])('rejects the body %s', async (body, text) => {
   const answer = await askLocally('POST', PATH, body);
   expect([answer.status, answer.body.toString()]).toEqual([400, expect.stringContaining(text)]);
   expect(node.moves.asked).toEqual([]);
 });
 
-test('a long body is refused', async () => {
+test('rejects an oversized body', async () => {
   expect(await askLocally('POST', PATH, ' '.repeat(5000))).toMatchObject({ status: 413 });
 });
 
-test('a migration is cancelled, or it is said why not', async () => {
+test('cancels a migration, or explains why it cannot', async () => {
   expect(json(await askLocally('POST', `${PATH}/move-1/cancel`))).toMatchObject(MIGRATION);
   expect(await client.cancelMigration('move-1')).toMatchObject(MIGRATION);
   expect(node.moves.asked).toEqual(['move-1', 'move-1']);
@@ -119,7 +119,7 @@ test.each([
   expect(node.moves.asked).toEqual([]);
 });
 
-test('no web page may begin a migration', async () => {
+test('a web page cannot start a migration', async () => {
   const answer = await askLocally('POST', PATH, JSON.stringify(WISH), ['Origin: https://page.example']);
   expect(answer.status).toBe(401);
   expect(node.moves.asked).toEqual([]);

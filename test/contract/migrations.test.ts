@@ -19,7 +19,7 @@ afterEach(async () => {
   await rm(directory, { recursive: true });
 });
 
-/** The node whose place is taken leaves at once. */
+/** Skips the grace period, so that the replaced node leaves immediately. */
 const clock = {
   ...systemClock,
   setTimer: (ms, fn) => systemClock.setTimer(ms === GRACE_MS ? 0 : ms, fn),
@@ -34,7 +34,7 @@ async function start(nodeId, parts = {}) {
   return new ApiClient({ request: createHttpRequest() }, { url: node.url, timeoutMs: 60_000 });
 }
 
-test('any node begins a migration, and all tell how it ends', async () => {
+test('any node can start a migration, and the remaining nodes report its outcome', async () => {
   const client = await start('a');
   await start('source');
   const target = await start('target');
@@ -52,7 +52,7 @@ test('any node begins a migration, and all tell how it ends', async () => {
   expect(Buffer.from((await target.get('k')).bytes).toString()).toBe('value');
 });
 
-test('nodes say what they may hold, and a target that is too small is refused', async () => {
+test('nodes report their capacity, and a target that is too small is rejected', async () => {
   const client = await start('a', { maxStorageBytes: 0 });
   const small = await start('small', { maxStorageBytes: 2 ** 20 });
   expect(await client.topology()).toMatchObject({ storage: { keys: 0, bytes: 0, max_bytes: null } });

@@ -21,7 +21,7 @@ import { startTestNode } from './support/test-node.js';
 const NONE = { status: 0, headers: {}, body: new Uint8Array(0) };
 const clients: WebSocket[] = [];
 
-/** A client, and the answers it is sent. */
+/** Connects a client and collects the answers it receives. */
 async function connect(port: number) {
   const ws = new WebSocket(`ws://127.0.0.1:${port}${MUX_PATH}`);
   clients.push(ws);
@@ -37,7 +37,7 @@ afterEach(() => {
   for (const ws of clients.splice(0)) ws.terminate();
 });
 
-describe('what peers post many at a time', () => {
+describe('the mux server', () => {
   const refuse = { upgrade: undefined as string | undefined, peer: undefined as PeerReply | undefined };
   let draining: boolean;
   let answer: (body: Uint8Array) => PeerReply;
@@ -68,21 +68,21 @@ describe('what peers post many at a time', () => {
 
   const post = (id: number, text = `${id}`): Frame => ({ ...NONE, id, body: Buffer.from(text) });
   const open = () => metrics.value('repram_muxes_open');
-  /** As many as there may be, the first two in this order. */
+  /** Opens the maximum number of connections. The first two open in order. */
   const connectAll = async (): Promise<void> => {
     await connect(port);
     await connect(port);
     await Promise.all(Array.from({ length: MAX_MUXES - 2 }, () => connect(port)));
   };
 
-  it('is answered one by one, under the same ids', async () => {
+  it('answers each post under its id', async () => {
     const { ws, answers } = await connect(port);
     ws.send(encodeFrames([post(7), post(0), post(2 ** 32 - 1)]));
     await waitUntil(() => answers.length === 3);
     expect(answers).toEqual([7, 0, 2 ** 32 - 1].map((id) => ({ ...post(id), status: 200 })));
   });
 
-  it('from an address that has sent too many is refused, and may go on later', async () => {
+  it('rejects posts from a rate-limited address, and accepts them again later', async () => {
     const { ws, answers } = await connect(port);
     refuse.peer = { status: 429, headers: { 'retry-after': '1' }, body: Buffer.from('Rate limit exceeded') };
     ws.send(encodeFrames([post(1)]));
@@ -96,7 +96,7 @@ describe('what peers post many at a time', () => {
     ]);
   });
 
-  it('costs itself alone where it cannot be handled', async () => {
+  it('fails only the post whose handler throws', async () => {
     answer = (body) => {
       if (Buffer.from(body).toString() === '1') throw new Error('a defect');
       return { ...NONE, status: 200 };
@@ -109,11 +109,11 @@ describe('what peers post many at a time', () => {
   });
 
   it.each([
-    ['rubbish', Buffer.from('rubbish'), 1008],
+    ['garbage', Buffer.from('rubbish'), 1008],
     ['text', '{"type":"PING"}', 1008],
     ['half a frame', encodeFrames([post(1, 'x'.repeat(100))]).subarray(0, 50), 1008],
-    ['too much at once', Buffer.alloc(MAX_MESSAGE_BYTES + 1), 1009],
-  ])('ends with %s', async (_what, bytes, code) => {
+    ['an oversized message', Buffer.alloc(MAX_MESSAGE_BYTES + 1), 1009],
+  ])('closes only the connection that sends %s', async (_what, bytes, code) => {
     const other = await connect(port);
     const { ws, answers, closed } = await connect(port);
     ws.send(bytes);
@@ -124,7 +124,7 @@ describe('what peers post many at a time', () => {
     expect(metrics.value('repram_mux_faults_total')).toBeGreaterThan(0);
   });
 
-  it('ends where the answers are not read', async () => {
+  it('closes a connection whose answers are not read', async () => {
     answer = () => ({ ...NONE, status: 200, body: Buffer.alloc(64 * 1024) });
     const { ws } = await connect(port);
     ws.pause();
@@ -138,18 +138,21 @@ describe('what peers post many at a time', () => {
   it.each([
     ['fragments', [], [0x02, 0x81, 0, 0, 0, 0, 0]],
     ['single bytes', [0x82, 0xff, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0], [0]],
-  ])('that never becomes complete ends after so many %s, as each keeps more than it has', async (_what, begin, go) => {
-    const { ws } = await connect(port);
-    const socket = Reflect.get(ws, '_socket') as Socket;
-    socket.setNoDelay(true).write(Buffer.from(begin));
-    for (let sent = 0; open() > 0; sent++) {
-      expect(sent).toBeLessThan(10_000);
-      socket.write(Buffer.from(go));
-      await new Promise((resolve) => setImmediate(resolve));
-    }
-  });
+  ])(
+    'closes a connection if an unfinished message arrives in too many %s, since each costs extra memory',
+    async (_what, begin, go) => {
+      const { ws } = await connect(port);
+      const socket = Reflect.get(ws, '_socket') as Socket;
+      socket.setNoDelay(true).write(Buffer.from(begin));
+      for (let sent = 0; open() > 0; sent++) {
+        expect(sent).toBeLessThan(10_000);
+        socket.write(Buffer.from(go));
+        await new Promise((resolve) => setImmediate(resolve));
+      }
+    },
+  );
 
-  it('comes over a new WebSocket where nobody has posted on another for long', async () => {
+  it('evicts an idle connection to make room for a new one', async () => {
     await connectAll();
     const laterMs = performance.now() + UNUSED_MS;
     vi.useFakeTimers({ toFake: ['performance'] });
@@ -164,7 +167,7 @@ describe('what peers post many at a time', () => {
     expect([first.readyState, open()]).toEqual([WebSocket.OPEN, MAX_MUXES]);
   });
 
-  it('comes over so many WebSockets, and none while the node stops; who is refused has HTTP', async () => {
+  it('rejects an upgrade if the peer is rate-limited, all slots are in use or the node is stopping', async () => {
     const status = async (): Promise<number | undefined> => {
       const ws = new WebSocket(`ws://127.0.0.1:${port}${MUX_PATH}`).on('error', () => undefined);
       const [, res] = (await once(ws, 'unexpected-response')) as [unknown, IncomingMessage];
@@ -198,7 +201,7 @@ describe('a node with a cluster secret', () => {
   const signed: Frame = { ...NONE, id: 1, headers: { 'x-repram-signature': signBody(SECRET, body) }, body };
   const held = async () => (await fetch(`${node.url}/v1/data/k`)).status;
 
-  it('keeps writes that come as CBOR and are signed once, and signs that it holds them', async () => {
+  it('stores a batch of CBOR writes with one signature, and signs the ACK', async () => {
     const ws = new WebSocket(`ws://127.0.0.1:${node.port}${MUX_PATH}`);
     clients.push(ws);
     const [[{ headers }]] = await Promise.all([once(ws, 'upgrade'), once(ws, 'open')]);
@@ -219,14 +222,14 @@ describe('a node with a cluster secret', () => {
     expect(await Promise.all(texts)).toEqual(['a', 'b']);
   });
 
-  it('keeps a write that is signed', async () => {
+  it('stores a signed write', async () => {
     const { ws, answers } = await connect(node.port);
     ws.send(encodeFrames([signed]));
     await waitUntil(() => answers.length === 1);
     expect([answers[0]?.status, await held()]).toEqual([200, 200]);
   });
 
-  it('ends the connection with the first write that is not, and keeps nothing from there on', async () => {
+  it('closes the connection at the first unsigned write, and stores nothing after it', async () => {
     const { ws, answers, closed } = await connect(node.port);
     ws.send(encodeFrames([{ ...signed, headers: {} }, signed]));
     ws.send(encodeFrames([signed]));

@@ -37,7 +37,7 @@ describe('posts that share a WebSocket', () => {
 
   beforeEach(async () => {
     const opened = await openMux(peer.address, onLost);
-    if (opened === undefined) throw new Error('not open');
+    if (opened === undefined) throw new Error('the WebSocket did not open');
     mux = opened;
   });
 
@@ -45,13 +45,13 @@ describe('posts that share a WebSocket', () => {
 
   const post = (text: string, keepBytes = 100) => mux.post(messageOf(text), keepBytes);
 
-  it('in one turn travel as one message, and each gets its own answer, in whatever order', async () => {
+  it('are batched into one message per turn, and match their answers in any order', async () => {
     peer.behave = (ws, posts) => echo(ws, [...posts].reverse());
     expect(await Promise.all(['a', 'b', 'c'].map((text) => post(text)))).toEqual(['a', 'b', 'c'].map(answered));
     expect(peer.batches.map((posts) => posts.length)).toEqual([3]);
   });
 
-  it('bring back headers, and no more of an answer than is to be kept', async () => {
+  it('return headers, and drop a body that exceeds the limit', async () => {
     peer.behave = (ws, [first]) => {
       if (first === undefined) return;
       ws.send(encodeFrames([{ ...first, status: 429, headers: { 'retry-after': '2' }, body: Buffer.from('busy') }]));
@@ -61,7 +61,7 @@ describe('posts that share a WebSocket', () => {
     expect(await post('a', 3)).toEqual({ answer: { ...answer, body: new Uint8Array(0) } });
   });
 
-  it('are split into messages that are not too long', async () => {
+  it('are split across messages to stay below the size limit', async () => {
     const bodies = Array.from({ length: 20 }, (_, i) => Buffer.alloc(MAX_POST_BYTES, i));
     const results = await Promise.all(bodies.map((body) => mux.post(messageOf(body), MAX_POST_BYTES)));
     expect(results.map((result) => 'answer' in result && result.answer.body.at(-1))).toEqual(bodies.map((_, i) => i));
@@ -70,7 +70,7 @@ describe('posts that share a WebSocket', () => {
     expect(lengths.length).toBeLessThan(20);
   });
 
-  it('are bounded', async () => {
+  it('are limited in number', async () => {
     peer.behave = silence;
     const posts = Array.from({ length: MAX_QUEUED_REQUESTS }, () => post('x'));
     expect(await post('one more')).toEqual({ failure: { kind: 'overflow' } });
@@ -81,7 +81,7 @@ describe('posts that share a WebSocket', () => {
     expect(lost).toBe(0);
   });
 
-  it('time out one by one; others are not held up, and a late answer is nobody’s', async () => {
+  it('time out individually without blocking others, and a late answer is ignored', async () => {
     peer.behave = silence;
     expect(await mux.post(messageOf('late', { timeoutMs: 20 }), 0)).toEqual({ failure: { kind: 'timeout' } });
     expect(mux.isOpen).toBe(true);
@@ -89,7 +89,7 @@ describe('posts that share a WebSocket', () => {
     expect(await post('next')).toEqual(answered('next'));
   });
 
-  it('go elsewhere while one has waited long, and the connection ends with a peer that is silent for longer', async () => {
+  it('are diverted while one is overdue, and the connection closes if the peer stays unresponsive', async () => {
     peer.behave = silence;
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
     const waiting = post('a');
@@ -97,12 +97,12 @@ describe('posts that share a WebSocket', () => {
     await vi.advanceTimersByTimeAsync(PROMPT_MS);
     expect([mux.takesMore, mux.isOpen]).toEqual([false, true]);
     await vi.advanceTimersByTimeAsync(SILENT_MS - PROMPT_MS);
-    // Not `timeout`: there is time left to send it again.
+    // The failure is `reset` rather than `timeout`, because there is still time to resend.
     expect(await waiting).toEqual({ failure: { kind: 'reset' } });
     expect(mux.isOpen).toBe(false);
   });
 
-  it('end the connection with a silent peer also where each is given up long before', async () => {
+  it('close the connection to an unresponsive peer even if each post times out much earlier', async () => {
     peer.behave = silence;
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
     for (let ms = 0; ms < SILENT_MS; ms += 50) {
@@ -113,7 +113,7 @@ describe('posts that share a WebSocket', () => {
     expect(mux.isOpen).toBe(false);
   });
 
-  it('go elsewhere where more are under way than can be sent again', async () => {
+  it('are diverted if more are in flight than could be resent', async () => {
     peer.behave = silence;
     for (let i = 0; i < MAX_WAITING_MESSAGES; i++) {
       expect(mux.takesMore).toBe(true);
@@ -124,10 +124,10 @@ describe('posts that share a WebSocket', () => {
 
   it.each([
     ['is killed', () => peer.sockets[0]?.terminate()],
-    ['goes in order', () => peer.sockets[0]?.close()],
-    ['talks rubbish', () => peer.sockets[0]?.send(Buffer.from('rubbish'))],
+    ['closes gracefully', () => peer.sockets[0]?.close()],
+    ['sends garbage', () => peer.sockets[0]?.send(Buffer.from('rubbish'))],
     ['sends text', () => peer.sockets[0]?.send('{}')],
-  ])('fail when the peer %s, which is told once', async (_how, act) => {
+  ])('fail if the peer %s, and the loss is reported once', async (_how, act) => {
     peer.behave = act;
     expect(await Promise.all([post('a'), post('b')])).toEqual(Array(2).fill({ failure: { kind: 'reset' } }));
     expect([lost, mux.isOpen]).toEqual([1, false]);
@@ -135,14 +135,14 @@ describe('posts that share a WebSocket', () => {
   });
 });
 
-it('a WebSocket that nobody answers is none', async () => {
+it('openMux returns undefined if nothing is listening', async () => {
   const { address } = peer;
   peer.close();
   expect(await openMux(address, onLost)).toBeUndefined();
   expect(lost).toBe(0);
 });
 
-it('a WebSocket whose handshake goes on for ever is none', async () => {
+it('openMux returns undefined if the handshake never finishes', async () => {
   const endless = createServer((socket) => {
     const timer = setInterval(() => socket.write('HTTP/1.1 102 Processing\r\n\r\n'), 20);
     socket.on('error', () => undefined).on('close', () => clearInterval(timer));
@@ -159,7 +159,7 @@ it('a WebSocket whose handshake goes on for ever is none', async () => {
 });
 
 describe('a link', () => {
-  /** What went by a request of its own. */
+  /** The messages that were sent as separate HTTP requests. */
   let requests: string[];
   let timeouts: number[];
   let headers: Readonly<Record<string, string>>;
@@ -185,7 +185,7 @@ describe('a link', () => {
 
   const post = (text: string, more: Partial<PeerRequest> = {}) => link.post(messageOf(text, more));
 
-  /** Posts until one has gone over the WebSocket. */
+  /** Posts until a message has been sent over the WebSocket. */
   async function shared(): Promise<void> {
     const batches = async () => {
       await post('first');
@@ -195,7 +195,7 @@ describe('a link', () => {
     requests = [];
   }
 
-  it('sends small messages together once the peer has said that it takes them so, and all else by itself', async () => {
+  it('sends small messages over the WebSocket once the peer offers it, and everything else over HTTP', async () => {
     await shared();
     await post('small');
     expect(requests).toEqual([]);
@@ -205,7 +205,7 @@ describe('a link', () => {
     expect(requests).toEqual(['x'.repeat(10), 'question', 'given up?']);
   });
 
-  it('sends a probe there while nothing else waits, and by itself where the WebSocket ends', async () => {
+  it('sends a probe over the WebSocket if it is idle, and over HTTP if it is busy or closes', async () => {
     await shared();
     await post('probe', { lane: 'control' });
     expect(requests).toEqual([]);
@@ -222,7 +222,7 @@ describe('a link', () => {
     expect(requests).toEqual(['third']);
   });
 
-  it('sends probes by themselves after one that was not answered there, until one is', async () => {
+  it('sends probes over HTTP after a probe times out on the WebSocket, until a probe is answered', async () => {
     await shared();
     peer.behave = silence;
     await post('silent', { lane: 'control', timeoutMs: 20 });
@@ -234,7 +234,7 @@ describe('a link', () => {
     expect(requests).toEqual(['second']);
   });
 
-  it('sends questions there whose answers are short, and by themselves to a former version, which refuses them', async () => {
+  it('sends requests with short answers over the WebSocket, and falls back to HTTP if an earlier release rejects them', async () => {
     await shared();
     const question = { path: '/v1/replica', isQuestion: true };
     expect(await post('asked', question)).toMatchObject({ answer: { status: 200 } });
@@ -247,13 +247,13 @@ describe('a link', () => {
     expect(requests).toEqual(['refused', 'later']);
   });
 
-  it('sends older nodes one request a message', async () => {
+  it('sends one HTTP request per message to older nodes', async () => {
     headers = {};
     for (let i = 0; i < 20; i++) await post(`${i}`);
     expect([requests.length, peer.sockets.length]).toEqual([20, 0]);
   });
 
-  it('goes on with requests when the WebSocket has ended, and opens another in a while', async () => {
+  it('falls back to HTTP when the WebSocket closes, and reconnects after a delay', async () => {
     vi.useFakeTimers({ toFake: ['performance'] });
     await shared();
     peer.sockets[0]?.terminate();
@@ -265,7 +265,7 @@ describe('a link', () => {
     await waitUntil(() => peer.sockets.length === 2);
   });
 
-  describe('whose WebSocket is long in opening', () => {
+  describe('whose WebSocket is slow to open', () => {
     let opening: number;
     let opened: (mux: Mux | undefined) => void;
     let slow: MuxedLink;
@@ -283,7 +283,7 @@ describe('a link', () => {
       void slow.post(messageOf('first'));
     });
 
-    it('lets all messages wait for a moment', async () => {
+    it('holds messages briefly, then sends them over HTTP', async () => {
       const waiting = slow.post(messageOf('second'));
       await vi.advanceTimersByTimeAsync(HOLD_MS - 1);
       expect(requests).toEqual(['probe']);
@@ -293,13 +293,13 @@ describe('a link', () => {
       expect(requests).toEqual(['probe', 'first', 'second', 'third']);
     });
 
-    it('holds no more than so many', async () => {
+    it('holds a limited number of messages', async () => {
       for (let i = 1; i < MAX_HELD; i++) void slow.post(messageOf('held'));
       await slow.post(messageOf('one more'));
       expect(requests).toEqual(['probe', 'one more']);
     });
 
-    it('sends together what has waited once it is open', async () => {
+    it('sends the held messages as one batch once it is open', async () => {
       const waiting = ['second', 'third'].map((text) => slow.post(messageOf(text), 100));
       opened(await openMux(peer.address, onLost));
       expect(await Promise.all(waiting)).toEqual(['second', 'third'].map(answered));
@@ -307,7 +307,7 @@ describe('a link', () => {
       slow.close();
     });
 
-    it('lets nobody wait again once it was long in failing', async () => {
+    it('does not hold messages for the next attempt after a slow failure', async () => {
       await vi.advanceTimersByTimeAsync(RETRY_MS);
       opened(undefined);
       await vi.advanceTimersByTimeAsync(0);
@@ -315,7 +315,7 @@ describe('a link', () => {
       expect([requests, opening]).toEqual([['probe', 'first', 'second', 'third'], 2]);
     });
 
-    it('lets others wait for the next one where it was refused at once', async () => {
+    it('holds messages for the next attempt after an immediate refusal', async () => {
       const waiting = slow.post(messageOf('second'));
       opened(undefined);
       await waiting;
@@ -325,26 +325,26 @@ describe('a link', () => {
       expect([requests, opening]).toEqual([['probe', 'first', 'second'], 2]);
     });
 
-    it('lets nobody wait who has little time', async () => {
+    it('does not hold a message with a short timeout', async () => {
       await slow.post(messageOf('in a hurry', { timeoutMs: HOLD_MS }));
       expect(requests).toEqual(['probe', 'in a hurry']);
     });
 
-    it('takes from the time of those who wait', async () => {
+    it('subtracts the time a message was held from its timeout', async () => {
       const waiting = slow.post(messageOf('second', { timeoutMs: 2 * HOLD_MS }));
       await vi.advanceTimersByTimeAsync(HOLD_MS);
       await waiting;
       expect(timeouts.at(-1)).toBe(HOLD_MS);
     });
 
-    it('lets go of those who wait when the link is closed', async () => {
+    it('releases the held messages when the link is closed', async () => {
       const waiting = slow.post(messageOf('second'));
       slow.close();
       await waiting;
       expect(requests).toEqual(['probe', 'closed', 'first', 'second']);
     });
 
-    it('opens no other meanwhile', async () => {
+    it('does not open a second WebSocket in the meantime', async () => {
       for (let i = 0; i < 5; i++) {
         await vi.advanceTimersByTimeAsync(RETRY_MS);
         await slow.post(messageOf('x'));
@@ -353,7 +353,7 @@ describe('a link', () => {
     });
   });
 
-  it('that is closed while a WebSocket opens leaves none behind', async () => {
+  it('leaves no WebSocket open if it is closed during the handshake', async () => {
     await post('first');
     const waiting = post('second');
     link.close();

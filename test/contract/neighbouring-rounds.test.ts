@@ -23,11 +23,11 @@ afterEach(() => nodes.stop());
 
 type Round = () => Partial<NodeConfig>;
 
-/** The rounds of a change, in their order. */
+/** The rounds of each rolling configuration change, in order. */
 const CHANGES: readonly (readonly (readonly [string, Round])[])[] = [
   [
     ['no secret', () => ({})],
-    ['a secret that is not asked for', () => ({ clusterSecrets: ['secret'], alsoAcceptUnsigned: true })],
+    ['an optional secret', () => ({ clusterSecrets: ['secret'], alsoAcceptUnsigned: true })],
     ['a secret', () => ({ clusterSecrets: ['secret'] })],
   ],
   [
@@ -53,7 +53,7 @@ const clientOf = ({ url }: RunningNode) => new ApiClient({ request }, { url, tim
 const rolesSeenBy = async (node: RunningNode) => (await clientOf(node).nodes()).map(({ role }) => role);
 
 test.each(NEIGHBOURS)(
-  'nodes with %s take in those with %s, and both ask each other',
+  'nodes with %s admit nodes with %s, and the two can query each other',
   async (_ours, _theirs, ours, theirs) => {
     const first = await nodes.substrate('first', [], ours());
     const second = await nodes.substrate('second', [first], theirs());

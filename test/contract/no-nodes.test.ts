@@ -13,16 +13,16 @@ import { startTestNode } from './support/test-node.js';
 const LOGIN = '<html><form>password</form></html>';
 const HTML = { 'content-type': 'text/html', etag: '"1"', 'x-original-ttl': '300' };
 
-/** What stands where a node is looked for, after a wrong URL or behind a proxy. */
+/** Servers that a client may reach instead of a node, because of a wrong URL or a proxy. */
 const SERVERS: Readonly<Record<string, RequestListener>> = {
   'a 404': (_req, res) => res.writeHead(404).end(),
   'a login page': (_req, res) => res.writeHead(200, HTML).end(LOGIN),
   'a redirect to a login': ({ url }, res) =>
     url === '/login' ? res.writeHead(200, HTML).end(LOGIN) : res.writeHead(302, { location: '/login' }).end(),
-  'an API of something else': ({ method }, res) =>
+  'an unrelated API': ({ method }, res) =>
     res.writeHead(method === 'PUT' ? 201 : 200, { 'content-type': 'application/json' }).end('{"keys":["foreign"]}'),
   'an empty 200': (_req, res) => res.writeHead(200).end(),
-  'a proxy that takes no writes': (_req, res) => res.writeHead(403, HTML).end(LOGIN),
+  'a proxy that rejects writes': (_req, res) => res.writeHead(403, HTML).end(LOGIN),
 };
 
 async function serve(listener: RequestListener): Promise<string> {
@@ -41,7 +41,7 @@ beforeAll(async () => {
 afterAll(() => node.stop());
 
 describe.each(Object.entries(SERVERS))('%s', (name, listener) => {
-  test('is never taken for a node', async () => {
+  test('is never mistaken for a node', async () => {
     const url = await serve(listener);
     const repram = connect(url);
     const first = async () => {
@@ -58,7 +58,7 @@ describe.each(Object.entries(SERVERS))('%s', (name, listener) => {
     );
   });
 
-  test('is passed over where a node is named too', async () => {
+  test('is skipped if a real node is also listed', async () => {
     const repram = connect([await serve(listener), node.url]);
     await repram.put(name, 'a value');
     expect(await node.client.get(name)).toBe('a value');
@@ -69,7 +69,7 @@ describe.each(Object.entries(SERVERS))('%s', (name, listener) => {
     expect(await connect([await serve(listener), node.url]).exists('missing')).toBe(false);
   });
 
-  test('is never taken for a node by a client of one node', async () => {
+  test('is never mistaken for a node by ApiClient', async () => {
     const ports = { request: createHttpRequest(), openStream: createHttpStreams() };
     const client = new ApiClient(ports, { url: await serve(listener), timeoutMs: 5000 });
     const calls = [
@@ -83,7 +83,7 @@ describe.each(Object.entries(SERVERS))('%s', (name, listener) => {
   });
 });
 
-test('a URL with /v1 too much is named, and nothing counts as written', async () => {
+test('a URL that ends in /v1 fails reads and writes with a hint', async () => {
   const repram = connect(`${node.url}/v1`);
   const words = /answered 404: Not found \(the URL of a node ends before \/v1\)$/;
   await expect(repram.put('k', 'v')).rejects.toThrow(words);
@@ -91,7 +91,7 @@ test('a URL with /v1 too much is named, and nothing counts as written', async ()
   await Promise.all(reads.map((call) => expect(call).rejects.toThrow(/\/v1\)$/)));
 });
 
-test('what a proxy refuses keeps its class, with the words of the proxy', async () => {
+test("a rejection by a proxy keeps its error class and includes the proxy's message", async () => {
   const url = await serve((_req, res) => res.writeHead(413).end('too large for me'));
   await expect(connect(url).put('k', 'v')).rejects.toMatchObject({
     name: 'TooLarge',
@@ -102,25 +102,21 @@ test('what a proxy refuses keeps its class, with the words of the proxy', async 
   await expect(connect(await serve((_req, res) => res.end())).get('k')).rejects.toBeInstanceOf(NotReachable);
 });
 
-describe('a client of one node says why it has no answer', () => {
+describe('ApiClient explains the failure', () => {
   const clientAt = (url: string, timeoutMs = 5000) =>
     new ApiClient({ request: createHttpRequest() }, { url, timeoutMs });
 
   test.each<[string, RequestListener, string]>([
-    ['that never comes', () => undefined, 'no answer within 0.1 s'],
-    ['that never ends', (_req, res) => void res.writeHead(200).write('x'), 'no answer within 0.1 s'],
-    ['that is too long', (_req, res) => res.end(Buffer.alloc(MAX_VALUE_BYTES + 1)), `longer than ${MAX_VALUE_BYTES}`],
-    [
-      'that breaks off',
-      (_req, res) => res.writeHead(200, { 'content-length': 5 }).write('x', () => res.destroy()),
-      'broke',
-    ],
-  ])('%s', async (how, listener, why) => {
+    ['never arrives', () => undefined, 'no answer within 0.1 s'],
+    ['never ends', (_req, res) => void res.writeHead(200).write('x'), 'no answer within 0.1 s'],
+    ['is too long', (_req, res) => res.end(Buffer.alloc(MAX_VALUE_BYTES + 1)), `longer than ${MAX_VALUE_BYTES}`],
+    ['is cut off', (_req, res) => res.writeHead(200, { 'content-length': 5 }).write('x', () => res.destroy()), 'broke'],
+  ])('if the response %s', async (how, listener, why) => {
     const call = clientAt(await serve(listener), how.includes('never') ? 100 : undefined).get('k');
     await expect(call).rejects.toMatchObject({ code: 'REQUEST_FAILED', message: expect.stringContaining(why) });
   });
 
-  test('from something that does not speak HTTP, or from a port where nobody listens', async () => {
+  test('if the server does not speak HTTP, or nothing is listening', async () => {
     const server = createTcpServer((socket) =>
       socket
         .resume()
@@ -135,8 +131,8 @@ describe('a client of one node says why it has no answer', () => {
     await expect(connect(url).get('k')).rejects.toThrow(why);
   });
 
-  test('while the connection is being opened, as to a machine that has vanished', async () => {
-    // undici does not look at the signal of a call before it has connected.
+  test('if connecting hangs, as with a machine that has vanished', async () => {
+    // undici ignores a request's abort signal until it has connected.
     const connecting = { request: () => new Promise(() => undefined) } as unknown as Dispatcher;
     const client = new ApiClient({ request: requestOver(async () => connecting) }, { url: 'vanished', timeoutMs: 20 });
     await expect(client.get('k')).rejects.toThrow('no answer within 0.02 s');

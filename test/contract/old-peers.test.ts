@@ -20,18 +20,18 @@ async function start(peers: readonly RunningNode[] = []): Promise<RunningNode> {
   return node;
 }
 
-/** How many messages of that type the nodes have sent. */
+/** Returns how many messages of this type the nodes have sent in total. */
 async function sent(nodes: readonly RunningNode[], type: string): Promise<number> {
   const counts = nodes.map(({ port }) => metric(port, `repram_messages_sent_total{type="${type}"}`));
   return (await Promise.all(counts)).reduce((sum, count) => sum + count, 0);
 }
 
-test('old peers are sent nothing new while ours tell each other of a death', async () => {
+test('older nodes receive no new message types while current nodes gossip about a death', async () => {
   const node = await start();
   const nodes = [node, await start([node]), await start([node])];
   const subject = await Subject.meet({ url: new URL(`http://127.0.0.1:${node.port}`), strict: true, timing: TIMING });
   running.unshift(subject);
-  // On a busy machine a peer may fall silent before it was known well enough for the others to be asked about it.
+  // Repeat, because on a busy machine a peer may stop answering before it is known well enough to be probed indirectly.
   do {
     for (const check of oldPeersGroup.checks) expect(await check.run(subject)).toMatchObject({ kind: 'passed' });
   } while ((await sent(nodes, 'PINGREQ')) === 0);

@@ -20,7 +20,7 @@ beforeAll(() => {
 afterAll(() => certificates.remove());
 
 test.each(['http', 'https'])(
-  'the connection of a probe becomes the WebSocket for writes, over %s',
+  "a probe's connection is reused as the WebSocket for writes, over %s",
   async (protocol) => {
     const isPlain = protocol === 'http';
     const shown = { cert: certificates.read('member.pem'), key: certificates.read('member.key') };

@@ -13,7 +13,7 @@ const run = promisify(execFile);
 const COMPILER = 'node_modules/typescript/bin/tsc';
 const OPTIONS = '--ignoreConfig --noEmit --strict --skipLibCheck --target es2023 --module nodenext --types node';
 
-/** What somebody writes who has the client. */
+/** A program that uses the generated client. */
 const PROGRAM = `
 import { defaults, getValue, listKeys, putValue } from './client.js';
 
@@ -39,15 +39,15 @@ test('the description is valid OpenAPI 3.1', async () => {
   expect([await validator.validate(await description()), validator.version]).toEqual([{ valid: true }, '3.1']);
 });
 
-test('a generated client leaves a note and reads it', async () => {
+test('a generated client writes a value and reads it back', async () => {
   await mkdir('build', { recursive: true });
-  // Inside the project, where the client finds its package.
+  // The folder must be inside the project, so that the client can resolve its runtime package.
   const folder = resolve(await mkdtemp(join('build', 'openapi-')));
   onTestFinished(() => rm(folder, { recursive: true }));
   const program = join(folder, 'program.ts');
   await writeFile(join(folder, 'client.ts'), await generateSource(await description()));
   await writeFile(program, PROGRAM);
-  // It fails with what it has to say.
+  // If tsc fails, its diagnostics are in the error's stdout.
   const { stdout } = await run(process.execPath, [COMPILER, ...OPTIONS.split(' '), program]).catch((error) => error);
   expect(stdout).toBe('');
   const { leaveAndRead } = await import(program);

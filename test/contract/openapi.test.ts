@@ -27,7 +27,7 @@ const KEY = 'notes/1';
 const LARGE = Buffer.alloc(10 * 1024 * 1024 + 1);
 
 let node: RunningNode;
-/** Says of the cluster what a test tells it to say. */
+/** A node whose answers about the cluster are scripted by the test. */
 let scripted: ScriptedNode;
 let api: DescribedApi;
 beforeAll(async () => {
@@ -38,34 +38,34 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all([node.stop(), scripted.stop()]));
 
-/** Has all objects of a class answer so during this test. */
+/** Mocks a method on every instance of a class for the current test. */
 function answerWith(prototype, method: string, answer: (...given) => unknown): void {
   const spy = vi.spyOn(prototype, method).mockImplementation(answer);
   onTestFinished(() => spy.mockRestore());
 }
 
-describe('the description', () => {
-  test('has each route that the node answers, and no other', async () => {
+describe('the OpenAPI description', () => {
+  test('lists exactly the routes that the node serves', async () => {
     const { paths } = json(await ask(node.port, 'GET', '/v1/openapi.json')) as { paths: object };
     const described = { ...valuePaths(defaultConfig()), ...STATE_PATHS, ...CLUSTER_PATHS };
     expect(Object.keys(paths).sort()).toEqual(Object.keys(described).sort());
     for (const [path, item] of Object.entries(paths)) expect(item, path).not.toEqual({});
   });
 
-  test('has the methods of each route', async () => {
+  test('lists the methods of each route', async () => {
     for (const { path } of api.calls) {
       const { headers } = await ask(node.port, 'PATCH', path.replace(/\{\w+\}/, 'x'), { headers: ['Host: localhost'] });
       const methods = new Set(api.calls.filter((call) => call.path === path).map(({ method }) => method.toUpperCase()));
       const allowed = new Set(headers['allow']?.split(', '));
-      // Not described but where it tells something of its own.
+      // HEAD is only described if it is useful in its own right.
       if (allowed.has('HEAD') && allowed.has('GET')) methods.add('HEAD');
       expect([path, allowed]).toEqual([path, methods.add('OPTIONS')]);
     }
   });
 });
 
-describe('as described', () => {
-  test('values are written, read, and deleted', async () => {
+describe('responses match the description for', () => {
+  test('writing, reading and deleting values', async () => {
     const { port } = node;
     await api.call(port, 'putValue', 201, { with: { ttl: '10m' } });
     expect((await api.call(port, 'getValue', 200)).body.toString()).toBe('hello');
@@ -82,7 +82,7 @@ describe('as described', () => {
     for (const id of ['getValue', 'headValue', 'deleteValue']) await api.call(port, id, 404);
   });
 
-  test('what is not understood is refused', async () => {
+  test('invalid requests', async () => {
     const { port } = node;
     const bad = { key: 'x'.repeat(1025) };
     for (const id of ['getValue', 'headValue', 'putValue', 'deleteValue']) await api.call(port, id, 400, { with: bad });
@@ -104,7 +104,7 @@ describe('as described', () => {
     }
   });
 
-  test('a write that nobody else knows of, that has no room, or whose end is not known is answered so', async () => {
+  test('a write to a full store, and a write with an unknown outcome', async () => {
     const { port } = scripted;
     answerWith(Writer.prototype, 'begin', (_key, _bytes, _ttl, onDone) => onDone('full'));
     await api.call(port, 'putValue', 507);
@@ -115,7 +115,7 @@ describe('as described', () => {
     await api.call(port, 'deleteValue', 504);
   });
 
-  test('a write that the majority does not confirm in time is accepted', async () => {
+  test('a write that the majority does not confirm in time', async () => {
     const lonely = await startTestNode({ writeTimeoutMs: 1, replication: 3 });
     onTestFinished(() => lonely.stop());
     const begin = Writer.prototype.begin;
@@ -125,7 +125,7 @@ describe('as described', () => {
     await api.call(lonely.port, 'putValue', 202);
   });
 
-  test('a body that does not come, or finds no room, is refused', async () => {
+  test('a body that stalls or exceeds the memory budget', async () => {
     for (const [reason, status] of [
       ['slow', 408],
       ['busy', 503],
@@ -135,7 +135,7 @@ describe('as described', () => {
     }
   });
 
-  test('keys are listed', async () => {
+  test('listing keys', async () => {
     const { port } = node;
     for (const key of [KEY, 'notes/2']) await api.call(port, 'putValue', 201, { with: { key } });
     const parts = { prefix: 'notes/', limit: '1' };
@@ -143,7 +143,7 @@ describe('as described', () => {
     await api.call(port, 'listKeys', 200, { with: { ...parts, cursor: KEY, details: 'true' } });
   });
 
-  test('streams have events', async () => {
+  test('event streams', async () => {
     const { port } = node;
     for (const id of ['watchKeys', 'watchEvents']) await api.call(port, id, 200);
     const changes = await EventReader.open(port, '?since=5', {}, '/v1/watch');
@@ -174,7 +174,7 @@ describe('as described', () => {
     }
   });
 
-  test('a node tells of itself', async () => {
+  test('node status', async () => {
     const { port } = node;
     const ids = ['getLiveness', 'getReadiness', 'getRoot', 'getHealth', 'getStatus', 'getTopology', 'getOverview'];
     for (const id of [...ids, 'getMetrics', 'scrapeMetrics', 'getDescription']) await api.call(port, id, 200);
@@ -182,7 +182,7 @@ describe('as described', () => {
     await api.call(port, 'getRoot', 200, { headers: ['Accept: text/html'] });
   });
 
-  test('a node that nobody can dial tells of its parent, and of the root list that it knows', async () => {
+  test('the status of an attached node, including its parent and root list', async () => {
     const { port } = node;
     const child = await startTestNode({
       ...{ nodeId: 'child', inbound: 'false', clusterSecrets: SECRETS, peers: [{ host: '127.0.0.1', port }] },
@@ -196,7 +196,7 @@ describe('as described', () => {
     for (const id of ['getTopology', 'getOverview', 'getStatus', 'listNodes']) await api.call(port, id, 200);
   });
 
-  test('a cluster is shown and changed', async () => {
+  test('inspecting and changing a cluster', async () => {
     const { port } = node;
     for (const id of ['listNodes', 'getNext', 'beginCluster', 'listGroups', 'listMigrations', 'listTasks'])
       await api.call(port, id, 200);
@@ -215,7 +215,7 @@ describe('as described', () => {
     await api.call(other.port, 'drainNode', 200, { with: { wait: 'true' } });
   });
 
-  test('two clusters are merged, and a merge that fails says why', async () => {
+  test('successful and failed merges', async () => {
     const [left, right] = await Promise.all([startTestNode({ nodeId: 'left' }), startTestNode({ nodeId: 'right' })]);
     onTestFinished(async () => void (await Promise.all([left.stop(), right.stop()])));
     for (const { port } of [left, right]) await api.call(port, 'beginCluster', 200);
@@ -237,7 +237,7 @@ describe('as described', () => {
     expect(json(await merge(right, 200))).toEqual({ status: 'same_cluster', cluster_id: theirs });
   });
 
-  test('an operator hears how a removal, a join, a group, a task or a migration is', async () => {
+  test('every outcome of removals, joins, groups, tasks and migrations', async () => {
     const { port, operations, groups, moves } = scripted;
     const removals: readonly (readonly [RemovalAnswer, number])[] = [
       [{ kind: 'accepted', task: task('t') }, 202],
@@ -288,13 +288,13 @@ describe('as described', () => {
     }
   });
 
-  /** Makes each call that has this answer. */
+  /** Makes every call whose description includes this status. */
   const callAll = async (port: number, status: number, given: Given = {}) => {
     for (const { operationId, responses } of api.calls)
       if (status in responses) await api.call(port, operationId, status, given);
   };
 
-  test('who shows no token, or another one, is refused where the node asks for one', async () => {
+  test('a missing or wrong token', async () => {
     const guarded = await startScriptedNode({ clientToken: 'token-of-a-client', adminToken: 'token-of-an-operator' });
     onTestFinished(() => guarded.stop());
     await callAll(guarded.port, 401);
@@ -306,30 +306,30 @@ describe('as described', () => {
     }
   });
 
-  test('who asks too often is refused', async () => {
+  test('a rate-limited client', async () => {
     const slow = await startScriptedNode({ rateLimit: 0.001 });
     onTestFinished(() => slow.stop());
     await api.call(slow.port, 'getHealth', 200);
     await callAll(slow.port, 429);
   });
 
-  test('a node whose place another one has taken names it', async () => {
+  test('a replaced node that redirects', async () => {
     const left = await startScriptedNode();
     onTestFinished(() => left.stop());
     left.moveTo({ host: '127.0.0.1', port: 8081 });
     await callAll(left.port, 307);
   });
 
-  test('a fault of the node is told without its details', async () => {
+  test('an internal error', async () => {
     const fail = (): never => {
-      throw new Error('a fault of this test');
+      throw new Error('a simulated error');
     };
     for (const method of ['admitClient', 'admitOperator']) answerWith(RequestAdmission.prototype, method, fail);
     answerWith(PageRoutes.prototype, 'serves', fail);
     await callAll(scripted.port, 500);
   });
 
-  test('a node that stops sends clients to others', async () => {
+  test('a stopping node', async () => {
     const stopping = await startScriptedNode();
     onTestFinished(() => stopping.stop());
     stopping.refuseClients();
@@ -337,8 +337,8 @@ describe('as described', () => {
       if (503 in responses && !path.startsWith('/v1/cluster/')) await api.call(stopping.port, operationId, 503);
   });
 
-  // Those of the tests before.
-  test('every answer that is described has come', () => {
+  // This test relies on the calls made by the tests above.
+  test('every described status and header, at least once', () => {
     expect(api.unseen).toEqual([]);
   });
 });

@@ -15,7 +15,7 @@ async function overviewOf({ port }: RunningNode): Promise<Overview> {
   return json(await ask(port, 'GET', '/v1/overview')) as unknown as Overview;
 }
 
-test('any node tells who hangs on whom, and whether there is a quorum', async () => {
+test('any node reports which nodes are attached to which, and the quorum', async () => {
   const [first, second] = (await nodes.substrates('first', 'second')) as [RunningNode, RunningNode];
   const laptop = await nodes.child('laptop', [second]);
   const carried = async (node: RunningNode) => {
@@ -33,7 +33,7 @@ test('any node tells who hangs on whom, and whether there is a quorum', async ()
   expect(await overviewOf(laptop)).toMatchObject({ role: 'transient', parent: 'second', enclaves: [] });
 });
 
-test('browsers get the page, which may run nothing but itself', async () => {
+test('browsers get the page, with a CSP that allows only its own script and style', async () => {
   const { port } = await nodes.start({});
   const { status, headers, body } = await ask(port, 'GET', '/', BROWSER);
   expect([status, headers['content-type'], headers['x-frame-options']]).toEqual([
@@ -50,7 +50,7 @@ test('browsers get the page, which may run nothing but itself', async () => {
   }
 });
 
-test('without the page, nobody is told more than before', async () => {
+test('the page and the overview return 404 if the page is disabled', async () => {
   const { port } = await nodes.start({ noPage: true });
   for (const path of ['/', '/v1/overview']) {
     expect(await ask(port, 'GET', path, BROWSER)).toMatchObject({ status: 404 });

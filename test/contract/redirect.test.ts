@@ -23,13 +23,13 @@ let nodes = [];
 let session: Awaited<ReturnType<typeof openSession>>;
 let client = new ApiClient({ request: createHttpRequest() }, { url: 'localhost', timeoutMs: 1 });
 
-/** The time after which a node leaves whose place is taken never comes. */
+/** The grace period never ends, so the replaced node stays up. */
 const clock = {
   ...systemClock,
   setTimer: (ms, fn) => (ms === GRACE_MS ? { cancel: () => undefined } : systemClock.setTimer(ms, fn)),
 };
 
-/** The place of the first node is taken by the second, which has asked for it. */
+/** Makes the second node replace the first by sending a cutover request in its name. */
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'redirect-'));
   const source = await startTestNode({ nodeId: 'source', dataDir: join(directory, 'source') }, silentLog, { clock });
@@ -64,7 +64,7 @@ test.each([
   ['GET', '/v1/keys?prefix=a&limit=1'],
   ['GET', '/v1/events'],
   ['GET', '/v1/watch?prefix=a'],
-])('%s %s is sent to the other node as it is', async (method, path) => {
+])('%s %s is redirected to the successor unchanged', async (method, path) => {
   const [source, target] = nodes;
   const answer = await ask(source.port, method, path, { headers: ['Origin: https://page.test'] });
   expect(answer).toMatchObject({
@@ -73,19 +73,19 @@ test.each([
   });
 });
 
-test('what tells about this node is answered here', async () => {
+test('routes about the node itself are not redirected', async () => {
   const [source] = nodes;
   for (const path of ['/livez', '/v1/health', '/v1/status', '/v1/topology', '/v1/metrics']) {
     expect((await ask(source.port, 'GET', path)).status).toBe(200);
   }
-  // Only who shows the admin token learns more, and no other node gets to see it.
+  // Admin routes aren't redirected either, so the admin token never reaches another node.
   expect((await ask(source.port, 'GET', '/v1/cluster/tasks')).status).toBe(401);
   const { status, body } = await ask(source.port, 'GET', '/readyz?verbose');
   expect(status).toBe(503);
   expect(body.toString()).toContain(`[-] serving: clients are sent to 127.0.0.1:${nodes[1].port}`);
 });
 
-test('curl -L reads and writes through it', async () => {
+test('curl -L reads and writes through the redirect', async () => {
   const file = join(directory, 'large');
   await writeFile(file, LARGE);
   const curl = async (...args) => (await run('curl', ['-sSL', ...args], { maxBuffer: 2 * LARGE.length })).stdout;
@@ -97,7 +97,7 @@ test('curl -L reads and writes through it', async () => {
   expect(await curl(`${url}/large`)).toBe(LARGE.toString());
 });
 
-test('so does the client, and it gets events', async () => {
+test('ApiClient follows the redirect for values and events', async () => {
   for (const [key, value] of [
     ['..', Buffer.from('dots')],
     ['big', LARGE],
@@ -113,7 +113,7 @@ test('so does the client, and it gets events', async () => {
   expect((await client.status()).node_id).toBe('source');
 });
 
-test('so does the client for every platform, and takes its value along', async () => {
+test('the portable client follows the redirect and resends its value', async () => {
   const [source, { client: notes }] = nodes;
   const repram = connect(source.url);
   const bytes = new Uint8Array([0, 255, 10]);
@@ -126,7 +126,7 @@ test('so does the client for every platform, and takes its value along', async (
   expect(await repram.getInfo('a/../b')).toMatchObject(info);
 });
 
-test('a session sends its calls to requests, which are sent on, and ends', async () => {
+test('a session tells its client to retry over HTTP, then closes', async () => {
   session.ws.send(encodeCalls([[1, { operation: OPERATIONS.GET, key: 'before' }]]));
   expect(await session.closed).toBe(1001);
   expect(session.answers.get(1)).toMatchObject({ status: BY_HTTP, size: 0 });

@@ -13,9 +13,9 @@ const adminToken = 'a-token-of-the-tests';
 const nodes = new TreeNodes({ adminToken });
 afterEach(() => nodes.stop());
 
-test('a removed node has others take its values, turns away who asks for any, and says what it is', async () => {
+test('a removed node hands over its values, rejects data requests and reports that it was removed', async () => {
   const [a, b, c] = await nodes.substrates('a', 'b', 'c');
-  if (a === undefined || b === undefined || c === undefined) throw new Error('three nodes were started');
+  if (a === undefined || b === undefined || c === undefined) throw new Error('the nodes did not start');
   const { port } = c;
   expect(await put(c, 'k', 'v')).toBe(201);
   const { ws, answers } = await openSession(port);

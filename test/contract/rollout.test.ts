@@ -23,7 +23,7 @@ const readiness = async ({ port }) => {
   return [status, body.toString()];
 };
 
-/** Two nodes that hold a value. */
+/** Starts two nodes that store one value. */
 async function pair(parts = {}) {
   const first = await start({ nodeId: 'first', ...parts });
   const second = await start({ nodeId: 'second', peers: [seedAt(first)], ...parts });
@@ -32,7 +32,7 @@ async function pair(parts = {}) {
   return [first, second];
 }
 
-test('a node of an enclave that is not there is not ready, and stops a rollout, until it is told to begin it', async () => {
+test('a node in an unknown enclave is not ready and blocks a rollout until an operator runs begin', async () => {
   const [first] = await pair();
   await expect
     .poll(() => operatorOf(first).next())
@@ -46,7 +46,7 @@ test('a node of an enclave that is not there is not ready, and stops a rollout, 
   expect(await operatorOf(strange).begin()).toEqual({ status: 'in_a_cluster' });
 });
 
-test('a node that a seed turns away is not ready, whatever became of the others', async () => {
+test('a node that a seed rejects is not ready, even if its other seeds are down', async () => {
   const [first] = await pair({ clusterSecrets: ['the secret of this cluster'] });
   const gone = await start();
   await gone.stop();
@@ -55,7 +55,7 @@ test('a node that a seed turns away is not ready, whatever became of the others'
   expect((await readiness(wrong))[0]).toBe(503);
 });
 
-test('next says no while the node stops, and while two halves of the cluster reunite', async () => {
+test('next reports not ok while the node is stopping or the cluster is merging', async () => {
   const serving = { isDraining: false };
   const repair = { isMerging: false };
   const nodes = ['a', 'b'].map((id) => ({
@@ -78,7 +78,7 @@ test('next says no while the node stops, and while two halves of the cluster reu
   server.close();
 });
 
-test('a node that has no room for what the others hold is not ready, until it once held all', async () => {
+test("a node that cannot fit the cluster's values is not ready, but stays ready if it fills up later", async () => {
   const [first] = await pair();
   await first.client.put('long', 'x'.repeat(2000), { ttl: 600 });
   const small = await start({ peers: [seedAt(first)], maxStorageBytes: 2000 });
@@ -92,7 +92,7 @@ test('a node that has no room for what the others hold is not ready, until it on
   expect((await readiness(large))[0]).toBe(200);
 });
 
-test('a node that comes back without seeds is found where it was, also by others that have none', async () => {
+test('a node that restarts without seeds is found at its old address, even by nodes without seeds', async () => {
   const [first, second] = await pair();
   for (const node of [first, second]) {
     await node.stop();

@@ -11,7 +11,7 @@ import { startTestNode } from './support/test-node.js';
 const OLD = 'old, and long in use';
 const NEW = 'new';
 
-/** Between two writes, in milliseconds. */
+/** Delay between two writes. */
 const WRITE_PAUSE_MS = 10;
 
 let certificates: Certificates;
@@ -31,7 +31,7 @@ afterEach(() => Promise.all(nodes.splice(0).map((node) => node.stop())));
 
 const request = requestOver(() => createAgent({ rejectUnauthorized: false }));
 
-/** Asks a node as it is announced: by HTTPS, where nodes dial each other like that. */
+/** Sends a request to the node's advertised URL, which is HTTPS if the nodes dial each other with TLS. */
 function ask({ url: origin }: RunningNode, method: 'GET' | 'PUT', path: string, body?: string): Promise<HttpAnswer> {
   const bytes = body === undefined ? {} : { body: Buffer.from(body) };
   return request({ method, origin, path, ...bytes, timeoutMs: 30_000, maxBytes: 1_000_000 });
@@ -49,13 +49,16 @@ const isComplete = async (node: RunningNode): Promise<boolean> => {
   return peers.length === nodes.length - 1 && (await ask(node, 'GET', '/readyz')).status === 200;
 };
 
-/** What an operator waits for before the next node is stopped. */
+/** Waits until all nodes are ready and know each other, as an operator would before stopping the next node. */
 const complete = () =>
   expect.poll(async () => (await Promise.all(nodes.map(isComplete))).every((each) => each)).toBe(true);
 
 type Round = Partial<NodeConfig>;
 
-/** Takes three nodes through rounds of restarts, while values are written to those that run, and checks what is left. */
+/**
+ * Takes three nodes through rounds of rolling restarts while writing to the running ones, then checks that no value was
+ * lost.
+ */
 async function changeNodeByNode(
   [before, ...rounds]: readonly Round[],
   afterRound: () => Promise<void> = async () => undefined,
@@ -113,7 +116,7 @@ async function changeNodeByNode(
 
 const refusals = () => Promise.all(nodes.map((node) => metric(node, 'repram_signature_failures_total')));
 
-test('a change of the cluster secret, node by node in three steps, locks nobody out and fails no write', async () => {
+test('a three-step rolling change of the cluster secret locks out no node and fails no write', async () => {
   const verified = (node: RunningNode, secret: 1 | 2) =>
     metric(node, `repram_signatures_verified_total{secret="${secret}"}`);
   const rounds = [[OLD], [OLD, NEW], [NEW, OLD], [NEW]].map((clusterSecrets) => ({ clusterSecrets }));
@@ -121,7 +124,7 @@ test('a change of the cluster secret, node by node in three steps, locks nobody 
   await changeNodeByNode(rounds, async () => {
     expect(await refusals()).toEqual([0, 0, 0]);
     if (++round !== 2) return;
-    // Nobody signs with the old secret any more, which is what an operator waits for before it is dropped.
+    // No node signs with the old secret at this point. An operator waits for this before dropping it.
     const [node] = nodes as [RunningNode];
     const [byNew, byOld] = [await verified(node, 1), await verified(node, 2)];
     await expect.poll(() => verified(node, 1)).toBeGreaterThan(byNew + 20);
@@ -130,7 +133,10 @@ test('a change of the cluster secret, node by node in three steps, locks nobody 
   expect(JSON.stringify(log.lines)).not.toContain(OLD);
 });
 
-/** What an operator looks at before the last round: the node that was restarted last has met nobody who lags behind. */
+/**
+ * Reads the metric that an operator checks before the last round. It is 0 if the last node to restart has met no peer
+ * with the old settings.
+ */
 const lagging = (series: string) => metric(nodes[2] as RunningNode, series);
 
 const OPEN: Round = {};
@@ -139,8 +145,8 @@ const SIGNED: Round = { clusterSecrets: [NEW] };
 
 test.each([
   ['gets its first secret', [OPEN, BOTH, SIGNED]],
-  ['loses its last secret', [SIGNED, BOTH, OPEN]],
-])('a cluster that %s node by node loses no value and fails no write', async (_what, rounds) => {
+  ['drops its last secret', [SIGNED, BOTH, OPEN]],
+])('a cluster that %s in a rolling restart loses no value and fails no write', async (_what, rounds) => {
   let round = 0;
   await changeNodeByNode(rounds, async () => {
     expect(await refusals()).toEqual([0, 0, 0]);
@@ -153,7 +159,7 @@ const MODES = ['allow', 'prefer', 'require'] as const;
 test.each([
   ['on', false],
   ['off', true],
-])('a cluster whose TLS is turned %s node by node loses no value and fails no write', async (_what, isTurnedOff) => {
+])('a cluster that turns TLS %s in a rolling restart loses no value and fails no write', async (_what, isTurnedOff) => {
   const steps: readonly Round[] = [OPEN, ...MODES.map((tlsMode) => ({ ...files, tlsMode }))];
   const rounds = isTurnedOff ? steps.toReversed() : steps;
   let round = 0;

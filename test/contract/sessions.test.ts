@@ -19,7 +19,7 @@ describe('a session', () => {
   });
   afterAll(() => node.stop());
 
-  test('reads and writes what requests read and write', async () => {
+  test('reads and writes the same values as HTTP', async () => {
     const { ws, answers } = await openSession(node.port);
     ws.send(
       encodeCalls([
@@ -54,7 +54,7 @@ describe('a session', () => {
     ws.close();
   });
 
-  test('answers what requests would be refused', async () => {
+  test('rejects the same invalid calls as HTTP', async () => {
     const { ws, answers } = await openSession(node.port);
     const refused: [SessionCall, number, string | RegExp][] = [
       [{ operation: GET, key: '' }, 400, /^Invalid key/],
@@ -63,7 +63,7 @@ describe('a session', () => {
       [{ operation: PUT, key: 'k', body: 'x'.repeat(MAX_BODY_BYTES + 1) }, BY_HTTP, ''],
     ];
     ws.send(encodeCalls(refused.map(([call], id) => [id, call])));
-    // Half of a character is no UTF-8.
+    // A truncated character is invalid UTF-8.
     const half = encodeCalls([[9, { operation: GET, key: 'ü' }]]);
     half[half.length - 1] = 0x20;
     ws.send(half);
@@ -78,13 +78,13 @@ describe('a session', () => {
   });
 
   test.each([
-    ['rubbish', Buffer.from('rubbish'), 1008],
-    ['nothing', Buffer.alloc(0), 1008],
+    ['garbage', Buffer.from('rubbish'), 1008],
+    ['an empty message', Buffer.alloc(0), 1008],
     ['text', 'GET k', 1008],
     ['half a call', encodeCalls([[1, { operation: PUT, key: 'k', body: 'x'.repeat(100) }]]).subarray(0, 50), 1008],
     ['a token that is too long', encodeCalls([[1, { operation: TOKEN, key: '', body: 'x'.repeat(5000) }]]), 1008],
-    ['too much at once', Buffer.alloc(MAX_MESSAGE_BYTES + 1), 1009],
-  ])('ends with %s, and no other does', async (_what, message, code) => {
+    ['an oversized message', Buffer.alloc(MAX_MESSAGE_BYTES + 1), 1009],
+  ])('is closed after sending %s, without affecting other sessions', async (_what, message, code) => {
     const other = await openSession(node.port);
     const { ws, answers, closed } = await openSession(node.port);
     ws.send(message);
@@ -95,7 +95,7 @@ describe('a session', () => {
     other.ws.close();
   });
 
-  test('holds answers back until there is something to say, and forgets those whose client has gone', async () => {
+  test('holds waits and watches until something changes, and drops them when the client disconnects', async () => {
     const held = () => metric(node.port, 'repram_waits');
     const { ws, answers } = await openSession(node.port);
     const textOf = (id: number) => new TextDecoder().decode(answers.get(id)?.body);
@@ -122,7 +122,7 @@ describe('a session', () => {
     await expect.poll(held).toBe(0);
   });
 
-  test('keeps of a message no more than its values while they wait for their quorum', async () => {
+  test('retains only the values of a message while they wait for a quorum', async () => {
     const begin = vi.spyOn(Writer.prototype, 'begin');
     onTestFinished(() => begin.mockRestore());
     const { ws, answers } = await openSession(node.port);
@@ -140,7 +140,7 @@ describe('a session', () => {
     ws.close();
   });
 
-  test('has its client wait where answers are not read, and loses none', async () => {
+  test('applies backpressure if answers are not read, and loses none', async () => {
     const { ws, answers } = await openSession(node.port);
     ws.send(encodeCalls([[0, { operation: PUT, key: 'long', body: 'x'.repeat(MAX_BODY_BYTES) }]]));
     await waitUntil(() => answers.size === 1);
@@ -150,7 +150,7 @@ describe('a session', () => {
     ws.send(encodeCalls(Array.from({ length: count }, (_, id) => [id + 1, { operation: GET, key: 'long' }])));
     await waitUntil(() => ws.bufferedAmount === 0);
     await waitUntilSteady(() => callsBySession(node.port));
-    // What the system takes is some megabytes.
+    // The kernel buffers a few megabytes.
     expect((await callsBySession(node.port)) - before).toBeLessThan(count / 2);
     ws.resume();
     await waitUntil(() => answers.size === count + 1);
@@ -161,7 +161,7 @@ describe('a session', () => {
   });
 });
 
-test('sessions whose answers from a quorum are not read leave memory to others', async () => {
+test('a session is dropped if unread quorum answers use too much memory', async () => {
   const node = await startTestNode();
   await expect.poll(async () => (await ask(node.port, 'GET', '/readyz')).status).toBe(200);
   const sessions = [await openSession(node.port), await openSession(node.port)];
@@ -180,7 +180,7 @@ test('sessions whose answers from a quorum are not read leave memory to others',
   await node.stop();
 });
 
-test('a read from a quorum that fails for a fault of the node fails alone', async () => {
+test('an internal error in one quorum read does not affect other calls', async () => {
   const node = await startTestNode();
   const read = vi.spyOn(QuorumReader.prototype, 'read').mockRejectedValueOnce(new Error('no memory'));
   onTestFinished(() => read.mockRestore());
@@ -197,7 +197,7 @@ test('a read from a quorum that fails for a fault of the node fails alone', asyn
   await node.stop();
 });
 
-test('each call counts towards the limit of its address, and a node that stops ends sessions in order', async () => {
+test('each call counts against the rate limit, and a stopping node closes sessions gracefully', async () => {
   const node = await startTestNode({ rateLimit: 10 });
   const [busy, idle] = [await openSession(node.port), await openSession(node.port)];
   busy.ws.send(encodeCalls(Array.from({ length: 30 }, (_, id) => [id, { operation: PUT, key: 'k', body: 'x' }])));
@@ -209,7 +209,7 @@ test('each call counts towards the limit of its address, and a node that stops e
   await stopped;
 });
 
-test('a node that stops answers the calls that it holds back', async () => {
+test('a stopping node answers pending waits and watches with 503', async () => {
   const node = await startTestNode();
   const { ws, answers, closed } = await openSession(node.port);
   ws.send(
@@ -228,7 +228,7 @@ test('a node that stops answers the calls that it holds back', async () => {
   await stopped;
 });
 
-test('a node does not wait for writes that failed for a fault of its own when it stops', async () => {
+test('a stopping node does not wait for writes that failed with an internal error', async () => {
   const node = await startTestNode({ drainTimeoutMs: 600_000 });
   const begin = vi.spyOn(Writer.prototype, 'begin').mockImplementation(() => {
     throw new Error('no memory');
@@ -242,7 +242,7 @@ test('a node does not wait for writes that failed for a fault of its own when it
   await node.stop();
 });
 
-/** Waits until a number stays the same. */
+/** Waits until two consecutive reads return the same number. */
 async function waitUntilSteady(read: () => Promise<number>): Promise<void> {
   for (let [last, next] = [Number.NaN, await read()]; next !== last; [last, next] = [next, await read()]);
 }

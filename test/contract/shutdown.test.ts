@@ -27,7 +27,7 @@ async function start(overrides: Partial<NodeConfig> = {}, log?: Log): Promise<Ru
   return node;
 }
 
-/** How long `stop` takes, in milliseconds. */
+/** Stops the node and returns how long that took, in milliseconds. */
 async function timeToStop(node: RunningNode): Promise<number> {
   const startedMs = performance.now();
   await node.stop();
@@ -45,7 +45,7 @@ function isRefused(port: number): Promise<boolean> {
   });
 }
 
-/** A write that waits for its quorum, since the only other member of the enclave says nothing. */
+/** Starts a write that waits for its quorum, because the only other member doesn't acknowledge it. */
 async function startWrite(overrides: Partial<NodeConfig>) {
   const node = await start(overrides);
   await peer.join(node.port);
@@ -55,14 +55,14 @@ async function startWrite(overrides: Partial<NodeConfig>) {
   return { node, client, put };
 }
 
-test('stopping twice is stopping once', async () => {
+test('stop() is idempotent', async () => {
   const node = await start();
   expect(node.stop()).toBe(node.stop());
   await Promise.all([node.stop(), node.stopped]);
   expect(await isRefused(node.port)).toBe(true);
 });
 
-test('an idle connection, one that never spoke and one that stopped half way do not hold up the drain', async () => {
+test('idle, unused and half-sent connections do not delay the drain', async () => {
   const node = await start({ drainTimeoutMs: 60_000 });
   const idle = await RawConnection.open(node.port);
   idle.send(requestText('GET', '/v1/health'));
@@ -75,7 +75,7 @@ test('an idle connection, one that never spoke and one that stopped half way do 
   for (const connection of [idle, mute, halfway]) expect(await connection.ended()).toBe(true);
 });
 
-/** An upload the node has begun to read and not finished. */
+/** Starts an upload and waits until the node has read the first half. */
 async function startUpload(node: RunningNode): Promise<RawConnection> {
   const upload = await RawConnection.open(node.port);
   upload.send(requestText('PUT', '/v1/data/upload', ['Content-Length: 8'], 'half'));
@@ -83,7 +83,7 @@ async function startUpload(node: RunningNode): Promise<RawConnection> {
   return upload;
 }
 
-test('an upload under way is taken and answered, and then its connection does not hold up the drain', async () => {
+test('an upload in progress is completed, and its connection then does not delay the drain', async () => {
   const node = await start({ drainTimeoutMs: 60_000 });
   const upload = await startUpload(node);
   const stopping = timeToStop(node);
@@ -104,7 +104,7 @@ test('a stuck upload is cut off at the drain timeout', async () => {
   expect(await stuck.ended()).toBe(true);
 });
 
-test('a write in flight is finished before the node says that it leaves, and nothing new is begun', async () => {
+test('a stopping node finishes a write in flight before it announces its leave, and rejects new work', async () => {
   const { node, client, put } = await startWrite({ drainTimeoutMs: 60_000 });
   const stopped = node.stop();
 
@@ -126,14 +126,14 @@ test('a write in flight is finished before the node says that it leaves, and not
   expect(await isRefused(node.port)).toBe(true);
 });
 
-test('a write that finds no quorum in the drain timeout is cut off, and nothing listens any more', async () => {
+test('a write without a quorum is cut off at the drain timeout, and the port is closed', async () => {
   const { node, client } = await startWrite({ drainTimeoutMs: 200 });
   expect(await timeToStop(node)).toBeLessThan(15_000);
   expect(statusOf(await client.answer())).toBe('closed');
   expect(await isRefused(node.port)).toBe(true);
 });
 
-test('a member that takes nothing is waited for as long as there is time, and what it may lack is counted', async () => {
+test('a stopping node waits for an unresponsive member until the drain timeout, and counts the values left behind', async () => {
   const node = await start({ drainTimeoutMs: 1000, writeTimeoutMs: 100 });
   await peer.join(node.port);
   expect((await ask(node.port, 'PUT', '/v1/data/last-copy', { body: 'x' })).status).toBeLessThan(300);
@@ -142,13 +142,13 @@ test('a member that takes nothing is waited for as long as there is time, and wh
   expect(node.leftBehind).toBe(1);
 });
 
-test('a drain timeout of nothing stops at once', async () => {
+test('a drain timeout of 0 stops the node immediately', async () => {
   const { node } = await startWrite({ drainTimeoutMs: 0 });
   expect(await timeToStop(node)).toBeLessThan(15_000);
   expect(await isRefused(node.port)).toBe(true);
 });
 
-test('each step is told as it ends: a child has moved, and both members hold the values', async () => {
+test('each shutdown step is logged as it finishes, including moving a child and handing over values', async () => {
   const log = new RecordingLog();
   const parent = await start({ nodeId: 'parent', drainTimeoutMs: 60_000 }, log);
   const seeds = [{ host: '127.0.0.1', port: parent.port }];
@@ -174,7 +174,7 @@ test('each step is told as it ends: a child has moved, and both members hold the
 });
 
 test.each([0, 60_000])(
-  'who drains a node hears how it went before it closes, with %i ms for it',
+  'the caller of drain receives the result before the node exits, with a drain timeout of %i ms',
   async (drainTimeoutMs) => {
     const node = await start({ drainTimeoutMs });
     expect((await ask(node.port, 'PUT', '/v1/data/only-copy', { body: 'x' })).status).toBe(201);

@@ -17,7 +17,7 @@ import { watchEscapes } from './support/escapes.js';
 import { exchange, type RawAnswer, RawConnection, statusOf } from './support/raw-connection.js';
 import { startTestNode } from './support/test-node.js';
 
-/** A loopback address of its own for each number; nothing listens there. */
+/** Returns a distinct loopback address for each number. Nothing listens there. */
 const address = (i: number): string => `127.${1 + (i >> 16)}.${(i >> 8) & 255}.${i & 255}`;
 
 let node: RunningNode;
@@ -36,7 +36,7 @@ async function expectServing(): Promise<void> {
   expect(escaped).toEqual([]);
 }
 
-/** Posts bodies over a few connections, one after the other on each; gives how often each status came. */
+/** Posts the bodies over a few connections, sequentially on each. Returns how often each status occurred. */
 async function flood(target: string, bodies: readonly string[]): Promise<Map<string, number>> {
   const statuses = new Map<string, number>();
   const queue = bodies.values();
@@ -53,7 +53,7 @@ async function flood(target: string, bodies: readonly string[]): Promise<Map<str
   return statuses;
 }
 
-test('500 requests that stop half way hold up nobody, and cost nothing once they are gone', async () => {
+test('500 half-sent requests block no other client, and are freed when they disconnect', async () => {
   const halves = [
     'GET /v1/health HTTP/1.1\r\nHos',
     requestText('PUT', '/v1/data/half', ['Content-Length: 99'], 'half'),
@@ -67,7 +67,7 @@ test('500 requests that stop half way hold up nobody, and cost nothing once they
   expect(await metric(node.port, 'repram_bodies_held_bytes')).toBe(0);
 });
 
-test('500 joiners with names of their own, and as many nodes known by hearsay, are met, and the node still serves', async () => {
+test('the node keeps serving after 500 distinct joiners and gossip about 500 more nodes', async () => {
   const joiners = Array.from({ length: 500 }, (_, i) =>
     JSON.stringify({ node_id: `joiner-${i}`, address: address(i), http_port: 1 }),
   );
@@ -84,7 +84,7 @@ const from = (address: string) => `X-Forwarded-For: ${address}`;
 const PING = JSON.stringify({ type: 'PING', from: 'peer', timestamp: 1 });
 const HALF_MIB = Buffer.alloc(512 * 1024);
 
-/** Begins uploads that stall after half a MiB each. */
+/** Starts uploads that each stall after half a MiB. */
 async function stall(port: number, count: number, head: string): Promise<void> {
   for (let i = 0; i < count; i++) {
     const connection = await RawConnection.open(port);
@@ -95,9 +95,9 @@ async function stall(port: number, count: number, head: string): Promise<void> {
 }
 
 test.each([
-  ['gossip with a made-up signature', 'POST', '/v1/gossip/message', MAX_MESSAGE_BYTES],
-  ['uploads of clients', 'PUT', '/v1/data/large', MAX_VALUE_BYTES],
-])('%s that stalls in 300 places holds up neither small gossip nor small writes', async (_, method, target, size) => {
+  ['gossip messages with a forged signature', 'POST', '/v1/gossip/message', MAX_MESSAGE_BYTES],
+  ['client uploads', 'PUT', '/v1/data/large', MAX_VALUE_BYTES],
+])('300 stalled %s block neither small gossip nor small writes', async (_, method, target, size) => {
   const node = await startTestNode({ trustProxy: true });
   onTestFinished(() => node.stop());
   const { port } = node;
@@ -116,7 +116,7 @@ test.each([
   expect(large).toMatchObject({ status: 503, headers: { 'retry-after': '1' } });
 });
 
-test('one address that stalls all it can leaves others room for large bodies', async () => {
+test('stalled uploads from one address leave room for large bodies from others', async () => {
   const node = await startTestNode({ trustProxy: true });
   onTestFinished(() => node.stop());
   const headers = [from('192.0.2.1'), `Content-Length: ${MAX_VALUE_BYTES}`];
@@ -127,7 +127,7 @@ test('one address that stalls all it can leaves others room for large bodies', a
   expect((await put('192.0.2.2')).status).toBe(201);
 });
 
-test('a body that stalls is answered 408, and its connection ended', async () => {
+test('a stalled body gets a 408, and its connection is closed', async () => {
   const clock = new VirtualClock();
   const bodies = new BodyReader({ clock, metrics: new ReadableMetrics() }, { trustProxy: false });
   const server = createServer(async (req, res) => {
@@ -144,7 +144,7 @@ test('a body that stalls is answered 408, and its connection ended', async () =>
   expect(await connection.ended()).toBe(true);
 });
 
-/** Asks, and reads no more once the answer has begun. */
+/** Sends a request and stops reading once the response starts. */
 async function askUnread(port: number, target: string, headers: readonly string[] = []): Promise<RawConnection> {
   const connection = await RawConnection.open(port);
   onTestFinished(() => connection.close());
@@ -154,7 +154,7 @@ async function askUnread(port: number, target: string, headers: readonly string[
   return connection;
 }
 
-/** Reads some MiB, more than the system takes to let the node write on, and pauses again. */
+/** Reads a few MiB, enough to drain the kernel buffers so that the node can write again, then pauses. */
 function readSome(socket: Socket): Promise<void> {
   let left = 4 * 1024 * 1024;
   return new Promise((resolve) => {
@@ -168,7 +168,7 @@ function readSome(socket: Socket): Promise<void> {
   });
 }
 
-test('a client that does not wait for answers is read no further until they are sent', async () => {
+test('the server stops reading from a pipelining client until its responses are sent', async () => {
   const server = new HttpServer();
   onTestFinished(() => server.destroy());
   const begun: ServerResponse[] = [];
@@ -190,7 +190,7 @@ test('a client that does not wait for answers is read no further until they are 
 describe('a node whose clients do not read', () => {
   const from = (address: string) => [`X-Forwarded-For: ${address}`];
 
-  test('holds a bounded number of values for them, and none of one address for those of another', async () => {
+  test('limits the memory for unread responses, and evicts those of the greediest address', async () => {
     const node = await startTestNode({ trustProxy: true, maxStorageBytes: 64 * 1024 * 1024 });
     onTestFinished(() => node.stop());
     const put = (fill: number) => ask(node.port, 'PUT', '/v1/data/k', { body: Buffer.alloc(MAX_VALUE_BYTES, fill) });
@@ -211,8 +211,8 @@ describe('a node whose clients do not read', () => {
   });
 });
 
-describe('an answer', () => {
-  /** Answers everything with `size` bytes, with a clock that stands still. */
+describe('a response', () => {
+  /** Starts a server with a virtual clock that responds with `size` bytes, and a client that doesn't read them. */
   async function serve(size: number) {
     const [clock, metrics] = [new VirtualClock(), new ReadableMetrics()];
     const unread = new UnreadAnswers({ clock, metrics }, { trustProxy: false });
@@ -231,7 +231,7 @@ describe('an answer', () => {
     return { clock, metrics, client, socket };
   }
 
-  test('is cut off once its client has read nothing for long', async () => {
+  test('is cut off if its client reads nothing for too long', async () => {
     const { clock, metrics, socket } = await serve(32 * 1024 * 1024);
     clock.advance(MAX_UNREAD_MS);
     expect([socket.destroyed, metrics.value('repram_answers_held_bytes')]).toEqual([false, 32 * 1024 * 1024]);

@@ -41,8 +41,8 @@ const askAt = async (origin: string, path: string, method: 'GET' | 'POST' = 'GET
   return { status, text: Buffer.from(body).toString() };
 };
 
-describe('a port that takes HTTPS and HTTP', () => {
-  test.each(['allow', 'prefer'] as const)('with the mode %s, answers both alike', async (tlsMode) => {
+describe('a port that accepts both HTTPS and HTTP', () => {
+  test.each(['allow', 'prefer'] as const)('serves both protocols in mode %s', async (tlsMode) => {
     const { port, url } = await start({ ...files, tlsMode });
     expect(url).toBe(`${tlsMode === 'allow' ? 'http' : 'https'}://127.0.0.1:${port}`);
     for (const scheme of ['http', 'https']) {
@@ -60,7 +60,7 @@ describe('a port that takes HTTPS and HTTP', () => {
     expect(await metric(port, 'repram_unencrypted_connections_total')).toBeGreaterThan(0);
   });
 
-  test('has sessions over both', async () => {
+  test('supports sessions over both protocols', async () => {
     const { port } = await start({ ...files, tlsMode: 'allow' });
     class Trusting extends WebSocket {
       constructor(address: string) {
@@ -77,7 +77,7 @@ describe('a port that takes HTTPS and HTTP', () => {
     }
   });
 
-  test('reads a request that comes byte by byte, of a client that has closed its side', async () => {
+  test('reads a request that arrives byte by byte from a client that then half-closes', async () => {
     const { port } = await start({ ...files, tlsMode: 'allow' });
     const connection = await RawConnection.open(port);
     for (const byte of 'GET /livez HTTP/1.1\r\nHost: a\r\n\r') {
@@ -88,7 +88,7 @@ describe('a port that takes HTTPS and HTTP', () => {
     expect(await connection.answer()).toMatchObject({ status: 200 });
   });
 
-  test('answers a client of TLS that has closed its side', async () => {
+  test('responds to a TLS client that has half-closed', async () => {
     const { port } = await start({ ...files, tlsMode: 'allow' });
     const client = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false });
     await once(client, 'secureConnect');
@@ -96,26 +96,26 @@ describe('a port that takes HTTPS and HTTP', () => {
     expect(await text(client)).toMatch(/^HTTP\/1\.1 404 /);
   });
 
-  test('is closed at once, whoever is connected and has said nothing', async () => {
+  test('closes promptly even if a connected client has sent nothing', async () => {
     const node = await start({ ...files, tlsMode: 'allow' });
     const mute = await RawConnection.open(node.port);
-    // Connections are taken in their order.
+    // Connections are accepted in order, so this proves that the idle one has been accepted.
     await ask(node.port, 'GET', '/livez');
     const startedMs = performance.now();
     await node.stop();
     expect(await mute.ended()).toBe(true);
-    // The first byte is waited for twice as long.
+    // The timeout for the first byte is twice this long.
     expect(performance.now() - startedMs).toBeLessThan(5000);
   });
 
-  test('asks for a certificate where TLS is spoken, as that is where one can be shown', async () => {
+  test('requires a peer certificate only on TLS connections', async () => {
     const { port } = await start({ ...files, tlsMode: 'prefer' });
     expect(await askAt(`https://127.0.0.1:${port}`, '/v1/gossip/message', 'POST')).toMatchObject({ status: 403 });
     expect((await ask(port, 'POST', '/v1/gossip/message', { body: '{}' })).status).toBe(400);
   });
 });
 
-describe('a node that skips a round is not ready, and says what to start it with', () => {
+describe('a node with incompatible TLS settings is not ready and explains why', () => {
   const PLAIN = undefined;
   const optionsOf = (tlsMode: TlsMode | undefined) => (tlsMode === undefined ? {} : { ...files, tlsMode });
 
@@ -130,7 +130,7 @@ describe('a node that skips a round is not ready, and says what to start it with
     ['prefer', PLAIN, 'it dials with TLS, and this node speaks none: start this node with --tls-mode allow'],
     ['require', 'allow', 'it takes TLS only, and this node dials without: start this node with --tls-mode prefer'],
     ['require', PLAIN, 'it takes TLS only, and this node dials without: start this node with --tls-mode prefer'],
-  ])('others with %s, this one with %s', async (theirs, own, detail) => {
+  ])('if the cluster uses %s and the node uses %s', async (theirs, own, detail) => {
     const seed = await start(optionsOf(theirs));
     const node = await start({ ...optionsOf(own), peers: [{ host: '127.0.0.1', port: seed.port }] });
     await expect
@@ -143,7 +143,7 @@ describe('a node that skips a round is not ready, and says what to start it with
   test.each<[TlsMode | undefined, TlsMode | undefined]>([
     [PLAIN, 'prefer'],
     ['require', 'allow'],
-  ])('others with %s, this one with %s, and nobody can dial it', async (theirs, own) => {
+  ])('if the cluster uses %s and the node, a transient, uses %s', async (theirs, own) => {
     const seed = await start(optionsOf(theirs));
     const peers = [{ host: '127.0.0.1', port: seed.port }];
     const node = await start({ ...optionsOf(own), peers, inbound: 'false' });
@@ -153,7 +153,7 @@ describe('a node that skips a round is not ready, and says what to start it with
     expect((await askAt(node.url, '/readyz')).status).toBe(503);
   });
 
-  test('nor is one whose certificate no other believes', async () => {
+  test('if the other nodes do not trust its certificate', async () => {
     const seed = await start(files);
     const stranger = certificates.issue('other', 'stranger');
     const node = await start({ ...stranger, peers: [{ host: '127.0.0.1', port: seed.port }] });

@@ -46,13 +46,13 @@ interface Asked {
   readonly status: number | undefined;
   readonly text: string;
   readonly certificate: string | undefined;
-  /** Whether the connection was open before. */
+  /** Whether the request reused an open connection. */
   readonly isReused: boolean;
-  /** Whether the connection took up the TLS session of an earlier one. */
+  /** Whether the connection resumed an earlier TLS session. */
   readonly isResumed: boolean;
 }
 
-/** Asks with the certificate of that name, if one is given. */
+/** Sends a request, presenting the client certificate `name` if given. */
 function ask(port: number, path: string, name?: string, options: RequestOptions = {}): Promise<Asked> {
   const shown =
     name === undefined ? {} : { cert: certificates.read(`${name}.pem`), key: certificates.read(`${name}.key`) };
@@ -75,7 +75,7 @@ function ask(port: number, path: string, name?: string, options: RequestOptions 
   });
 }
 
-test('nodes with certificates are a cluster, also those that cannot be dialled', async () => {
+test('nodes with certificates form a cluster, including attached nodes', async () => {
   const first = await start();
   const peers = [{ host: '127.0.0.1', port: first.port }];
   const [second, attached] = [await start({ peers }), await start({ peers, inbound: 'false' })];
@@ -89,13 +89,13 @@ test('nodes with certificates are a cluster, also those that cannot be dialled',
   expect(first.url).toBe(`https://127.0.0.1:${first.port}`);
   expect(await clientOf(attached).put('key', Buffer.from('value'))).toBe('stored');
   await expect.poll(async () => (await clientOf(second).get('key'))?.bytes.toString()).toBe('value');
-  // Asks the other nodes about themselves.
+  // Listing the nodes makes this node query its peers.
   await expect
     .poll(async () => (await clientOf(first).nodes()).map(({ role }) => role))
     .toEqual(['substrate', 'substrate']);
 });
 
-test('the client of a node reaches it, also where the fetch of Node.js takes no dispatcher of another undici', async () => {
+test("a node's own client works even if the built-in fetch rejects a dispatcher from another undici version", async () => {
   const { client } = await start();
   vi.stubGlobal('fetch', () => Promise.reject(new TypeError('fetch failed')));
   try {
@@ -110,7 +110,7 @@ test.each([
   [undefined, 'no certificate was shown'],
   ['stranger', 'of another CA'],
   ['expired', 'the certificate has expired'],
-])('who shows the certificate %s is no member, and may be a client', async (name, reason) => {
+])('a caller with the certificate %s is rejected as a peer but accepted as a client', async (name, reason) => {
   const log = new RecordingLog();
   const { port } = await start({}, log);
   const upgrade = { headers: { connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-version': '13' } };
@@ -128,7 +128,7 @@ test.each([
   expect(await ask(port, '/v1/cluster/nodes', name, { headers: { origin } })).toMatchObject({ status: 200 });
 });
 
-test('clients that trust the CA have sessions, without a certificate of their own', async () => {
+test('clients that trust the CA can open sessions without a client certificate', async () => {
   const { port, url } = await start();
   const ca = certificates.read('ca.pem').toString();
   class Trusting extends WebSocket {
@@ -141,14 +141,14 @@ test('clients that trust the CA have sessions, without a certificate of their ow
   while (!(await hasCalls())) expect(await callOften(repram)).not.toContain(true);
 });
 
-test('a command that trusts a CA file says that the node has raised a lifetime', async () => {
+test('put with --ca-file reports that the node raised the TTL', async () => {
   const node = await start({ minTtlSeconds: 300 });
   const place = ['--url', `https://127.0.0.1:${node.port}`, '--ca-file', certificates.path('ca.pem')];
   const { stdout, stderr } = await run({}, 'put', 'note', 'hello', '--ttl', '5', ...place);
   expect([stdout, stderr]).toEqual(['stored\n', expect.stringContaining('raised the 5 s asked for')]);
 });
 
-test('who resumes a session is no member either without a certificate', async () => {
+test('resuming a TLS session does not bypass the certificate check for peers', async () => {
   const { port } = await start();
   const options = { method: 'POST', agent: new Agent() };
   for (const isResumed of [false, true]) {
@@ -157,7 +157,7 @@ test('who resumes a session is no member either without a certificate', async ()
   }
 });
 
-test('a node of another CA and one without TLS are named on both sides', async () => {
+test('both sides log a warning if a node has a different CA or no TLS', async () => {
   const log = new RecordingLog();
   const { port } = await start({}, log);
   const peers = [{ host: '127.0.0.1', port }];
@@ -177,7 +177,7 @@ test('a node of another CA and one without TLS are named on both sides', async (
   await expect.poll(() => whyOf(second)).toContain('it speaks plain HTTP');
 });
 
-test('a renewed certificate is shown to who connects anew, and open connections stay', async () => {
+test('new connections get a renewed certificate, and existing connections stay open', async () => {
   const next = certificates.issue('ca', 'renewed');
   let isRenewed = false;
   const renewal = new Map([
@@ -210,7 +210,7 @@ test('a renewed certificate is shown to who connects anew, and open connections 
   }
 });
 
-test('answers that are read at once do not count as unread', async () => {
+test('responses that are read immediately do not count as unread', async () => {
   const tls = await NodeTls.open(member, systemFiles, Date.now());
   const server = new HttpServer({}, tls);
   const [answered, unread, rest] = [vi.fn(), vi.fn(), vi.fn()];

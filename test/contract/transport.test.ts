@@ -23,13 +23,13 @@ const NODES = [infoOf('peer', { incarnation: 1 }), infoOf('x')];
 const ACK: AckMessage = { type: 'ACK', from: 'peer', to: 'self', timestampS: 1, messageId: 'm', key: 'k' };
 const PUT = putOf('self', 'm', { wantsReply: true });
 const REQUEST = selfBootstrapRequest(SELF);
-/** Ahead of every clock, so that no answer comes late. */
+/** Far in the future, so that no answer counts as late. */
 const SENT_MS = Date.now() + 3_600_000;
 const SENT = { sentMs: SENT_MS, clusterMs: SENT_MS };
 const QUESTION = { op: 'read', key: 'k', from: 'self', enclave: 'default', ...SENT } as const;
 const ANSWER = { op: 'read', from: 'peer', instance: 'aa', ...SENT } as const;
 
-/** The simulation is worth what its connections are: they have to do whatever the real ones do. */
+/** The simulation is only useful if its connections behave like real ones, so both run the same tests. */
 const WORLDS: readonly (readonly [
   string,
   (secrets?: readonly string[], maxAgeMs?: number) => Promise<TransportWorld>,
@@ -65,14 +65,14 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
   const kindsOf = async (sends: Promise<readonly SendOutcome[]>) =>
     (await world.passing(sends)).map(({ kind }) => kind);
 
-  it('a message that is taken arrives as it was sent', async () => {
+  it('delivers a message unchanged', async () => {
     expect(await send()).toEqual({ kind: 'ok' });
     const decoded = decodeMessage(world.bodies[0] ?? new Uint8Array(0));
     const message = decoded.ok && decoded.message.type === 'PUT' ? decoded.message : undefined;
     expect(message && { ...message, data: Uint8Array.from(message.data) }).toEqual(PUT);
   });
 
-  it('requests to join have a connection each, so that none waits for one before', async () => {
+  it('uses a separate connection for each join request, so that none waits for another', async () => {
     world.behave('silent');
     const giveUp = new AbortController();
     const before = [1, 2, 3].map(() => world.transport.bootstrap(world.peer, REQUEST, 5000, giveUp.signal));
@@ -87,12 +87,12 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect(lost).toEqual([]);
   });
 
-  it('a reply comes in the answer', async () => {
+  it('returns the reply contained in the response', async () => {
     world.behave({ status: 200, body: encodeAnswer(ACK) });
     expect(await send()).toEqual({ kind: 'ok', reply: ACK });
   });
 
-  it('nodes come in the answer to a SYNC, however many', async () => {
+  it('returns the nodes in the response to a SYNC, even thousands', async () => {
     world.behave({ status: 200, body: encodeNodesAnswer(NODES) });
     expect(await ask()).toEqual({ kind: 'ok', nodes: NODES });
     const thousands = Array.from({ length: 5000 }, (_, i) => infoOf(`node-${i}`));
@@ -100,7 +100,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect(await ask()).toEqual({ kind: 'ok', nodes: thousands });
   });
 
-  it('a question arrives as it was asked, and its answer comes back', async () => {
+  it('delivers a replica request unchanged and returns its answer', async () => {
     const held = entry(1_800_000_000_000, { bytes: new Uint8Array(MAX_VALUE_BYTES).fill(7) });
     world.behave({ status: 200, body: encodeReplicaAnswer({ ...ANSWER, entry: held }) });
     const outcome = await question();
@@ -115,15 +115,15 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
   });
 
   it.each([
-    ['rubbish', Buffer.from('{"success":true}')],
-    ['the answer to another question', encodeReplicaAnswer({ ...ANSWER, op: 'give', taken: 1 })],
-    ['nothing', new Uint8Array(0)],
-  ])('answer of %s to a question is unreadable', async (_what, body) => {
+    ['garbage', Buffer.from('{"success":true}')],
+    ['the answer to another operation', encodeReplicaAnswer({ ...ANSWER, op: 'give', taken: 1 })],
+    ['an empty body', new Uint8Array(0)],
+  ])('reports an unreadable answer if a replica request returns %s', async (_what, body) => {
     world.behave({ status: 200, body });
     expect(await question()).toEqual({ kind: 'unreadable' });
   });
 
-  it('repair holds up neither writes nor probes nor reads', async () => {
+  it('does not let repair traffic block writes, probes or reads', async () => {
     world.behave('silent');
     const pull = { ...QUESTION, op: 'pull', leaves: [1] } as const;
     const pulls = Array.from({ length: 20 }, () => world.transport.ask(world.peer, pull, 60_000));
@@ -138,24 +138,24 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
   });
 
   it.each([
-    ['an acknowledgement, to a SYNC', encodeAnswer(ACK), SYNC],
-    ['nodes, to a SYNC that asks for none', encodeNodesAnswer(NODES), SYNC],
-    ['an acknowledgement, to a SYNC that asks for nodes', encodeAnswer(ACK), ASK],
-    ['nodes, to a write', encodeNodesAnswer(NODES), PUT],
-    ['nodes, to a probe', encodeNodesAnswer(NODES), PING],
-  ])('a reply that nobody asked for is ignored: %s', async (_what, body, message) => {
+    ['an ACK for a SYNC', encodeAnswer(ACK), SYNC],
+    ['nodes for a SYNC that requested none', encodeNodesAnswer(NODES), SYNC],
+    ['an ACK for a SYNC that requested nodes', encodeAnswer(ACK), ASK],
+    ['nodes for a write', encodeNodesAnswer(NODES), PUT],
+    ['nodes for a probe', encodeNodesAnswer(NODES), PING],
+  ])('ignores an unexpected reply: %s', async (_what, body, message) => {
     world.behave({ status: 200, body });
     expect(await world.passing(world.transport.send(world.peer, message, 5000))).toEqual({ kind: 'ok' });
   });
 
-  it('malformed nodes of an answer to a SYNC are left out and counted', async () => {
+  it('skips and counts malformed nodes in the response to a SYNC', async () => {
     const text = Buffer.from(encodeNodesAnswer(NODES)).toString().replace('[', '[{},null,');
     world.behave({ status: 200, body: Buffer.from(text) });
     expect(await ask()).toEqual({ kind: 'ok', nodes: NODES });
     expect(world.metrics.value('repram_sync_nodes_skipped_total')).toBe(2);
   });
 
-  it('nodes in an answer that is too long are ignored, and one that is far too long is cut off', async () => {
+  it('ignores the nodes in an oversized response, and aborts a response far over the limit', async () => {
     const answer = Buffer.from(encodeNodesAnswer(NODES));
     const padded = (bytes: number) => Buffer.concat([Buffer.alloc(bytes - answer.byteLength, ' '), answer]);
     world.behave({ status: 200, body: padded(MAX_BOOTSTRAP_ANSWER_BYTES + 1) });
@@ -164,7 +164,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect(await ask()).toEqual({ kind: 'reset' });
   });
 
-  it('an answer of rubbish is taken without a reply', async () => {
+  it('treats a 200 with an invalid body as success without a reply', async () => {
     world.behave({ status: 200, body: Buffer.from('{"success":true,"x":{"reply":[]}} and more') });
     expect(await send()).toEqual({ kind: 'ok' });
   });
@@ -188,23 +188,23 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     [{ status: 507 }, { kind: 'rejected', status: 507 }],
     [{ status: 204 }, { kind: 'rejected', status: 204 }],
     [{ status: 302 }, { kind: 'rejected', status: 302 }],
-  ])('a status of %o is %o', async (answer, outcome) => {
+  ])('maps the response %o to %o', async (answer, outcome) => {
     world.behave(answer);
     expect(await send()).toEqual(outcome);
   });
 
-  it('is refused where nobody listens', async () => {
+  it('reports refused if nothing is listening', async () => {
     await world.crash();
     expect(await send()).toEqual({ kind: 'refused' });
     expect(lost).toEqual([]);
   });
 
-  it('reset in the middle of the answer', async () => {
+  it('reports a reset in the middle of the response', async () => {
     world.behave('reset');
     expect(await send()).toEqual({ kind: 'reset' });
   });
 
-  it('silence ends in time', async () => {
+  it('times out if the peer does not respond', async () => {
     world.behave('silent');
     const startedMs = world.nowMs();
     expect(await send(200)).toEqual({ kind: 'timeout' });
@@ -213,21 +213,21 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect(tookMs).toBeLessThan(4000);
   });
 
-  it('silence is no lost connection: this side gave up', async () => {
+  it('does not report a timeout as a lost connection', async () => {
     world.behave('silent');
     await send(50);
     await world.settle();
     expect(lost).toEqual([]);
   });
 
-  it('a connection that is lost while idle is reported', async () => {
+  it('reports the loss of an idle connection', async () => {
     await send();
     await world.crash();
     await until(world, () => lost.length > 0);
     expect(lost).toContainEqual(world.peer);
   });
 
-  it('connections that are forgotten end unreported, and the next send opens new ones', async () => {
+  it('closes forgotten connections without reporting them, and reconnects on the next send', async () => {
     await send();
     world.transport.forget(world.peer);
     await world.settle();
@@ -235,7 +235,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect(await send()).toEqual({ kind: 'ok' });
   });
 
-  it('what is under way on a forgotten connection is aborted', async () => {
+  it('aborts the requests in flight on a forgotten connection', async () => {
     world.behave('silent');
     const sending = world.transport.send(world.peer, PUT, 5000);
     await until(world, () => world.bodies.length > 0);
@@ -243,7 +243,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect(await world.passing(sending)).toEqual({ kind: 'aborted' });
   });
 
-  it('everything is aborted once it is closed, now and later', async () => {
+  it('aborts pending and later requests once it is closed', async () => {
     world.behave('silent');
     const sending = world.transport.send(world.peer, PUT, 5000);
     world.transport.close();
@@ -252,7 +252,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect(await join()).toMatchObject({ kind: 'failed' });
   });
 
-  it('the largest value passes', async () => {
+  it('delivers the largest value', async () => {
     const data = new Uint8Array(MAX_VALUE_BYTES).fill(7);
     const put = putOf('self', 'large', { data });
     expect(await world.passing(world.transport.send(world.peer, put, 10_000))).toEqual({ kind: 'ok' });
@@ -261,7 +261,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect(Buffer.compare(arrived, data)).toBe(0);
   });
 
-  it('a bootstrap that succeeds brings the list of nodes', async () => {
+  it('returns the list of nodes after a successful bootstrap', async () => {
     const answer = { peers: [infoOf('a', { incarnation: 3 }), infoOf('b')] };
     world.behave({ status: 200, body: encodeBootstrapAnswer(answer) });
     expect(await join()).toEqual({ kind: 'joined', answer });
@@ -273,26 +273,26 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
   });
 
   it.each([
-    ['not found', { status: 404 }, 'status 404'],
+    ['a 404', { status: 404 }, 'status 404'],
     ['garbage', { status: 200, body: Buffer.from('<html>') }, 'Invalid JSON'],
-    ['nothing', { status: 200 }, 'Invalid JSON'],
-    ['no success', { status: 200, body: Buffer.from('{"success":false}') }, 'Invalid answer: success'],
-  ])('bootstrap failed %s', async (_what, answer, reason) => {
+    ['an empty body', { status: 200 }, 'Invalid JSON'],
+    ['success: false', { status: 200, body: Buffer.from('{"success":false}') }, 'Invalid answer: success'],
+  ])('fails a bootstrap that returns %s', async (_what, answer, reason) => {
     world.behave(answer);
     expect(await join()).toEqual({ kind: 'failed', reason });
   });
 
-  it('a bootstrap that is turned away says why in one line that is fit for a log', async () => {
+  it('escapes the reason for a rejected bootstrap, so that it is safe to log', async () => {
     world.behave({ status: 403, body: Buffer.from('Invalid signature\u001b[2J\n') });
     expect(await join()).toEqual({ kind: 'turned-away', reason: '"Invalid signature\\x1b[2J\\x0a"' });
   });
 
-  it('a bootstrap fails where nobody is there', async () => {
+  it('reports a vacant address if nothing is listening for a bootstrap', async () => {
     await world.crash();
     expect(await join()).toEqual({ kind: 'vacant', reason: 'refused' });
   });
 
-  it('the second send uses the same connection', async () => {
+  it('reuses the connection for later sends', async () => {
     for (let i = 0; i < 3; i++) {
       await world.passing(world.transport.send(world.peer, PING, 5000));
       await world.settle();
@@ -300,7 +300,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect([world.bodies.length, world.connections]).toEqual([3, 1]);
   });
 
-  it('writes under way do not hold up a probe', async () => {
+  it('does not let writes in flight block a probe', async () => {
     world.behave('silent');
     const writes = putMany(40, 3000);
     await until(world, () => world.bodies.length === LANE_CONNECTIONS.bulk);
@@ -311,31 +311,31 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     for (const outcome of await world.passing(writes)) expect(outcome).toEqual({ kind: 'aborted' });
   });
 
-  it('malformed nodes of a bootstrap answer are left out and counted', async () => {
+  it('skips and counts malformed nodes in a bootstrap response', async () => {
     const peers = JSON.parse(Buffer.from(encodeBootstrapAnswer({ peers: [infoOf('a')] })).toString()).peers;
     world.behave({ status: 200, body: Buffer.from(JSON.stringify({ success: true, peers: [...peers, {}, null] })) });
     expect(await join()).toEqual({ kind: 'joined', answer: { peers: [infoOf('a')] } });
     expect(world.metrics.value('repram_bootstrap_peers_skipped_total')).toBe(2);
   });
 
-  it('the queue is bounded', async () => {
+  it('limits the number of queued requests', async () => {
     world.behave('silent');
     const kinds = await kindsOf(putMany(MAX_QUEUED_REQUESTS + 10, 300));
     expect(kinds.filter((kind) => kind === 'overflow')).toHaveLength(10);
     expect(kinds.filter((kind) => kind === 'timeout')).toHaveLength(MAX_QUEUED_REQUESTS);
   });
 
-  it('what was given up in the queue is worked off without new connections', async () => {
+  it('discards timed-out requests from the queue without opening new connections', async () => {
     world.behave('silent');
     await world.passing(putMany(MAX_QUEUED_REQUESTS, 300));
     world.behave({ status: 200 });
     expect(await send()).toEqual({ kind: 'ok' });
-    // Only what was under way when it was given up cost its connection, not each of the four thousand that waited. How many that
-    // are depends on how long the machine took to make them.
+    // Only requests that timed out in flight lose their connection, not the four thousand in the queue. How many that
+    // is depends on how fast the machine created them.
     expect(world.connections).toBeLessThan(MAX_QUEUED_REQUESTS / 2);
   });
 
-  it('what was given up in the queue is never sent', async () => {
+  it('never sends a request that timed out in the queue', async () => {
     world.behave('silent');
     const [underWay, queued] = [putMany(LANE_CONNECTIONS.bulk, 400), putMany(4, 100)];
     expect(await kindsOf(queued)).toEqual(['timeout', 'timeout', 'timeout', 'timeout']);
@@ -345,7 +345,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect(world.bodies).toHaveLength(LANE_CONNECTIONS.bulk + 1);
   });
 
-  it('queued bytes are bounded, though one message always fits', async () => {
+  it('limits the queued bytes, but always accepts one message', async () => {
     world.behave('silent');
     const large = putOf('self', 'large', { data: new Uint8Array(MAX_VALUE_BYTES) });
     const sends = Promise.all(Array.from({ length: 8 }, () => world.transport.send(world.peer, large, 300)));
@@ -354,14 +354,14 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect(kinds.slice(4)).toEqual(['overflow', 'overflow', 'overflow', 'overflow']);
   });
 
-  it('an answer that is far too long is cut off, which is no lost connection', async () => {
+  it('aborts a response far over the limit without reporting a lost connection', async () => {
     world.behave({ status: 200, body: new Uint8Array(1024 * 1024) });
     expect(await send()).toEqual({ kind: 'reset' });
     await world.settle();
     expect(lost).toEqual([]);
   });
 
-  it('an answer that ends its connection is no lost connection', async () => {
+  it('does not report Connection: close as a lost connection', async () => {
     world.behave({ status: 503, retryAfter: '1', headers: { connection: 'close' } });
     expect(await send()).toEqual({ kind: 'busy', retryAfterMs: 1000 });
     await world.settle();
@@ -370,7 +370,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect([lost, world.connections]).toEqual([[], 2]);
   });
 
-  it('a request that is given up on a connection that has served is no lost connection, and the next send opens a new one', async () => {
+  it('does not report a timeout on a reused connection as a loss, and reconnects on the next send', async () => {
     await send();
     await world.settle();
     world.behave('silent');
@@ -381,7 +381,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect([lost, world.connections]).toEqual([[], 2]);
   });
 
-  it('a reset of the first request is a lost connection', async () => {
+  it('reports a reset of the first request as a lost connection', async () => {
     world.behave('reset');
     await send();
     await until(world, () => lost.length > 0);
@@ -389,13 +389,13 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect(lost).toEqual([world.peer]);
   });
 
-  it('refusals are no lost connection, however many', async () => {
+  it('never reports refused connections as lost', async () => {
     await world.crash();
     expect(new Set(await kindsOf(putMany(40, 5000)))).toEqual(new Set(['refused']));
     expect(lost).toEqual([]);
   });
 
-  it('a crash resets what is under way and refuses what is queued, and each connection is lost', async () => {
+  it('after a crash, resets requests in flight, refuses queued ones and reports each connection as lost', async () => {
     world.behave('silent');
     const { bulk } = LANE_CONNECTIONS;
     const sends = putMany(bulk + 4, 5000);
@@ -408,7 +408,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     expect(lost).toEqual(Array(bulk).fill(world.peer));
   });
 
-  it('a crash while idle loses each connection, and then nobody is there', async () => {
+  it('after a crash while idle, reports each connection as lost and further sends as refused', async () => {
     await world.passing(Promise.all([world.transport.send(world.peer, PUT, 5000), ask()]));
     await world.settle();
     await world.crash();
@@ -427,7 +427,7 @@ describe('HttpTransport over sockets', () => {
 
   afterEach(() => world.close());
 
-  it('a peer that refuses a long message before it has read it holds up no later one', async () => {
+  it('is not blocked by a peer that rejects a large message before reading it', async () => {
     world.handler = (req, res) => {
       req.pause();
       res.writeHead(413).end();
@@ -441,13 +441,13 @@ describe('HttpTransport over sockets', () => {
     expect(await world.transport.send(world.peer, PUT, 1000)).toEqual({ kind: 'ok' });
   });
 
-  it('an answer that changes the protocol is a reset', async () => {
+  it('treats a 101 response as a reset', async () => {
     world.handler = (_req, res) =>
       void res.socket?.end('HTTP/1.1 101 Switching\r\nUpgrade: x\r\nConnection: Upgrade\r\n\r\n');
     expect(await world.transport.send(world.peer, PUT, 5000)).toEqual({ kind: 'reset' });
   });
 
-  it('an endless answer is cut off', async () => {
+  it('aborts an endless response', async () => {
     world.handler = (_req, res) => {
       const pump = (): void => {
         while (res.write(Buffer.alloc(16_384)));
@@ -459,7 +459,7 @@ describe('HttpTransport over sockets', () => {
     expect(await world.transport.send(world.peer, SYNC, 5000)).toEqual({ kind: 'reset' });
   });
 
-  it('a trickled answer ends in time', async () => {
+  it('times out on a trickling response', async () => {
     world.handler = (_req, res) => {
       res.writeHead(200);
       const timer = setInterval(() => res.write('x'), 20);
@@ -468,18 +468,18 @@ describe('HttpTransport over sockets', () => {
     expect(await world.transport.send(world.peer, PUT, 200)).toEqual({ kind: 'timeout' });
   });
 
-  it('an unknown name is refused, or times out where no resolver answers', async () => {
+  it('reports an unknown host name as refused, or as a timeout if no resolver answers', async () => {
     const outcome = await world.transport.send({ host: 'no-such-host.invalid', port: 80 }, PUT, 1000);
     expect(['refused', 'timeout']).toContain(outcome.kind);
   });
 
-  it('a name is resolved and dialled', async () => {
+  it('resolves and dials a host name', async () => {
     const outcome = await world.transport.send({ host: 'localhost', port: world.peer.port }, PUT, 5000);
     expect(outcome).toEqual({ kind: 'ok' });
     expect(world.requests[0]?.headers.host).toBe(`localhost:${world.peer.port}`);
   });
 
-  it('peer that closes idle connections is reached over a new one', async () => {
+  it('reconnects after the peer closes an idle connection', async () => {
     world.server.keepAliveTimeout = 1;
     await world.transport.send(world.peer, PUT, 5000);
     const [socket] = world.sockets;
@@ -489,7 +489,7 @@ describe('HttpTransport over sockets', () => {
     expect(await world.transport.send(world.peer, PUT, 5000)).toEqual({ kind: 'ok' });
   });
 
-  it('a seed that has taken the connection has more time to answer', async () => {
+  it('gives a seed more time to answer once it has accepted the connection', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     onTestFinished(() => void vi.useRealTimers());
     let answer = (): void => undefined;
@@ -514,7 +514,7 @@ describe('HttpTransport over sockets', () => {
     expect(await tooLate).toEqual({ kind: 'failed', reason: 'timeout' });
   });
 
-  it('a request is wire v1', async () => {
+  it('sends wire v1 requests', async () => {
     await world.transport.send(world.peer, SYNC, 5000);
     await world.transport.bootstrap(world.peer, REQUEST, 5000);
     expect(world.requests.map((req) => [req.method, req.url, req.headers['content-type']])).toEqual([
@@ -542,14 +542,14 @@ describe.each(WORLDS)('HttpTransport with a cluster secret over %s connections',
     world.behave({ status: 200, headers, body });
   };
 
-  it('a signature covers every body', async () => {
+  it('signs every body', async () => {
     await send();
     await world.passing(world.transport.bootstrap(world.peer, REQUEST, 5000));
     const checks = world.bodies.map((body, i) => verifyBody(SECRET, body, world.signatures[i]));
     expect(checks).toEqual(['ok', 'ok']);
   });
 
-  it('an answer to a question counts only where it is rightly signed', async () => {
+  it('accepts a replica answer only with a valid signature', async () => {
     const question = () => world.passing(world.transport.ask(world.peer, QUESTION, 5000));
     const body = encodeReplicaAnswer(ANSWER);
     answerSigned(SECRET, body);
@@ -561,7 +561,7 @@ describe.each(WORLDS)('HttpTransport with a cluster secret over %s connections',
     expect(verifyBody(SECRET, world.bodies[0] ?? new Uint8Array(0), world.signatures[0])).toBe('ok');
   });
 
-  it('a reply that is rightly signed counts', async () => {
+  it('accepts a reply with a valid signature', async () => {
     answerSigned(SECRET);
     expect(await send()).toEqual({ kind: 'ok', reply: ACK });
     answerSigned(SECRET, encodeNodesAnswer(NODES));
@@ -571,14 +571,14 @@ describe.each(WORLDS)('HttpTransport with a cluster secret over %s connections',
   it.each([
     ['unsigned', undefined],
     ['signed with another secret', 'another secret'],
-  ])('reply %s is ignored', async (_how, secret) => {
+  ])('ignores a reply that is %s', async (_how, secret) => {
     answerSigned(secret);
     expect(await send()).toEqual({ kind: 'ok' });
     answerSigned(secret, encodeNodesAnswer(NODES));
     expect(await ask()).toEqual({ kind: 'ok' });
   });
 
-  it('a reply that is signed by any secret counts', async () => {
+  it('accepts a reply signed with any configured secret', async () => {
     await world.close();
     world = await open(['new', SECRET]);
     answerSigned(SECRET);
@@ -587,7 +587,7 @@ describe.each(WORLDS)('HttpTransport with a cluster secret over %s connections',
     expect(verifyBody('new', world.bodies[0] ?? new Uint8Array(0), world.signatures[0])).toBe('ok');
   });
 
-  it('a reply from long ago is ignored', async () => {
+  it('ignores a stale reply', async () => {
     await world.close();
     world = await open([SECRET], 10_000);
     answerSigned(
@@ -615,7 +615,7 @@ describe.each(WORLDS)('HttpTransport with a cluster secret over %s connections',
     expect(await world.passing(world.transport.ask(world.peer, QUESTION, 5000))).toEqual({ kind: 'stale' });
   });
 
-  it('time of a seed counts only where it is signed', async () => {
+  it('accepts the time from a seed only if it is signed', async () => {
     const join = async () => {
       const outcome = await world.passing(world.transport.bootstrap(world.peer, REQUEST, 5000));
       return outcome.kind === 'joined' && outcome.answer.atMs;
@@ -626,7 +626,7 @@ describe.each(WORLDS)('HttpTransport with a cluster secret over %s connections',
     expect(await join()).toBe(7);
   });
 
-  it('a refusal with the time of the peer says that clocks differ', async () => {
+  it("treats a 403 that carries the peer's time as clock skew", async () => {
     world.behave({ status: 403, headers: { 'x-repram-time': '1' } });
     expect(await send()).toEqual({ kind: 'stale' });
     world.behave({ status: 403 });

@@ -18,7 +18,7 @@ const SECRET = signerOf('s3cret');
 const MALFORMED = { ok: false, fault: 'malformed' };
 const UNSIGNED = { ok: false, fault: 'unsigned' };
 
-/** A frame as another program might write it. In CBOR all text of a payload is bytes. */
+/** Encodes a frame by hand, as another implementation might. In CBOR, all strings in a payload are byte strings. */
 function written(kind: LinkCodec, type: unknown, payload: object): string | Uint8Array {
   if (kind === 'json') return JSON.stringify({ type, payload });
   return encodeCbor({ t: type as string, p: encodeCbor(cborFields(payload as Readonly<Record<string, unknown>>)) });
@@ -45,16 +45,16 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
     ['open', OPEN],
     ['signed', SECRET],
   ] as const)('in a cluster that is %s', (_, signer) => {
-    it.each(SAMPLES)('decodes the $type it encodes', (frame) => {
+    it.each(SAMPLES)('round-trips a $type frame', (frame) => {
       expect(plain(codec(signer).decode(codec(signer).encode(frame)))).toEqual(plain({ ok: true, frame }));
     });
   });
 
-  it('sends text where the field does, and bytes among ourselves', () => {
+  it('encodes JSON as text, like older nodes, and CBOR as bytes', () => {
     for (const frame of SAMPLES) expect(typeof codec().encode(frame) === 'string').toBe(kind === 'json');
   });
 
-  it('encodes and signs a frame once, however many it goes to', () => {
+  it('encodes and signs a frame only once for all recipients', () => {
     let signed = 0;
     const count = (bytes: Uint8Array): string | undefined => {
       signed++;
@@ -69,28 +69,28 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
     expect(signed).toBe(SAMPLES.length);
   });
 
-  it.each(SAMPLES)('takes no $type that is unsigned or signed by a stranger, where there is a secret', (frame) => {
+  it.each(SAMPLES)('rejects an unsigned or wrongly signed $type if a secret is set', (frame) => {
     expect(codec(SECRET).decode(codec(OPEN).encode(frame))).toEqual(UNSIGNED);
     expect(codec(SECRET).decode(codec(signerOf('other')).encode(frame))).toEqual(UNSIGNED);
   });
 
-  it.each(SAMPLES)('ignores the signature of a $type where there is no secret', (frame) => {
+  it.each(SAMPLES)('ignores the signature of a $type if no secret is set', (frame) => {
     expect(plain(codec(OPEN).decode(codec(SECRET).encode(frame)))).toEqual(plain({ ok: true, frame }));
   });
 
-  it('takes no unknown frame that is unsigned, where there is a secret', () => {
+  it('rejects an unsigned frame of unknown type if a secret is set', () => {
     expect(codec(SECRET).decode(written(kind, 'later', {}))).toEqual(UNSIGNED);
   });
 
-  it.each(['later', 'toString', '__proto__', 'HELLO', ''])('takes the type %j for an unknown one', (type) => {
+  it.each(['later', 'toString', '__proto__', 'HELLO', ''])('treats the type %j as unknown', (type) => {
     expect(decode(type, { a: 1 })).toEqual({ ok: true, frame: { type: 'unknown' } });
   });
 
-  it.each([7, true, ['put']])('takes no frame of the type %j', (type) => {
+  it.each([7, true, ['put']])('rejects a frame with the type %j', (type) => {
     expect(decode(type, put)).toEqual(MALFORMED);
   });
 
-  it('takes a payload for no other frame, though the signature does not cover the type', () => {
+  it('rejects a payload under another frame type, even though the signature does not cover the type', () => {
     const types = SAMPLES.map(({ type }) => type);
     for (const frame of SAMPLES) {
       for (const type of types.filter((each) => each !== frame.type)) {
@@ -111,7 +111,7 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
     ['topology_sync', ping],
     ['put', { ...put, type: 'WAT' }],
     ['put', { ...put, type: undefined }],
-  ])('takes no %s that carries %j', (type, payload) => {
+  ])('rejects a %s frame that carries %j', (type, payload) => {
     expect(decode(type, payload)).toEqual(MALFORMED);
   });
 
@@ -153,11 +153,11 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
     ['put', { ...put, data: [1] }],
     ['put', { ...put, ttl: 0.5 }],
     ['put', { ...put, x: 'text' }],
-  ])('takes no %s with %j', (type, payload) => {
+  ])('rejects a %s frame with %j', (type, payload) => {
     expect(decode(type, payload)).toEqual(MALFORMED);
   });
 
-  it.each([[], 'text', 7, true])('takes no frame whose payload is %j', (payload) => {
+  it.each([[], 'text', 7, true])('rejects a frame whose payload is %j', (payload) => {
     const data =
       kind === 'json'
         ? JSON.stringify({ type: 'goodbye', payload })
@@ -181,11 +181,11 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
       [{}, false],
       ['true', false],
       [undefined, false],
-    ])('says with the capabilities %j that it can be dialled: %j', (capabilities, inbound) => {
+    ])('reads the capabilities %j as inbound: %j', (capabilities, inbound) => {
       expect(helloOf({ ...hello, capabilities })).toMatchObject({ inbound });
     });
 
-    it.each([undefined, ''])('is of the default enclave with %j', (enclave) => {
+    it.each([undefined, ''])('uses the default enclave if the enclave is %j', (enclave) => {
       expect(helloOf({ ...hello, enclave })).toMatchObject({ enclave: 'default' });
     });
 
@@ -195,7 +195,7 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
       ['my laptop', ''],
       ['LocalHost', 'localhost'],
       ['[::1]', '::1'],
-    ])('keeps its place with the address %j, which is read as %j', (address, host) => {
+    ])('accepts the address %j and reads it as %j', (address, host) => {
       expect(helloOf({ ...hello, address })).toMatchObject({ address: host });
     });
 
@@ -204,11 +204,11 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
       [0, 0],
       [1, 1],
       [65_535, 65_535],
-    ])('has the port %j, which is read as %j', (port, httpPort) => {
+    ])('reads the port %j as %j', (port, httpPort) => {
       expect(helloOf({ ...hello, http_port: port })).toMatchObject({ httpPort });
     });
 
-    it('of an older node has no extension', () => {
+    it('has no extension if it comes from an older node', () => {
       expect(helloOf(hello)).toEqual({
         type: 'hello',
         nodeId: 'a',
@@ -226,7 +226,7 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
   describe('lists', () => {
     const odd = [{ enclave: 'default' }, 7, [], { ...candidateJson, http_port: 0 }, { ...candidateJson, id: '' }];
 
-    it('of alternatives lose what is malformed, and no more', () => {
+    it('of alternatives drop only the malformed entries', () => {
       const spoilt = { ...candidateJson, x: { room: -1 } };
       expect(decode('goodbye', { reason: 'r', alternative_parents: [...odd, spoilt, candidateJson] })).toEqual({
         ok: true,
@@ -234,14 +234,14 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
       });
     });
 
-    it('of members lose what is malformed, and no more', () => {
+    it('of members drop only the malformed entries', () => {
       expect(decode('view', { basis: 2, members: [...odd, { ...candidateJson, room: 3 }] })).toEqual({
         ok: true,
         frame: { type: 'view', replicas: 2, members: [{ ...candidate, capacity: 3 }] },
       });
     });
 
-    it('of a topology lose what is malformed, and no more', () => {
+    it('of topology nodes drop only the malformed entries', () => {
       const rubbish = [{ ...syncJson, node_info: { enclave: 'default' } }, 7, { ...ping, node_info: nodeInfoJson }, {}];
       expect(decode('welcome', { ...welcome, topology: [...rubbish, syncJson] })).toMatchObject({
         ok: true,
@@ -249,13 +249,13 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
       });
     });
 
-    it('that are absent are empty', () => {
+    it('default to empty', () => {
       expect(decode('goodbye', { reason: 'r' })).toMatchObject({ frame: { alternatives: [] } });
       expect(decode('goodbye', { alternative_parents: [] })).toMatchObject({ frame: { reason: '' } });
       expect(decode('welcome', { ...welcome, topology: undefined })).toMatchObject({ frame: { topology: [] } });
     });
 
-    it('are read up to their bounds, and what is beyond is ignored', () => {
+    it('are truncated to their limits when decoded', () => {
       const many = (count: number): object[] => Array.from({ length: count }, () => candidateJson);
       expect(decode('goodbye', { reason: 'r', alternative_parents: many(MAX_ALTERNATIVES + 1) })).toMatchObject({
         frame: { alternatives: Array.from({ length: MAX_ALTERNATIVES }, () => candidate) },
@@ -268,7 +268,7 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
       expect(result.ok && result.frame.type === 'welcome' && result.frame.topology.length).toBe(MAX_WELCOME_MEMBERS);
     });
 
-    it('are written up to their bounds', () => {
+    it('are truncated to their limits when encoded', () => {
       const node = { id: 'b', address: '10.0.0.2', port: 1, httpPort: 8080, enclave: 'e' };
       const long: readonly (readonly [Frame, object])[] = [
         [
@@ -295,7 +295,7 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
     });
   });
 
-  it('cuts a reason, and takes out what could steer a terminal, both ways', () => {
+  it('truncates a reason and strips control characters, when encoding and decoding', () => {
     const reason = `\u001b[31mred\u202e\u2028 ${'x'.repeat(200)}`;
     const clean = `[31mred ${'x'.repeat(MAX_REASON_CHARACTERS - '?[31mred?? '.length)}`;
     expect(decode('goodbye', { reason })).toMatchObject({ frame: { reason: clean } });
@@ -304,25 +304,25 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
     expect(Buffer.from(sent).includes('\u202e')).toBe(false);
   });
 
-  it('leaves no half of a character at the end of a reason', () => {
+  it('does not split a character when it truncates a reason', () => {
     const reason = `${'x'.repeat(MAX_REASON_CHARACTERS - 1)}😀`;
     expect(decode('goodbye', { reason })).toMatchObject({ frame: { reason: 'x'.repeat(MAX_REASON_CHARACTERS - 1) } });
   });
 
-  it('takes the largest value, and none that is larger', () => {
+  it('accepts a value up to the size limit', () => {
     const withData = (bytes: number) => decode('put', { ...put, data: bytesOf(kind, Buffer.alloc(bytes)) });
     expect(withData(MAX_VALUE_BYTES).ok).toBe(true);
     expect(withData(MAX_VALUE_BYTES + 1)).toEqual(MALFORMED);
   });
 
-  it('takes the largest answer about replicas, and none that is larger', () => {
+  it('accepts a replica answer up to the size limit', () => {
     const withBody = (bytes: number) =>
       decode('answer', { id: 1, status: 'ok', body: bytesOf(kind, Buffer.alloc(bytes)) });
     expect(withBody(MAX_REPLICA_BYTES).ok).toBe(true);
     expect(withBody(MAX_REPLICA_BYTES + 1)).toEqual(MALFORMED);
   });
 
-  it('gives a value memory of its own', () => {
+  it('copies a value into its own buffer', () => {
     const sent = codec().encode({
       type: 'put',
       message: {
@@ -342,7 +342,7 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
     expect(plain(data)).toEqual(Array.from({ length: 100 }, () => 1));
   });
 
-  it('takes the largest frame, and nothing that is larger', () => {
+  it('accepts a frame up to the size limit', () => {
     const wordy = (bytes: number): string => `{"type":"later","a":"${'é'.repeat(bytes / 2 - 12)}"} `;
     const padded = (bytes: number): Uint8Array => encodeCbor({ t: 'later', p: Buffer.alloc(bytes - 16) });
     const frameOf = (bytes: number) => (kind === 'json' ? wordy(bytes) : padded(bytes));
@@ -352,12 +352,12 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
     expect(codec().decode(Buffer.from(frameOf(MAX_FRAME_BYTES + 2)))).toEqual(MALFORMED);
   });
 
-  it('takes no hello of more values than a message may have', () => {
+  it('rejects a hello with too many values', () => {
     expect(decode('hello', { ...hello, extra: Array.from({ length: 9000 }, () => 0) })).toEqual(MALFORMED);
   });
 });
 
-/** A frame signed as it should be, whose type somebody changed on the way. */
+/** Signs a frame and then changes its type, as if it had been tampered with in transit. */
 function retyped(kind: LinkCodec, frame: Frame, type: string): string | Uint8Array {
   const sent = createFrameCodec(kind, SECRET).encode(frame);
   if (typeof sent === 'string') return sent.replace(`{"type":"${frame.type}"`, `{"type":"${type}"`);

@@ -31,8 +31,8 @@ const SENT_DOWN = 'repram_tree_writes_down_total';
 const readiness = async (node: RunningNode): Promise<string> =>
   (await ask(node.port, 'GET', '/readyz?verbose')).body.toString();
 
-describe('a transient that is attached', () => {
-  test('status, topology and readiness of both ends say who stands where', async () => {
+describe('an attached transient', () => {
+  test('appears in the status, topology and readiness of both parent and child', async () => {
     const [parent] = (await tree.substrates('parent')) as [RunningNode];
     const child = await tree.child('child', [parent]);
     const above = { id: 'parent', address: '127.0.0.1', http_port: parent.port };
@@ -56,7 +56,7 @@ describe('a transient that is attached', () => {
     await expect.poll(() => readiness(child)).toMatch(/^\[\+\] data: /m);
   });
 
-  test('both ends tell of it, and of its end', async () => {
+  test('causes attach and detach events', async () => {
     const [parent] = (await tree.substrates('parent')) as [RunningNode];
     const above = await EventReader.open(parent.port, '?kinds=child-attached,child-detached');
     expect((await above.next()).kind).toBe('hello');
@@ -76,7 +76,7 @@ describe('a transient that is attached', () => {
     above.close();
   });
 
-  test('a write of it is acknowledged by a quorum of substrates, and reaches each of them and its sibling', async () => {
+  test('gets a quorum for its write, which reaches every substrate and its sibling', async () => {
     const [first, second, third] = (await tree.substrates('first', 'second', 'third')) as Triple;
     const child = await tree.child('child', [first]);
     const sibling = await tree.child('sibling', [first]);
@@ -87,7 +87,7 @@ describe('a transient that is attached', () => {
     expect(await metric(child.port, 'repram_tree_writes_resent_total')).toBe(0);
   });
 
-  test('a write of the parent and of a member beyond it come down once to each child', async () => {
+  test('receives each write from its parent or another member exactly once', async () => {
     const [first, second] = (await tree.substrates('first', 'second')) as Pair;
     const children = [await tree.child('a', [first]), await tree.child('b', [first])];
     expect(await put(first, 'of-parent', 'one')).toBe(201);
@@ -100,7 +100,7 @@ describe('a transient that is attached', () => {
     expect(await metric(second.port, SENT_DOWN)).toBe(0);
   });
 
-  test('a write goes sideways to a transient of another parent, and nowhere twice', async () => {
+  test('reaches a transient of another parent with its writes, without duplicates', async () => {
     const [first, second] = (await tree.substrates('first', 'second')) as Pair;
     const left = await tree.child('left', [first]);
     const right = await tree.child('right', [second]);
@@ -113,7 +113,7 @@ describe('a transient that is attached', () => {
       expect(await metric(node.port, 'repram_writes_total{outcome="quorum"}')).toBe(0);
   });
 
-  test('the later of two writes of the same key stands on all, on whichever side of the tree it was made', async () => {
+  test('agrees with the substrates on the later of two writes, whichever node made it', async () => {
     const [first, second] = (await tree.substrates('first', 'second')) as Pair;
     const child = await tree.child('child', [second]);
     for (let round = 0; round < 3; round++) {
@@ -125,7 +125,7 @@ describe('a transient that is attached', () => {
     }
   });
 
-  test('a value of the largest size goes up and comes down', async () => {
+  test('sends and receives a value of the maximum size', async () => {
     const [first, second] = (await tree.substrates('first', 'second')) as Pair;
     const left = await tree.child('left', [first]);
     const right = await tree.child('right', [second]);
@@ -134,7 +134,7 @@ describe('a transient that is attached', () => {
     await expect.poll(async () => (await get(right, 'largest')).body.equals(value)).toBe(true);
   });
 
-  test('it is honest: 202 at once where the substrates are not there, and what it took goes up when they are', async () => {
+  test('returns 202 while its parent is down, and forwards the write when the parent is back', async () => {
     const [parent] = (await tree.substrates('parent')) as [RunningNode];
     const child = await tree.child('child', [parent], { writeTimeoutMs: 500 });
     await parent.stop();
@@ -147,7 +147,7 @@ describe('a transient that is attached', () => {
     expect(await status(child)).toMatchObject({ writes_waiting: 0 });
   });
 
-  test('it is honest: 202 at the write timeout where the quorum lacks a substrate, and 201 where it acknowledges', async () => {
+  test('returns 202 if the quorum times out, and 201 if it is reached', async () => {
     const [parent] = (await tree.substrates('parent')) as [RunningNode];
     const peer = await FakePeer.start();
     await peer.join(parent.port);
@@ -162,7 +162,7 @@ describe('a transient that is attached', () => {
     peer.stop();
   });
 
-  test('a read on quorum goes through the parent, finds what the own copy lacks, and is refused when detached', async () => {
+  test('sends quorum reads through its parent, and rejects them when detached', async () => {
     const [first, second] = (await tree.substrates('first', 'second')) as Pair;
     const child = await tree.child('child', [first]);
     expect(await put(second, 'k', 'value')).toBe(201);
@@ -178,14 +178,14 @@ describe('a transient that is attached', () => {
     await holds(child, 'k', 'value');
   });
 
-  test('what was written before it came, it catches up on', async () => {
+  test('catches up on values written before it attached', async () => {
     const [parent] = (await tree.substrates('parent')) as [RunningNode];
     for (let i = 0; i < 10; i++) expect(await put(parent, `old${i}`, `v${i}`)).toBe(201);
     const child = await tree.child('child', [parent]);
     for (let i = 0; i < 10; i++) await holds(child, `old${i}`, `v${i}`);
   });
 
-  test('a transient of another enclave is carried, its writes are kept by no node of this one, nor are theirs by it', async () => {
+  test("can have a parent in another enclave without either enclave storing the other's values", async () => {
     const [ours] = (await tree.substrates('ours')) as [RunningNode];
     const theirs = await tree.substrate('theirs', [ours], { enclave: 'other', maxChildren: 0 });
     const child = await tree.child('child', [ours], { enclave: 'other' });
@@ -201,18 +201,18 @@ describe('a transient that is attached', () => {
   });
 });
 
-describe('who is taken, and where the others go', () => {
-  test('--max-children 0 takes nobody', async () => {
+describe('admission and reassignment of children', () => {
+  test('--max-children 0 rejects all children', async () => {
     const parent = await tree.substrate('parent', [], { maxChildren: 0 });
     const child = await tree.transient('child', [parent]);
-    // It asks again and again.
+    // The child keeps retrying.
     const turnedAway = 'repram_tree_turned_away_total{cause="at-capacity"}';
     await expect.poll(() => metric(parent.port, turnedAway)).toBeGreaterThan(1);
     expect(await parentOf(child)).toBeUndefined();
     expect(await status(parent)).toMatchObject({ children: 0, room: 0 });
   });
 
-  test('a full substrate names another one, where the child goes that knew of none', async () => {
+  test('a full substrate refers a child to another substrate', async () => {
     const full = await tree.substrate('full', [], { maxChildren: 1 });
     const free = await tree.substrate('free', [full]);
     await metricIs(full, 'repram_quorum_basis', 2);
@@ -222,7 +222,7 @@ describe('who is taken, and where the others go', () => {
     expect([await childrenOf(full), await childrenOf(free)]).toEqual([['first'], ['second']]);
   });
 
-  test('a substrate that stops moves its child to another, and no write fails meanwhile', async () => {
+  test('a stopping substrate moves its child to another, and the child can write again', async () => {
     const [first, second] = (await tree.substrates('first', 'second')) as Pair;
     const child = await tree.child('child', [first]);
     const events = await EventReader.open(child.port, '?kinds=attached,detached');
@@ -235,7 +235,7 @@ describe('who is taken, and where the others go', () => {
     events.close();
   });
 
-  test('a substrate that was removed sends its child to a member, and takes nobody', async () => {
+  test('a removed substrate moves its child to a member and accepts no more children', async () => {
     const [first, second] = (await tree.substrates('first', 'second')) as Pair;
     const child = await tree.child('child', [first]);
     const nowMs = Date.now();
@@ -246,7 +246,7 @@ describe('who is taken, and where the others go', () => {
     expect(await status(first)).toMatchObject({ children: 0, room: 0 });
   });
 
-  test('two live nodes of one id: the second is refused, and the first keeps its place', async () => {
+  test('a second live node with the same id is rejected, and the first stays attached', async () => {
     const [parent] = (await tree.substrates('parent')) as [RunningNode];
     const first = await tree.child('twin', [parent]);
     const second = await tree.transient('twin', [parent]);
@@ -257,7 +257,7 @@ describe('who is taken, and where the others go', () => {
     expect(await metric(parent.port, 'repram_tree_attached_total')).toBe(1);
   });
 
-  test('a member is no child, nor is the id of the parent itself', async () => {
+  test('a child cannot use the id of a member or of the parent', async () => {
     const [first] = (await tree.substrates('first', 'second')) as Pair;
     await tree.transient('second', [first]);
     await tree.transient('first', [first]);
@@ -281,10 +281,10 @@ describe('who is taken, and where the others go', () => {
   });
 });
 
-describe('a secret of the cluster', () => {
+describe('with a cluster secret', () => {
   const clusterSecrets = ['correct horse battery staple'];
 
-  test('signed frames carry writes both ways', async () => {
+  test('signed frames carry writes in both directions', async () => {
     tree = new TreeNodes({ clusterSecrets });
     const [first, second] = (await tree.substrates('first', 'second')) as Pair;
     const child = await tree.child('child', [first]);
@@ -296,9 +296,9 @@ describe('a secret of the cluster', () => {
   });
 
   test.each([
-    ['another secret', ['wrong']],
-    ['none', []],
-  ])('a transient with %s stays outside', async (_, secrets) => {
+    ['a different secret', ['wrong']],
+    ['no secret', []],
+  ])('a transient with %s is rejected', async (_, secrets) => {
     tree = new TreeNodes({ clusterSecrets });
     const [parent] = (await tree.substrates('parent')) as [RunningNode];
     const child = await tree.transient('child', [parent], { clusterSecrets: secrets, writeTimeoutMs: 200 });
@@ -310,8 +310,8 @@ describe('a secret of the cluster', () => {
   });
 });
 
-describe('a transient is no member', () => {
-  test('what peers post to it is refused, and a write that reaches it over HTTP too changes nothing', async () => {
+describe('a transient is not a member', () => {
+  test('it rejects peer requests over HTTP, and receives writes only through its parent', async () => {
     const [parent] = (await tree.substrates('parent')) as [RunningNode];
     const child = await tree.child('child', [parent]);
     const write = { type: 'PUT', from: 'x', timestamp: 1, message_id: 'posted', key: 'k', data: 'eA==', ttl: 300 };
@@ -329,7 +329,7 @@ describe('a transient is no member', () => {
     expect((await topology(parent))['peers']).toEqual([]);
   });
 
-  test('nobody counts it for a quorum, so that it can vanish', async () => {
+  test('it does not count for the quorum, so writes succeed after it leaves', async () => {
     const [first, second] = (await tree.substrates('first', 'second')) as Pair;
     const child = await tree.child('child', [first]);
     for (const node of [first, second]) expect(await metric(node.port, 'repram_quorum_basis')).toBe(2);
@@ -339,7 +339,7 @@ describe('a transient is no member', () => {
 });
 
 describe('--inbound auto', () => {
-  test('whom the seed can dial becomes a substrate', async () => {
+  test('a node that the seed can dial becomes a substrate', async () => {
     const [seed] = (await tree.substrates('seed')) as [RunningNode];
     const node = await tree.start({ nodeId: 'node', peers: [{ host: '127.0.0.1', port: seed.port }] });
     await node.joined;
@@ -347,7 +347,7 @@ describe('--inbound auto', () => {
     await metricIs(seed, 'repram_quorum_basis', 2);
   });
 
-  test('whom the seed cannot dial becomes a transient, and nobody takes it for a member', async () => {
+  test('a node that the seed cannot dial becomes a transient and is not listed as a member', async () => {
     const [seed] = (await tree.substrates('seed')) as [RunningNode];
     const node = await unreachable(seed);
     await attachedTo(node, seed);
@@ -357,8 +357,8 @@ describe('--inbound auto', () => {
     await holds(seed, 'k', 'x');
   });
 
-  test('a seed of an older implementation, which is asked in vain, leaves it a substrate', async () => {
-    // It answers every joiner with itself alone, and knows nothing of `x`.
+  test('a node stays a substrate if its seed is an older node that cannot check reachability', async () => {
+    // This seed answers every join with only itself, and doesn't support the `x` extension.
     const old = createServer((req, res) => {
       const me = { id: 'old', address: '127.0.0.1', port: 1, http_port: port, enclave: 'default' };
       req.resume();
@@ -372,7 +372,7 @@ describe('--inbound auto', () => {
     old.closeAllConnections();
   });
 
-  test('a node that served alone until its seed came moves those it carried, and is no member any more', async () => {
+  test('an unreachable node that ran alone moves its children and becomes a transient once its seed starts', async () => {
     const port = await freePort();
     const node = await tree.start({
       nodeId: 'node',
@@ -394,7 +394,7 @@ describe('--inbound auto', () => {
   });
 
   const unreachable = (seed: RunningNode): Promise<RunningNode> =>
-    // Nobody listens there: the node itself is bound to another address of the loopback network.
+    // Nothing listens at this address, because the node is bound to a different loopback address.
     tree.start({ nodeId: 'node', address: '127.0.0.77', peers: [{ host: '127.0.0.1', port: seed.port }] });
 });
 

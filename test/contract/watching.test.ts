@@ -20,7 +20,7 @@ const waitsAre = (count: number, { port }: ScriptedNode = node) =>
   expect.poll(() => metric(port, 'repram_waits')).toBe(count);
 
 describe('an entity tag', () => {
-  test('is that of the write, and says that nothing has changed', async () => {
+  test('identifies a write, and yields 304 until the key is written again', async () => {
     const written = await put('tagged', 'one', '?ttl=1');
     expect(written.headers).toMatchObject({
       'x-original-ttl': '300',
@@ -40,8 +40,8 @@ describe('an entity tag', () => {
   });
 });
 
-describe('a request that waits', () => {
-  test('is answered with the write, by GET and by HEAD, and others go on waiting', async () => {
+describe('a waiting request', () => {
+  test('returns when its key is written, for GET and HEAD, while other requests keep waiting', async () => {
     const waiting = [get('awaited?wait=5m'), ask(node.port, 'HEAD', '/v1/data/awaited?wait=30')];
     const other = await RawConnection.open(node.port);
     other.send(requestText('GET', '/v1/data/other?wait=30s'));
@@ -54,7 +54,7 @@ describe('a request that waits', () => {
     await waitsAre(0);
   });
 
-  test('with a tag, is answered when the value changes', async () => {
+  test('with an ETag returns when the value changes', async () => {
     const tag = (await put('changing', 'one')).headers['etag'];
     const waiting = get('changing?wait=30', [`If-None-Match: ${tag}`]);
     await waitsAre(1);
@@ -62,7 +62,7 @@ describe('a request that waits', () => {
     expect((await waiting).body.toString()).toBe('two');
   });
 
-  test('is answered like any other when the time is over', async () => {
+  test('returns the normal response when it times out', async () => {
     const { headers } = await put('stays', 'x');
     const known = [`If-None-Match: ${headers['etag']}`];
     const answers = await Promise.all([get('missing?wait=1s'), get('stays?wait=1', known), get('stays?wait=1')]);
@@ -70,14 +70,14 @@ describe('a request that waits', () => {
   });
 
   test.each(['wait=', 'wait=0', 'wait=301', 'wait=6m', 'wait=soon', 'wait=1&wait=2', 'wait=1&consistency=quorum'])(
-    'with %s is refused, and told why',
+    'with %s is rejected with a reason',
     async (query) => {
       const answer = await get(`k?${query}`);
       expect([answer.status, answer.body.toString()]).toEqual([400, expect.stringMatching(/^Invalid wait/)]);
     },
   );
 
-  test('is sent to the node that has taken the place, and away by one that stops', async () => {
+  test('is redirected if the node is replaced, and gets a 503 if the node stops', async () => {
     const [moving, leaving] = [await startScriptedNode(), await startScriptedNode()];
     onTestFinished(() => moving.stop());
     onTestFinished(() => leaving.stop());
@@ -99,7 +99,7 @@ describe('GET /v1/watch', () => {
     return reader;
   };
 
-  test('tells what is written below a prefix, and what was missed', async () => {
+  test('reports writes under a prefix, and replays missed ones', async () => {
     const first = await watch('?prefix=w/');
     expect(await first.next()).toMatchObject({ kind: 'hello', node_id: 'a' });
     await put('elsewhere', 'x');
@@ -118,7 +118,7 @@ describe('GET /v1/watch', () => {
     expect(await stranger.kinds(3)).toEqual(['hello', 'gap', 'written']);
   });
 
-  test('tells a prompt reader of everything, also where all is written or expires at once', async () => {
+  test('delivers every event to a fast reader, even if many keys are written or expire at once', async () => {
     const keys = Array.from({ length: 10_000 }, (_, i) => `short/${i}`);
     const reader = await watch('?prefix=short/');
     await reader.next();
@@ -127,7 +127,7 @@ describe('GET /v1/watch', () => {
     expect(new Set(await reader.kinds(keys.length))).toEqual(new Set(['expired']));
   });
 
-  test('cuts off a reader for whom too much has changed, and tells it so when it comes back', async () => {
+  test('drops a reader that falls too far behind, and reports a gap when it reconnects', async () => {
     const reader = await watch('?prefix=flood/');
     const { id } = await reader.next();
     for (let i = 0; i <= MAX_KEPT_CHANGES; i++) node.hold(entry(Date.now(), { key: `flood/${i}` }));
@@ -137,7 +137,7 @@ describe('GET /v1/watch', () => {
     expect(await again.kinds(3)).toEqual(['hello', 'gap', 'written']);
   });
 
-  test('refuses what it does not understand', async () => {
+  test('rejects invalid requests', async () => {
     for (const query of ['prefix=a&prefix=b', 'since=x']) {
       expect((await ask(node.port, 'GET', `/v1/watch?${query}`)).status).toBe(400);
     }
@@ -145,7 +145,7 @@ describe('GET /v1/watch', () => {
   });
 });
 
-test('a node that was removed hears of no writes, and sends away who waits for them', async () => {
+test('a removed node rejects waits and watches, because it receives no more writes', async () => {
   const removed = await startScriptedNode();
   onTestFinished(() => removed.stop());
   const asked = () => ask(removed.port, 'GET', '/v1/data/k?wait=5m');
@@ -160,7 +160,7 @@ test('a node that was removed hears of no writes, and sends away who waits for t
   expect((await ask(removed.port, 'GET', '/v1/watch')).status).toBe(503);
 });
 
-test('keys come with their details where they are asked for', async () => {
+test('the key listing includes details on request', async () => {
   const { headers } = await put('listed', 'value');
   const list = (query: string) => ask(node.port, 'GET', `/v1/keys?prefix=listed${query}`);
   expect(json(await list('&details=true&limit=1'))).toEqual({

@@ -41,12 +41,12 @@ function raw(headers: readonly string[] = [OFFER], more?: Uint8Array): RawWebSoc
   return client;
 }
 
-/** The link that is accepted next, or was last, and what it has been told from the first moment. */
+/** Waits until a link has been accepted. Returns the latest link and all events it has received. */
 async function accepted(): Promise<{ link: Link; told: Told }> {
   await world.until(() => world.accepted.length > 0);
   const link = world.accepted.at(-1);
   const told = link && heard.get(link);
-  if (link === undefined || told === undefined) throw new Error('nothing was accepted');
+  if (link === undefined || told === undefined) throw new Error('no link was accepted');
   return { link, told };
 }
 
@@ -75,27 +75,27 @@ describe('an upgrade', () => {
   const without = (header: string): string => handshake().replace(new RegExp(`${header}:[^\\r]*\\r\\n`), '');
 
   it.each([
-    ['of another method', handshake().replace('GET', 'POST'), 405],
-    ['of another path', handshake([], '/v1/health'), 404],
-    ['of a longer path', handshake([], '/v1/ws/'), 404],
+    ['with another method', handshake().replace('GET', 'POST'), 405],
+    ['on another path', handshake([], '/v1/health'), 404],
+    ['on a longer path', handshake([], '/v1/ws/'), 404],
     ['without a key', without('Sec-WebSocket-Key'), 400],
-    ['with a key too short', handshake().replace('AAAA', ''), 400],
+    ['with a key that is too short', handshake().replace('AAAA', ''), 400],
     ['without a version', without('Sec-WebSocket-Version'), 426],
-    ['of an old version', handshake().replace('Version: 13', 'Version: 8'), 426],
-    ['with an unreadable offer', handshake(['Sec-WebSocket-Protocol: a,,b']), 400],
+    ['with an old version', handshake().replace('Version: 13', 'Version: 8'), 426],
+    ['with a malformed subprotocol list', handshake(['Sec-WebSocket-Protocol: a,,b']), 400],
     ['without a host', without('Host'), 400],
     ['with two hosts', handshake(['Host: other']), 400],
-    ['that is fine', handshake(), 101],
+    ['that is valid', handshake(), 101],
     ['with a query', handshake([], '/v1/ws?a=b'), 101],
     ['in absolute form', handshake([], 'http://node/v1/ws'), 101],
-    ['with an extension nobody knows', handshake(['Sec-WebSocket-Extensions: permessage-deflate; x=1']), 101],
-  ])('%s is answered with its status', async (_what, bytes, status) => {
+    ['with an unsupported extension', handshake(['Sec-WebSocket-Extensions: permessage-deflate; x=1']), 101],
+  ])('%s gets the expected status', async (_what, bytes, status) => {
     const answer = await exchange(port, bytes);
     expect(statusOf(answer)).toBe(status);
     expect((await world.dial(world.address, 5000)).kind).toBe('open');
   });
 
-  it('that is refused ends the connection, with the headers of every answer', async () => {
+  it('that is rejected gets the standard headers, and its connection is closed', async () => {
     const connection = await RawConnection.open(port);
     connection.send(handshake().replace('Version: 13', 'Version: 8'));
     const answer = await connection.answer();
@@ -109,7 +109,7 @@ describe('an upgrade', () => {
     expect(world.metrics.value('repram_links_refused_total')).toBe(1);
   });
 
-  it('of somebody who asks too often gets what the gate says, and one where there is no room 503', async () => {
+  it('gets 429 if the client is rate-limited, and 503 if the node is full', async () => {
     world.gateSays(rawResponse(429, 'Rate limit exceeded', ['Retry-After', '1']));
     expect(statusOf(await exchange(port, handshake()))).toBe(429);
     world.gateSays(undefined);
@@ -118,7 +118,7 @@ describe('an upgrade', () => {
     expect(world.accepted).toEqual([]);
   });
 
-  it('behind a request that is not answered yet waits for its turn', async () => {
+  it('pipelined behind a pending request waits for its turn', async () => {
     let go = (): void => undefined;
     world.answerAfter(
       new Promise((resolve) => {
@@ -134,7 +134,7 @@ describe('an upgrade', () => {
     connection.close();
   });
 
-  it('of somebody who has gone at once harms nobody', async () => {
+  it('from a client that disconnects immediately does not affect others', async () => {
     for (let i = 0; i < 20; i++) {
       const connection = await RawConnection.open(port);
       connection.send(handshake());
@@ -146,25 +146,25 @@ describe('an upgrade', () => {
   });
 });
 
-describe('a client that breaks the rules', () => {
+describe('a client that violates the protocol', () => {
   it.each([
     ['a frame without a mask', frame(BINARY, Buffer.from('x'), { masked: false }), 1002],
     ['reserved bits', frame(BINARY, Buffer.from('x'), { reserved: 0x40 }), 1002],
     ['an unknown opcode', frame(3, Buffer.from('x')), 1002],
-    ['the rest of nothing', frame(0, Buffer.from('x')), 1002],
-    ['a ping in parts', frame(PING, Buffer.from('x'), { fin: false }), 1002],
-    ['a close code that is none', frame(CLOSING, Buffer.from([0, 1])), 1002],
-    ['a length beyond all numbers', frame(BINARY, Buffer.alloc(0), { length: 2 ** 60 }), 1009],
-    ['a frame longer than any may be', frame(BINARY, Buffer.alloc(0), { length: MAX_FRAME_BYTES + 1 }), 1009],
-    ['text on a link for bytes', frame(TEXT, Buffer.from('x')), CLOSE.policy],
+    ['a continuation without a start', frame(0, Buffer.from('x')), 1002],
+    ['a fragmented ping', frame(PING, Buffer.from('x'), { fin: false }), 1002],
+    ['an invalid close code', frame(CLOSING, Buffer.from([0, 1])), 1002],
+    ['a length above 2^53', frame(BINARY, Buffer.alloc(0), { length: 2 ** 60 }), 1009],
+    ['a frame over the size limit', frame(BINARY, Buffer.alloc(0), { length: MAX_FRAME_BYTES + 1 }), 1009],
+    ['text on a binary link', frame(TEXT, Buffer.from('x')), CLOSE.policy],
     [
-      'more than a hello before the first message is complete',
+      'a first message that is too large for a hello',
       frame(BINARY, Buffer.alloc(MAX_FIRST_BYTES + 1), { length: 2 ** 20 }),
       1009,
     ],
     ['HTTP', Buffer.from(handshake()), 1002],
     ['zeroes', Buffer.alloc(1000), 1002],
-  ])('is told so, and hears nothing more: %s', async (_what, bytes, code) => {
+  ])('gets a close code, and its later messages are ignored: %s', async (_what, bytes, code) => {
     const client = raw([OFFER], bytes);
     const { told } = await accepted();
     client.send(frame(BINARY, Buffer.from('after')));
@@ -176,16 +176,16 @@ describe('a client that breaks the rules', () => {
   });
 
   it.each([
-    ['bytes on a link for text', frame(BINARY, Buffer.from('x')), CLOSE.policy],
-    ['text that is no UTF-8', frame(TEXT, Buffer.from([0xff, 0xfe])), 1007],
-  ])('is told so on a link for text: %s', async (_what, bytes, code) => {
+    ['a binary frame', frame(BINARY, Buffer.from('x')), CLOSE.policy],
+    ['invalid UTF-8', frame(TEXT, Buffer.from([0xff, 0xfe])), 1007],
+  ])('gets a close code on a text link: %s', async (_what, bytes, code) => {
     const client = raw([], bytes);
     const { told } = await accepted();
     expect(await client.closeCode()).toBe(code);
     expect(told.messages).toEqual([]);
   });
 
-  it('and many small fragments without end is ended', async () => {
+  it('is disconnected if it sends endless small fragments', async () => {
     const fragment = frame(0, Buffer.alloc(0), { fin: false });
     const client = raw([OFFER], frame(BINARY, Buffer.from('x'), { fin: false }));
     for (let i = 0; i < 20; i++) client.send(Buffer.concat(Array<Buffer>(1000).fill(fragment)));
@@ -195,7 +195,7 @@ describe('a client that breaks the rules', () => {
 });
 
 describe('a message', () => {
-  it('in fragments, with a ping between them, is one message', async () => {
+  it('is reassembled from fragments with a ping between them', async () => {
     const client = raw();
     const { link, told } = await accepted();
     client.send(frame(BINARY, Buffer.from('one '), { fin: false }));
@@ -207,14 +207,14 @@ describe('a message', () => {
     expect(link.bytesReceived).toBeGreaterThan(0);
   });
 
-  it('that came right behind the handshake is heard', async () => {
+  it('is delivered if it directly follows the handshake', async () => {
     raw([OFFER], frame(BINARY, Buffer.from('early')));
     const { told } = await accepted();
     await world.until(() => told.messages.length === 1);
     expect(Buffer.from(told.messages[0] as Uint8Array).toString()).toBe('early');
   });
 
-  it('of which only a part has come counts as a sign of life', async () => {
+  it('counts as a sign of life while it is still incomplete', async () => {
     const client = raw();
     const { link, told } = await accepted();
     const before = link.bytesReceived;
@@ -226,7 +226,7 @@ describe('a message', () => {
     expect(told.closes).toEqual([1006]);
   });
 
-  it('of text goes over a link for text, whatever is in it', async () => {
+  it('with non-ASCII text passes over a text link unchanged', async () => {
     const client = new WebSocket(`ws://127.0.0.1:${port}/v1/ws`);
     const heard: unknown[] = [];
     client.on('message', (data, isBinary) => heard.push([data.toString(), isBinary]));
@@ -239,7 +239,7 @@ describe('a message', () => {
     client.terminate();
   });
 
-  it('that cannot be handled costs its link and no other', async () => {
+  it('whose handler throws closes only its own link', async () => {
     const { near, link, heardNear } = await attached();
     const other = await attached();
     link.onMessage = () => {
@@ -254,8 +254,8 @@ describe('a message', () => {
   });
 });
 
-describe('messages that are not complete', () => {
-  it('of all links together are bounded: the one that holds most is ended', async () => {
+describe('incomplete messages', () => {
+  it('share a memory limit across links, and the link that uses the most is closed', async () => {
     await world.close();
     await open({ maxHeldBytes: 300_000 });
     const hold = async (bytes: number): Promise<Told> => {
@@ -279,7 +279,7 @@ describe('messages that are not complete', () => {
     expect(world.links.heldBytes).toBeLessThan(200_000);
   });
 
-  it('count no more once they are complete, or their link has ended', async () => {
+  it('stop counting once they are complete or their link closes', async () => {
     const client = raw([OFFER], frame(BINARY, Buffer.from('hello')));
     const { told } = await accepted();
     await world.until(() => told.messages.length === 1);
@@ -308,27 +308,27 @@ describe('the dialler', () => {
   }
 
   it.each([
-    ['says something else', 'SSH-2.0-OpenSSH_9.6\r\n', 'rejected'],
-    ['answers with a status', rawResponse(404, 'Not found'), 'rejected'],
-    ['sends it elsewhere', rawResponse(302, 'Found', ['Location', 'http://127.0.0.1:1/v1/ws']), 'rejected'],
-    ['has never heard of its key', UPGRADED(['Sec-WebSocket-Accept: AAAA']), 'rejected'],
-    ['goes on with another protocol', 'HTTP/1.1 101 OK\r\nUpgrade: h2c\r\nConnection: upgrade\r\n\r\n', 'rejected'],
-    ['sends headers without end', `HTTP/1.1 101 OK\r\n${'a: b\r\n'.repeat(100_000)}`, 'rejected'],
-  ])('is told when the other end %s', async (_what, answer, kind) => {
+    ['does not speak HTTP', 'SSH-2.0-OpenSSH_9.6\r\n', 'rejected'],
+    ['returns an error status', rawResponse(404, 'Not found'), 'rejected'],
+    ['redirects', rawResponse(302, 'Found', ['Location', 'http://127.0.0.1:1/v1/ws']), 'rejected'],
+    ['returns the wrong accept key', UPGRADED(['Sec-WebSocket-Accept: AAAA']), 'rejected'],
+    ['switches to another protocol', 'HTTP/1.1 101 OK\r\nUpgrade: h2c\r\nConnection: upgrade\r\n\r\n', 'rejected'],
+    ['sends endless headers', `HTTP/1.1 101 OK\r\n${'a: b\r\n'.repeat(100_000)}`, 'rejected'],
+  ])('reports a rejection if the other end %s', async (_what, answer, kind) => {
     expect(await served((socket) => void socket.write(answer))).toBe(kind);
   });
 
-  it('takes a connection that breaks before an answer for nobody there', async () => {
+  it('reports refused if the connection closes before a response', async () => {
     expect(await served((socket) => socket.resetAndDestroy())).toBe('refused');
     expect(await served((socket) => socket.end())).toBe('refused');
   });
 
-  it('is told that a name is nobody’s', async () => {
+  it('fails if the host name does not resolve', async () => {
     expect((await world.dial({ host: 'nobody.invalid', port: 80 }, 5000)).kind).not.toBe('open');
     expect(await world.dial({ host: 'xn--a', port: 80 }, 5000)).toEqual({ kind: 'refused' });
   });
 
-  it('finds an IPv6 address', async () => {
+  it('connects to an IPv6 address', async () => {
     await world.close();
     await open({}, '::1');
     const { near, link } = await attached();
@@ -338,10 +338,10 @@ describe('the dialler', () => {
 
   it.each<readonly [string, ((offered: Set<string>) => string | false) | undefined, string]>([
     ['selects no subprotocol', () => false, 'json'],
-    ['takes the first it is offered, as libraries do', undefined, 'json'],
-    ['knows CBOR frames', () => CBOR_SUBPROTOCOL, 'cbor'],
-    ['names one that was not offered', () => 'chat', 'rejected'],
-  ])('speaks as it can with a server that %s, over one connection', async (_what, handleProtocols, expected) => {
+    ['selects the first offer, as libraries do by default', undefined, 'json'],
+    ['supports CBOR frames', () => CBOR_SUBPROTOCOL, 'cbor'],
+    ['selects a subprotocol that was not offered', () => 'chat', 'rejected'],
+  ])('negotiates over a single connection with a server that %s', async (_what, handleProtocols, expected) => {
     let connections = 0;
     const server = createHttpServer().on('connection', () => connections++);
     const webSockets = new WebSocketServer({
@@ -371,8 +371,8 @@ function UPGRADED(headers: readonly string[]): string {
   );
 }
 
-describe('a server that stops', () => {
-  it('waits for a link to end in its own way', async () => {
+describe('a stopping server', () => {
+  it('waits for a link to close gracefully', async () => {
     const { link, heardNear } = await attached();
     link.send(Buffer.from('last words'));
     link.close(CLOSE.goingAway, 'shutdown');
@@ -381,7 +381,7 @@ describe('a server that stops', () => {
     expect([heardNear.messages.length, heardNear.closes]).toEqual([1, [CLOSE.goingAway]]);
   });
 
-  it('cuts a link that does not end, after a second', async () => {
+  it('terminates a link that is still open after one second', async () => {
     const { heardNear, told } = await attached();
     const startedMs = performance.now();
     await world.server.close();
@@ -390,7 +390,7 @@ describe('a server that stops', () => {
     expect([heardNear.closes, told.closes]).toEqual([[1006], [1006]]);
   });
 
-  it('cuts every link at once where it is destroyed', async () => {
+  it('terminates all links immediately if it is destroyed', async () => {
     const { heardNear, told } = await attached();
     world.server.destroy();
     await world.until(() => heardNear.closes.length === 1 && told.closes.length === 1);

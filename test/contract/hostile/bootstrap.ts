@@ -12,17 +12,20 @@ const body = (name: string, content: string | Uint8Array, expect: HostileInput['
 
 const request = (field: string, value: unknown, expect: number = 400): HostileInput =>
   body(
-    `${field} ${(JSON.stringify(value) ?? 'left out').slice(0, 40)}`,
+    `${field} ${(JSON.stringify(value) ?? 'omitted').slice(0, 40)}`,
     JSON.stringify({ ...joiner, [field]: value }),
     expect,
   );
 
-/** Asks to join from the address the node itself advertises, as older nodes do that were told of none. */
+/**
+ * A join request from the address that the node itself advertises. Older nodes send this if they have no address
+ * configured.
+ */
 export function bootstrapFrom(address: string, port: number): HostileInput {
   return body('our address', JSON.stringify({ ...joiner, address, http_port: port }), 200);
 }
 
-/** Bodies posted as requests to join, to a node of this id. */
+/** Malformed and unusual join requests for the node with this id. */
 export function bootstrapInputs(nodeId: string): readonly HostileInput[] {
   return [
     body('no body', ''),
@@ -30,7 +33,7 @@ export function bootstrapInputs(nodeId: string): readonly HostileInput[] {
     body('10,000 fields', `{${Array.from({ length: 10_000 }, (_, i) => `"f${i}":1`).join(',')}}`, 413),
     body('5000 opening brackets', '['.repeat(5000)),
     body('17 kB', ' '.repeat(17_000), 413),
-    body('__proto__ for the fields', `{"__proto__":${JSON.stringify(joiner)}}`),
+    body('fields nested under __proto__', `{"__proto__":${JSON.stringify(joiner)}}`),
     request('node_id', nodeId, 409),
     request('node_id', undefined),
     ...['', 'http://x', 'a/b', 'x:80', '0x1'].map((value) => request('address', value, 200)),

@@ -33,14 +33,14 @@ const body = (name: string, content: string | Uint8Array, expect: HostileInput['
   expect,
 });
 
-/** `base` with one field changed; `undefined` leaves it out. */
+/** Builds `base` with one field changed; `undefined` omits the field. */
 const message = (base: Fields, field: string, value: unknown, expect: number = 400): HostileInput => ({
   name: `${base['type']} with ${field} ${describeValue(value)}`,
   bytes: requestBytes('POST', MESSAGE, JSON.stringify({ ...base, [field]: value }), JSON_TYPE),
   expect,
 });
 
-/** A SYNC whose node_info has one field changed. */
+/** Builds a SYNC with one field of node_info changed. */
 const sync = (field: string, value: unknown, expect: number = 400): HostileInput => ({
   name: `SYNC with node_info.${field} ${describeValue(value)}`,
   bytes: requestBytes('POST', MESSAGE, JSON.stringify({ ...SYNC, node_info: { ...info, [field]: value } }), JSON_TYPE),
@@ -48,7 +48,7 @@ const sync = (field: string, value: unknown, expect: number = 400): HostileInput
 });
 
 function describeValue(value: unknown): string {
-  return (JSON.stringify(value) ?? 'left out').slice(0, 40);
+  return (JSON.stringify(value) ?? 'omitted').slice(0, 40);
 }
 
 const BODIES: readonly HostileInput[] = [
@@ -61,26 +61,26 @@ const BODIES: readonly HostileInput[] = [
   body('10,000 fields', `{${Array.from({ length: 10_000 }, (_, i) => `"f${i}":${i}`).join(',')}}`),
   body('14 MB of NUL', Buffer.alloc(14_000_000)),
   body('16 MB of garbage', Buffer.alloc(16_000_000, 0x7b), 413),
-  body('a string of 13 MB for a type', `{"type":"${'T'.repeat(13_000_000)}"}`, 200),
-  body('a string of 13 MB for a sender', `{"type":"PING","from":"${'f'.repeat(13_000_000)}"}`),
-  body('a number of a million digits', `{"type":"PING","from":"peer","timestamp":${'9'.repeat(1_000_000)}}`),
+  body('a 13 MB string as the type', `{"type":"${'T'.repeat(13_000_000)}"}`, 200),
+  body('a 13 MB string as the sender', `{"type":"PING","from":"${'f'.repeat(13_000_000)}"}`),
+  body('a number with a million digits', `{"type":"PING","from":"peer","timestamp":${'9'.repeat(1_000_000)}}`),
   body('a timestamp of 1e999', '{"type":"PING","from":"peer","timestamp":1e999}'),
   body('a ttl of 1e999', JSON.stringify(PUT).replace('"ttl":300', '"ttl":1e999')),
-  body('__proto__ for an object', '{"__proto__":{"type":"PING","from":"peer"},"type":"PING"}'),
-  body('__proto__ with what PING needs', '{"type":"PING","__proto__":{"from":"peer"}}'),
+  body('a whole message under __proto__', '{"__proto__":{"type":"PING","from":"peer"},"type":"PING"}'),
+  body('the sender of a PING under __proto__', '{"type":"PING","__proto__":{"from":"peer"}}'),
   body(
     'constructor and prototype as fields',
     '{"type":"PING","from":"peer","constructor":{"prototype":{"polluted":1}}}',
     200,
   ),
-  body('the same field twice, the last one good', '{"type":"NOPE","type":"PING","from":[],"from":"peer"}', 200),
-  body('the same field twice, the last one bad', '{"type":"PING","from":"peer","from":[]}'),
-  body('fields nobody knows', JSON.stringify({ ...PING, y: { z: [1, 2, 3] } }), 200),
+  body('duplicate fields, the last one valid', '{"type":"NOPE","type":"PING","from":[],"from":"peer"}', 200),
+  body('duplicate fields, the last one invalid', '{"type":"PING","from":"peer","from":[]}'),
+  body('unknown fields', JSON.stringify({ ...PING, y: { z: [1, 2, 3] } }), 200),
   ...each(
     ['__proto__', 'constructor', 'toString', 'hasOwnProperty', 'GET', 'put', '', ' PUT', 'PUT\0'],
     200,
     (type) => ({
-      name: `type ${JSON.stringify(type)}, which nobody knows and nobody minds`,
+      name: `unknown type ${JSON.stringify(type)}, which is ignored`,
       bytes: requestBytes('POST', MESSAGE, JSON.stringify({ ...PUT, type }), JSON_TYPE),
     }),
   ),
@@ -88,27 +88,27 @@ const BODIES: readonly HostileInput[] = [
     ['text/html', '', 'application/x-www-form-urlencoded', 'multipart/form-data; boundary=x', '\xff'],
     200,
     (type) => ({
-      name: `content type ${JSON.stringify(type)}, which does not matter`,
+      name: `content type ${JSON.stringify(type)}, which is ignored`,
       bytes: requestBytes('POST', MESSAGE, JSON.stringify(PING), [`Content-Type: ${type}`]),
     }),
   ),
   {
-    name: 'a content encoding nobody applied',
+    name: 'a Content-Encoding that was not applied',
     bytes: requestBytes('POST', MESSAGE, JSON.stringify(PING), ['Content-Encoding: gzip']),
     expect: 200,
   },
   {
-    name: 'two signatures where none is asked for',
+    name: 'two signatures when none is required',
     bytes: requestBytes('POST', MESSAGE, JSON.stringify(PING), ['X-Repram-Signature: a', 'X-Repram-Signature: b']),
     expect: 200,
   },
   ...each(['GET', 'PUT', 'DELETE', 'TRACE'], 405, (method) => ({
-    name: `${method} of the gossip route`,
+    name: `${method} on the gossip route`,
     bytes: requestBytes(method, MESSAGE, JSON.stringify(PING), JSON_TYPE),
   })),
 ];
 
-/** Of each type one that is malformed, and what is well-formed and odd. */
+/** One malformed message of each type, followed by malformed or unusual fields. */
 const FIELDS: readonly HostileInput[] = [
   ...[PUT, PUTS, ACK, PING, PONG, SYNC, LEAVE, NEWS, PINGREQ, PINGACK, CONSENT].map((base) =>
     message(base, 'from', undefined),
@@ -180,5 +180,5 @@ const NODE_INFO: readonly HostileInput[] = [
   ].map((seat) => sync('x', { incarnation: 1, instance: 'i', seat }, 200)),
 ];
 
-/** Bodies posted as gossip messages. */
+/** Malformed and unusual gossip messages. */
 export const GOSSIP_INPUTS: readonly HostileInput[] = [...BODIES, ...FIELDS, ...NODE_INFO];

@@ -15,7 +15,7 @@ const header = (name: string, text: string, expect: HostileInput['expect']): Hos
   expect,
 });
 
-/** What is hardly HTTP: request lines, header fields and bytes of other protocols. */
+/** Input that is barely HTTP: broken request lines, broken headers and other protocols. */
 export const RAW_INPUTS: readonly HostileInput[] = [
   line('GET'),
   line('GET '),
@@ -46,7 +46,7 @@ export const RAW_INPUTS: readonly HostileInput[] = [
   line(`GET /${LONG} HTTP/1.1`, 431),
   line(`GET /v1/keys?prefix=${LONG} HTTP/1.1`, 431),
   { name: 'HTTP/0.9 and an empty line', bytes: 'GET /\r\n\r\n', expect: 400 },
-  { name: 'HTTP/0.9, and the sender is done', bytes: 'GET /\r\n', expect: 400, halfClose: true },
+  { name: 'HTTP/0.9, then a half-close', bytes: 'GET /\r\n', expect: 400, halfClose: true },
   { name: 'the HTTP/2 preface', bytes: 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', expect: 400 },
   {
     name: 'a TLS ClientHello',
@@ -59,32 +59,32 @@ export const RAW_INPUTS: readonly HostileInput[] = [
   { name: 'a PROXY protocol line', bytes: `PROXY TCP4 1.2.3.4 5.6.7.8 1 2\r\n`, expect: 400 },
   { name: 'NUL bytes', bytes: Buffer.alloc(4096), expect: 400 },
   { name: '0xff bytes', bytes: Buffer.alloc(4096, 0xff), expect: 400 },
-  { name: 'a WebSocket frame out of the blue', bytes: Buffer.from('8180000000ff00', 'hex'), expect: 400 },
+  { name: 'a WebSocket frame without a handshake', bytes: Buffer.from('8180000000ff00', 'hex'), expect: 400 },
   { name: 'a CBOR map', bytes: Buffer.from('bf616101ff', 'hex'), expect: 400 },
-  { name: 'an answer in place of a request', bytes: 'HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n', expect: 400 },
-  { name: 'nothing, and the sender is done', bytes: '', expect: 'closed', halfClose: true },
-  { name: 'empty lines only, and the sender is done', bytes: '\r\n\r\n\r\n', expect: 'closed', halfClose: true },
-  { name: 'half a request line, and the sender is done', bytes: 'GET /v1/he', expect: 400, halfClose: true },
-  { name: 'half a head, and the sender is done', bytes: `GET ${HEALTH} HTTP/1.1\r\nHo`, expect: 400, halfClose: true },
-  { name: 'half a head, left alone', bytes: `GET ${HEALTH} HTTP/1.1\r\nHost: no`, expect: 'abandoned' },
+  { name: 'a response instead of a request', bytes: 'HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n', expect: 400 },
+  { name: 'no bytes, then a half-close', bytes: '', expect: 'closed', halfClose: true },
+  { name: 'only empty lines, then a half-close', bytes: '\r\n\r\n\r\n', expect: 'closed', halfClose: true },
+  { name: 'half a request line, then a half-close', bytes: 'GET /v1/he', expect: 400, halfClose: true },
+  { name: 'partial headers, then a half-close', bytes: `GET ${HEALTH} HTTP/1.1\r\nHo`, expect: 400, halfClose: true },
+  { name: 'partial headers, then a reset', bytes: `GET ${HEALTH} HTTP/1.1\r\nHost: no`, expect: 'abandoned' },
   {
-    name: 'half a body, left alone',
+    name: 'half a body, then a reset',
     bytes: requestText('PUT', '/v1/data/half', ['Content-Length: 100'], 'half'),
     expect: 'abandoned',
   },
   {
-    name: 'half a chunk, left alone',
+    name: 'half a chunk, then a reset',
     bytes: requestText('PUT', '/v1/data/half', ['Transfer-Encoding: chunked'], '64\r\nhalf'),
     expect: 'abandoned',
   },
   {
-    name: 'half a gossip message, left alone',
+    name: 'half a gossip message, then a reset',
     bytes: requestText('POST', '/v1/gossip/message', ['Content-Length: 14000000'], '{"type":"PUT"'),
     expect: 'abandoned',
   },
-  { name: 'a request whose sender does not wait', bytes: requestText('GET', '/v1/metrics'), expect: 'abandoned' },
+  { name: 'a request, then an immediate reset', bytes: requestText('GET', '/v1/metrics'), expect: 'abandoned' },
   {
-    name: 'a write whose sender does not wait',
+    name: 'a write, then an immediate reset',
     bytes: requestText('PUT', '/v1/data/gone', ['Content-Length: 1'], 'x'),
     expect: 'abandoned',
   },
@@ -101,14 +101,14 @@ export const RAW_INPUTS: readonly HostileInput[] = [
   header('header named __proto__', '__proto__: polluted', 200),
   header('header named constructor', 'constructor: polluted', 200),
   header('header of 100 kB', `X-Y: ${'a'.repeat(100_000)}`, 431),
-  header('name of 100 kB', `${'a'.repeat(100_000)}: y`, 431),
+  header('header name of 100 kB', `${'a'.repeat(100_000)}: y`, 431),
   header('3000 short headers', Array(3000).fill('X-Y: z').join('|'), 200),
   header('9000 short headers', Array(9000).fill('X-Y: z').join('|'), 431),
-  header('origin of bytes above 0x7f', 'Origin: \xff\xfe', 200),
-  header('origin with a tab', 'Origin: a\tb', 200),
-  header('origin twice', 'Origin: a|Origin: b', 200),
-  header('origin of 8 kB', `Origin: ${'o'.repeat(8000)}`, 200),
-  header('line ends of LF alone', 'X-Y: a\nX-Z: b', 400),
+  header('Origin with bytes above 0x7f', 'Origin: \xff\xfe', 200),
+  header('Origin with a tab', 'Origin: a\tb', 200),
+  header('two Origin headers', 'Origin: a|Origin: b', 200),
+  header('Origin of 8 kB', `Origin: ${'o'.repeat(8000)}`, 200),
+  header('bare LF line endings', 'X-Y: a\nX-Z: b', 400),
 
   ...each(['', 'a b', '[::1', 'x:99999', '\xff', 'a@b'], 400, (host) => ({
     name: `Host ${JSON.stringify(host)} on the data plane`,
@@ -120,9 +120,9 @@ export const RAW_INPUTS: readonly HostileInput[] = [
   })),
   { name: 'no Host', bytes: `GET ${HEALTH} HTTP/1.1\r\n\r\n`, expect: 400 },
   { name: 'no Host on the data plane', bytes: 'GET /v1/data/canary HTTP/1.1\r\n\r\n', expect: 400 },
-  { name: 'no Host in HTTP/1.0, which needs none', bytes: `GET ${HEALTH} HTTP/1.0\r\n\r\n`, expect: 200 },
-  header('two Hosts', 'Host: a|Host: b', 400),
-  header('two equal Hosts', 'Host: a|hOST: a', 400),
+  { name: 'no Host in HTTP/1.0, which does not require it', bytes: `GET ${HEALTH} HTTP/1.0\r\n\r\n`, expect: 200 },
+  header('two different Host headers', 'Host: a|Host: b', 400),
+  header('two identical Host headers', 'Host: a|hOST: a', 400),
 ];
 
 const KEY = '/v1/data/hostile';
@@ -142,7 +142,7 @@ const get = (target: string, expect: number): HostileInput => ({
 });
 
 const upgrade = (target: string, headers: readonly string[], expect: number): HostileInput => ({
-  name: `upgrade of ${target} by ${JSON.stringify(headers).slice(0, 60)}`,
+  name: `upgrade of ${target} with ${JSON.stringify(headers).slice(0, 60)}`,
   bytes: requestText('GET', target, headers),
   expect,
 });
@@ -174,21 +174,21 @@ const FRAMING: readonly HostileInput[] = [
   put('chunk longer than its size', [CHUNKED], '1\r\nabcdef\r\n0\r\n\r\n', 400),
   put('chunk extensions of 20 kB', [CHUNKED], `1;${'x'.repeat(20_000)}\r\na\r\n0\r\n\r\n`, 413),
   put('trailers of 20 kB', [CHUNKED], `1\r\na\r\n0\r\nX-Y: ${'x'.repeat(20_000)}\r\n\r\n`, 431),
-  put('garbage for a trailer', [CHUNKED], '1\r\na\r\n0\r\n\x01\x02\r\n\r\n', 400),
+  put('a malformed trailer', [CHUNKED], '1\r\na\r\n0\r\n\x01\x02\r\n\r\n', 400),
   put('a body that is never finished', ['Content-Length: 10'], 'a', 'abandoned'),
-  { ...put('a body cut short', ['Content-Length: 10'], 'a', 400), halfClose: true },
-  { ...put('a chunk cut short', [CHUNKED], '64\r\nabc', 400), halfClose: true },
-  put('an expectation nobody knows', ['Expect: miracles', 'Content-Length: 1'], 'a', 417),
-  put('an empty expectation', ['Expect: ', 'Content-Length: 1'], 'a', 417),
-  put('go-ahead asked for a petabyte', ['Expect: 100-continue', 'Content-Length: 1125899906842624'], '', 413),
-  put('go-ahead asked for an invalid length', ['Expect: 100-continue', 'Content-Length: -1'], '', 400),
+  { ...put('a truncated body', ['Content-Length: 10'], 'a', 400), halfClose: true },
+  { ...put('a truncated chunk', [CHUNKED], '64\r\nabc', 400), halfClose: true },
+  put('an unknown Expect value', ['Expect: miracles', 'Content-Length: 1'], 'a', 417),
+  put('an empty Expect value', ['Expect: ', 'Content-Length: 1'], 'a', 417),
+  put('100-continue for a petabyte', ['Expect: 100-continue', 'Content-Length: 1125899906842624'], '', 413),
+  put('100-continue with an invalid length', ['Expect: 100-continue', 'Content-Length: -1'], '', 400),
   {
-    name: 'one byte too many',
+    name: 'a value one byte over the limit',
     bytes: requestBytes('PUT', KEY, Buffer.alloc(MAX_VALUE_BYTES + 1)),
     expect: 413,
   },
   {
-    name: '16 MB of garbage in chunks of unknown total',
+    name: '16 MB of garbage in a chunked body',
     bytes: Buffer.concat([
       Buffer.from(requestText('PUT', KEY, [CHUNKED], 'f00000\r\n')),
       Buffer.alloc(0xf00000, 0xee),
@@ -197,7 +197,7 @@ const FRAMING: readonly HostileInput[] = [
     expect: 413,
   },
   {
-    name: 'a body that claims to be compressed, and is kept as it is',
+    name: 'a body wrongly marked as gzip, which is stored unchanged',
     bytes: requestBytes('PUT', KEY, 'not gzip', ['Content-Encoding: gzip']),
     expect: 201,
   },
@@ -259,9 +259,13 @@ const TARGETS: readonly HostileInput[] = [
   get('file:///etc/passwd', 400),
   get('javascript:alert(1)', 400),
   get('http://other.test/latest/meta-data', 404),
-  { name: 'OPTIONS of no target', bytes: requestText('OPTIONS', 'nothing'), expect: 400 },
-  { name: 'OPTIONS of a broken host', bytes: requestText('OPTIONS', 'http://[::1/'), expect: 400 },
-  { name: 'TRACE, which would echo', bytes: requestText('TRACE', '/v1/health', ['Cookie: secret']), expect: 405 },
+  { name: 'OPTIONS with an invalid target', bytes: requestText('OPTIONS', 'nothing'), expect: 400 },
+  { name: 'OPTIONS with an invalid host', bytes: requestText('OPTIONS', 'http://[::1/'), expect: 400 },
+  {
+    name: 'TRACE, which would echo the request',
+    bytes: requestText('TRACE', '/v1/health', ['Cookie: secret']),
+    expect: 405,
+  },
   ...each(['PATCH', 'PROPFIND', 'LOCK', 'M-SEARCH', 'PURGE', 'QUERY'], 405, (method) => ({
     name: `method ${method}`,
     bytes: requestText(method, KEY, ['Content-Length: 0']),
@@ -297,22 +301,22 @@ const UPGRADES: readonly HostileInput[] = [
 
 const PIPELINED: readonly HostileInput[] = [
   {
-    name: 'garbage pipelined behind a good request',
+    name: 'garbage pipelined behind a valid request',
     bytes: `${requestText('GET', '/v1/health')}\x01\x02\x03\r\n\r\n`,
     expect: 200,
   },
   {
-    name: 'upgrade pipelined behind a good request',
+    name: 'upgrade pipelined behind a valid request',
     bytes: requestText('GET', '/v1/health') + requestText('GET', '/v1/ws', WEBSOCKET_KEY),
     expect: 200,
   },
   {
-    name: 'CONNECT pipelined behind a good request',
+    name: 'CONNECT pipelined behind a valid request',
     bytes: requestText('GET', '/v1/health') + requestText('CONNECT', 'node:80'),
     expect: 200,
   },
   {
-    name: 'a thousand requests pipelined',
+    name: 'a thousand pipelined requests',
     bytes: requestText('GET', '/v1/data/canary').repeat(1000),
     expect: 200,
   },
@@ -323,5 +327,5 @@ const PIPELINED: readonly HostileInput[] = [
   },
 ];
 
-/** Requests that are HTTP in form: framing, targets, upgrades, pipelining. */
+/** Requests that look like HTTP but have unusual framing, targets, upgrades or pipelining. */
 export const HTTP_INPUTS: readonly HostileInput[] = [...FRAMING, ...TARGETS, ...UPGRADES, ...PIPELINED];

@@ -1,22 +1,22 @@
 /**
- * One thing somebody may send, and what the node does about it: the status of its first answer, or `closed` where it ends
- * the connection without one. `abandoned`: the sender leaves before there can be an answer.
+ * One input and the node's expected reaction. `expect` is the status of the first response, `closed` if the node closes
+ * the connection without responding, or `abandoned` if the sender disconnects before a response is possible.
  */
 export interface HostileInput {
   readonly name: string;
   readonly bytes: string | Uint8Array;
   readonly expect: number | 'closed' | 'abandoned';
-  /** The sender ends its half of the connection after the last byte. */
+  /** The sender half-closes the connection after the last byte. */
   readonly halfClose?: true;
 }
 
-/** Head and body of a request, spelled as given: nothing is checked, a Host is added unless `headers` names one. */
+/** Builds a request verbatim, without validation. Adds a Host header unless `headers` has one. */
 export function requestText(method: string, target: string, headers: readonly string[] = [], body = ''): string {
   const host = headers.some((header) => /^host:/i.test(header)) ? [] : ['Host: node'];
   return [`${method} ${target} HTTP/1.1`, ...host, ...headers, '', body].join('\r\n');
 }
 
-/** A request with a body of known length. */
+/** Builds a request with a Content-Length header. */
 export function requestBytes(
   method: string,
   target: string,
@@ -28,7 +28,7 @@ export function requestBytes(
   return Buffer.concat([Buffer.from(head, 'latin1'), bytes]);
 }
 
-/** Many inputs that are met alike. */
+/** Builds several inputs with the same expected result. */
 export function each<Shape>(
   shapes: readonly Shape[],
   expect: HostileInput['expect'],

@@ -21,9 +21,9 @@ const post = (name: string, fields: Fields, expect: number): HostileInput => ({
   expect,
 });
 
-const show = (value: unknown): string => (JSON.stringify(value) ?? 'left out').slice(0, 80);
+const show = (value: unknown): string => (JSON.stringify(value) ?? 'omitted').slice(0, 80);
 
-/** The same news by every message that may carry it. */
+/** Wraps the same news in every message type that can carry news. */
 const carried = (news: unknown, expect: number): HostileInput[] => [
   post(`NEWS with news ${show(news)}`, { type: 'NEWS', x: { news } }, expect),
   post(`PING with news ${show(news)}`, { type: 'PING', x: { news } }, expect),
@@ -31,7 +31,7 @@ const carried = (news: unknown, expect: number): HostileInput[] => [
   post(`SYNC with news ${show(news)}`, { type: 'SYNC', node_info: { ...info, id: 'peer' }, x: { news } }, expect),
 ];
 
-/** Claims about `id`, all of them as strong as can be. */
+/** The strongest possible claims about `id`. */
 const against = (id: string): readonly Fields[] => [
   { k: 'suspect', id, inc: MAX, by: 'peer', silent: MAX },
   { k: 'dead', id, inc: MAX, by: 'peer', silent: MAX },
@@ -93,9 +93,9 @@ const INDIRECT_PROBES: readonly HostileInput[] = [
   ...[undefined, null, 1, []].map((x) => post(`PINGACK with x ${show(x)}`, { type: 'PINGACK', x }, 400)),
   ...[1, 'yes', {}].map((acked) => post(`PINGACK with acked ${show(acked)}`, { type: 'PINGACK', x: { acked } }, 400)),
   ...[true, false].map((acked) =>
-    post(`PINGACK with acked ${acked} of no request`, { type: 'PINGACK', message_id: 'none', x: { acked } }, 200),
+    post(`unsolicited PINGACK with acked ${acked}`, { type: 'PINGACK', message_id: 'none', x: { acked } }, 200),
   ),
 ];
 
-/** News of members, and indirect probes, as somebody might send them who means no good. */
+/** Malformed and malicious membership news and indirect probes. */
 export const NEWS_INPUTS: readonly HostileInput[] = [...NEWS, ...INDIRECT_PROBES];

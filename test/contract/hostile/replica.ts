@@ -26,41 +26,41 @@ const body = (name: string, bytes: Uint8Array, expect: HostileInput['expect'] = 
 const question = (name: string, base: Fields, changed: Fields, expect: HostileInput['expect'] = 400): HostileInput =>
   body(name, lenient.encode({ ...base, ...changed }), expect);
 
-/** What is no text, count, list or time, as CBOR can say it. */
+/** CBOR values of the wrong type for a string, count, list or time. */
 const WRONG = [null, true, -1, 1.5, 2n ** 63n, Number.NaN, 'text', [], {}, new Date(0), /a/, new Set([1])] as const;
 
-/** What no field of that name takes. ASCII text may come as text as well as bytes. */
+/** Returns the values that are invalid for `field`. ASCII strings may be encoded as text or as bytes. */
 const wrongFor = (field: string): readonly unknown[] =>
   WRONG.filter((value) => value !== 'text' || !['from', 'enclave', 'key'].includes(field));
 
-/** What somebody may post as a question between replicas. */
+/** Malformed and unauthorized requests to the replica route. */
 export const REPLICA_INPUTS: readonly HostileInput[] = [
   { name: 'a GET', bytes: requestText('GET', REPLICA), expect: 405 },
   body('no body', new Uint8Array(0)),
   body('JSON', Buffer.from('{"op":"read"}')),
-  body('a question and one byte more', Buffer.concat([lenient.encode(READ), Buffer.from([0])])),
-  body('a question cut short', lenient.encode(READ).subarray(0, -1)),
-  body('a list that promises four billion items', Buffer.from([0x9a, 0xff, 0xff, 0xff, 0xff])),
-  body('a map that promises four billion names', Buffer.from([0xba, 0xff, 0xff, 0xff, 0xff])),
-  body('bytes that promise four billion more', Buffer.from([0x5a, 0xff, 0xff, 0xff, 0xff])),
-  body('a list without end', Buffer.from([0x9f, 0x01, 0xff])),
-  body('a million lists within each other', Buffer.alloc(1_000_000, 0x81)),
+  body('a request with a trailing byte', Buffer.concat([lenient.encode(READ), Buffer.from([0])])),
+  body('a truncated request', lenient.encode(READ).subarray(0, -1)),
+  body('a list that declares four billion items', Buffer.from([0x9a, 0xff, 0xff, 0xff, 0xff])),
+  body('a map that declares four billion keys', Buffer.from([0xba, 0xff, 0xff, 0xff, 0xff])),
+  body('a byte string that declares four billion bytes', Buffer.from([0x5a, 0xff, 0xff, 0xff, 0xff])),
+  body('an indefinite-length list', Buffer.from([0x9f, 0x01, 0xff])),
+  body('a million nested lists', Buffer.alloc(1_000_000, 0x81)),
   body('a million numbers', Buffer.concat([Buffer.from([0x9a, 0, 0x0f, 0x42, 0x40]), Buffer.alloc(1_000_000)])),
   body('a tag', Buffer.from([0xc1, 0x00])),
   body('a reference', Buffer.from([0xd8, 0x1d, 0x00])),
-  body('text that is no UTF-8', Buffer.from([0x61, 0xff])),
+  body('invalid UTF-8 text', Buffer.from([0x61, 0xff])),
   {
-    name: 'a body beyond the bound',
+    name: 'a body over the size limit',
     bytes: requestText('POST', REPLICA, [`Content-Length: ${17 * 1024 * 1024}`]),
     expect: 413,
   },
-  question('a question of a stranger', READ, {}, 403),
-  question('a question of another enclave', READ, { enclave: text('other') }, 403),
-  question('values of a stranger', GIVE, {}, 403),
-  question('a name of Object.prototype', READ, { ['__proto__']: { op: 'read' } }, 403),
+  question('a request from an unknown node', READ, {}, 403),
+  question('a request from another enclave', READ, { enclave: text('other') }, 403),
+  question('values from an unknown node', GIVE, {}, 403),
+  question('a __proto__ field', READ, { ['__proto__']: { op: 'read' } }, 403),
   ...each(['', 'toString', '__proto__', 'READ', 'put'], 400, (op) => question(`op ${op}`, READ, { op })),
   ...each(['from', 'enclave', 'at', 'key', 'held'], 400, (field) =>
-    question(`read with ${field} of bytes that are no text`, READ, { [field]: Buffer.from([0xff]) }),
+    question(`read with invalid UTF-8 in ${field}`, READ, { [field]: Buffer.from([0xff]) }),
   ),
   ...['op', 'from', 'enclave', 'at', 'key', 'held'].flatMap((field) =>
     each(wrongFor(field), 400, (value) => question(`read with ${field} ${describe(value)}`, READ, { [field]: value })),
@@ -70,12 +70,12 @@ export const REPLICA_INPUTS: readonly HostileInput[] = [
       question(`give with ${field} ${describe(value)}`, GIVE, { entries: [{ ...ENTRY, [field]: value }] }),
     ),
   ),
-  question('more keys than are taken', { ...READ, op: 'fetch' }, { keys: Array(16_385).fill(text('k')) }),
-  question('a leaf that is none', { ...READ, op: 'list' }, { leaves: [16_384] }),
-  question('a branch that is none', { ...READ, op: 'leaves' }, { branches: [256] }),
-  question('more branches than there are', { ...READ, op: 'leaves' }, { branches: Array(257).fill(0) }),
-  question('a digest too short', { ...READ, op: 'digest' }, { root: Buffer.alloc(7) }),
-  question('a cursor too long', { ...READ, op: 'pull' }, { leaves: [0], cursor: Buffer.alloc(3000, 'c') }),
+  question('too many keys', { ...READ, op: 'fetch' }, { keys: Array(16_385).fill(text('k')) }),
+  question('a leaf out of range', { ...READ, op: 'list' }, { leaves: [16_384] }),
+  question('a branch out of range', { ...READ, op: 'leaves' }, { branches: [256] }),
+  question('too many branches', { ...READ, op: 'leaves' }, { branches: Array(257).fill(0) }),
+  question('a digest that is too short', { ...READ, op: 'digest' }, { root: Buffer.alloc(7) }),
+  question('a cursor that is too long', { ...READ, op: 'pull' }, { leaves: [0], cursor: Buffer.alloc(3000, 'c') }),
 ];
 
 function describe(value: unknown): string {

@@ -2,12 +2,12 @@ import { requestBytes } from '../hostile/input.js';
 import { exchange, type RawAnswer } from './raw-connection.js';
 
 interface Request {
-  /** Whole fields, such as `X-TTL: 300`. */
+  /** Complete header lines, such as `X-TTL: 300`. */
   readonly headers?: readonly string[];
   readonly body?: string | Uint8Array;
 }
 
-/** One request over a connection of its own. Throws where no answer comes. */
+/** Sends one request over a new connection. Throws if there is no response. */
 export async function ask(port: number, method: string, target: string, request: Request = {}): Promise<RawAnswer> {
   const bytes = requestBytes(method, target, request.body ?? '', request.headers);
   const answer = await exchange(port, bytes, { head: method === 'HEAD' });
@@ -15,14 +15,13 @@ export async function ask(port: number, method: string, target: string, request:
   return answer;
 }
 
-/** One series of metrics, as `name` or `name{label="value"}`; NaN where there is none. */
+/** Returns the value of one series, given as `name` or `name{label="value"}`, or NaN if it doesn't exist. */
 export async function metric(port: number, series: string, headers: readonly string[] = []): Promise<number> {
   const { body } = await ask(port, 'GET', '/v1/metrics', { headers });
   const lines = body.toString().split('\n');
   return Number(lines.find((line) => line.startsWith(`${series} `))?.slice(series.length) ?? Number.NaN);
 }
 
-/** The body of an answer, read as JSON. */
 export function json(answer: RawAnswer): Record<string, unknown> {
   return JSON.parse(answer.body.toString()) as Record<string, unknown>;
 }

@@ -1,7 +1,7 @@
 import { expect } from 'vitest';
 import { VERSION } from '../../../src/node/version.js';
 
-/** What every answer carries, whatever became of the request. */
+/** Headers that every response must have, including errors. */
 const BASE_HEADERS: Readonly<Record<string, string>> = {
   'x-content-type-options': 'nosniff',
   'x-frame-options': 'DENY',

@@ -3,33 +3,36 @@ import { expect } from 'vitest';
 import { ask, json } from './ask.js';
 import type { RawAnswer } from './raw-connection.js';
 
-/** What a test gives a call besides the examples of the description. */
+/** Inputs that override or extend the examples in the OpenAPI description. */
 export interface Given {
-  /** Parameters by name, whether they go into the path, the query or a header. */
+  /** Path, query and header parameters, by name. */
   readonly with?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array;
-  /** Whole fields that the description does not name. */
+  /** Complete header lines that aren't in the description. */
   readonly headers?: readonly string[];
 }
 
 const METHODS = ['get', 'head', 'put', 'post', 'delete'];
 
-/** What formats mean here. */
+/** Validators for the `format` keywords in the description. */
 const FORMATS = {
   binary: true,
   'date-time': (text: string) => /^\d{4}-\d\d-\d\dT.*Z$/.test(text) && !Number.isNaN(Date.parse(text)),
   'uri-reference': (text: string) => URL.canParse(text, 'http://node'),
 };
 
-/** The name under which schemas find each other. */
+/** The base URI that `$ref`s are resolved against. */
 const ROOT = 'api:/description';
 
-/** Makes calls as the description of a node says, and compares what comes with it. */
+/**
+ * Builds requests from a node's OpenAPI description and validates the responses against it. Also tracks which described
+ * responses were never seen.
+ */
 export class DescribedApi {
   readonly description;
-  /** Each with its `path` and `method`. */
+  /** All operations, each with its `path` and `method` added. */
   readonly calls;
-  /** The headers that came, by call and status. */
+  /** The response headers seen so far, by operation and status. */
   readonly #seen = new Map<string, Set<string>>();
   readonly #ajv = new Ajv2020({ allErrors: true, allowUnionTypes: true, formats: FORMATS });
 
@@ -47,7 +50,7 @@ export class DescribedApi {
     return new DescribedApi(json(await ask(port, 'GET', '/v1/openapi.json', { headers })));
   }
 
-  /** The answers that are described and have not come, and headers that have come with none. */
+  /** Described responses and headers that haven't been seen yet. */
   get unseen(): string[] {
     return this.calls.flatMap(({ operationId: id, responses }) =>
       Object.entries(responses).flatMap(([status, response]) => {
@@ -59,7 +62,7 @@ export class DescribedApi {
     );
   }
 
-  /** Makes a call, and gives its answer where it has this status and is as described. */
+  /** Makes a call, asserts that the response has this status and matches the description, and returns it. */
   async call(port: number, id: string, status: number, given: Given = {}): Promise<RawAnswer> {
     const call = this.#callOf(id);
     const { target, headers } = requestOf(call, given.with ?? {});
@@ -72,7 +75,7 @@ export class DescribedApi {
     return answer;
   }
 
-  /** Compares an event of a stream with what the call describes. */
+  /** Validates a stream event against the operation's schema. */
   expectEvent(id: string, event: unknown): void {
     const { schema } = this.#callOf(id).responses[200].content['text/event-stream'];
     this.#expectValid(schema.contentSchema.items, event, id);
@@ -118,7 +121,7 @@ export class DescribedApi {
   }
 }
 
-/** The target and headers of a call with these parameters. Those of the path have examples. */
+/** Builds the target and headers for a call. Path parameters default to their examples. */
 function requestOf({ operationId, path, parameters = [] }, given: Readonly<Record<string, string>>) {
   const known = parameters.map(({ name }) => name);
   for (const name of Object.keys(given)) expect(known, operationId).toContain(name);
@@ -140,8 +143,8 @@ function exampleBody({ requestBody = { content: {} } }): string {
 }
 
 /**
- * The same description, whose objects have no fields but those that it names: all that a node sends is to be described. What it refers to
- * is found from everywhere.
+ * Copies the description and forbids additional properties, so that any undescribed field fails validation. Also makes
+ * every `$ref` absolute.
  */
 function closed(part) {
   if (Array.isArray(part)) return part.map(closed);

@@ -1,6 +1,9 @@
 import { afterAll, beforeAll, expect } from 'vitest';
 
-/** What nobody has caught in this process since the tests of the file began. They fail where it is not empty at the end. */
+/**
+ * Collects uncaught exceptions and unhandled rejections while the file's tests run, and fails the file if there are
+ * any.
+ */
 export function watchEscapes(): readonly unknown[] {
   const escaped: unknown[] = [];
   const onEscape = (error: unknown): void => void escaped.push(error);

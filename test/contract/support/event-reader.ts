@@ -3,7 +3,7 @@ import { type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { dataIn, eventsIn } from '../../../src/client/http-api.js';
 import type { StreamEvent } from '../../../src/node/events/node-event.js';
 
-/** A client of `GET /v1/events`, or of another stream, that looks at events one by one. */
+/** Reads events one at a time from `GET /v1/events` or another event stream. */
 export class EventReader {
   readonly answer: IncomingMessage;
   readonly #request: ClientRequest;
@@ -28,7 +28,7 @@ export class EventReader {
     return new EventReader(req, answer);
   }
 
-  /** The next event. Throws where the stream ends instead. */
+  /** Returns the next event. Throws if the stream ends first. */
   async next(): Promise<StreamEvent> {
     for (;;) {
       const { done, value: text } = await this.#events.next();
@@ -36,19 +36,18 @@ export class EventReader {
       const data = dataIn(text);
       if (data === undefined) continue;
       const event = JSON.parse(data) as StreamEvent;
-      if (!text.includes(`event: ${event.kind}\n`)) throw new Error(`its name is another one: ${text}`);
+      if (!text.includes(`event: ${event.kind}\n`)) throw new Error(`the event name does not match its kind: ${text}`);
       return event;
     }
   }
 
-  /** The kinds of the next `count` events. */
   async kinds(count: number): Promise<string[]> {
     const kinds: string[] = [];
     while (kinds.length < count) kinds.push((await this.next()).kind);
     return kinds;
   }
 
-  /** Resolves when the node ends the stream in order; rejects where it breaks off. */
+  /** Resolves when the node ends the stream cleanly, and rejects if the stream is cut off. */
   async ended(): Promise<void> {
     while (!(await this.#events.next()).done);
   }

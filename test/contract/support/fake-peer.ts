@@ -7,11 +7,14 @@ import { ask } from './ask.js';
 
 type GossipBody = Readonly<Record<string, unknown>>;
 
-/** A member that takes every message, and acknowledges a write only when it is told to. It holds what others do. */
+/**
+ * A member that accepts every message but acknowledges a write only when the test asks it to. It claims to store the
+ * same values as its peer.
+ */
 export class FakePeer {
   readonly id = 'fake-peer';
   readonly received: GossipBody[] = [];
-  /** Whether it says nothing of what it holds, and takes nothing. */
+  /** If true, replica requests get no response. */
   isMute = false;
   readonly #server: Server;
   #port = 0;
@@ -36,7 +39,7 @@ export class FakePeer {
     return peer;
   }
 
-  /** Becomes a member of the node at `port`, and waits until the node has found it to be there. */
+  /** Joins the node at `port` and waits for its first PING. */
   async join(port: number): Promise<void> {
     const body = JSON.stringify({
       node_id: this.id,
@@ -49,7 +52,7 @@ export class FakePeer {
     await this.message('PING');
   }
 
-  /** The first message of a type, now or when it comes. */
+  /** Returns the first message of this type, waiting for it if necessary. */
   async message(type: string): Promise<GossipBody> {
     for (;;) {
       const found = this.received.find((message) => message['type'] === type);
@@ -60,7 +63,7 @@ export class FakePeer {
     }
   }
 
-  /** Acknowledges a write to the node at `port`; the status it gets. */
+  /** Sends an ACK for a write to the node at `port`, and returns the response status. */
   async acknowledge(port: number, put: GossipBody): Promise<number> {
     const body = JSON.stringify({ type: 'ACK', from: this.id, timestamp: 1, message_id: put['message_id'] });
     return (await ask(port, 'POST', '/v1/gossip/message', { body })).status;

@@ -14,7 +14,7 @@ import { listening } from '../../support/listening.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from '../../support/ports.js';
 import { VirtualClock } from '../../support/virtual-clock.js';
 
-/** What one end was told. */
+/** The events that one end of a link has received. */
 export interface Told {
   readonly messages: (string | Uint8Array)[];
   readonly closes: number[];
@@ -31,36 +31,35 @@ export function listenTo(link: Link): Told {
   return told;
 }
 
-/** What the other end does with whoever dials. */
+/** How the accepting end treats a new dial. */
 type Reception = 'accepts' | 'full' | 'no links';
 
-/** One end that dials and one that is dialled, whatever carries their links. */
+/** A dialling end and an accepting end, connected by real or simulated links. */
 export interface LinksWorld {
   readonly address: HostPort;
-  /** Nobody listens there. */
+  /** An address where nothing listens. */
   readonly deserted: HostPort;
-  /** Connections are made there, and nothing is ever answered. */
+  /** An address that accepts connections but never answers. */
   readonly mute: HostPort;
   /** Links that the other end has accepted, oldest first. */
   readonly accepted: Link[];
   receive(reception: Reception): void;
-  /** What the other end says to each link as soon as it has accepted it. */
+  /** Sets a message that the other end sends on each link immediately after accepting it. */
   greet(greeting: Uint8Array): void;
   dial(address: HostPort, timeoutMs: number, signal?: AbortSignal): Promise<DialOutcome>;
-  /** The other end reads nothing, until told otherwise. */
+  /** Pauses or resumes reading at the other end. */
   pause(isPaused: boolean): void;
-  /** The process at the other end is killed. */
+  /** Kills the process at the other end. */
   kill(): Promise<void>;
   nowMs(): number;
   passing<T>(promise: Promise<T>): Promise<T>;
-  /** Lets time pass until something is so; fails where it never is. */
+  /** Lets time pass until the condition holds, and fails if it never does. */
   until(condition: () => boolean): Promise<void>;
-  /** Lets `ms` pass. */
   wait(ms: number): Promise<void>;
   close(): Promise<void>;
 }
 
-/** The other end's part of a real world, for tests that look closer. */
+/** A world with real WebSockets that also exposes its internals to tests. */
 export interface WsWorld extends LinksWorld {
   readonly server: HttpServer;
   readonly links: WsLinks;
@@ -68,11 +67,11 @@ export interface WsWorld extends LinksWorld {
   readonly metrics: ReadableMetrics;
   readonly log: RecordingLog;
   readonly sockets: ReadonlySet<Socket>;
-  /** Called with each link that is accepted, at once. */
+  /** Sets a callback that runs synchronously for each accepted link. */
   hearOf(onAccept: (link: Link) => void): void;
-  /** Requests over HTTP are answered when this has resolved. */
+  /** Delays HTTP responses until the promise resolves. */
   answerAfter(promise: Promise<void>): void;
-  /** With what the gate refuses the next handshakes. */
+  /** Sets the response with which the gate rejects further handshakes. */
   gateSays(refusal: string | undefined): void;
 }
 
@@ -147,7 +146,7 @@ export async function wsWorld(options: WsLinksOptions = {}, host = '127.0.0.1'):
     kill: async () => server.destroy(),
     nowMs: () => performance.now(),
     passing: (promise) => promise,
-    // Often, since a test may look for what lasts only while a message comes in.
+    // Poll often, because some conditions hold only while a message is arriving.
     until: (condition) => expect.poll(condition, { interval: 1 }).toBe(true),
     wait: (ms) => systemClock.sleep(ms),
     close: async () => {

@@ -13,13 +13,13 @@ export function encodeFrames(frames: readonly Frame[]): Buffer {
 
 export const waitUntil = (condition: () => boolean): Promise<void> => expect.poll(condition).toBe(true);
 
-/** A peer that takes WebSockets for many messages, and does with each what a test says. */
+/** A peer that accepts multiplexed WebSockets and handles each message as the test specifies. */
 export class MuxPeer {
   readonly address: HostPort;
-  /** The posts of each message that has come in. */
+  /** The posts in each received message. */
   readonly batches: (readonly Frame[])[] = [];
   readonly sockets: WebSocket[] = [];
-  /** What it does with a message; `echo` at first. */
+  /** Handles each message. */
   behave: (ws: WebSocket, posts: readonly Frame[]) => void = echo;
   readonly #server: WebSocketServer;
 

@@ -2,12 +2,12 @@ import { connect, type Socket } from 'node:net';
 
 export interface RawAnswer {
   readonly status: number;
-  /** Names in lower case; of repeated ones the last. */
+  /** Names are lower case. If a header is repeated, the last value wins. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer;
 }
 
-/** `closed`: the connection ended without an answer. `silence`: nothing came in time. */
+/** `closed` means that the connection closed without a response, and `silence` that the wait timed out. */
 export type RawResult = RawAnswer | 'closed' | 'silence';
 
 export function statusOf(result: RawResult): number | 'closed' | 'silence' {
@@ -17,7 +17,7 @@ export function statusOf(result: RawResult): number | 'closed' | 'silence' {
 const PATIENCE_MS = 60_000;
 const END_OF_HEAD = Buffer.from('\r\n\r\n');
 
-/** A TCP connection on which a test says what it likes, and reads the HTTP answers one by one. */
+/** A TCP connection for sending arbitrary bytes and reading the HTTP responses one at a time. */
 export class RawConnection {
   readonly socket: Socket;
   #received: Buffer = Buffer.alloc(0);
@@ -54,7 +54,7 @@ export class RawConnection {
     this.socket.write(typeof bytes === 'string' ? Buffer.from(bytes, 'latin1') : bytes);
   }
 
-  /** The next answer. `bodiless`: it answers HEAD. Interim answers (1xx) count as answers. */
+  /** Returns the next response, including 1xx responses. Set `bodiless` if the request was a HEAD. */
   async answer(bodiless = false): Promise<RawResult> {
     const deadlineMs = performance.now() + PATIENCE_MS;
     for (;;) {
@@ -65,14 +65,14 @@ export class RawConnection {
     }
   }
 
-  /** Whether the node ended the connection, in time. */
+  /** Waits for the node to close the connection. Returns false on timeout. */
   async ended(): Promise<boolean> {
     const deadlineMs = performance.now() + PATIENCE_MS;
     while (!this.#closed) if (!(await this.#activity(deadlineMs - performance.now()))) return false;
     return true;
   }
 
-  /** Ends with a reset. */
+  /** Closes the connection with a TCP reset. */
   reset(): void {
     this.socket.resetAndDestroy();
   }
@@ -112,13 +112,13 @@ function headerOf(line: string): [name: string, value: string] {
 }
 
 interface ExchangeOptions {
-  /** End this half of the connection after the last byte. */
+  /** Half-close the connection after the last byte. */
   readonly halfClose?: boolean | undefined;
   /** The request is a HEAD. */
   readonly head?: boolean;
 }
 
-/** Sends `bytes` over a connection of its own and gives the first answer. */
+/** Sends `bytes` over a new connection and returns the first response. */
 export async function exchange(
   port: number,
   bytes: string | Uint8Array,

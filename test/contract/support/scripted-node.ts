@@ -21,25 +21,27 @@ export interface ScriptedNode {
   readonly operations: ScriptedOperations;
   readonly groups: ScriptedGroups;
   readonly moves: ScriptedMoves;
-  /** As it does with what others have written. */
+  /** Stores an entry as if a peer had written it. */
   hold(entry: Entry): void;
-  /** As a node does that stops. */
+  /** Rejects clients, as a stopping node does. */
   refuseClients(): void;
-  /** Another node replaces this one. */
+  /** Acts as if `successor` had replaced this node. */
   moveTo(successor: HostPort): void;
-  /** As others do with a node that they take for lost. */
+  /** Acts as if the cluster had removed this node. */
   remove(): void;
   stop(): void;
 }
 
-/** The whole HTTP API of a node that talks to no other, with scripted operations, groups and moves behind it. */
+/**
+ * Starts the full HTTP API of a node that has no peers. Its operations, groups and migrations are scripted by the test.
+ */
 export async function startScriptedNode(parts: Partial<NodeConfig> = {}, port = 0): Promise<ScriptedNode> {
   const config = { ...defaultConfig(), host: '127.0.0.1', address: '127.0.0.1', nodeId: 'a', ...parts };
   const metrics = new PrometheusMetrics();
   const ports = { clock: systemClock, rng: systemRng, log: silentLog, metrics };
   const clientTokens = await ClientTokens.open(config, systemFiles);
   const nobody = (): never => {
-    throw new Error('this node dials nobody');
+    throw new Error('a scripted node must not dial');
   };
   const server = new HttpServer();
   const operations = new ScriptedOperations();

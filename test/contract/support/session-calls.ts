@@ -11,7 +11,7 @@ export function encodeCalls(calls: readonly (readonly [id: number, call: Session
   return batch.take();
 }
 
-/** A session as any program may have it, and what it was answered. */
+/** Opens a session without the client library and collects its answers by id. */
 export async function openSession(port: number) {
   const ws = new WebSocket(`ws://127.0.0.1:${port}${SESSION_PATH}`);
   ws.binaryType = 'arraybuffer';
@@ -22,12 +22,12 @@ export async function openSession(port: number) {
   return { ws, answers, closed };
 }
 
-/** So many calls at a time that the client opens a session. */
+/** Makes enough concurrent calls for the client to open a session. */
 export function callOften(repram: Repram): Promise<readonly boolean[]> {
   return Promise.all(Array.from({ length: 10 }, () => repram.exists('anything')));
 }
 
-/** A client whose session with the node is open. */
+/** Returns a client whose session with the node is already open. */
 export async function connectBySession(port: number, options: ConnectOptions = {}): Promise<Repram> {
   const repram = connect(`http://127.0.0.1:${port}`, { WebSocket, ...options });
   const before = await callsBySession(port);

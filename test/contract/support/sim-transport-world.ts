@@ -12,7 +12,7 @@ import { type Behaviour, headersOf, type TransportWorld } from './transport-worl
 
 const MAX_PASSING_MS = 60_000;
 
-/** The transport over simulated connections: the peer is a process on a simulated machine. */
+/** Runs the transport over simulated connections. The peer is a process on a simulated machine. */
 export async function simWorld(secrets: readonly string[] = [], maxAgeMs = 0): Promise<TransportWorld> {
   const clock = new VirtualClock();
   const network = new Network({ clock, rng: new SeededRng(1) }, {});

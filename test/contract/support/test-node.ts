@@ -5,10 +5,9 @@ import { type Replaced, type RunningNode, startNodeWith } from '../../../src/nod
 
 const ignore = (): void => undefined;
 
-/** Swallows everything. */
 export const silentLog: Log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
-/** A node in this process, on loopback, on a port of the operating system's choice. */
+/** Starts a node in this process, on a free loopback port. */
 export function startTestNode(
   overrides: Partial<NodeConfig> = {},
   log: Log = silentLog,
@@ -22,7 +21,7 @@ export function startTestNode(
     httpPort: 0,
     rateLimit: 1_000_000,
     drainTimeoutMs: 2000,
-    // On a busy machine the largest value takes longer than a client would wait.
+    // On a busy machine, writing the largest value takes longer than the default timeout.
     writeTimeoutMs: 30_000,
     ...overrides,
   };

@@ -14,38 +14,41 @@ export interface ScriptedAnswer {
   readonly body?: Uint8Array;
 }
 
-/** An answer, or `reset` in the middle of one, or `silent`: taken and never answered. */
+/**
+ * How the peer responds: with a scripted answer, with a `reset` in the middle of the response, or not at all
+ * (`silent`).
+ */
 export type Behaviour = ScriptedAnswer | 'reset' | 'silent';
 
-/** A transport and one peer for it to speak to, whatever carries the messages. */
+/** A transport and a single peer, connected by real or simulated connections. */
 export interface TransportWorld {
   readonly transport: HttpTransport;
   readonly metrics: ReadableMetrics;
   readonly peer: HostPort;
-  /** Bodies the peer was sent, oldest first. */
+  /** The bodies that the peer received, oldest first. */
   readonly bodies: Uint8Array[];
-  /** The signatures that came with them. */
+  /** The signature of each body. */
   readonly signatures: (string | undefined)[];
-  /** Connections made so far. */
+  /** The number of connections opened so far. */
   readonly connections: number;
-  /** How the peer behaves to what arrives from now on; what it has taken and not answered, it does not answer any more. */
+  /** Sets how the peer responds to later requests. Requests that it has left unanswered stay unanswered. */
   behave(behaviour: Behaviour): void;
-  /** Nobody listens at the peer's address any more, and its connections end. */
+  /** Stops listening at the peer's address and closes its connections. */
   crash(): Promise<void>;
-  /** Time, in milliseconds, and what a promise comes to as time passes. */
+  /** The current time. `passing` lets it advance until a promise settles. */
   nowMs(): number;
   passing<T>(promise: Promise<T>): Promise<T>;
-  /** Lets what is under way settle. */
+  /** Lets pending I/O and callbacks run. */
   settle(): Promise<void>;
   close(): Promise<void>;
 }
 
-/** A peer over real sockets, and what a test wants to know of them. */
+/** A world with real sockets, which it exposes to tests. */
 export interface HttpWorld extends TransportWorld {
   readonly server: Server;
   readonly requests: IncomingMessage[];
   readonly sockets: Set<Socket>;
-  /** Takes over the answering of requests, whose bodies have been read. */
+  /** If set, handles each request after its body has been read. */
   handler: ((req: IncomingMessage, res: ServerResponse) => void) | undefined;
 }
 

@@ -5,7 +5,7 @@ import type { RunningNode } from '../../../src/node/node.js';
 import { ask, json, metric } from './ask.js';
 import { silentLog, startTestNode } from './test-node.js';
 
-/** Nodes of this process that form a tree. Call `stop` whatever happens. */
+/** Starts substrates and transients in this process. Always call `stop`, even if the test fails. */
 export class TreeNodes {
   readonly #common: Partial<NodeConfig>;
   readonly #nodes: RunningNode[] = [];
@@ -14,14 +14,14 @@ export class TreeNodes {
     this.#common = common;
   }
 
-  /** A node that others can dial, with these as seeds; it has joined them. */
+  /** Starts a substrate and waits until it has joined the seeds. */
   async substrate(nodeId: string, seeds: readonly RunningNode[] = [], parts: Partial<NodeConfig> = {}) {
     const node = await this.start({ nodeId, inbound: 'true', peers: seeds.map(addressOf), ...parts });
     await node.joined;
     return node;
   }
 
-  /** Substrates that each count all of them for a quorum. */
+  /** Starts substrates and waits until each counts all of them for its quorum. */
   async substrates(...ids: readonly string[]): Promise<RunningNode[]> {
     const nodes: RunningNode[] = [];
     for (const id of ids) nodes.push(await this.substrate(id, nodes.slice(0, 1)));
@@ -29,12 +29,12 @@ export class TreeNodes {
     return nodes;
   }
 
-  /** A node that nobody dials, with these as candidates. It is not attached yet. */
+  /** Starts a transient with `seeds` as its candidate parents. Doesn't wait for it to attach. */
   transient(nodeId: string, seeds: readonly RunningNode[], parts: Partial<NodeConfig> = {}): Promise<RunningNode> {
     return this.start({ nodeId, inbound: 'false', peers: seeds.map(addressOf), ...parts });
   }
 
-  /** The same, attached. */
+  /** Starts a transient and waits until it is attached. */
   async child(nodeId: string, seeds: readonly RunningNode[], parts: Partial<NodeConfig> = {}): Promise<RunningNode> {
     const node = await this.transient(nodeId, seeds, parts);
     await node.joined;
@@ -56,12 +56,12 @@ function addressOf({ port }: RunningNode): { readonly host: string; readonly por
   return { host: '127.0.0.1', port };
 }
 
-/** The status of the answer to a write. */
+/** Writes a value and returns the response status. */
 export async function put({ port }: RunningNode, key: string, body: string | Uint8Array): Promise<number> {
   return (await ask(port, 'PUT', `/v1/data/${key}`, { body })).status;
 }
 
-/** The answer to a read; `query` begins with a question mark. */
+/** Reads a key. `query` must include the leading question mark. */
 export function get(node: RunningNode, key: string, query = '') {
   return ask(node.port, 'GET', `/v1/data/${key}${query}`);
 }
@@ -78,13 +78,12 @@ export async function metricIs({ port }: RunningNode, series: string, value: num
   await expect.poll(() => metric(port, series)).toBe(value);
 }
 
-/** The ids of who is attached, sorted. */
+/** Returns the sorted ids of the attached nodes. */
 export async function childrenOf(node: RunningNode): Promise<readonly string[]> {
   const { children } = (await topology(node)) as { readonly children: readonly { readonly id: string }[] };
   return children.map(({ id }) => id).sort();
 }
 
-/** The id of the parent; `undefined` where there is none. */
 export async function parentOf(node: RunningNode): Promise<string | undefined> {
   const { parent } = (await status(node)) as { readonly parent?: { readonly id: string } | null };
   return parent?.id;
@@ -95,7 +94,7 @@ export async function attachedTo(node: RunningNode, ...parents: readonly Running
   await expect.poll(() => parentOf(node)).toBeOneOf(ids);
 }
 
-/** The value arrives. */
+/** Waits until the node stores this value. */
 export async function holds(node: RunningNode, key: string, value: string): Promise<void> {
   await expect.poll(async () => (await get(node, key)).body.toString()).toBe(value);
 }
