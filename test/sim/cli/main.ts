@@ -6,57 +6,60 @@ import { endWithParent } from './pool.js';
 import { CI_DEFAULTS, playCi, playMany, soak } from './series.js';
 import { DEFAULT_TOPICS, TOPICS } from './timeline.js';
 
-const HELP = `Plays whole clusters in simulated time. One seed, one run: the same events, to the byte.
+const HELP = `Run whole clusters in simulated time. The same seed always produces exactly the same events.
 
-Usage: npm run sim -- [options]                     one run, shown; or many, counted
-       npm run sim:soak -- [--hours H]              all scenarios with random seeds until Ctrl-C
+Usage: npm run sim -- [options]                     Show one run, or summarize many
+       npm run sim:soak -- [--hours H]              Run all scenarios with random seeds until Ctrl-C
        npm run sim:ci -- [--budget S] [--runs N] [--from-seed N]
-                                                    the corpus and ${CI_DEFAULTS.runs} fresh seeds of mixed, and a tenth as many of
-                                                    rough, within ${CI_DEFAULTS.budget} s
+                                                    Run the corpus, ${CI_DEFAULTS.runs} new seeds of mixed and a tenth as many
+                                                    of rough, within ${CI_DEFAULTS.budget} s
 
-  --list                  Print the scenarios and end.
-  --scenario S            What is played: ${DEFAULTS.scenario}
+  --list                  List the scenarios
+  --scenario S            Scenario to run (default: ${DEFAULTS.scenario})
 
 One run
-  --seed N                Its seed, 0 to 4294967295; a random one, which is printed, where none is given.
-  --events TOPIC,...      What is shown: ${TOPICS.join(', ')},
-                          all or none. By default ${DEFAULT_TOPICS.join(', ')}.
-  --node ID               Only what happens at this node.
-  --from S, --to S        Only what happens between these seconds of the run.
-  --digest                Print the SHA-256 of all events and nothing else.
+  --seed N                Seed, 0 to 4294967295 (default: random, and printed)
+  --events TOPIC,...      Events to show: ${TOPICS.join(', ')},
+                          all or none (default: ${DEFAULT_TOPICS.join(', ')})
+  --node ID               Show only this node's events
+  --from S, --to S        Show only events in this time range, in seconds
+  --digest                Print only the SHA-256 of all events
 
 Many runs
-  --runs N                So many seeds in a row.
-  --from-seed N           The first of them; a random one, which is printed, where none is given.
-  --fail-fast             End with the first failure.
+  --runs N                Number of consecutive seeds to run
+  --from-seed N           First seed (default: random, and printed)
+  --fail-fast             Stop at the first failure
 
-Everywhere
-  --workers N             Processes that play at the same time, where there are many runs: one a core.
-  --run-timeout S         Real seconds after which a run counts as hanging: ${DEFAULTS['run-timeout']} for one of many,
-                          none for one that is shown
-  --json                  Print one JSON object and nothing else. Not for sim:soak and sim:ci.
-  -h, --help              This text.
+General
+  --workers N             Number of parallel processes for many runs (default: one per core)
+  --run-timeout S         Real seconds after which a run counts as hung (default: ${DEFAULTS['run-timeout']} for many runs,
+                          no limit for one run)
+  --json                  Print only a JSON object (not for sim:soak or sim:ci)
+  -h, --help              Show this help
 
 Examples
   npm run sim -- --seed 42
   npm run sim -- --seed 42 --events all --node n3 --from 60 --to 65
   npm run sim -- --runs 1000
 
-How to read a timeline, and what to do about a failure: docs/testing.md.
-Exit code: 0 every invariant held · 1 one did not, a run ended its process or hung, too few runs fitted in, or whoever read
-the output ended before all was judged · 2 usage.
+Exit codes
+  0  All invariants held
+  1  An invariant was violated, a run crashed or hung, too few runs finished in time, or stdout was closed early
+  2  Usage error
+
+See docs/testing.md for how to read a timeline and debug a failure.
 `;
 
 const EXIT_OK = 0;
 const EXIT_FAILED = 1;
 
-/** What comes first on the command line, where it is not an option. */
+/** Subcommands, given as the first argument. */
 const COMMANDS: Readonly<Record<string, (args: readonly string[]) => Promise<boolean>>> = {
   soak: (args) => judge(() => soak(args)),
   ci: (args) => judge(() => playCi(args)),
 };
 
-/** Whether runs are under way that nothing has been said of. */
+/** True while runs are in progress and have no verdict yet. */
 let isUnjudged = false;
 
 async function judge(runs: () => Promise<boolean>): Promise<boolean> {
@@ -87,7 +90,9 @@ async function main([first = '', ...others]: readonly string[]): Promise<boolean
   const command = commandOf(first);
   if (command !== undefined) return others.some(isHelp) ? play(['--help']) : command(others);
   if (first !== '' && !first.startsWith('-')) {
-    throw new UsageError(`${JSON.stringify(first)}: allowed are options, ${Object.keys(COMMANDS).join(' or ')}`);
+    throw new UsageError(
+      `unknown command ${JSON.stringify(first)}: expected an option, ${Object.keys(COMMANDS).join(' or ')}`,
+    );
   }
   return play(first === '' ? others : [first, ...others]);
 }
@@ -114,12 +119,12 @@ async function exitCode(args: readonly string[]): Promise<number> {
 
 endWithParent();
 let code: number = EXIT_OK;
-// Whoever reads this, such as head, has seen enough. Workers end with this process.
+// The reader, such as `head`, closed the pipe. Workers exit together with this process.
 process.stdout.on('error', () => {
-  if (isUnjudged) process.stderr.write('cut off before the end, as nobody reads on: nothing is claimed\n');
+  if (isUnjudged) process.stderr.write('stdout was closed before the simulation finished; the result is unknown\n');
   process.exit(isUnjudged ? EXIT_FAILED : code);
 });
 
 code = await exitCode(process.argv.slice(2));
-// What escaped from a run may still be at work: the process ends here, once everything printed is out.
+// A run that threw an uncaught error may still be active, so exit explicitly once stdout is flushed.
 process.stdout.write('', () => process.exit(code));

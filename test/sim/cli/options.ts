@@ -7,7 +7,7 @@ import { DEFAULT_TOPICS, type EventFilter, TOPICS, type Topic } from './timeline
 
 export const DEFAULTS = { scenario: 'mixed', 'run-timeout': 300 } as const;
 
-/** Flags of everything that plays many runs. */
+/** Flags shared by all commands that run many seeds. */
 export const POOL_FLAGS = { workers: { type: 'string' }, 'run-timeout': { type: 'string' } } as const;
 
 const FLAGS = {
@@ -30,22 +30,20 @@ const FLAGS = {
 const OF_MANY = ['from-seed', 'fail-fast', 'workers'] as const;
 const OF_ONE = ['seed', 'events', 'node', 'from', 'to', 'digest'] as const;
 
-/** One run, shown. */
 export interface OneRun {
   readonly scenario: string;
-  /** Drawn where it is undefined. */
+  /** Random if undefined. */
   readonly seed: number | undefined;
   readonly filter: EventFilter;
   readonly print: 'timeline' | 'json' | 'digest';
-  /** How long it may take, in real milliseconds; without end where it is undefined. */
+  /** Timeout in real milliseconds. Unlimited if undefined. */
   readonly limitMs: number | undefined;
 }
 
-/** Many runs, counted. */
 export interface ManyRuns {
   readonly scenario: string;
   readonly runs: number;
-  /** The seed of the first run; drawn where it is undefined. */
+  /** Seed of the first run. Random if undefined. */
   readonly fromSeed: number | undefined;
   readonly failFast: boolean;
   readonly json: boolean;
@@ -57,15 +55,15 @@ export type Options =
   | { readonly command: 'one'; readonly one: OneRun }
   | { readonly command: 'many'; readonly many: ManyRuns };
 
-/** @throws UsageError naming the flag and what is allowed */
+/** @throws UsageError if a flag is invalid */
 export function parseOptions(args: readonly string[]): Options {
   const values = parseFlags(args, FLAGS);
   if (values.help) return { command: 'help' };
   if (values.list) return { command: 'list' };
   const scenario = parseScenario(values.scenario ?? DEFAULTS.scenario);
   if (values.runs === undefined) {
-    refuse(values, OF_MANY, 'goes with --runs only');
-    if (values.json && values.digest) throw new UsageError('--json and --digest: allowed is one of them');
+    refuse(values, OF_MANY, 'requires --runs');
+    if (values.json && values.digest) throw new UsageError('--json cannot be combined with --digest');
     const print = values.json ? 'json' : values.digest ? 'digest' : 'timeline';
     const limitMs = parseRunTimeout(values['run-timeout']);
     return {
@@ -73,7 +71,7 @@ export function parseOptions(args: readonly string[]): Options {
       one: { scenario, seed: parseSeed('seed', values.seed), filter: parseFilter(values), print, limitMs },
     };
   }
-  refuse(values, OF_ONE, 'does not go with --runs');
+  refuse(values, OF_ONE, 'cannot be combined with --runs');
   const many = {
     scenario,
     runs: parseWhole('runs', values.runs, { max: 10_000_000 }),
@@ -85,7 +83,7 @@ export function parseOptions(args: readonly string[]): Options {
   return { command: 'many', many };
 }
 
-/** @throws UsageError naming the flag and what is allowed */
+/** @throws UsageError if a flag is invalid */
 export function parsePool(values: { readonly workers?: string; readonly 'run-timeout'?: string }): PoolOptions {
   const { workers, 'run-timeout': seconds } = values;
   return {
@@ -94,12 +92,12 @@ export function parsePool(values: { readonly workers?: string; readonly 'run-tim
   };
 }
 
-/** Milliseconds. */
+/** Returns milliseconds. */
 function parseRunTimeout(seconds: string | undefined): number | undefined {
   return seconds === undefined ? undefined : 1000 * parseWhole('run-timeout', seconds, { max: 86_400 });
 }
 
-/** @throws UsageError naming the range */
+/** @throws UsageError if the seed is not an integer within range */
 export function parseSeed(flag: string, text: string | undefined): number | undefined {
   return text === undefined ? undefined : parseWhole(flag, text, { min: 0, max: MAX_SEED });
 }
@@ -115,7 +113,9 @@ function refuse<Flag extends string>(
 
 function parseScenario(name: string): string {
   if (CATALOGUE.has(name)) return name;
-  throw new UsageError(`--scenario ${JSON.stringify(name)}: allowed are ${[...CATALOGUE.keys()].join(', ')}`);
+  throw new UsageError(
+    `invalid --scenario ${JSON.stringify(name)}: expected one of ${[...CATALOGUE.keys()].join(', ')}`,
+  );
 }
 
 interface FilterValues {
@@ -126,10 +126,10 @@ interface FilterValues {
 }
 
 function parseFilter({ events, node, from, to }: FilterValues): EventFilter {
-  if (node === '') throw new UsageError('--node must name a node, such as n3');
+  if (node === '') throw new UsageError('invalid --node: expected a node id such as n3');
   const fromMs = parseSeconds('from', from) ?? 0;
   const toMs = parseSeconds('to', to) ?? Number.POSITIVE_INFINITY;
-  if (fromMs > toMs) throw new UsageError(`--from ${from} --to ${to}: the end comes before the beginning`);
+  if (fromMs > toMs) throw new UsageError(`--from ${from} must not be later than --to ${to}`);
   return { topics: events === undefined ? DEFAULT_TOPICS : events.flatMap(parseTopics), node, fromMs, toMs };
 }
 
@@ -139,13 +139,13 @@ function parseTopics(list: string): readonly Topic[] {
     if (name === 'none') return [];
     const topic = TOPICS.find((known) => known === name);
     if (topic !== undefined) return [topic];
-    throw new UsageError(`--events ${JSON.stringify(name)}: allowed are ${TOPICS.join(', ')}, all, none`);
+    throw new UsageError(`invalid --events ${JSON.stringify(name)}: expected one of ${TOPICS.join(', ')}, all, none`);
   });
 }
 
-/** Milliseconds. */
+/** Returns milliseconds. */
 function parseSeconds(flag: string, text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   if (/^\d{1,9}(\.\d{1,9})?$/.test(text)) return 1000 * Number(text);
-  throw new UsageError(`--${flag} ${JSON.stringify(text)}: allowed are seconds, such as 12 or 12.5`);
+  throw new UsageError(`invalid --${flag} ${JSON.stringify(text)}: expected seconds, such as 12 or 12.5`);
 }

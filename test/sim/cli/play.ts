@@ -17,40 +17,42 @@ import {
 import { END_SIGNALS } from './series.js';
 import { type EventFilter, Output, Timeline } from './timeline.js';
 
-/** What came of a run: its value, or what was thrown where nobody could catch it. */
+/** A run's return value, or the uncaught error that ended it. */
 type Contained<Value> = { readonly value: Value } | { readonly escaped: unknown };
 
 /**
- * Calls `run`, and takes as its end whatever ends first: the promise, an exception that nobody caught, a rejection that
- * nobody handled, or the last thing there was to do. After an escape this process goes on catching what else escapes: the
- * run may still be at work.
+ * Calls `run` and resolves on the first of these: its promise settles, an exception goes uncaught, a rejection goes
+ * unhandled, or the event loop runs empty. After an error the handlers stay installed, because the run may still be
+ * active and throw again.
  */
 function contained<Value>(run: () => Promise<Value>): Promise<Contained<Value>> {
   return new Promise((resolve) => {
     const onEscape = (escaped: unknown): void => resolve({ escaped });
-    const onIdle = (): void => onEscape(new Error('the run waits for something that can no longer happen'));
+    const onIdle = (): void =>
+      onEscape(new Error('the run is stuck: it is still waiting, but the event loop is empty'));
     const onEnd = (value: Value): void => {
       process.off('uncaughtException', onEscape).off('unhandledRejection', onEscape).off('beforeExit', onIdle);
       resolve({ value });
     };
     process.on('uncaughtException', onEscape).on('unhandledRejection', onEscape).on('beforeExit', onIdle);
-    // A rejection counts as unhandled only once the microtasks of its turn are done: it is still this run's.
+    // Node.js reports an unhandled rejection only after the microtasks have run. Wait for that, so that this run gets
+    // the blame.
     run().then((value) => setImmediate(onEnd, value), onEscape);
   });
 }
 
-/** An outcome, and whether this process is fit for another run: what escaped from one may still be at work. */
+/** `isClean` is false if the process must not be reused, because the failed run may still be active in it. */
 export interface Played {
   readonly outcome: Outcome;
   readonly isClean: boolean;
 }
 
-/** Plays one run in this process, which must play no other meanwhile. Never rejects. */
+/** Runs a job in this process. Only one job may run at a time. Never rejects. */
 export async function play(job: Job, onEvent?: (event: LoggedEvent) => void): Promise<Played> {
   const startedMs = performance.now();
   const result = await contained(async () => {
     const scenario = CATALOGUE.get(job.scenario);
-    if (scenario === undefined) throw new Error(`there is no scenario ${job.scenario}`);
+    if (scenario === undefined) throw new Error(`unknown scenario ${job.scenario}`);
     return runScenario(scenario, job.seed, onEvent);
   });
   const realMs = performance.now() - startedMs;
@@ -68,7 +70,7 @@ function detailOf(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }
 
-/** Plays one run and shows it. Whether every invariant held. */
+/** Runs one seed and prints the result. Returns true if all invariants held. */
 export async function playOne({ scenario, seed = freshSeed(), filter, print }: OneRun): Promise<boolean> {
   const job = { scenario, seed };
   const output = new Output(process.stdout);
@@ -85,23 +87,23 @@ async function showTimeline(job: Job, filter: EventFilter, output: Output): Prom
   const { failure, digest, events, scenario, seed } = outcome;
   timeline.explainNothing(outcome.simulatedMs);
   if (failure !== undefined) timeline.printBefore(failure.detail);
-  const verdict = failure === undefined ? '✓ every invariant held' : `✗ ${describeFailure(failure)}`;
+  const verdict = failure === undefined ? '✓ all invariants held' : `✗ ${describeFailure(failure)}`;
   output.line(`\n${output.paint(failure === undefined ? '32' : '31', verdict)}`);
   output.line(`${scenario}, seed ${seed}: ${events} events, ${describeSpeed(outcome)}`);
   if (digest !== undefined) output.line(`digest ${digest}`);
-  if (failure !== undefined) output.line(`again: ${replayCommand(job)}`);
+  if (failure !== undefined) output.line(`replay: ${replayCommand(job)}`);
   return failure === undefined;
 }
 
-/** What broke goes to stderr: whoever compares digests reads one line. */
+/** Failures go to stderr, so that stdout contains only the digest. */
 function printDigest({ digest, failure }: Outcome, output: Output): void {
   if (digest !== undefined) output.line(digest);
   if (failure !== undefined) process.stderr.write(`${describeFailure(failure)}\n`);
 }
 
 /**
- * Plays one run as `args` say, in a process of its own: where it takes longer than it may, that is ended, be it in a loop
- * without end. Whether every invariant held.
+ * Runs one seed in a child process, so that even an infinite loop can be killed after `limitMs`. Returns true if all
+ * invariants held.
  */
 export async function playLimited(one: OneRun, limitMs: number, args: readonly string[]): Promise<boolean> {
   const { scenario, seed = freshSeed(), print } = one;

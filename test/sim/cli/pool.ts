@@ -4,7 +4,10 @@ import { Worker } from 'node:worker_threads';
 import { type Job, lateOutcome, lostOutcome, type Outcome } from './outcome.js';
 import type { Played } from './play.js';
 
-/** Ends this process soon after the one that started it, though it may be in a loop without end: a thread looks. */
+/**
+ * Kills this process soon after its parent exits. The check runs in a separate thread, so it works even during an
+ * infinite loop.
+ */
 export function endWithParent(): void {
   const watchdog = new Worker(new URL('./watchdog.js', import.meta.url), { workerData: process.ppid, execArgv: [] });
   watchdog.unref();
@@ -12,12 +15,12 @@ export function endWithParent(): void {
 
 const WORKER = fileURLToPath(new URL('worker.js', import.meta.url));
 
-/** How much of what a worker printed is kept, in characters, for the report of its death. */
+/** Number of characters kept from the end of a worker's stderr, for the crash report. */
 const LAST_WORDS = 4000;
 
 /**
- * Plays one run at a time in a process of its own: whatever a run does to it, the seed is known. It inherits the options of
- * this process for Node.js and its environment, module loaders included.
+ * Runs one job at a time in a child process, so the seed is known even if a run crashes or hangs. The child inherits
+ * this process's environment and Node.js options, including module loaders.
  */
 export class WorkerProcess {
   readonly #child: ChildProcess;
@@ -35,7 +38,7 @@ export class WorkerProcess {
     this.#child.on('close', (code, signal) => this.#ended(signal ?? `exit code ${code}`));
   }
 
-  /** Never rejects: a worker that dies is an outcome that is not clean. */
+  /** Never rejects. If the worker dies, the result is a failure with `isClean: false`. */
   play(job: Job): Promise<Played> {
     const startedMs = performance.now();
     return new Promise((resolve) => {
@@ -67,14 +70,14 @@ function dead(job: Job, how: string, startedMs: number): Played {
 
 export interface PoolOptions {
   readonly workers: number;
-  /** How long one run may take, in real milliseconds. */
+  /** Timeout per run, in real milliseconds. */
   readonly runTimeoutMs: number;
 }
 
-/** Plays many runs on a few workers. A worker that is not fit for another run is replaced. */
+/** Spreads jobs over several workers, and replaces any worker that crashed or hung. */
 export class Pool {
   readonly #options: PoolOptions;
-  /** At most `workers`. */
+  /** At most `workers` entries. */
   readonly #workers = new Set<WorkerProcess>();
   #isStopped = false;
 
@@ -82,14 +85,14 @@ export class Pool {
     this.#options = options;
   }
 
-  /** Plays the jobs until there are none, in no certain order. `jobs` is asked only when a worker is free. */
+  /** Runs all jobs, in no particular order. Takes the next job from `jobs` only when a worker is free. */
   async run(jobs: Iterable<Job>, onOutcome: (outcome: Outcome) => void): Promise<void> {
     const queue = jobs[Symbol.iterator]();
     const turns = Array.from({ length: this.#options.workers }, () => this.#work(queue, onOutcome));
     await Promise.all(turns);
   }
 
-  /** No further run begins, and those under way are given up without an outcome. */
+  /** Starts no more runs, and aborts the current ones without reporting their outcomes. */
   stop(): void {
     this.#isStopped = true;
     for (const worker of this.#workers) worker.end();

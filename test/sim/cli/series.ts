@@ -15,33 +15,32 @@ import {
 import { Pool, type PoolOptions } from './pool.js';
 import { Output, ProgressLine } from './timeline.js';
 
-/** What ends a series, or a run, in order. */
+/** Signals that stop a run or a series gracefully. */
 export const END_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-/** Failures shown as they come; a defect that fails every run must not fill the screen. */
+/** Maximum number of failures to print, so that a bug that fails every run doesn't flood the screen. */
 const MAX_SHOWN = 20;
 
 interface SeriesOptions {
   readonly pool: PoolOptions;
-  /** For the progress; undefined where nobody knows. */
+  /** Number of runs, if known. Shown in the progress line. */
   readonly total?: number;
-  /** Whether the first failure ends the series. */
   readonly failFast?: boolean;
-  /** Prints nothing: the caller prints for a machine. */
+  /** Print nothing, because the caller prints JSON. */
   readonly silent?: boolean;
-  /** After how many real milliseconds no further run begins. */
+  /** No new runs start after this many real milliseconds. */
   readonly budgetMs?: number;
-  /** Most failures that are shown as they come: `MAX_SHOWN` unless given. */
+  /** Maximum number of failures to print. Defaults to `MAX_SHOWN`. */
   readonly maxShown?: number;
 }
 
 interface SeriesResult {
   readonly totals: Totals;
-  /** Whether a signal ended it before its jobs did. */
+  /** True if a signal stopped the series early. */
   readonly isInterrupted: boolean;
 }
 
-/** Plays many runs, shows how it goes, and ends in order on a signal. */
+/** Runs many jobs and shows the progress. Stops gracefully on a signal. */
 async function playSeries(jobs: Iterable<Job>, options: SeriesOptions): Promise<SeriesResult> {
   const { pool: poolOptions, total, failFast = false, silent = false, budgetMs = Number.POSITIVE_INFINITY } = options;
   const totals = new Totals();
@@ -77,7 +76,7 @@ function* whileWithin(jobs: Iterable<Job>, totals: Totals, budgetMs: number): Ge
   }
 }
 
-/** Plays many seeds of one scenario. Whether every invariant held in all that were asked for. */
+/** Runs many seeds of one scenario. Returns true if all runs finished and passed. */
 export async function playMany(options: ManyRuns): Promise<boolean> {
   const { scenario, runs, fromSeed = freshSeed(), failFast, json, pool } = options;
   const output = new Output(process.stdout);
@@ -98,25 +97,24 @@ export async function playMany(options: ManyRuns): Promise<boolean> {
   return totals.failed === 0 && !isInterrupted;
 }
 
-/** A scenario with as many seeds in a row. */
 function* seedsFrom(scenario: string, fromSeed: number, runs: number): Generator<Job> {
   for (let index = 0; index < runs; index++) yield { scenario, seed: seedAfter(fromSeed, index) };
 }
 
 /**
- * Plays all scenarios with seeds nobody has chosen until it is stopped, and shows every failure. Whether every invariant held.
+ * Runs all scenarios with random seeds until stopped, and prints every failure. Returns true if all invariants held.
  *
- * @throws UsageError naming the flag and what is allowed
+ * @throws UsageError if a flag is invalid
  */
 export async function soak(args: readonly string[]): Promise<boolean> {
   const { hours, ...values } = parseFlags(args, { hours: { type: 'string' }, ...POOL_FLAGS });
   if (hours !== undefined && (!/^\d{1,4}(\.\d{1,4})?$/.test(hours) || Number(hours) === 0)) {
-    throw new UsageError(`--hours ${JSON.stringify(hours)}: allowed are hours, such as 8 or 0.5`);
+    throw new UsageError(`invalid --hours ${JSON.stringify(hours)}: expected a positive number, such as 8 or 0.5`);
   }
   const pool = parsePool(values);
   const output = new Output(process.stdout);
   output.line(
-    `all scenarios on ${pool.workers} workers until Ctrl-C${hours === undefined ? '' : ` or ${hours} hours`}`,
+    `running all scenarios on ${pool.workers} workers until Ctrl-C${hours === undefined ? '' : ` or for ${hours} hours`}`,
   );
   const budgetMs = hours === undefined ? Number.POSITIVE_INFINITY : Number(hours) * 3_600_000;
   const { totals } = await playSeries(endlessly(), { pool, budgetMs, maxShown: Number.POSITIVE_INFINITY });
@@ -126,7 +124,10 @@ export async function soak(args: readonly string[]): Promise<boolean> {
 
 const isDrawn = (scenario: string): boolean => DRAWN.some(({ name }) => name === scenario);
 
-/** Every other run is one of the drawn scenarios, which differ most from seed to seed; between them the others take turns. */
+/**
+ * Half of the runs use the randomized scenarios, because they vary most between seeds. The other half cycles through
+ * the rest.
+ */
 function* endlessly(): Generator<Job, never> {
   const drawn = SOAK_NAMES.filter(isDrawn);
   const others = SOAK_NAMES.filter((scenario) => !isDrawn(scenario));
@@ -140,7 +141,7 @@ function* endlessly(): Generator<Job, never> {
 
 export const CI_DEFAULTS = { budget: 480, runs: 200 } as const;
 
-/** For so many fresh seeds of the mixed scenario there is one of the rough one. */
+/** CI runs one seed of `rough` for this many seeds of `mixed`. */
 const MIXED_PER_ROUGH = 10;
 
 const CI_FLAGS = {
@@ -151,9 +152,9 @@ const CI_FLAGS = {
 } as const;
 
 /**
- * Plays the corpus, then fresh seeds. Whether every invariant held, and all of it fitted into the budget.
+ * Runs the corpus, then new seeds. Returns true if all runs passed and fit within the time budget.
  *
- * @throws UsageError naming the flag and what is allowed
+ * @throws UsageError if a flag is invalid
  */
 export async function playCi(args: readonly string[]): Promise<boolean> {
   const {
@@ -179,7 +180,7 @@ export async function playCi(args: readonly string[]): Promise<boolean> {
   for (const line of describeTotals(totals)) output.line(line);
   if (totals.runs < total && !isInterrupted) {
     output.line(
-      `✗ only ${totals.runs} of ${total} runs within ${budgetSeconds} s: too slow a machine, or too slow runs`,
+      `✗ only ${totals.runs} of ${total} runs finished within ${budgetSeconds} s: the machine or the runs are too slow`,
     );
   }
   return totals.failed === 0 && totals.runs === total;
@@ -190,7 +191,7 @@ function* corpusThen(fresh: Iterable<Job>): Generator<Job> {
   yield* fresh;
 }
 
-/** Both in turn, so that a machine that is too slow for all of them has played some of each. */
+/** Interleaves `mixed` and `rough`, so that a machine that runs out of time has still covered both. */
 function* freshRuns(fromSeed: number, runs: number): Generator<Job> {
   for (let count = 1; count <= runs; count++) {
     const seed = seedAfter(fromSeed, count - 1);

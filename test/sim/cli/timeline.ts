@@ -1,13 +1,12 @@
 import type { LoggedEvent } from '../world/observer.js';
 import { seconds } from './outcome.js';
 
-/** What is printed to. */
 interface Sink {
   write(text: string): unknown;
   readonly isTTY?: boolean;
 }
 
-/** Lines of text, in colour where somebody looks on and wants it. */
+/** Prints lines. Uses colour on a terminal, unless NO_COLOR is set. */
 export class Output {
   readonly #sink: Sink;
   readonly #isColoured: boolean;
@@ -30,7 +29,7 @@ export class Output {
 const EVERY_MS = 100;
 const CLEAR_LINE = '\r\u001b[K';
 
-/** A line that is written over again and again; nothing where nobody looks on. */
+/** A status line that updates in place. Shown only on a terminal. */
 export class ProgressLine {
   readonly #sink: Sink;
   #shownMs = Number.NEGATIVE_INFINITY;
@@ -45,7 +44,7 @@ export class ProgressLine {
     this.#sink.write(`${CLEAR_LINE}${text()}`);
   }
 
-  /** Makes room for other lines. */
+  /** Erases the status line so that other output can be printed. */
   clear(): void {
     if (this.#sink.isTTY !== true || this.#shownMs === Number.NEGATIVE_INFINITY) return;
     this.#shownMs = Number.NEGATIVE_INFINITY;
@@ -54,13 +53,13 @@ export class ProgressLine {
 }
 
 /**
- * What an event is about.
+ * Event categories:
  *
- * - `faults`: processes that start and end, what the scenario does, what it waits for.
- * - `members`: what a node says of its peers, joining and leaving.
- * - `client`: reads, writes, and what is stored.
- * - `replication`: the messages that carry writes.
- * - `upkeep`: probes and syncs, which never stop.
+ * - `faults`: process starts and exits, and the scenario's actions and waits.
+ * - `members`: node logs about peers, joins and departures.
+ * - `client`: reads, writes and stored values.
+ * - `replication`: messages that carry writes.
+ * - `upkeep`: periodic probes and syncs.
  */
 export const TOPICS = ['faults', 'members', 'client', 'replication', 'upkeep'] as const;
 export type Topic = (typeof TOPICS)[number];
@@ -87,7 +86,7 @@ const OF_MESSAGE: ReadonlyMap<string, Topic> = new Map([
   ['LEAVE', 'members'],
 ]);
 
-/** Kinds that no node writes are the scenario's. */
+/** Any kind not listed above comes from the scenario, and so belongs to `faults`. */
 function topicOf({ kind, text }: LoggedEvent): Topic {
   if (!MESSAGE_KINDS.has(kind)) return OF_KIND.get(kind) ?? 'faults';
   return OF_MESSAGE.get(text.split(' ', 2)[1] ?? '') ?? 'replication';
@@ -95,7 +94,7 @@ function topicOf({ kind, text }: LoggedEvent): Topic {
 
 export interface EventFilter {
   readonly topics: readonly Topic[];
-  /** Only events of this node; all where it is undefined. */
+  /** If set, show only this node's events. */
   readonly node: string | undefined;
   readonly fromMs: number;
   readonly toMs: number;
@@ -107,11 +106,11 @@ function isShown(filter: EventFilter, event: LoggedEvent): boolean {
   return filter.topics.includes(topicOf(event));
 }
 
-/** How many events of all are kept, and how many of each node and key; of a node, upkeep is counted apart. */
+/** Number of recent events kept overall, and for each node and key. A node's upkeep events are counted separately. */
 const LAST = 30;
 const LAST_OF_EACH = 15;
 
-/** A violation of a large run may name every node. */
+/** Limits the output, since a violation in a large run may mention every node. */
 const MAX_NAMED = 6;
 
 interface Numbered {
@@ -119,11 +118,11 @@ interface Numbered {
   readonly event: LoggedEvent;
 }
 
-/** What came before a violation: the last events of all, and of the nodes and keys that it names. */
+/** Keeps the context to print with a violation: the latest events overall, and for each node and key. */
 class RecentEvents {
-  /** At most `LAST`. */
+  /** At most `LAST` entries. */
   readonly #last: Numbered[] = [];
-  /** At most `LAST_OF_EACH` in each; the nodes and keys are bounded by the run. */
+  /** At most `LAST_OF_EACH` events per entry. A run has a limited number of nodes and keys. */
   readonly #ofNode = new Map<string, Numbered[]>();
   readonly #upkeepOf = new Map<string, Numbered[]>();
   readonly #ofKey = new Map<string, Numbered[]>();
@@ -137,7 +136,7 @@ class RecentEvents {
     if (topic === 'client') pushTo(this.#ofKey, keyOf(event), numbered);
   }
 
-  /** Every node there has been, in the order in which they were first heard of. */
+  /** All nodes seen so far, in order of appearance. */
   get nodes(): readonly string[] {
     return [...this.#ofNode.keys()];
   }
@@ -146,7 +145,7 @@ class RecentEvents {
     return this.#last.map(({ event }) => event);
   }
 
-  /** The nodes and keys that a text names, each by a word of its own. */
+  /** Returns the nodes and keys that appear in `text` as whole words. */
   namedIn(text: string): readonly string[] {
     const words = new Set(text.split(/[\s,:;()[\]"]+/));
     const nodes = [...words].filter((word) => this.#ofNode.has(word)).slice(0, MAX_NAMED);
@@ -154,7 +153,7 @@ class RecentEvents {
     return [...nodes, ...keys];
   }
 
-  /** The last events of these nodes and keys, in order, but for the last of all. */
+  /** Returns the recent events of these nodes and keys in order, omitting the events in `last`. */
   before(names: readonly string[]): readonly LoggedEvent[] {
     const firstOfLast = this.#last[0]?.number ?? 0;
     const found = names.flatMap((name) =>
@@ -165,7 +164,7 @@ class RecentEvents {
   }
 }
 
-/** What concerns a key begins with it. */
+/** The text of a client event starts with its key. */
 function keyOf({ text }: LoggedEvent): string {
   return text.split(' ', 1)[0] ?? '';
 }
@@ -189,10 +188,10 @@ const COLOURS: Readonly<Record<Topic, string>> = {
   upkeep: '2',
 };
 
-/** Nodes named where nothing is shown. */
+/** Maximum number of nodes to list when no event matches the filter. */
 const MAX_NODES = 30;
 
-/** Prints a run as it goes, one line an event. */
+/** Prints a run's events as they happen, one per line. */
 export class Timeline {
   readonly #output: Output;
   readonly #filter: EventFilter;
@@ -211,25 +210,28 @@ export class Timeline {
     this.#print(event);
   }
 
-  /** What came before a violation, of every topic: the last of the nodes and keys that it names, and of all. */
+  /**
+   * Prints the events that led up to a violation, ignoring the filter: first for the nodes and keys it mentions, then
+   * the latest overall.
+   */
   printBefore(violation: string): void {
     const names = this.#recent.namedIn(violation);
     const earlier = this.#recent.before(names);
-    if (earlier.length > 0) this.#output.line(`\nEarlier, of ${names.join(', ')}:`);
+    if (earlier.length > 0) this.#output.line(`\nEarlier events for ${names.join(', ')}:`);
     for (const event of earlier) this.#print(event);
     const { last } = this.#recent;
-    this.#output.line(`\nThe last ${last.length} events:`);
+    this.#output.line(`\nLast ${last.length} events:`);
     for (const event of last) this.#print(event);
   }
 
-  /** Says so where something was asked for that there was none of, and what there was. */
+  /** If no event matched the filter, prints which nodes existed and when the run ended. */
   explainNothing(endMs: number): void {
     const asked = describeFilter(this.#filter);
     if (!this.#isEmpty || asked === '' || this.#filter.topics.length === 0) return;
     const nodes = this.#recent.nodes.toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
     const more = nodes.length > MAX_NODES ? ` and ${nodes.length - MAX_NODES} more` : '';
     const there = `${nodes.slice(0, MAX_NODES).join(', ')}${more}`;
-    this.#output.line(`Nothing to show for ${asked}. The nodes were ${there}; the run ended at ${seconds(endMs)}.`);
+    this.#output.line(`No events match ${asked}. The nodes were ${there}, and the run ended at ${seconds(endMs)}.`);
   }
 
   #print(event: LoggedEvent): void {
@@ -241,12 +243,11 @@ export class Timeline {
   }
 }
 
-/** Seconds, node, what. */
 function formatLine({ atMs, node, kind, text }: LoggedEvent): string {
   return `${(atMs / 1000).toFixed(3).padStart(9)}  ${node.padEnd(5)} ${kind.padEnd(6)} ${text}`;
 }
 
-/** The flags that leave out nodes and times; empty where there are none. */
+/** Returns the node and time filters as command-line flags, or an empty string if there are none. */
 function describeFilter({ node, fromMs, toMs }: EventFilter): string {
   const flags = [
     node === undefined ? [] : [`--node ${node}`],

@@ -1,5 +1,5 @@
-// A thread that looks whether the parent of its process is still the one given. Nothing of this process can be asked to end
-// it: its main thread may never listen again.
+// Kills this process when its parent is gone. Uses SIGKILL because the main thread may be stuck and unable to react to
+// anything else.
 import { workerData } from 'node:worker_threads';
 
 const CHECK_MS = 500;

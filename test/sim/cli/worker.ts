@@ -2,9 +2,9 @@ import type { Job } from './outcome.js';
 import { play } from './play.js';
 import { endWithParent } from './pool.js';
 
-/** A process that plays the runs it is sent, one at a time, until the process that started it is gone. */
+/** Runs a job sent by the parent process, and sends back the result. Jobs arrive one at a time. */
 async function work(job: Job): Promise<void> {
-  // A run that has nothing left to do ends this way, and does not wait for another message.
+  // Otherwise the IPC channel would keep the event loop alive, and a stuck run would go undetected.
   process.channel?.unref();
   const played = await play(job);
   process.channel?.ref();
@@ -14,5 +14,5 @@ async function work(job: Job): Promise<void> {
 endWithParent();
 process.on('message', (job: Job) => void work(job));
 process.on('disconnect', () => process.exit());
-// Ctrl-C reaches every process of a terminal: the one that started this one decides.
+// Ctrl-C goes to the whole process group. Leave it to the parent to stop the workers.
 process.on('SIGINT', () => undefined);

@@ -18,17 +18,17 @@ import { type Cast, isOurs, PerNode } from './ledger.js';
 import type { TreeWatch } from './tree.js';
 import { readFrame, readMessage } from './wire.js';
 
-/** Both lanes of the prober. */
+/** The prober has two lanes. */
 const MAX_PROBES = 2 * MAX_PROBES_IN_FLIGHT;
 
-/** Everything that holds something has room for so much and no more. Looked at once a second. */
+/** Checks that no queue, table or store exceeds its limit. Most limits are checked once a second. */
 export class BoundsHold implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
   readonly #tree: TreeWatch;
-  /** Probes under way, by process. */
+  /** Number of probes in flight per process. */
   readonly #probes = new Map<SimHost, number>();
-  /** Whose store is added up next: one a second. */
+  /** Selects the next store to measure. One store is measured per second. */
   #turn = 0;
 
   constructor(world: World, cast: Cast, tree: TreeWatch) {
@@ -43,7 +43,7 @@ export class BoundsHold implements Invariant {
     if (!isOurs(node)) return;
     const count = (this.#probes.get(node) ?? 0) + 1;
     this.#probes.set(node, count);
-    this.#check(node, 'probes under way', count, MAX_PROBES);
+    this.#check(node, 'probes in flight', count, MAX_PROBES);
   }
 
   settled(post: Post): void {
@@ -77,7 +77,7 @@ export class BoundsHold implements Invariant {
     const { metrics, connections, config } = node;
     for (const queue of connections.values()) {
       this.#check(node, 'requests queued for one peer', queue.queuedRequests, MAX_QUEUED_REQUESTS);
-      // A single request goes out whatever its size.
+      // A single request is sent regardless of its size.
       if (queue.queuedRequests > 1) {
         this.#check(node, 'bytes queued for one peer', queue.queuedBytes, MAX_QUEUED_BYTES);
       }
@@ -85,12 +85,22 @@ export class BoundsHold implements Invariant {
     let members = 0;
     for (const _ of node.core.gossip.members.all()) members++;
     this.#check(node, 'members', members, MAX_MEMBERS);
-    this.#check(node, 'message ids remembered', metrics.value('repram_dedup_ids'), MAX_DEDUP_IDS);
-    this.#check(node, 'writes pending', metrics.value('repram_writes_pending'), MAX_PENDING_WRITES);
-    this.#check(node, 'sockets of no child', metrics.value('repram_tree_sockets_waiting'), MAX_WAITING_SOCKETS);
+    this.#check(node, 'remembered message ids', metrics.value('repram_dedup_ids'), MAX_DEDUP_IDS);
+    this.#check(node, 'pending writes', metrics.value('repram_writes_pending'), MAX_PENDING_WRITES);
+    this.#check(
+      node,
+      'sockets that are attaching or closing',
+      metrics.value('repram_tree_sockets_waiting'),
+      MAX_WAITING_SOCKETS,
+    );
     this.#check(node, 'writes in its outbox', metrics.value('repram_tree_outbox_writes'), MAX_OUTBOX_WRITES);
     if (config.maxStorageBytes > 0) {
-      this.#check(node, 'bytes stored, as it says', metrics.value('repram_store_bytes'), config.maxStorageBytes);
+      this.#check(
+        node,
+        'bytes stored according to its metrics',
+        metrics.value('repram_store_bytes'),
+        config.maxStorageBytes,
+      );
     }
   }
 
@@ -99,57 +109,63 @@ export class BoundsHold implements Invariant {
     let bytes = 0;
     for (const key of store.keys({}).keys)
       bytes += footprint(Buffer.byteLength(key), store.get(key)?.bytes.byteLength ?? 0);
-    this.#check(node, 'bytes in its store, against what it says,', bytes, node.metrics.value('repram_store_bytes'));
+    this.#check(
+      node,
+      'bytes in its store, more than its metrics report',
+      bytes,
+      node.metrics.value('repram_store_bytes'),
+    );
     if (node.config.maxStorageBytes > 0) this.#check(node, 'bytes in its store', bytes, node.config.maxStorageBytes);
   }
 
   #check(node: SimNode, what: string, value: number, bound: number): void {
     if (value <= bound) return;
-    this.#world.violated(INVARIANTS.bounds, `${node.id}: ${value} ${what} where ${bound} is the bound`);
+    this.#world.violated(INVARIANTS.bounds, `${node.id} has ${value} ${what} (limit ${bound})`);
   }
 }
 
 /**
- * "This is me" goes to a peer once an interval for each of three reasons: to ask it, to introduce the node, and at the
- * end of an answer. An answer may take long, so twice as many may come together. A peer that is new, came back,
- * restarted or moved may have as many again.
+ * A node describes itself to a peer once per interval for each of three reasons: to request a sync, to introduce
+ * itself, and to finish an answer. Answers can be slow, so twice as many may fall into one interval. The allowance is
+ * granted again when the peer joins, returns, restarts or moves.
  */
 const SYNCS_PER_INTERVAL = 2 * 3;
 
 /**
- * Of these, the ones that want an answer go only to nodes that answer at once: to ask it, in turn or back, and to
- * introduce the node. One may have waited in a queue while the next came due.
+ * Limit for the SYNCs above that request a reply, which go only to nodes that reply immediately. There are two reasons
+ * to send one: to request a sync (scheduled or in response), and to introduce the node. The limit is doubled because
+ * one may still be queued when the next is due.
  */
 const ASKS_PER_INTERVAL = 2 * 2;
 
 /**
- * Probes of one node in ten periods: its turn, which may be at both ends, once for hints in each period, twice in
- * doubt.
+ * Limit for probes of one node in ten periods: 11 regular probes (counting both ends of the window), 11 for hints, and
+ * 2 when in doubt.
  */
 const PROBE_PERIODS = 10;
 const PROBES_IN_TEN_PERIODS = 11 + 11 + 2;
 
 /**
- * Times that one message goes to one address: a busy peer is asked about ten times within the deadline, for two ids at
- * most.
+ * Limit for sending the same message to one address. A busy peer gets about ten attempts before the deadline, and one
+ * address may have up to two ids.
  */
 const SENDS_OF_A_MESSAGE = 24;
 
-/** What one process sends to one node, counted in windows. */
+/** Counts the messages from one process to one node within a time window. */
 interface Count {
   windowMs: number;
   sent: number;
-  /** Changes in the table that allow for more. */
+  /** Number of membership changes, each of which raises the limit. */
   changes: number;
 }
 
-/** Nobody is written to without end: neither told who else is there, nor probed, nor asked again. */
+/** Checks that no node floods a peer with SYNCs, probes or retries. */
 export class NobodyIsFlooded implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
-  /** By process; then by kind and id. Bounded by the ids of the run. */
+  /** By process, then by kind and id. Bounded by the number of ids in the run. */
   readonly #counts = new PerNode<string, Count>();
-  /** How often a message went to an address. Lives as long as the message. */
+  /** Number of times each message was sent to each address. Entries are garbage-collected with the message. */
   readonly #sends = new WeakMap<Uint8Array, Map<string, number>>();
 
   constructor(world: World, cast: Cast) {
@@ -186,19 +202,19 @@ export class NobodyIsFlooded implements Invariant {
     this.#add(node, count, SYNCS_PER_INTERVAL, INVARIANTS.syncs, `SYNCs about itself to ${address}`);
     if (!message.wantsReply) return;
     const asks = this.#count(node, `asks ${address}`, syncIntervalMs);
-    this.#add(node, asks, ASKS_PER_INTERVAL, INVARIANTS.syncs, `SYNCs that want an answer to ${address}`);
+    this.#add(node, asks, ASKS_PER_INTERVAL, INVARIANTS.syncs, `SYNCs requesting a reply to ${address}`);
   }
 
   #countProbe(node: SimNode, { request }: Exchange): void {
     const id = readMessage(request.body)?.to ?? '';
     const count = this.#count(node, `PING ${id}`, PROBE_PERIODS * node.config.pingIntervalMs);
-    this.#add(node, count, PROBES_IN_TEN_PERIODS, INVARIANTS.probes, `probes of ${id}`);
+    this.#add(node, count, PROBES_IN_TEN_PERIODS, INVARIANTS.probes, `probes to ${id}`);
   }
 
   #add(node: SimNode, count: Count, base: number, invariant: InvariantName, what: string): void {
     const bound = base * (1 + count.changes);
     if (++count.sent <= bound) return;
-    const detail = `${node.id} sent ${count.sent} ${what} since ${count.windowMs.toFixed(0)}, where ${bound} is the bound`;
+    const detail = `${node.id} sent ${count.sent} ${what} since ${count.windowMs.toFixed(0)} ms (limit ${bound})`;
     this.#world.violated(invariant, detail);
   }
 
@@ -214,7 +230,8 @@ export class NobodyIsFlooded implements Invariant {
   }
 
   /**
-   * Whether the same message has gone there before: it is sent again since the peer was busy, or a connection broke.
+   * Returns true if this message was already sent to this address. Retries happen when the peer is busy or a connection
+   * breaks.
    */
   #isRepeated(node: SimNode, { request: { body }, to, type }: Exchange): boolean {
     let sends = this.#sends.get(body);
@@ -226,7 +243,7 @@ export class NobodyIsFlooded implements Invariant {
     const times = (sends.get(name) ?? 0) + 1;
     sends.set(name, times);
     if (times > SENDS_OF_A_MESSAGE) {
-      const detail = `${node.id} sent one ${type} ${times} times to ${formatHostPort(to)}, where ${SENDS_OF_A_MESSAGE} is the bound`;
+      const detail = `${node.id} sent the same ${type} ${times} times to ${formatHostPort(to)} (limit ${SENDS_OF_A_MESSAGE})`;
       this.#world.violated(INVARIANTS.retries, detail);
     }
     return times > 1;

@@ -11,32 +11,32 @@ import type { Cast } from './ledger.js';
 import { isOurs, PerNode } from './ledger.js';
 import { readMessage, readReply, type WireMessage } from './wire.js';
 
-/** What refusals have to weigh together; a claim of a death by another counts for two. */
+/** Weight of evidence needed for an eviction. A refused probe weighs 1, and another node's death report weighs 2. */
 const EVICTING_WEIGHT = 3;
 const WEIGHT_OF_A_DEATH = 2;
 
-/** Periods without a sign of life before a silent member is evicted, at least. */
+/** Minimum number of periods without a sign of life before an unresponsive member may be evicted. */
 const SILENT_PERIODS = 9;
 
-/** Times are sums of fractions, which end in the last digit. */
+/** Tolerance for floating-point error in sums of times. */
 const ROUNDING_MS = 0.001;
 
-/** Failed probes in a row that evict a member that speaks, but cannot be reached. */
+/** Number of consecutive failed probes that evict a member that still sends messages but is unreachable. */
 const UNREACHABLE_FAILED_PROBES = 30;
 
-/** Failures of one node remembered: the first ones decide. */
+/** Maximum number of failures recorded per member. The earliest failures are enough to justify an eviction. */
 const MAX_REMEMBERED = 128;
 
-/** What an answer says of a probe that did not simply succeed: a busy peer is alive. */
+/** These statuses don't count as failed probes, because a busy peer is alive. */
 const BUSY: ReadonlySet<number> = new Set([429, 503]);
 
-/** What one process has against a member. World times. */
+/** The evidence that one process has against a member. Times are in world time. */
 interface Evidence {
-  /** When probes failed since the last answer, and whether by a refusal. Bounded by `MAX_REMEMBERED`. */
+  /** Failed probes since the last answer. `isCertain` marks a refusal. At most `MAX_REMEMBERED` entries. */
   readonly failures: { readonly atMs: number; readonly isCertain: boolean }[];
-  /** Who has told it that the member is dead, since it last took it for alive. Bounded by the ids of the run. */
+  /** Nodes that reported the member dead since it was last considered alive. At most one entry per id. */
   readonly deaths: Set<string>;
-  /** Its last sign of life here: a message of its own (see `isSignOfLife`), or an answer. */
+  /** When the member last answered, or sent a message that counts as a sign of life (see `isSignOfLife`). */
   heardMs: number;
 }
 
@@ -48,17 +48,23 @@ interface Eviction {
 }
 
 /**
- * A member is evicted only on evidence of one's own: a probe of it has failed since it last answered, and either it was
- * refused, three times half a period apart or once where another says that it is dead, or nothing has been heard of it
- * for nine periods. Counted is what the process was told and the results that it got for its requests.
+ * Checks that a node evicts a member only on first-hand evidence. At least one probe must have failed since the member
+ * last answered, and one of these must hold:
+ *
+ * - Three probes were refused, at least half a period apart.
+ * - One probe was refused, and another node reported the member dead.
+ * - The member has shown no sign of life for nine periods.
+ * - `UNREACHABLE_FAILED_PROBES` probes failed in a row.
+ *
+ * The evidence comes from the messages that the process received and the results of its requests.
  */
 export class EvictionTakesEvidence implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
-  /** By process, then by id. Bounded by the ids of the run. */
+  /** By process, then by id. Bounded by the number of ids in the run. */
   readonly #evidence = new PerNode<string, Evidence>();
 
-  /** Those of this step. */
+  /** Evictions in the current step. */
   readonly #evictions: Eviction[] = [];
 
   constructor(world: World, cast: Cast) {
@@ -112,7 +118,7 @@ export class EvictionTakesEvidence implements Invariant {
     }
   }
 
-  /** What a message says is known only after what it leads to. */
+  /** Checks at the end of the step, because observers see an eviction before the message that caused it. */
   stepped(): void {
     for (const eviction of this.#evictions.splice(0)) {
       this.#check(eviction);
@@ -131,8 +137,8 @@ export class EvictionTakesEvidence implements Invariant {
     const isSilent = failures.length > 0 && silentMs + ROUNDING_MS >= SILENT_PERIODS * pingIntervalMs;
     if (isRefused || isSilent || failures.length >= UNREACHABLE_FAILED_PROBES) return;
     const detail =
-      `${node.id} evicted ${id}, ${silentMs.toFixed(0)} ms after its last sign of life, with ${refusals} refusals of ` +
-      `${failures.length} failures and held for dead by [${[...deaths].join(' ')}]`;
+      `${node.id} evicted ${id} ${silentMs.toFixed(0)} ms after its last sign of life; ${refusals} of ` +
+      `${failures.length} failed probes counted as refusals; reported dead by [${[...deaths].join(' ')}]`;
     this.#world.violated(INVARIANTS.evidence, detail);
   }
 
@@ -141,8 +147,8 @@ export class EvictionTakesEvidence implements Invariant {
   }
 
   /**
-   * The failure of a probe is seen by its timer or by that of its request, whichever is first; an eviction that it leads to
-   * ends the requests to the member.
+   * Detects a timed-out probe that shows up as aborted. The probe's own timer may fire before the request's timer, and
+   * the resulting eviction aborts all requests to the member.
    */
   #wasGivenUp({ postedMs, request }: Post, result: PostResult): boolean {
     if ('answer' in result || result.failure.kind !== 'aborted') return false;
@@ -159,11 +165,13 @@ export class EvictionTakesEvidence implements Invariant {
 }
 
 /**
- * Whether a word that a member sent shows the one who took it that the member lives. It does not where
- * - a write does not ask for its answer: an old node sends none that does, and the wire does not tell its own from one
- *   that somebody passes on, maybe after its end;
- * - the member is a stranger there, or has gone: a node remembers nothing of those, who are without number;
- * - the process is behind another of its id that is known there: what is known is not it, and may well be dead.
+ * Returns true if a message proves to its receiver that the sender is alive. It doesn't in these cases:
+ *
+ * - The message is a write that requests no reply. Older nodes never request one, and their own writes look the same as
+ *   forwarded writes, which may arrive after the origin has died.
+ * - The sender is unknown to the receiver, or is gone. Nodes don't track such senders, because their number is
+ *   unbounded.
+ * - The receiver knows another process with the same id and a higher incarnation. That process may well be dead.
  */
 function isSignOfLife(node: SimNode, sender: SimHost, { type, wantsReply }: WireMessage): boolean {
   if (type === 'PUT' && !wantsReply) return false;
@@ -174,14 +182,17 @@ function isSignOfLife(node: SimNode, sender: SimHost, { type, wantsReply }: Wire
   return instance === member.extension.instance || incarnation >= member.extension.incarnation;
 }
 
-/** Whether a new process with the member's id answered, which isn't in this cluster. The member itself is gone then. */
+/**
+ * Returns true if the reply came from a new process that has the member's id but belongs to another cluster. In that
+ * case the member itself is gone.
+ */
 function isFromOutsider(node: SimNode, reply: WireMessage | undefined): boolean {
   const author = reply?.node;
   if (author?.incarnation === undefined || author.clusterId === node.self.identity.id) return false;
   return author.instance !== node.core.gossip.members.get(author.id)?.extension?.instance;
 }
 
-/** How many of the failures are `apartMs` after the one counted before. */
+/** Counts failures, skipping any that came less than `apartMs` after the last counted failure. */
 function countedApart(failuresMs: readonly number[], apartMs: number): number {
   let lastMs = Number.NEGATIVE_INFINITY;
   return failuresMs.filter((atMs) => {
@@ -191,13 +202,13 @@ function countedApart(failuresMs: readonly number[], apartMs: number): number {
   }).length;
 }
 
-/** A probe that the process itself gave up says nothing. */
+/** A probe that the sender aborted or could not queue says nothing about the peer. */
 function isFailure(result: PostResult): boolean {
   if ('answer' in result) return result.answer.status !== 200 && !BUSY.has(result.answer.status);
   return result.failure.kind !== 'aborted' && result.failure.kind !== 'overflow';
 }
 
-/** Whoever refuses, or turns a probe away as meant for another, is there: silence may be anybody's. */
+/** A refused connection or a rejected probe is a definite answer from that address. A timeout could have any cause. */
 function isCertain(result: PostResult): boolean {
   return 'answer' in result || result.failure.kind !== 'timeout';
 }

@@ -17,16 +17,17 @@ const OUTCOMES: Readonly<Record<PutStatus, WriteOutcome>> = {
 };
 
 /**
- * What clients saw fits one order of versions: see `checkHistory`. Judged at rest. Nothing is claimed of keys that were
- * written through a node of the old protocol, whose writes have no version, or of keys with a write that has several.
+ * Checks at rest that everything clients observed fits a single order of versions (see `checkHistory`). Skips keys
+ * written through an older node, whose writes have no version, and keys with a write that was retried under a new
+ * version.
  */
 export class ClientsSeeOneOrder implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
-  /** Everything clients did. Bounded by the run. */
+  /** All client operations. Bounded by the length of the run. */
   readonly #writes: WriteOperation[] = [];
   readonly #reads: ReadOperation[] = [];
-  /** Keys nothing is claimed of. */
+  /** Keys excluded from the check. */
   readonly #unclaimed = new Set<string>();
 
   constructor(world: World, cast: Cast) {
@@ -43,7 +44,7 @@ export class ClientsSeeOneOrder implements Invariant {
     if (isOurs(read.host)) this.#reads.push(read);
   }
 
-  /** Where every node is to hold everything, reads all of it at all of them first. */
+  /** If `isComplete` is set, every node must have every key, so this first reads all keys on all nodes. */
   judge(isComplete: boolean): void {
     const sinceMs = this.#world.trueMs;
     if (isComplete) this.#readAll();
@@ -98,11 +99,11 @@ export class ClientsSeeOneOrder implements Invariant {
   }
 
   #instanceOf(host: SimHost): string {
-    return `${host.id} of ${this.#cast.startedMs(host).toFixed(3)}`;
+    return `${host.id} started at ${this.#cast.startedMs(host).toFixed(3)}`;
   }
 }
 
-/** Keys of different enclaves have nothing to do with each other. */
+/** Each enclave has its own key space. */
 function nameOf({ host, key }: { readonly host: SimHost; readonly key: string }): string {
   return `${host.enclave}/${key}`;
 }

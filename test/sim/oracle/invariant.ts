@@ -5,7 +5,7 @@ import type { WorldObserver } from '../world/observer.js';
 import { momentText, versionText } from '../world/observer.js';
 import type { Copy } from './ledger.js';
 
-/** What the oracle calls each invariant it watches: the `invariant` of a violation. */
+/** The name of each invariant, as reported in a violation's `invariant` field. */
 export const INVARIANTS = {
   expiry: 'nothing expired is readable',
   lifetime: 'a value lives exactly as long as its write says',
@@ -45,29 +45,31 @@ export const INVARIANTS = {
 
 export type InvariantName = (typeof INVARIANTS)[keyof typeof INVARIANTS];
 
-/** A node of ours was given an entry to store, with what the ledger knew of the key there before. */
+/** An entry that was offered to a repram-node store, along with the ledger's previous copy of that key. */
 export interface Sighting {
   readonly node: SimNode;
   readonly entry: Entry;
   readonly outcome: PutOutcome;
-  /** The client's write the entry came from; undefined for bytes that no client wrote. */
+  /** The client write that produced the entry. Undefined if no client wrote these bytes. */
   readonly write: WriteOperation | undefined;
   readonly before: Copy | undefined;
-  /** What the node holds from now on; undefined unless the outcome is `stored`. */
+  /** The node's new copy. Undefined unless the outcome is `stored`. */
   readonly copy: Copy | undefined;
 }
 
-/** What must hold in a world, whatever happens. It observes, and says so where it does not: see `World.violated`. */
+/** A property that must always hold. It observes the world and reports failures through `World.violated`. */
 export interface Invariant extends WorldObserver {
-  /** Told of every entry a node of ours was given to store, after the ledger has taken note of it. */
+  /** Called for every entry offered to a repram-node store, after the ledger has recorded it. */
   offered?(sighting: Sighting): void;
-  /** Looks at every process, once a virtual second. */
+  /** Called once per virtual second to inspect all processes. */
   scan?(): void;
-  /** Looks at a world at rest: faults are over, member tables have converged, no write is under way. */
+  /**
+   * Called when the world is at rest: faults have stopped, member tables have converged, and no writes are in flight.
+   */
   rest?(): void;
 }
 
 export function writeText(write: WriteOperation): string {
-  const version = write.version === undefined ? '' : `, version ${versionText(write.version)}`;
-  return `write ${write.id} of ${write.key} at ${write.host.id} at ${momentText(write.invokedMs)} s${version}`;
+  const version = write.version === undefined ? '' : ` (version ${versionText(write.version)})`;
+  return `write ${write.id} of ${write.key} on ${write.host.id} at ${momentText(write.invokedMs)} s${version}`;
 }

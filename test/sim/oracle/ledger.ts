@@ -11,13 +11,13 @@ import type { World } from '../world/world.js';
 import type { Sighting } from './invariant.js';
 
 /**
- * What an oracle knows by process, and then by id or another key. Bounded by the processes of the run unless they are
- * forgotten, and for each by what its user puts into it.
+ * A two-level map: by process, then by id or another key. Entries for a process stay until `forget` is called. The
+ * caller must keep the inner maps bounded.
  */
 export class PerNode<Key, Value> {
   readonly #maps = new Map<SimNode, Map<Key, Value>>();
 
-  /** What is known of one process, to read and to change. */
+  /** Returns the mutable map for one process, creating it if needed. */
   of(node: SimNode): Map<Key, Value> {
     let map = this.#maps.get(node);
     if (map === undefined) {
@@ -27,7 +27,7 @@ export class PerNode<Key, Value> {
     return map;
   }
 
-  /** One value of one process; `make` says what it begins with. */
+  /** Returns a value, creating it with `make` if needed. */
   get(node: SimNode, key: Key, make: () => Value): Value {
     const map = this.of(node);
     let value = map.get(key);
@@ -38,7 +38,7 @@ export class PerNode<Key, Value> {
     return value;
   }
 
-  /** What is known of every process, in the order they were first seen. */
+  /** Returns the maps of all processes, in insertion order. */
   all(): Iterable<Map<Key, Value>> {
     return this.#maps.values();
   }
@@ -53,7 +53,10 @@ interface Appearance {
   readonly startedMs: number;
 }
 
-/** Who has ever run where, and as whom. Bounded by the processes of the run. */
+/**
+ * Records every process of the run, with its id and machine. Invariants use it to find the node behind a process or
+ * address.
+ */
 export class Cast implements WorldObserver {
   readonly #world: World;
   readonly #byProcess = new WeakMap<SimProcess, Appearance>();
@@ -76,43 +79,42 @@ export class Cast implements WorldObserver {
     return this.#byProcess.get(process)?.host;
   }
 
-  /** The node that runs on a machine now. */
+  /** Returns the node currently running on a machine. */
   at(machine: Machine): SimHost | undefined {
     return machine.listener && this.of(machine.listener.process);
   }
 
-  /** The node that was started last on a machine. It may have ended since. */
+  /** Returns the node most recently started on a machine, even if it has exited. */
   lastAt(machine: Machine): SimHost | undefined {
     return this.#byMachine.get(machine)?.at(-1)?.host;
   }
 
-  /** World time at which the process began. */
+  /** Returns the world time at which the process started. */
   startedMs(host: SimHost): number {
     return this.#byProcess.get(host.process)?.startedMs ?? 0;
   }
 
-  /** Whether `host` is the last process that was started under its id. */
   isLatestOfItsId(host: SimHost): boolean {
     return this.#byId.get(host.id)?.at(-1)?.host === host;
   }
 
-  /** Whether every process of the id has been in that enclave. */
+  /** Returns true if all processes with this id ran in `enclave`. */
   isOnlyEverIn(id: string, enclave: string): boolean {
     return this.#byId.get(id)?.every(({ host }) => host.enclave === enclave) ?? false;
   }
 
-  /** Whether no process of the id has been in that enclave. */
+  /** Returns true if no process with this id ran in `enclave`. */
   isNeverIn(id: string, enclave: string): boolean {
     return this.#byId.get(id)?.every(({ host }) => host.enclave !== enclave) ?? true;
   }
 
-  /** Whether only processes of one id have ever run on the machine. */
+  /** Returns true if all processes that ever ran on the machine had the same id. */
   hasOneId(machine: Machine): boolean {
     const all = this.#byMachine.get(machine) ?? [];
     return all.every(({ host }) => host.id === all[0]?.host.id);
   }
 
-  /** Whether a node of another id has come up since at an address the id had. */
+  /** Returns true if a node with a different id later started at one of this id's addresses. */
   isSucceeded(id: string): boolean {
     return (this.#byId.get(id) ?? []).some(({ host, startedMs }) =>
       (this.#byMachine.get(host.machine) ?? []).some((other) => other.host.id !== id && other.startedMs >= startedMs),
@@ -126,25 +128,25 @@ function append<K>(map: Map<K, Appearance[]>, key: K, appearance: Appearance): v
   else list.push(appearance);
 }
 
-/** What one process was seen to store under a key, the newest of all it was seen to store. */
+/** The newest entry that a process was seen to store under a key. */
 export interface Copy {
   readonly key: string;
   readonly value: string;
   readonly version: Version;
   readonly write: WriteOperation | undefined;
-  /** By the process's own time. */
+  /** By the process's own clock. */
   readonly expiresAtMs: number;
-  /** World time. */
+  /** In world time. */
   readonly storedMs: number;
 }
 
-/** How long after its expiry a copy is remembered: so long it is looked at whether the node lets go of it. */
+/** How long the ledger keeps an expired copy, so that invariants can check that the node dropped it. */
 const KEPT_EXPIRED_MS = 5000;
 
-/** Which process holds what, as far as it was seen from outside. */
+/** Tracks what each process should have in its store, based on the entries it was seen to store. */
 export class Ledger {
   readonly #world: World;
-  /** Of every node of ours that runs, by key. Bounded by what the process holds: copies long expired are dropped. */
+  /** By running repram-node process, then by key. `prune` drops expired copies, so this is bounded by the stores. */
   readonly #holdings = new Map<SimNode, Map<string, Copy>>();
   readonly #nodes = new Map<SimProcess, SimNode>();
 
@@ -168,11 +170,11 @@ export class Ledger {
     const write = this.#world.clients.writes.get(value);
     const copies = this.#holdings.get(node);
     const before = copies?.get(entry.key);
-    // A write whose time is over removes the older value that it supersedes.
+    // A write that has already expired still removes the older value that it supersedes.
     if (outcome === 'expired' && before !== undefined && compareVersions(before.version, entry.version) <= 0) {
       copies?.delete(entry.key);
     }
-    // There is nothing that could be read.
+    // A deletion leaves nothing to read.
     const isDeleted = outcome === 'stored' && isDeletion(entry.version);
     if (isDeleted) copies?.delete(entry.key);
     if (outcome !== 'stored' || isDeleted || copies === undefined)
@@ -191,12 +193,12 @@ export class Ledger {
     return this.#holdings.get(node)?.values() ?? [];
   }
 
-  /** Whether the process cannot have let go of the copy for its age. */
+  /** Returns true if the copy hasn't expired by the process's clock, so the process must still have it. */
   isOwed(node: SimNode, copy: Copy): boolean {
     return node.core.clock.nowMs() < copy.expiresAtMs;
   }
 
-  /** Drops what has expired long ago. */
+  /** Drops copies that expired more than `KEPT_EXPIRED_MS` ago. */
   prune(): void {
     for (const [node, copies] of this.#holdings) {
       const horizonMs = node.core.clock.nowMs() - KEPT_EXPIRED_MS;

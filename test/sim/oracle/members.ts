@@ -10,12 +10,12 @@ import { INVARIANTS, type Invariant } from './invariant.js';
 import { type Cast, isOurs, PerNode } from './ledger.js';
 import { readMessage, readReply, type WireMessage } from './wire.js';
 
-/** The dead are remembered for a day: what is said of them afterwards is news. */
+/** Nodes remember dead members for a day. After that, any report about such a member counts as new. */
 const REMEMBERED_MS = 24 * 60 * 60 * 1000;
 
 const NEVER = Number.NEGATIVE_INFINITY;
 
-/** What one process has heard of a node, and how it has changed its mind about it. World times. */
+/** One process's history with another node. Times are in world time. */
 interface Past {
   incarnation: number;
   seenMs: number;
@@ -30,13 +30,17 @@ const UNKNOWN: Readonly<Past> = {
   evictedMs: NEVER,
 };
 
-/** The rules of the member table, held against what the process was told. */
+/**
+ * Checks each member table against the messages its process received. Incarnations never decrease, a node never lists
+ * itself, and an evicted member returns only with a higher incarnation or after it has been heard from and has
+ * answered.
+ */
 export class TableKeepsItsRules implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
-  /** By process, then by id. Bounded by the ids of the run. */
+  /** By process, then by id. Bounded by the number of ids in the run. */
   readonly #pasts = new PerNode<string, Past>();
-  /** By process, then by address: when a request there was last answered. Bounded by the machines of the run. */
+  /** When each address last answered a request, by process. Bounded by the number of machines in the run. */
   readonly #answeredMs = new PerNode<string, number>();
 
   constructor(world: World, cast: Cast) {
@@ -77,7 +81,7 @@ export class TableKeepsItsRules implements Invariant {
     }
   }
 
-  /** Whether this is a later incarnation than the last known. */
+  /** Returns true if the incarnation is higher than the last known one. */
   #checkIncarnation(node: SimNode, member: Member, past: Past): boolean {
     const incarnation = member.extension?.incarnation ?? NEVER;
     const known = past.incarnation;
@@ -87,7 +91,7 @@ export class TableKeepsItsRules implements Invariant {
     if (incarnation < known && !isForgotten) {
       this.#world.violated(
         INVARIANTS.incarnations,
-        `${node.id} knew incarnation ${known} of ${member.id}, and now ${incarnation}`,
+        `${node.id} lowered the incarnation of ${member.id} from ${known} to ${incarnation}`,
       );
     }
     return incarnation > known;
@@ -101,8 +105,8 @@ export class TableKeepsItsRules implements Invariant {
     const answeredMs = this.#answeredMs.of(node).get(formatHostPort(member.address)) ?? NEVER;
     if (Math.min(heardMs, answeredMs) >= evictedMs) return;
     const detail =
-      `${node.id} evicted ${member.id} at ${evictedMs.toFixed(0)} and lists it again, although it last spoke at ` +
-      `${heardMs.toFixed(0)} and answered at ${answeredMs.toFixed(0)}`;
+      `${node.id} evicted ${member.id} at ${evictedMs.toFixed(0)} ms and lists it again, although it was last heard from at ` +
+      `${heardMs.toFixed(0)} ms and last answered at ${answeredMs.toFixed(0)} ms`;
     this.#world.violated(INVARIANTS.revival, detail);
   }
 
@@ -115,29 +119,36 @@ export class TableKeepsItsRules implements Invariant {
   }
 }
 
-/** What one process knows of the goodbyes of a node. */
+/** What one process knows about another node's goodbyes. */
 interface Goodbyes {
-  /** The latest incarnation that said goodbye, as far as the process was told. */
+  /** The highest incarnation for which the process received a goodbye. */
   told: number;
-  /** The incarnation whose goodbye was believed, and the process that had it: two may have the same, see `raiseAbove`. */
+  /**
+   * The incarnation and instance whose goodbye was accepted. Two processes can share an incarnation (see `raiseAbove`).
+   */
   believed: number;
   instance: string | undefined;
 }
 
-/** A node that left by its own word, and the incarnation it was known by. */
+/** Records that `node` marked `id` as having left with a goodbye. `known` is the incarnation it had listed for `id`. */
 interface Departure {
   readonly node: SimNode;
   readonly id: string;
   readonly known: number;
 }
 
-/** Nobody is taken to have said goodbye who has not, and whoever has does not come back in the same incarnation. */
+/**
+ * Checks that a node is marked as having said goodbye only if it did, and that it doesn't return with the same
+ * incarnation.
+ */
 export class GoodbyesAreBelieved implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
-  /** By process, then by id. Bounded by the ids of the run. */
+  /** By process, then by id. Bounded by the number of ids in the run. */
   readonly #goodbyes = new PerNode<string, Goodbyes>();
-  /** Of the step under way: whatever the process was told in it counts, whether it was seen before or after. */
+  /**
+   * Departures in the current step. They are checked at its end, because the goodbye may be observed after its effect.
+   */
   #departures: Departure[] = [];
 
   constructor(world: World, cast: Cast) {
@@ -164,10 +175,10 @@ export class GoodbyesAreBelieved implements Invariant {
       this.#departures.push({ node, id: member.id, known: previous?.extension?.incarnation ?? NEVER });
     }
     if (kind !== 'returned' && (kind !== 'joined' || previous === undefined)) return;
-    // Nodes of the old protocol say no goodbye.
+    // Older nodes never say goodbye.
     if (extension === undefined || extension.incarnation > goodbyes.believed) return;
     if (extension.incarnation === goodbyes.believed && extension.instance !== goodbyes.instance) return;
-    const detail = `${node.id} lists ${member.id} again in incarnation ${extension.incarnation}, which said goodbye`;
+    const detail = `${node.id} lists ${member.id} again with incarnation ${extension.incarnation}, which already said goodbye`;
     this.#world.violated(INVARIANTS.goodbyes, detail);
   }
 
@@ -177,9 +188,9 @@ export class GoodbyesAreBelieved implements Invariant {
     this.#departures = [];
     for (const { node, id, known } of departures) {
       const { told } = this.#of(node, id);
-      // A later one than was known: it was taken to refute, just before.
+      // The goodbye may have a higher incarnation if the member refuted a suspicion just before it left.
       if (told >= known) continue;
-      const detail = `${node.id} took the goodbye of incarnation ${told} of ${id} for that of ${known}`;
+      const detail = `${node.id} applied a goodbye from incarnation ${told} of ${id} to incarnation ${known}`;
       this.#world.violated(INVARIANTS.goodbyes, detail);
     }
   }
@@ -198,21 +209,21 @@ export class GoodbyesAreBelieved implements Invariant {
   }
 }
 
-/** Intervals of topology sync within which word of a removal has come to a node that is reached by others. */
+/** Number of topology sync intervals that a removal may take to spread to every reachable node. */
 const SPREAD_INTERVALS = 2;
 
 /**
- * Whoever was removed is listed by nobody until its tombstone expires, unless as another process of a later incarnation.
- * Nodes that cannot have heard of it yet are excused: those that have just started, or that the scenario says were cut
- * off, and all of them just after the removal.
+ * Checks that no node lists a removed member until its tombstone expires, unless it is a new process with a higher
+ * incarnation. Nodes get time to learn of the removal: after it happens, after they start, and after the scenario
+ * reports them reachable again.
  */
 export class RemovedStayAway implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
-  /** By id. Bounded by the removals of the run. */
+  /** By id. Bounded by the number of removals in the run. */
   readonly #removals = new Map<string, { readonly tombstone: Tombstone; readonly sinceMs: number }>();
 
-  /** When a node that was cut off is reached again, in world time. Bounded by the nodes of the run. */
+  /** World time at which an isolated node became reachable again. Bounded by the number of nodes in the run. */
   readonly #reachedMs = new Map<SimNode, number>();
 
   constructor(world: World, cast: Cast) {
@@ -220,7 +231,7 @@ export class RemovedStayAway implements Invariant {
     this.#cast = cast;
   }
 
-  /** No other node reaches this one, until `reached`. */
+  /** Marks a node as unreachable until `reached` is called. */
   cutOff(node: SimNode): void {
     this.#reachedMs.set(node, Number.POSITIVE_INFINITY);
   }
@@ -253,7 +264,7 @@ export class RemovedStayAway implements Invariant {
     if (removal === undefined || !isLive(member) || !isBarred(member, removal.tombstone)) return;
     if (node.clock.nowMs() >= removal.tombstone.expiresAtMs || this.#isExcused(node, removal.sinceMs)) return;
     const incarnation = member.extension?.incarnation ?? 'none';
-    const detail = `${node.id} lists ${member.id} in incarnation ${incarnation}, and ${removal.tombstone.incarnation} was removed`;
+    const detail = `${node.id} lists ${member.id} with incarnation ${incarnation}, although incarnation ${removal.tombstone.incarnation} was removed`;
     this.#world.violated(INVARIANTS.removals, detail);
   }
 
@@ -263,7 +274,7 @@ export class RemovedStayAway implements Invariant {
   }
 }
 
-/** An older node is spoken of without an incarnation: nothing tells its return from a rumour. */
+/** Older nodes have no incarnation, so their return can't be told apart from a stale rumour. */
 function isBarred({ extension }: Member, { incarnation, instance }: Tombstone): boolean {
   return extension === undefined || extension.incarnation <= incarnation || extension.instance === instance;
 }

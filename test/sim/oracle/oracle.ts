@@ -21,13 +21,16 @@ export type { AtRestOptions, AtRestReport } from './rest.js';
 
 const SCAN_INTERVAL_MS = 1000;
 
-/** Watches a world for every invariant. Whatever breaks one ends the run: see `World.violated`. */
+/**
+ * Checks all invariants while a world runs. It registers them as observers, feeds them stored entries through the
+ * ledger, and has them scan all processes once a second. The first violation ends the run (see `World.violated`).
+ */
 export class Oracle implements WorldObserver {
-  /** To be told of nodes that nobody reaches. */
+  /** Scenarios must report unreachable nodes here. */
   readonly removals: RemovedStayAway;
-  /** To be asked where a world does not come to rest. */
+  /** Exposed so that scenarios that never come to rest can run this check themselves. */
   readonly registers: KeysAreRegisters;
-  /** Who is attached to whom. */
+  /** Tracks which transient is attached to which parent. */
   readonly tree: TreeWatch;
   readonly #world: World;
   readonly #ledger: Ledger;
@@ -73,7 +76,7 @@ export class Oracle implements WorldObserver {
     ];
     const reattachment = new Reattachment(world, tree);
     this.#rest = { ledger: this.#ledger, convergence, reattachment, idle, history, invariants: this.#invariants };
-    // `cast` and `tree` are first: all ask them who is who.
+    // `cast` and `tree` come first, because the other observers depend on them.
     for (const observer of [cast, tree, this, convergence, idle, acquaintances, ...this.#invariants]) {
       world.observe(observer);
     }
@@ -99,14 +102,14 @@ export class Oracle implements WorldObserver {
     this.#ledger.prune();
   }
 
-  /** Where the replicas of an enclave differ now, in words; `undefined` where they do not. */
+  /** Describes the first difference between an enclave's replicas, or returns `undefined` if they are equal. */
   get difference(): string | undefined {
     return firstDifference(this.#world, this.#ledger)?.detail;
   }
 
   /**
-   * Lets the world come to rest and looks at it there. To be called once faults have stopped: the network is sound,
-   * nobody is stalled or about to end, and no client writes any more.
+   * Runs the world until it comes to rest, then checks the final state. Call this after all faults have stopped: the
+   * network must be healthy, no process may be stalled or about to exit, and clients must have stopped writing.
    *
    * @throws InvariantViolated
    */
@@ -115,7 +118,7 @@ export class Oracle implements WorldObserver {
   }
 }
 
-/** Installs every invariant on a world. Best before its first process starts: what was before is not known. */
+/** Installs all invariants on a world. Call this before starting any process, because earlier events are not seen. */
 export function watch(world: World): Oracle {
   return new Oracle(world);
 }

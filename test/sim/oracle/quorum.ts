@@ -11,24 +11,24 @@ import { type Cast, isOurs, PerNode } from './ledger.js';
 import type { TreeWatch } from './tree.js';
 import { readFrame, readMessage, readReply } from './wire.js';
 
-/** A dead member is remembered for a day; whoever was met within a little less is known. */
+/** Nodes remember a dead member for a day, so they must still know any member they met in the last 23 hours. */
 const REMEMBERED_MS = 23 * 60 * 60 * 1000;
 
 interface Acquaintance {
   metMs: number;
-  /** The highest incarnation that said goodbye; -Infinity before. */
+  /** The highest incarnation that said goodbye, or -Infinity if none has. */
   goodbye: number;
 }
 
 /**
- * Whom each process has certainly met: who answered a probe of its and introduced itself in the answer, has not said
- * goodbye since as far as it was told, and has not been followed by another node at its address. A lower bound of the members a node
- * must count for its quorum, drawn from what crossed the network alone.
+ * Tracks which members each process has definitely met, using only network traffic. A member counts as met once it
+ * answers a probe and identifies itself. It stops counting when the process learns of its goodbye, or when another node
+ * takes over its address. The result is a lower bound on the members that the process must count for its quorum.
  */
 export class Acquaintances implements WorldObserver {
   readonly #world: World;
   readonly #cast: Cast;
-  /** By process, then by id. Bounded by the ids of the run. */
+  /** By process, then by id. Bounded by the number of ids in the run. */
   readonly #known = new PerNode<string, Acquaintance>();
 
   constructor(world: World, cast: Cast) {
@@ -58,7 +58,7 @@ export class Acquaintances implements WorldObserver {
     this.#saidGoodbye(node, message.from, message.incarnation ?? Number.POSITIVE_INFINITY);
   }
 
-  /** By itself, or by the word of somebody it had said it to. */
+  /** Records a goodbye, whether it was received directly or through gossip. */
   #saidGoodbye(node: SimNode, id: string, incarnation: number): void {
     const acquaintance = this.#with(node, id);
     if (incarnation < acquaintance.goodbye) return;
@@ -66,7 +66,7 @@ export class Acquaintances implements WorldObserver {
     acquaintance.goodbye = incarnation;
   }
 
-  /** Ids of other nodes of an enclave, its own unless named, that the process has met. */
+  /** Returns the ids of the nodes in `enclave` that the process has met. */
   met(node: SimNode, enclave: string = node.enclave): readonly string[] {
     const sinceMs = this.#world.elapsedMs - REMEMBERED_MS;
     return [...this.#known.of(node)]
@@ -83,26 +83,27 @@ export class Acquaintances implements WorldObserver {
   }
 }
 
-/** What was seen of a write that has not been answered yet. */
+/** A write that is still waiting for its response. */
 interface Open {
-  /** Ids of those that stored it, or held a newer version already. */
+  /** Ids of the nodes that stored the write or already had a newer version. */
   readonly holders: Set<string>;
-  /** Whom its origin had met when it began. */
+  /** The nodes that the origin had met when the write started. */
   readonly met: readonly string[];
 }
 
 /**
- * No 201 of a member without a quorum of distinct members that hold the value at that moment. Who holds the value is seen at the stores; the quorum is
- * computed from whom the origin has met, whatever it says about them since, except for those that an operator removed. A holder that has died since it stored the
- * value still counts: it held it at the moment it acknowledged, and the origin cannot know more than that.
+ * Checks that a member returns 201 only if a quorum of distinct members has the value. The holders are observed at the
+ * stores. The quorum is computed from the nodes that the origin has met, whatever state it lists them in, minus any
+ * that an operator removed. A holder that died after storing the value still counts, because the origin can only rely
+ * on its acknowledgement.
  */
 export class QuorumIsHeld implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
   readonly #acquaintances: Acquaintances;
-  /** Writes that have no answer yet. Bounded by the writes of the run. */
+  /** Writes without a response yet. Bounded by the number of writes in the run. */
   readonly #open = new Map<WriteOperation, Open>();
-  /** Ids of the nodes that operators have removed. Bounded by the removals of the run. */
+  /** Ids of the nodes that operators have removed. Bounded by the number of removals in the run. */
   readonly #removed = new Set<string>();
 
   constructor(world: World, cast: Cast, acquaintances: Acquaintances) {
@@ -120,7 +121,7 @@ export class QuorumIsHeld implements Invariant {
     if (node.enclave === write.host.enclave) this.#open.get(write)?.holders.add(node.id);
   }
 
-  /** What a node of the old protocol holds is seen by reading it back. */
+  /** An older node's store can't be observed, so this reads the value back. */
   taken(exchange: Exchange, by: Machine, answer: HostAnswer): void {
     if (exchange.type !== 'PUT' || answer.status !== 200) return;
     const host = this.#cast.at(by);
@@ -147,39 +148,50 @@ export class QuorumIsHeld implements Invariant {
     if (held >= needed) return;
     const holders = [...(open?.holders ?? [])].join(' ');
     const detail =
-      `${writeText(write)} was answered 201, but only [${holders}] held it and ${needed} had to: ` +
+      `${writeText(write)} returned 201, but only [${holders}] had the value and the quorum is ${needed}: ` +
       `${host.id} had met [${open?.met.join(' ')}], replication ${host.config.replication}`;
     this.#world.violated(INVARIANTS.quorum, detail);
   }
 }
 
-/** A majority of the replicas. */
+/** A majority of the replicas, counting at most `replication` of them. */
 function quorum(replicas: number, replication: number): number {
   return Math.floor(Math.min(replicas, replication) / 2) + 1;
 }
 
-/** How many substrates of its enclave a transient must count at least, since when in world time. */
+/**
+ * The minimum number of substrates that a transient must count in its enclave, and the world time since which that
+ * applies.
+ */
 interface Word {
-  /** Of words that come together the least: one of them made the quorum, and the write is answered after the last. */
+  /**
+   * If several frames arrive together, this is their lowest count. Any of them may have completed the quorum, but the
+   * write is answered only after the last.
+   */
   readonly replicas: number;
   readonly atMs: number;
 }
 
 /**
- * No 201 of a transient without a quorum of substrates of its enclave that hold the value at that moment. Its own copy and
- * those of other transients make none. The quorum is computed from whom its parent had met when it last said something: what
- * a parent says arrives in order, so whoever has its acknowledgement knows whom it counts. As with the
- * writes of members, a holder that has died since it stored the value still counts.
+ * Checks that a transient returns 201 only if a quorum of substrates in its enclave has the value. Copies on
+ * transients, including its own, don't count. The quorum is computed from the nodes that the parent had met when it
+ * sent its last view or acknowledgement. Frames arrive in order, so a child that has the acknowledgement also has the
+ * parent's count. As in `QuorumIsHeld`, a holder that died after storing the value still counts.
  */
 export class CarriedQuorumIsHeld implements Invariant {
   readonly #world: World;
   readonly #tree: TreeWatch;
   readonly #acquaintances: Acquaintances;
-  /** Ids of substrates that stored a write of a transient, or held a newer version. Bounded by the writes of the run. */
+  /**
+   * For each write on a transient, the substrates that stored it or had a newer version. Bounded by the number of
+   * writes in the run.
+   */
   readonly #holders = new Map<WriteOperation, Set<string>>();
-  /** By the frame that was said: how many substrates its sender knew. Lives as long as the frame. */
+  /** For each frame, the number of substrates that its sender knew. Entries are garbage-collected with the frame. */
   readonly #known = new WeakMap<Uint8Array, number>();
-  /** By transient: what the last word of its parent makes it count. Bounded by the processes of the run. */
+  /**
+   * For each transient, the count implied by its parent's last frame. Bounded by the number of processes in the run.
+   */
   readonly #words = new WeakMap<SimNode, Word>();
 
   constructor(world: World, tree: TreeWatch, acquaintances: Acquaintances) {
@@ -227,28 +239,31 @@ export class CarriedQuorumIsHeld implements Invariant {
     const needed = quorum(replicas, host.config.replication);
     if (holders.size >= needed) return;
     const detail =
-      `${writeText(write)} was answered 201, but only the substrates [${[...holders].join(' ')}] held it and ${needed} ` +
-      `had to: its parent counted ${replicas}, replication ${host.config.replication}`;
+      `${writeText(write)} returned 201, but only substrates [${[...holders].join(' ')}] had the value and the quorum is ${needed}: ` +
+      `the parent counted ${replicas} replicas, replication ${host.config.replication}`;
     this.#world.violated(INVARIANTS.carriedQuorum, detail);
   }
 }
 
-/** Each of these a child acts upon knowing what its parent said before. */
+/**
+ * Matches the frames that can complete a child's quorum. The child handles them after all earlier frames from its
+ * parent.
+ */
 function isWord(data: Uint8Array): boolean {
   const type = readFrame(data)?.type;
   return type === 'view' || type === 'ack';
 }
 
-/** Besides the write timeout: writes wait up to a second for the seeds, and a stalled process answers late. */
+/** Added to the write timeout, because writes wait up to a second for the seeds and a stalled process answers late. */
 const GRACE_MS = 2000;
 
-/** How far behind the last stall of its process a write is judged, in milliseconds. */
+/** Extra time before a write counts as unanswered, in case its process was stalled. */
 const STALLED_MS = 60_000;
 
-/** Every write of a client that a process took is answered, within the write timeout. */
+/** Checks that every client write is answered within the write timeout, with an allowance for stalls. */
 export class WritesAreAnswered implements Invariant {
   readonly #world: World;
-  /** Bounded by the writes of the last minute and those that wait for a process that stalls. */
+  /** Holds about a minute of writes, plus any that are waiting for a stalled process. */
   readonly #open = new Set<WriteOperation>();
 
   constructor(world: World) {
@@ -273,15 +288,18 @@ export class WritesAreAnswered implements Invariant {
       const waitedMs = this.#world.trueMs - invokedMs;
       if (waitedMs < host.config.writeTimeoutMs + GRACE_MS) return;
       if (host.process.isStalled || waitedMs < STALLED_MS + host.config.writeTimeoutMs) continue;
-      this.#world.violated(INVARIANTS.answers, `${writeText(write)} has waited for ${waitedMs.toFixed(0)} ms`);
+      this.#world.violated(
+        INVARIANTS.answers,
+        `${writeText(write)} is still unanswered after ${waitedMs.toFixed(0)} ms`,
+      );
     }
   }
 
-  /** Nobody has been stalled for a while. */
+  /** At rest, no process has stalled recently, so all writes must have been answered. */
   rest(): void {
     for (const write of this.#open) {
       if (write.host.process.hasEnded) continue;
-      this.#world.violated(INVARIANTS.answers, `${writeText(write)} is not answered at rest`);
+      this.#world.violated(INVARIANTS.answers, `${writeText(write)} is still unanswered at rest`);
     }
   }
 }

@@ -7,20 +7,22 @@ import { INVARIANTS, type Invariant } from './invariant.js';
 const EARLY_MS = 1;
 
 /**
- * By how much a value may outlive its lifetime, in milliseconds: as long as what was decided may be on its way between voters, each of which
- * counts from when it heard of it.
+ * How long a value may outlive its TTL. Each voter starts the TTL when it learns of the decision, so this covers the
+ * time that a decision can spend in transit.
  */
 const LATE_MS = 20_000;
 
 /**
- * Each key is a linearizable register for conditional writes and reads on quorum: see `checkRegisters`. Judged in the end.
+ * Checks at the end of a run that each key is a linearizable register for conditional writes and quorum reads (see
+ * `checkRegisters`).
  *
- * Fencing numbers are times. Where all who know the last ones have ended, and a node starts whose clock is behind, they begin anew below them:
- * nothing is claimed of them once a node has started with its clock behind that of another, or of its own before.
+ * Fencing numbers are timestamps. They can go backwards if all nodes that know the latest one exit, and a node with a
+ * slow clock starts. They are therefore not checked once a node has started with its clock behind another node's, or
+ * behind its own earlier clock.
  */
 export class KeysAreRegisters implements Invariant {
   readonly #world: World;
-  /** The most by which a clock was ahead, in milliseconds. */
+  /** The largest clock offset seen so far. */
   #aheadMs = 0;
   #areFenced = true;
 
@@ -47,8 +49,8 @@ export class KeysAreRegisters implements Invariant {
         options,
       );
     for (const { key, kind, message } of faults) {
-      // Nothing is known of the key then.
-      if (kind === 'given up') this.#world.note('put', `${key} is not judged: ${message.split('\n')[0]}`);
+      // The checker gave up, so there is no verdict for this key.
+      if (kind === 'given up') this.#world.note('put', `${key} was not checked: ${message.split('\n')[0]}`);
       else this.#world.violated(INVARIANTS.registers, `${key}: ${kind}: ${message}`);
     }
   }

@@ -9,15 +9,15 @@ import { INVARIANTS, type Invariant, type InvariantName, type Sighting } from '.
 import { type Copy, isOurs, type Ledger } from './ledger.js';
 
 /**
- * By how much copies may outlive each other, in milliseconds: as long as data may be on its way, which is how far clocks may be apart that
- * have just met.
+ * How far apart the copies of a value may expire. This is the longest time that data can be in transit, and so also the
+ * largest clock error between nodes that have just met.
  */
 export const APART_MS = 10_100;
 
-/** Most moments at which a look is planned. What is stored beyond is left to the reads of clients. */
+/** Maximum number of expiry times with a scheduled check. Further copies are checked only by client reads and scans. */
 const MAX_PLANNED = 10_000;
 
-/** Copies of each process looked at in a second, besides; where they come in turn, the next second goes on with the next ones. */
+/** Copies checked per process in each scan. `StoredIsKept` continues with the next batch in the next scan. */
 const LOOKS_PER_SECOND = 64;
 
 interface Planned {
@@ -26,22 +26,22 @@ interface Planned {
 }
 
 /**
- * Every copy of a value expires when its TTL is over, and is gone from that moment on, whether read or listed. Looks at
- * every copy at that moment and a millisecond later, besides what clients read.
+ * Checks that every copy of a value expires with its TTL, and can't be read or listed afterwards. Each copy is checked
+ * at its expiry time, a millisecond later, and whenever a client reads it.
  */
 export class ExpiredIsGone implements Invariant {
   readonly #world: World;
   readonly #ledger: Ledger;
-  /** By world time: replicas whose clocks agree are looked at together. Bounded by `MAX_PLANNED`. */
+  /** Keyed by world time, so replicas whose clocks agree are checked together. At most `MAX_PLANNED` entries. */
   readonly #planned = new Map<number, Planned[]>();
 
-  /** World time at which the first copy of a write expires. Bounded by the run. */
+  /** World time at which the origin's copy of each write expires. Bounded by the number of writes in the run. */
   readonly #expiries = new Map<WriteOperation, number>();
 
-  /** How far the time of the cluster was ahead of each node's own when last looked at. */
+  /** How far cluster time was ahead of each node's clock at the last scan. */
   readonly #leadMs = new WeakMap<SimNode, number>();
 
-  /** Writes that reached a node which could not tell how old they were. Bounded by the run. */
+  /** Writes that reached a node that couldn't determine their age. Bounded by the number of writes in the run. */
   readonly #undated = new WeakSet<WriteOperation>();
 
   constructor(world: World, ledger: Ledger) {
@@ -57,13 +57,13 @@ export class ExpiredIsGone implements Invariant {
     const isShortened = entry.ttlSeconds < (write?.ttlSeconds ?? 0);
     if (write !== undefined && lateMs > APART_MS && this.#cannotDate(node)) this.#undated.add(write);
     const isDated = write === undefined || !this.#undated.has(write);
-    // What is not stored lives for no time.
+    // An entry that wasn't stored has no TTL to check.
     if (
       copy !== undefined &&
       isDated &&
       (lateMs > APART_MS || (dueMs !== undefined && lateMs < -APART_MS && !isShortened))
     ) {
-      const detail = `${node.id} is given version ${versionText(entry.version)} of ${entry.key} for ${lateMs.toFixed(0)} ms longer than its TTL`;
+      const detail = `${node.id} stored version ${versionText(entry.version)} of ${entry.key} with an expiry time that is off by ${lateMs.toFixed(0)} ms`;
       this.#world.violated(INVARIANTS.lifetime, detail);
     }
     if (copy !== undefined) this.#plan(node, copy);
@@ -75,7 +75,7 @@ export class ExpiredIsGone implements Invariant {
     if (copy?.value !== value || this.#ledger.isOwed(host, copy)) return;
     this.#world.violated(
       INVARIANTS.expiry,
-      `a read at ${host.id} found ${textOfCopy(copy)}; its clock shows ${momentText(host.core.clock.nowMs())}`,
+      `a read on ${host.id} returned ${textOfCopy(copy)}; the node's clock shows ${momentText(host.core.clock.nowMs())}`,
     );
   }
 
@@ -92,8 +92,8 @@ export class ExpiredIsGone implements Invariant {
   }
 
   /**
-   * Whether the node has stood still until now and hears only now that the time of the cluster is ahead: by what it
-   * knew, a write that waited for it meanwhile is new.
+   * Returns true if the node has just resumed from a stall and only now learned that cluster time is ahead. A write
+   * that was queued during the stall looks new to such a node.
    */
   #cannotDate(node: SimNode): boolean {
     const metMs = leadMs(node) - (this.#leadMs.get(node) ?? 0);
@@ -109,7 +109,7 @@ export class ExpiredIsGone implements Invariant {
     this.#world.after(atMs - this.#world.elapsedMs, () => this.#lookTwice(atMs));
   }
 
-  /** The world time at which an entry of the node expires. */
+  /** Returns the world time at which an entry expires on this node. */
   #atMs(node: SimNode, { expiresAtMs }: Pick<Copy, 'expiresAtMs'>): number {
     return this.#world.elapsedMs + expiresAtMs - node.core.clock.nowMs();
   }
@@ -135,7 +135,7 @@ export class ExpiredIsGone implements Invariant {
     const verb = isServed ? 'serves' : 'lists';
     this.#world.violated(
       INVARIANTS.expiry,
-      `${node.id} ${verb} ${textOfCopy(copy)}; its clock shows ${momentText(node.core.clock.nowMs())}`,
+      `${node.id} ${verb} ${textOfCopy(copy)}; the node's clock shows ${momentText(node.core.clock.nowMs())}`,
     );
   }
 }
@@ -151,17 +151,17 @@ function textOfCopy(copy: Copy): string {
 interface Touched {
   readonly node: SimNode;
   readonly key: string;
-  /** The copy held before, where a write came whose time was over. */
+  /** The previous copy, if the incoming write had already expired. */
   readonly superseded: Copy | undefined;
 }
 
-/** A process that stored a version holds that or a newer one until it expires by the process's own time. */
+/** Checks that a process keeps each stored version, or a newer one, until it expires by the process's own clock. */
 export class StoredIsKept implements Invariant {
   readonly #world: World;
   readonly #ledger: Ledger;
-  /** Keys given to a process to store in this step. Emptied after each. */
+  /** Keys offered to a store in the current step. */
   readonly #touched: Touched[] = [];
-  /** Copies of each process yet to be looked at in this round. Bounded by what it holds. */
+  /** For each process, the keys still to check in the current round. Bounded by the size of its store. */
   readonly #rounds = new WeakMap<SimNode, string[]>();
 
   constructor(world: World, ledger: Ledger) {
@@ -178,7 +178,7 @@ export class StoredIsKept implements Invariant {
       !this.#ledger.isOwed(node, before)
     )
       return;
-    const detail = `${node.id} replaced version ${versionText(before.version)} of ${entry.key} by the older ${versionText(entry.version)}`;
+    const detail = `${node.id} replaced version ${versionText(before.version)} of ${entry.key} with the older version ${versionText(entry.version)}`;
     this.#world.violated(INVARIANTS.retention, detail);
   }
 
@@ -187,7 +187,7 @@ export class StoredIsKept implements Invariant {
     const copy = this.#ledger.copy(host, key);
     if (copy === undefined || value === copy.value || !this.#ledger.isOwed(host, copy)) return;
     const read = value === undefined ? 'nothing' : `"${value.slice(0, 40)}"`;
-    this.#world.violated(INVARIANTS.retention, `a read at ${host.id} found ${read}${instead(host, copy)}`);
+    this.#world.violated(INVARIANTS.retention, `a read on ${host.id} returned ${read}${instead(host, copy)}`);
   }
 
   stepped(): void {
@@ -218,7 +218,7 @@ export class StoredIsKept implements Invariant {
   #lookForSuperseded(node: SimNode, copy: Copy): void {
     const held = node.core.store.get(copy.key);
     if (held === undefined || compareVersions(held.version, copy.version) !== 0) return;
-    const detail = `${node.id} still holds version ${versionText(copy.version)} of ${copy.key}, which a newer one that has expired superseded`;
+    const detail = `${node.id} still has version ${versionText(copy.version)} of ${copy.key}, although a newer, expired version superseded it`;
     this.#world.violated(INVARIANTS.retention, detail);
   }
 
@@ -227,32 +227,36 @@ export class StoredIsKept implements Invariant {
     const held = node.core.store.get(copy.key);
     if (held !== undefined && compareVersions(held.version, copy.version) === 0) return;
     const what = held === undefined ? 'nothing' : `version ${versionText(held.version)}`;
-    this.#world.violated(INVARIANTS.retention, `${node.id} holds ${what}${instead(node, copy)}`);
+    this.#world.violated(INVARIANTS.retention, `${node.id} has ${what}${instead(node, copy)}`);
   }
 }
 
 function instead(node: SimNode, copy: Copy): string {
   return (
-    ` of ${copy.key} instead of version ${versionText(copy.version)}, stored at ${copy.storedMs.toFixed(0)} ms, ` +
-    `which expires at ${momentText(copy.expiresAtMs)}; its clock shows ${momentText(node.core.clock.nowMs())}`
+    ` for ${copy.key} instead of version ${versionText(copy.version)}, which was stored at ${copy.storedMs.toFixed(0)} ms ` +
+    `and expires at ${momentText(copy.expiresAtMs)}; the node's clock shows ${momentText(node.core.clock.nowMs())}`
   );
 }
 
-/** What is wrong with whom: with a member, or with a transient that lacks what its enclave holds. */
+/** A mismatch between replicas. The invariant depends on whether a member or a transient differs. */
 interface Difference {
   readonly invariant: InvariantName;
   readonly detail: string;
 }
 
-/** At rest: every node of ours in an enclave holds the same version, in the same bytes, of every key that lives. */
+/**
+ * Checks that all repram-node processes in an enclave have the same version and bytes for every unexpired key. Call
+ * this at rest.
+ */
 export function checkReplicas(world: World, ledger: Ledger): void {
   const difference = firstDifference(world, ledger);
   if (difference !== undefined) world.violated(difference.invariant, difference.detail);
 }
 
 /**
- * Where replicas differ; `undefined` where they do not. Members are compared first, and what transients hold counts as
- * held by their enclave: who lost everything is given it by them. Nothing is claimed of nodes whose room is limited, nor of keys that were written through a node of the old protocol, whose writes carry no version.
+ * Returns the first difference between replicas, or `undefined` if there is none. Members are compared first. Values on
+ * transients count too, because transients refill members that lost their data. Skips nodes with a storage limit, and
+ * keys written through an older node, whose writes have no version.
  */
 export function firstDifference(world: World, ledger: Ledger): Difference | undefined {
   const [first] = differences(world, ledger);
@@ -275,7 +279,10 @@ function isVersioned(write: WriteOperation | undefined): boolean {
   return write?.host.kind !== 'legacy';
 }
 
-/** Compares all with the first that holds anything. One that holds nothing is excused where that may have expired. */
+/**
+ * Compares every node with the first node that has the key. A node may be missing the key if it has expired by that
+ * node's clock.
+ */
 function* differencesOf(
   ledger: Ledger,
   nodes: readonly SimNode[],
@@ -288,7 +295,7 @@ function* differencesOf(
   for (const node of nodes) {
     const held = node.core.store.get(key);
     if (isSame(held, expected) || (held === undefined && !ledger.isOwed(node, copy))) continue;
-    const detail = `${node.id} holds ${textOfEntry(held)} of ${key}, and ${reference.id} ${textOfEntry(expected)}`;
+    const detail = `for ${key}, ${node.id} has ${textOfEntry(held)} but ${reference.id} has ${textOfEntry(expected)}`;
     yield { invariant: node.isTransient ? INVARIANTS.carried : INVARIANTS.replicas, detail };
   }
 }
@@ -300,5 +307,5 @@ function isSame(held: Entry | undefined, expected: Entry): boolean {
 
 function textOfEntry(entry: Entry | undefined): string {
   if (entry === undefined) return 'nothing';
-  return `version ${versionText(entry.version)}, "${textOf(entry.bytes).slice(0, 40)}"`;
+  return `version ${versionText(entry.version)} ("${textOf(entry.bytes).slice(0, 40)}")`;
 }

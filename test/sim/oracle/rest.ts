@@ -10,15 +10,15 @@ import type { Cast, Ledger } from './ledger.js';
 import { checkReplicas, firstDifference } from './replicas.js';
 import type { Reattachment } from './tree.js';
 
-/** What the time that member tables take to converge depends on, in milliseconds. */
+/** The settings that determine how long member tables take to converge. */
 interface ConvergenceTiming {
   readonly pingIntervalMs: number;
   readonly pingTimeoutMs: number;
   readonly syncIntervalMs: number;
   readonly recoveryIntervalMs: number;
-  /** Most seeds of any node. */
+  /** The largest number of seeds that any node has. */
   readonly seeds: number;
-  /** Nodes of the old protocol among them. */
+  /** Number of older nodes. */
   readonly legacy: number;
 }
 
@@ -29,18 +29,19 @@ const FAILED_PROBES = 3;
 const LEGACY_PING_INTERVAL_MS = 30_000;
 
 /**
- * Time within which member tables converge once faults are over, in milliseconds: the sum of what may have to happen
- * one after the other, each at its longest.
+ * Returns the longest time that member tables may take to converge after faults stop. This is the sum of the worst
+ * cases of these steps, which may happen in sequence:
  *
- * - A node that is alone finds the others: its recovery cycle asks every seed at least once in the longest pause and the time that
- *   silent seeds take.
- * - Groups find each other: every seed where no member lives is asked once in four seconds.
- * - A member held for dead is asked again: one a period, in rounds of random order, so after at most two rounds.
- * - News spreads: each exchange of topology doubles who knows, one a node and interval. Three intervals more, because
- *   partners are drawn at random and may know already.
- * - A dead process is found out: its turn comes in two rounds, and two more failed probes take a period each. News may bring
- *   it back up to here, so this comes last.
- * - Old nodes find out by three pings of theirs, and tell of the dead until then.
+ * - An isolated node finds the others. Its recovery cycle tries every seed within the longest backoff plus the timeouts
+ *   of unresponsive seeds.
+ * - Separate groups find each other. Every seed address without a live member is tried every four seconds.
+ * - A member considered dead is probed again. One dead member is probed per period, in shuffled rounds, so this takes
+ *   at most two rounds.
+ * - Updates spread. Each node syncs once per interval, which doubles the number of informed nodes. Three extra
+ *   intervals allow for random partners that already know.
+ * - A dead process is detected. It is probed within two rounds, and two more failed probes take a period each. This
+ *   step comes last because the earlier steps may bring the process back into the table.
+ * - Older nodes need three failed pings of their own, and keep announcing the dead node until then.
  */
 function convergenceBoundMs(nodes: number, timing: ConvergenceTiming): number {
   const { pingIntervalMs, pingTimeoutMs, syncIntervalMs, recoveryIntervalMs, seeds, legacy } = timing;
@@ -55,7 +56,7 @@ function convergenceBoundMs(nodes: number, timing: ConvergenceTiming): number {
   return recoveryMs + meetingMs + revivalMs + spreadMs + detectionMs + legacyMs;
 }
 
-/** The bound for the nodes that run in a world, by their own configuration. */
+/** Computes the convergence limit from the configuration of the running nodes. */
 function convergenceBoundOf(world: World): number {
   const { members, hosts, nodes } = world;
   const most = (of: (node: SimNode) => number): number => Math.max(...members.map(of));
@@ -72,8 +73,9 @@ function convergenceBoundOf(world: World): number {
 }
 
 /**
- * Whether every member of ours lists exactly the members that run, itself left out, and no transient anybody. Asked after every step, so it looks
- * only when something has changed, and first at the node that was wrong the last time.
+ * Tracks whether the member tables have converged: every repram-node member lists exactly the other running members,
+ * and transients list none. This is queried after every step, so it recomputes only after a change, and starts with the
+ * node that was wrong last time.
  */
 export class Convergence implements WorldObserver {
   readonly #world: World;
@@ -105,7 +107,7 @@ export class Convergence implements WorldObserver {
     return this.#is;
   }
 
-  /** One line for each node that lists others than it should. */
+  /** Describes each node whose member list is wrong. */
   describe(): string {
     const members = this.#ids();
     const lines = this.#world.nodes.flatMap((node) => {
@@ -114,7 +116,7 @@ export class Convergence implements WorldObserver {
       const missing = [...ids].filter((id) => id !== node.id && !listed.has(id));
       const surplus = node.peers.filter((id) => id === node.id || !ids.has(id));
       if (missing.length === 0 && surplus.length === 0) return [];
-      return [`${node.id} lacks [${missing.join(' ')}] and lists [${surplus.join(' ')}]`];
+      return [`${node.id} is missing [${missing.join(' ')}] and wrongly lists [${surplus.join(' ')}]`];
     });
     return lines.join('; ');
   }
@@ -140,52 +142,53 @@ function listsAll(node: SimNode, ids: ReadonlySet<string>): boolean {
   return live.length === ids.size - 1 && live.every(({ id }) => id !== node.id && ids.has(id));
 }
 
-/** What the idle rate of one node depends on. */
+/** The inputs that determine a node's idle request rate. */
 interface IdleCluster {
-  /** Nodes that run. */
+  /** Number of running members. */
   readonly nodes: number;
-  /** Those of them that are of the old protocol. */
+  /** Number of older nodes among them. */
   readonly legacy: number;
-  /** Nodes that ran once and do not any more. */
+  /** Number of processes that have exited. */
   readonly gone: number;
   readonly seeds: number;
-  /** Whether some have too little room to hold what others hold. */
+  /** True if storage limits may keep the replicas from becoming equal. */
   readonly differing?: boolean;
   readonly pingIntervalMs: number;
   readonly syncIntervalMs: number;
 }
 
-/** Soon after news, syncs come after 1, 3, 7 and 15 s, and then once an interval. */
+/** After an update, extra syncs follow at 1, 3, 7 and 15 s. The normal rate is one per interval. */
 const HURRIED_SYNCS = 4;
 
-/** Seeds that do not answer are asked after 0.5 s doubling to 4 s, */
+/** Unresponsive seeds are retried with a backoff that doubles from 0.5 s to 4 s. */
 const SEED_ROUNDS_PER_INTERVAL = 18;
-/** or after 0.25 s at least by a node that is alone. */
+/** An isolated node retries its seeds as often as every 0.25 s. */
 const LONE_ROUNDS_PER_INTERVAL = 120;
 
-/** A dead node that somebody mentions is probed once in ten seconds. */
+/** A dead node that a peer mentions is probed at most once every ten seconds. */
 const MENTIONS_PER_INTERVAL = 4;
 
 /**
- * Replicas that cannot be equal compare once a second while there is reason to hurry, 15 s and 15 times in vain, and ask
- * four times each.
+ * Replicas that can't become equal run a session every second while repair is urgent, which covers 15 s and 15 futile
+ * attempts. Each session takes four requests.
  */
 const VAIN_SESSIONS = 15 + 19;
 const REQUESTS_OF_A_SESSION = 4;
 
-/** What took longer has waited at the machine that takes it, in milliseconds: the network loses it. */
+/** The network drops anything slower than this, so an older request must have been queued at the receiving machine. */
 const LONGEST_WAY_MS = 10_000;
 
 /**
- * Most requests that a node of ours sends in `windowMs` while nothing happens.
+ * Returns the maximum number of requests that an idle repram-node process may send in `windowMs`:
  *
- * - Probes: each period one member in the round, and one dead.
- * - Topology: one sync an interval, and the hurried ones; who asks is asked back at most. On the average every node is asked as
- *   often as it asks. The average does not hold for one node: twice as many are allowed.
- * - Nodes of the old protocol: a PONG by a request of its own for each ping, an introduction to each, and an answer of
- *   one SYNC a node for each that asks or is asked, at most once an interval and peer.
- * - Seeds that do not answer, and the dead that somebody mentions.
- * - Anti-entropy sessions of replicas that cannot be equal. Of those that are, the others leave room enough.
+ * - Probes: one live member and one dead member per period.
+ * - Topology: one sync per interval plus the extra ones after an update, each of which may trigger one sync in return.
+ *   On average a node receives as many as it sends. A single node can exceed the average, so the limit is doubled.
+ * - Older nodes: a separate PONG request for each ping, an introduction, and an answer with one SYNC per node. Each
+ *   happens at most once per interval and peer.
+ * - Retries of unresponsive seeds, and probes of dead nodes that peers mention.
+ * - Anti-entropy sessions between replicas that can't become equal. Sessions between equal replicas fit into the slack
+ *   of the other terms.
  */
 function idleRequests(cluster: IdleCluster, windowMs: number): number {
   const { nodes, legacy, gone, seeds, pingIntervalMs, syncIntervalMs } = cluster;
@@ -201,12 +204,15 @@ function idleRequests(cluster: IdleCluster, windowMs: number): number {
   return probes + syncs + answersToLegacy + toLegacy + searches + doubts + sessions;
 }
 
-/** Counts what every node of ours sends while the world is idle. */
+/**
+ * Counts the requests that each repram-node process sends while the world is idle, and checks them against
+ * `idleRequests`.
+ */
 export class IdleWatch implements WorldObserver {
   readonly #world: World;
   readonly #cast: Cast;
   readonly #sent = new Map<SimHost, number>();
-  /** Nodes that still work off what they were sent long before. */
+  /** Nodes that are still working through a backlog of old requests. */
   readonly #busy = new Set<SimHost>();
 
   constructor(world: World, cast: Cast) {
@@ -230,7 +236,7 @@ export class IdleWatch implements WorldObserver {
     if (host !== undefined) this.#sent.set(host, (this.#sent.get(host) ?? 0) + 1);
   }
 
-  /** To be called `windowMs` after `begin`. */
+  /** Call this `windowMs` after `begin`. */
   end(windowMs: number): void {
     const { hosts, everyHost, nodes } = this.#world;
     for (const node of nodes) {
@@ -238,7 +244,7 @@ export class IdleWatch implements WorldObserver {
       const bound = idleRequests({ ...clusterOf(node, hosts, everyHost), differing }, windowMs);
       const sent = this.#sent.get(node) ?? 0;
       if (sent <= bound || this.#busy.has(node)) continue;
-      const detail = `${node.id} sent ${sent} requests in ${windowMs} ms at rest, where ${bound} is the bound`;
+      const detail = `${node.id} sent ${sent} requests in ${windowMs} ms at rest (limit ${bound})`;
       this.#world.violated(INVARIANTS.idle, detail);
     }
   }
@@ -257,34 +263,37 @@ function clusterOf({ config }: SimNode, hosts: readonly SimHost[], everyHost: re
 
 export interface AtRestOptions {
   /**
-   * What is claimed of the replicas of an enclave. `equal`: all hold the same version of every key. `complete`: besides, no
-   * acknowledged write is missing or superseded by an older one, which holds where no quorum lost its memory. Default
-   * `equal`.
+   * What to check about an enclave's replicas:
+   *
+   * - `equal` (default): all replicas have the same version of every key.
+   * - `complete`: in addition, no acknowledged write is missing or replaced by an older one. This holds only if no
+   *   quorum lost its data.
+   * - `unclaimed`: replicas are not compared.
    */
   readonly replicas?: 'equal' | 'complete' | 'unclaimed';
-  /** How long member tables may take to converge; `convergenceBoundOf` unless set. */
+  /** How long member tables may take to converge. Defaults to `convergenceBoundOf`. */
   readonly withinMs?: number;
-  /** How long after that replicas may take to become equal, where that is claimed; `EQUAL_WITHIN_MS` unless set. */
+  /** How long replicas may then take to become equal. Defaults to `EQUAL_WITHIN_MS`. */
   readonly equalWithinMs?: number;
 }
 
-/** One interval of repair, in milliseconds. */
+/** One repair interval. */
 export const EQUAL_WITHIN_MS = 10_000;
 
-/** How often replicas are compared until they are equal, in milliseconds. */
+/** Interval between comparisons while waiting for replicas to become equal. */
 const LOOK_MS = 250;
 
-/** How a world came to rest. Times in virtual milliseconds. */
+/** Measurements taken while a world came to rest. Times are in virtual milliseconds. */
 export interface AtRestReport {
-  /** From the call until every node listed exactly the processes that run. */
+  /** Time from the call until every node listed exactly the running members. */
   readonly convergedAfterMs: number;
-  /** From the call until every transient was attached, too. */
+  /** Time from the call until every transient was attached as well. */
   readonly attachedAfterMs: number;
-  /** From then until all replicas were equal; 0 where that is not claimed. */
+  /** Further time until all replicas were equal, or 0 if that wasn't checked. */
   readonly equalAfterMs: number;
-  /** From then, or from when member tables had converged, until nothing that began before was under way. */
+  /** Further time until all earlier writes and messages had finished. */
   readonly quietAfterMs: number;
-  /** At rest, requests and answers alike. */
+  /** Measured at rest. Includes both requests and responses. */
   readonly messagesPerNodeSecond: number;
   readonly bytesPerNodeSecond: number;
 }
@@ -299,18 +308,21 @@ export interface RestParts {
 }
 
 /**
- * As long as a node of either kind goes on with a write besides its timeout: it may wait for seeds, and then be
+ * How long a write can stay active beyond its timeout, on any kind of node. It may first wait for seeds and then be
  * forwarded.
  */
 const WRITE_GRACE_MS = 7000;
 
-/** The longest a message is on its way, in milliseconds. */
+/** The longest time that a message can be in transit. */
 const LONGEST_TRANSIT_MS = 60_000;
 
-/** How long a world at rest is watched for its idle rate, in milliseconds. */
+/** How long the idle request rate is measured. */
 const IDLE_WINDOW_MS = 30_000;
 
-/** Lets member tables converge and writes end, watches the world idle, and has every invariant look at it. */
+/**
+ * Waits for member tables to converge and writes to finish, measures the idle traffic, then runs each invariant's final
+ * check.
+ */
 export async function comeToRest(world: World, parts: RestParts, options: AtRestOptions): Promise<AtRestReport> {
   const { convergence, invariants, ledger, history } = parts;
   const convergedAfterMs = await converge(world, convergence, options.withinMs ?? convergenceBoundOf(world));
@@ -340,7 +352,7 @@ export async function comeToRest(world: World, parts: RestParts, options: AtRest
 async function converge(world: World, convergence: Convergence, withinMs: number): Promise<number> {
   const beganMs = world.elapsedMs;
   if (!(await world.runUntil(() => convergence.isReached, withinMs))) {
-    world.violated(INVARIANTS.convergence, `not within ${withinMs} ms: ${convergence.describe()}`);
+    world.violated(INVARIANTS.convergence, `not converged after ${withinMs} ms: ${convergence.describe()}`);
     await world.run(0);
   }
   return world.elapsedMs - beganMs;
@@ -351,7 +363,7 @@ async function equalise(world: World, ledger: Ledger, withinMs: number): Promise
   let difference = firstDifference(world, ledger);
   while (difference !== undefined) {
     if (world.elapsedMs - beganMs >= withinMs) {
-      world.violated(difference.invariant, `not within ${withinMs} ms: ${difference.detail}`);
+      world.violated(difference.invariant, `still different after ${withinMs} ms: ${difference.detail}`);
     }
     await world.run(LOOK_MS);
     difference = firstDifference(world, ledger);
@@ -363,7 +375,7 @@ async function quieten(world: World): Promise<number> {
   const beganMs = world.elapsedMs;
   const writeTimeoutMs = Math.max(0, ...world.nodes.map(({ config }) => config.writeTimeoutMs));
   await world.run(writeTimeoutMs + WRITE_GRACE_MS);
-  // Nodes of the old protocol may never be quiet.
+  // Older nodes may never stop sending.
   const becomesQuiet = world.hosts.length === world.nodes.length;
   const isQuiet = await world.runUntil(() => world.network.inTransit === 0, LONGEST_TRANSIT_MS);
   if (becomesQuiet && !isQuiet) {
@@ -373,7 +385,10 @@ async function quieten(world: World): Promise<number> {
   return world.elapsedMs - beganMs;
 }
 
-/** Once the tables have converged nothing but a node of the old protocol, which remembers the dead, may change them. */
+/**
+ * Converged tables must stay unchanged. The exception is a cluster with older nodes, which keep announcing dead
+ * members.
+ */
 async function idle(world: World, { convergence, idle: watch }: RestParts): Promise<void> {
   const isSteady = convergence.isReached && world.hosts.length === world.nodes.length;
   watch.begin();

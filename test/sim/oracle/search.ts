@@ -9,39 +9,45 @@ import type { World } from '../world/world.js';
 import { INVARIANTS, type Invariant } from './invariant.js';
 import { type Cast, isOurs } from './ledger.js';
 
-/** A request is given up after this long, in milliseconds. */
 const SEND_TIMEOUT_MS = 5000;
 
-/** A seed is waited for so long before the next is asked besides, in milliseconds. */
+/** How long a node waits for a seed before it also tries the next one. */
 const NEXT_SEED_MS = 250;
 
-/** Most roots that a list of a scenario names. */
+/** Maximum number of roots in any scenario's root list. */
 const MOST_ROOTS = 3;
 
-/** What summing up times in milliseconds may be off by. */
+/** Tolerance for floating-point error in sums of times. */
 const ROUNDING_MS = 0.001;
 
 interface Search {
-  /** World time since which the process has known nobody, or somebody. */
+  /** World time at which `isIsolated` last changed. */
   sinceMs: number;
   isIsolated: boolean;
-  /** World time by which requests to join that were under way at `sinceMs`, and what follows from them, are over. */
+  /** World time by which the join requests that were in flight at `sinceMs`, and their follow-ups, have finished. */
   clearMs: number;
-  /** Requests to join that the process waits for, and when it first asked that seed. */
+  /** Join requests in flight, each with the time at which its seed was first contacted. */
   readonly open: Map<Post, number>;
-  /** World time at which the last of them was over, the seed it asked, and when it first asked that. */
+  /**
+   * For the last finished join request: when it finished, its seed, and when that seed was first contacted. In world
+   * time.
+   */
   lastSettledMs: number;
   lastSeed: HostPort | undefined;
   lastAskedMs: number;
-  /** World time at which a member last came to another address. */
+  /** World time at which a member last changed its address. */
   movedMs: number;
 }
 
 /**
- * One recovery cycle at a time: it asks one seed after the other, the next where one has failed or kept it waiting, so an
- * isolated process asks none while it has hardly asked another. And who knows others leaves
- * seeds alone where one of them lives. A round or a cycle that began before goes on to its end first: where the process
- * stood still meanwhile, its timers are due only afterwards, and so the time is counted anew from there.
+ * Checks how nodes contact their seeds:
+ *
+ * - An isolated node runs one recovery cycle at a time. It tries the next seed only after the previous seed has failed
+ *   or been slow to answer.
+ * - A node that has peers doesn't contact a seed address that belongs to a live member.
+ *
+ * A round or cycle that started before the node's state changed may finish first. A stall delays the node's timers, so
+ * this grace period restarts when the process resumes.
  */
 export class SeedsAreAskedInTurn implements Invariant {
   readonly #world: World;
@@ -70,7 +76,8 @@ export class SeedsAreAskedInTurn implements Invariant {
     const node = this.#askerOf(post);
     if (node === undefined) return;
     const search = this.#of(node);
-    // The cycle that begins as the last member goes asks before anybody is told of that.
+    // When the last member disappears, the new cycle sends its first request before observers are notified of the
+    // change.
     this.#turn(node, search, node.core.gossip.members.live().length === 0);
     const settledMs = this.#world.elapsedMs - longestRoundMs(node);
     if (search.isIsolated && search.clearMs <= this.#world.elapsedMs) this.#checkSingleFlight(node, post, search);
@@ -94,7 +101,7 @@ export class SeedsAreAskedInTurn implements Invariant {
   }
 
   #checkSingleFlight(node: SimNode, post: Post, search: Search): void {
-    // Without seeds there is no cycle: such a node looks at once wherever members have just stopped.
+    // A node without seeds has no cycle. It immediately tries all addresses at which members just stopped.
     if (node.omega === undefined && node.config.peers.length === 0) return;
     const { open, sinceMs } = search;
     const nowMs = this.#world.elapsedMs;
@@ -102,8 +109,8 @@ export class SeedsAreAskedInTurn implements Invariant {
     if (found === undefined || isRepeated(post, search, nowMs)) return;
     const [other] = found;
     const detail =
-      `${node.id}, isolated since ${sinceMs.toFixed(0)}, asks ${formatHostPort(post.to)} while it ` +
-      `waits for ${formatHostPort(other.to)} since ${other.postedMs.toFixed(0)}`;
+      `${node.id}, isolated since ${sinceMs.toFixed(0)} ms, contacted ${formatHostPort(post.to)} while still ` +
+      `waiting for ${formatHostPort(other.to)} (contacted at ${other.postedMs.toFixed(0)} ms)`;
     this.#world.violated(INVARIANTS.singleFlight, detail);
   }
 
@@ -113,12 +120,15 @@ export class SeedsAreAskedInTurn implements Invariant {
     const member = node.core.gossip.members.live().find(lives);
     if (member === undefined) return;
     const detail =
-      `${node.id} asks ${formatHostPort(to)}, where ${member.id} has lived since ${member.sinceMs.toFixed(0)}; ` +
-      `it has known others since ${sinceMs.toFixed(0)}`;
+      `${node.id} contacted seed ${formatHostPort(to)}, although ${member.id} has been alive there since ${member.sinceMs.toFixed(0)} ms; ` +
+      `${node.id} has had peers since ${sinceMs.toFixed(0)} ms`;
     this.#world.violated(INVARIANTS.seeds, detail);
   }
 
-  /** A round asks the next seed in the moment the last is over: where no request was open in it, no round goes on. */
+  /**
+   * A round tries the next seed as soon as the previous request finishes. So if no request is open or just finished, no
+   * round is running.
+   */
   #turn(node: SimNode, search: Search, isIsolated: boolean): void {
     if (search.isIsolated === isIsolated) return;
     const nowMs = this.#world.elapsedMs;
@@ -140,24 +150,28 @@ export class SeedsAreAskedInTurn implements Invariant {
   }
 }
 
-/** Whether the seed that has just answered is asked once more: see `raiseAbove`. */
+/** Returns true if this is a second request to the seed that just answered (see `raiseAbove`). */
 function isRepeated({ to }: Post, { lastSeed, lastSettledMs }: Search, nowMs: number): boolean {
   return lastSettledMs === nowMs && lastSeed !== undefined && sameHostPort(lastSeed, to);
 }
 
-/** Each seed may be asked twice in a round: see `raiseAbove`. */
+/** A round may contact each seed twice (see `raiseAbove`). */
 function longestRoundMs({ config, omega }: SimNode): number {
   const seeds = omega === undefined ? config.peers.length : MOST_ROOTS;
   return (2 * seeds + 1) * SEND_TIMEOUT_MS;
 }
 
 /**
- * What a node uses of root lists: only what was published under the key, for no longer than it counts by the clock of its
- * machine, and nothing older than that machine has had. And it looks for others in one cycle at a time.
+ * Checks that a node uses only root lists that were signed with the trusted key, haven't expired by its machine's
+ * clock, and aren't older than a list that the machine had before. Also checks that the node runs one recovery cycle at
+ * a time.
  */
 export class RootListsAreTrusted implements Invariant {
   readonly #world: World;
-  /** By machine, the expiry of the newest list in hand there, in Unix seconds: the cache keeps it over restarts. */
+  /**
+   * Expiry of the newest list seen on each machine, in Unix seconds. Tracked per machine because the cache survives
+   * restarts.
+   */
   readonly #newest = new WeakMap<Machine, number>();
 
   constructor(world: World) {
@@ -176,20 +190,22 @@ export class RootListsAreTrusted implements Invariant {
     const list = node.omega?.status().list;
     const seeds = node.omega?.seeds().map(formatHostPort) ?? [];
     if (list === undefined) {
-      if (seeds.length > 0) this.#world.violated(INVARIANTS.rootLists, `${node.id} uses ${seeds} and has no list`);
+      if (seeds.length > 0)
+        this.#world.violated(INVARIANTS.rootLists, `${node.id} uses seeds ${seeds} but has no root list`);
       return;
     }
     const { expires_unix_seconds: expiresS, nodes } = list;
-    const about = `${node.id} has the list of ${nodes} that expires at ${expiresS}`;
+    const about = `${node.id} has a root list with ${nodes} that expires at ${expiresS}`;
     if (!this.#world.discovery.isGenuine(expiresS, nodes)) {
-      this.#world.violated(INVARIANTS.rootLists, `${about}, which nobody has published`);
+      this.#world.violated(INVARIANTS.rootLists, `${about}, but that list was never published`);
     }
     const isOver = expiresS * 1000 + SKEW_MS <= node.clock.nowMs();
     if (seeds.length > 0 && (isOver || seeds.some((seed) => !nodes.includes(seed)))) {
-      this.#world.violated(INVARIANTS.rootLists, `${about}, and at ${node.clock.nowMs()} uses ${seeds}`);
+      this.#world.violated(INVARIANTS.rootLists, `${about}, but uses seeds ${seeds} at ${node.clock.nowMs()}`);
     }
     const newestS = this.#newest.get(node.machine) ?? 0;
-    if (expiresS < newestS) this.#world.violated(INVARIANTS.noRollback, `${about}, after one of ${newestS}`);
+    if (expiresS < newestS)
+      this.#world.violated(INVARIANTS.noRollback, `${about}, but previously had a list that expires at ${newestS}`);
     this.#newest.set(node.machine, Math.max(newestS, expiresS));
   }
 
@@ -197,7 +213,7 @@ export class RootListsAreTrusted implements Invariant {
     let isRunning = false;
     node.core.search.subscribe(({ kind }) => {
       if (kind === 'started' && isRunning) {
-        this.#world.violated(INVARIANTS.singleFlight, `${node.id} begins a cycle while one runs`);
+        this.#world.violated(INVARIANTS.singleFlight, `${node.id} started a recovery cycle while another was running`);
       }
       isRunning = kind === 'started';
     });

@@ -7,24 +7,26 @@ import { INVARIANTS, type Invariant, writeText } from './invariant.js';
 import { type Cast, isOurs, PerNode } from './ledger.js';
 import { readFrame } from './wire.js';
 
-/** The sockets of one process, by what was said on them. */
+/** One process's sockets, grouped by handshake state. */
 interface Sockets {
-  /** On which the process said hello and has heard no answer, and on which it was welcomed; open ones. */
+  /**
+   * Open links on which the process sent a hello: `greeted` until it gets an answer, and `welcomed` after a welcome.
+   */
   greeted: SimLink[];
   welcomed: SimLink[];
-  /** Welcomes that it has heard ever. */
+  /** Total number of welcomes received. */
   welcomes: number;
-  /** On which it welcomed others; open ones. */
+  /** Open links on which the process welcomed a child. */
   children: SimLink[];
 }
 
 /**
- * Who is attached to whom, as far as it was said on links. The lists of a process are bounded by the sockets that it has
- * open at a time: those that it has closed are left out as it opens others.
+ * Tracks which transient is attached to which parent, based on the frames sent over links. Closed links are dropped
+ * whenever a new link is added, so the lists are bounded by the number of open sockets.
  */
 export class TreeWatch implements WorldObserver {
   readonly #cast: Cast;
-  /** Bounded by the processes of the run. */
+  /** Bounded by the number of processes in the run. */
   readonly #sockets = new WeakMap<SimNode, Sockets>();
 
   constructor(cast: Cast) {
@@ -51,27 +53,27 @@ export class TreeWatch implements WorldObserver {
     sockets.welcomed = [...sockets.welcomed.filter(isOpen), link];
   }
 
-  /** Links that the process has open and on which it waits for the answer to its hello. */
+  /** Returns the open links on which the process is waiting for an answer to its hello. */
   greeted(node: SimNode): readonly SimLink[] {
     return this.#sockets.get(node)?.greeted.filter(isOpen) ?? [];
   }
 
-  /** Links that the process has open and on which it was welcomed. */
+  /** Returns the open links on which the process was welcomed. */
   welcomed(node: SimNode): readonly SimLink[] {
     return this.#sockets.get(node)?.welcomed.filter(isOpen) ?? [];
   }
 
-  /** Links that the process has open and on which it has welcomed a child. */
+  /** Returns the open links on which the process welcomed a child. */
   children(node: SimNode): readonly SimLink[] {
     return this.#sockets.get(node)?.children.filter(isOpen) ?? [];
   }
 
-  /** How often the process was taken in by a parent. */
+  /** Returns how many times a parent accepted the process. */
   welcomes(node: SimNode): number {
     return this.#sockets.get(node)?.welcomes ?? 0;
   }
 
-  /** The node that the process is attached to, where both ends take that for so. */
+  /** Returns the node's parent, if both ends consider the link open. */
   parentOf(node: SimNode): SimNode | undefined {
     const link = this.welcomed(node).find(({ far }) => far?.isOpen);
     const parent = link?.far && this.hostOf(link.far);
@@ -99,13 +101,14 @@ function isOpen(link: SimLink): boolean {
 }
 
 /**
- * A transient waits for one welcome at a time, and is attached to one parent: a new one takes the place of the old one,
- * whose socket goes on while the new one is sought. Nobody is attached to itself, and no member to anybody.
+ * Checks that a transient waits for one welcome at a time and has at most one parent. The old socket may stay open
+ * during the search for a new parent, but must close once that parent is found. No node may attach to itself, and
+ * members may not attach at all.
  */
 export class AttachedToOne implements Invariant {
   readonly #world: World;
   readonly #tree: TreeWatch;
-  /** Who said hello or was welcomed in this step. Emptied after each. */
+  /** Nodes that sent a hello or were welcomed in the current step. */
   readonly #changed = new Set<SimNode>();
 
   constructor(world: World, tree: TreeWatch) {
@@ -137,8 +140,8 @@ export class AttachedToOne implements Invariant {
     const isItself = ({ far }: SimLink): boolean => far !== undefined && this.#tree.hostOf(far)?.id === node.id;
     if (welcomed.some(isItself)) this.#violated(`${node.id} is attached to itself`);
     if (!node.isTransient)
-      this.#violated(`${node.id} is a member, and attaches to ${this.#names([...greeted, ...welcomed])}`);
-    if (greeted.length > 1) this.#violated(`${node.id} waits for the welcomes of ${this.#names(greeted)}`);
+      this.#violated(`${node.id} is a member, but tried to attach to ${this.#names([...greeted, ...welcomed])}`);
+    if (greeted.length > 1) this.#violated(`${node.id} is waiting for welcomes from ${this.#names(greeted)}`);
     if (welcomed.length > 1) this.#violated(`${node.id} is attached to ${this.#names(welcomed)}`);
   }
 
@@ -152,12 +155,12 @@ export class AttachedToOne implements Invariant {
 }
 
 /**
- * How long a transient may take to find a parent once one with room can be reached, in milliseconds: the longest pause
- * between two rounds, the silence after which a socket that died is given up, and a candidate that does not answer.
+ * How long a transient may take to attach once a parent with free capacity is reachable. This is the longest backoff
+ * between rounds, plus the timeouts for a dead socket and for one unresponsive candidate.
  */
 const REATTACHED_WITHIN_MS: number = 60_000 + 10_000 + 5000;
 
-/** Every transient is attached in the end, to a member that runs and that takes it for its child. */
+/** Checks that every transient eventually attaches to a running member that treats it as a child. */
 export class Reattachment {
   readonly #world: World;
   readonly #tree: TreeWatch;
@@ -168,16 +171,19 @@ export class Reattachment {
   }
 
   /**
-   * Lets time pass until all transients are attached. Returns how long that took, in milliseconds.
+   * Runs the world until all transients are attached. Returns the time this took, in milliseconds.
    *
-   * @param afterMs how much of the time has passed already
+   * @param afterMs how much of the allowed time has already passed
    */
   async wait(afterMs: number): Promise<number> {
     const beganMs = this.#world.elapsedMs;
     const leftMs = Math.max(0, REATTACHED_WITHIN_MS - afterMs);
     if (!(await this.#world.runUntil(() => this.#detached === undefined, leftMs))) {
       const detached = this.#world.transients.filter((node) => !this.#isAttached(node)).map(({ id }) => id);
-      this.#world.violated(INVARIANTS.reattachment, `not within ${REATTACHED_WITHIN_MS} ms: ${detached.join(' ')}`);
+      this.#world.violated(
+        INVARIANTS.reattachment,
+        `still detached after ${REATTACHED_WITHIN_MS} ms: ${detached.join(' ')}`,
+      );
       await this.#world.run(0);
     }
     return this.#world.elapsedMs - beganMs;
@@ -192,14 +198,17 @@ export class Reattachment {
   }
 }
 
-/** How long a write that went down is remembered at least, in milliseconds. */
+/** Minimum time that a parent remembers a write it sent to a child. */
 const WINDOW_MS = 60_000;
 
-/** Within a minute a parent sends a child each write once, on whichever socket, and none that the child wrote itself. */
+/**
+ * Checks that a parent sends each write to a child at most once a minute, across all sockets, and never sends a child
+ * its own writes.
+ */
 export class SentDownOnce implements Invariant {
   readonly #world: World;
   readonly #tree: TreeWatch;
-  /** By parent, then child and message id: when it went. Bounded by the window: `scan` drops the older ones. */
+  /** Send times by parent, then by child and message id. `scan` drops entries older than `WINDOW_MS`. */
   readonly #sentMs = new PerNode<string, number>();
 
   constructor(world: World, tree: TreeWatch) {
@@ -221,12 +230,12 @@ export class SentDownOnce implements Invariant {
     const sent = this.#sentMs.of(parent);
     const name = `${child.id} ${frame.messageId}`;
     const [beforeMs, nowMs] = [sent.get(name), this.#world.elapsedMs];
-    // In the order in which they went last.
+    // Reinsert the entry to keep the map ordered by send time.
     sent.delete(name);
     sent.set(name, nowMs);
     if (beforeMs === undefined || nowMs - beforeMs >= WINDOW_MS) return;
     this.#violated(
-      `${parent.id} sent ${frame.messageId} down to ${child.id} a second time, first at ${beforeMs.toFixed(0)}`,
+      `${parent.id} sent ${frame.messageId} to its child ${child.id} twice, first at ${beforeMs.toFixed(0)} ms`,
     );
   }
 

@@ -1,7 +1,7 @@
 import { decode } from 'cbor-x/index-no-eval';
 import type { HostAnswer } from '../world/links.js';
 
-/** A node as a message describes it. */
+/** A node's description in a message. */
 interface WireNode {
   readonly id: string;
   readonly incarnation: number | undefined;
@@ -10,25 +10,25 @@ interface WireNode {
   readonly clusterId: string;
 }
 
-/** What an oracle reads of a message; empty text and undefined where it is absent. */
+/** The message fields that the oracle needs. Missing fields are empty or undefined. */
 export interface WireMessage {
   readonly type: string;
   readonly from: string;
   readonly to: string;
   readonly key: string;
   readonly messageId: string;
-  /** Where a write says that it belongs. */
+  /** The enclave that a write claims to belong to. */
   readonly enclave: string;
   readonly node: WireNode | undefined;
-  /** It wants its reply in the answer. */
+  /** True if the sender wants the reply in the HTTP response. */
   readonly wantsReply: boolean;
-  /** Of a LEAVE. */
+  /** Set on a LEAVE. */
   readonly incarnation: number | undefined;
-  /** Members that its news says are dead. */
+  /** Members that the attached updates report as dead. */
   readonly dead: readonly Death[];
-  /** The writes in a message of several. */
+  /** The writes in a batch. */
   readonly puts: readonly WireMessage[];
-  /** Members that its news says have left, or were removed, up to an incarnation. */
+  /** Members that the attached updates report as left or removed, up to a given incarnation. */
   readonly gone: readonly Departure[];
 }
 
@@ -39,35 +39,38 @@ interface Departure {
 
 interface Death {
   readonly id: string;
-  /** Who says so. */
+  /** The node that reported the death. */
   readonly by: string;
 }
 
 const NONE: readonly never[] = [];
 
-/** The first bytes of writes as CBOR, which are a list of six, and of their acknowledgement, a list of two. */
+/** First byte of a CBOR write batch (an array of six), and of its acknowledgement (an array of two). */
 const PUTS_OPENING = 0x86;
 const ACK_OPENING = 0x82;
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** A message goes to many in the same bytes: they are read once. */
+/** The same buffer is sent to many peers, so it is parsed only once. */
 const read = new WeakMap<Uint8Array, WireMessage | undefined>();
 
-/** Reads a gossip message, or a request to join, without the node's own decoder. `undefined` where it is none. */
+/**
+ * Parses a gossip message or join request independently of the node's decoder. Returns `undefined` if the body is
+ * neither.
+ */
 export function readMessage(body: Uint8Array): WireMessage | undefined {
   if (!read.has(body)) read.set(body, messageOf(parsed(body)));
   return read.get(body);
 }
 
-/** The writes that a gossip message brings, in one message each or several in one. */
+/** Returns the writes in a gossip message, which may be a single write or a batch. */
 export function writesIn(body: Uint8Array): readonly WireMessage[] {
   const message = readMessage(body);
   if (message?.type === 'PUT') return [message];
   return message?.puts ?? NONE;
 }
 
-/** The reply in an answer to a gossip message. */
+/** Extracts the reply from the HTTP response to a gossip message. */
 export function readReply(answer: Pick<HostAnswer, 'status' | 'body'>): WireMessage | undefined {
   if (answer.status !== 200) return undefined;
   const fields = parsed(answer.body);
@@ -125,7 +128,7 @@ type Text = Uint8Array;
 type Put = readonly [author: number, ms: number, logical: number, at: number, age: number, ttl: number, key: Text];
 type Puts = readonly [Text, Text, number, readonly Text[], readonly (readonly Text[])[], readonly Put[]];
 
-/** The same fields as JSON has, of writes that came as CBOR. */
+/** Converts a CBOR write batch to the fields of its JSON form. */
 function fieldsOfPuts(body: Uint8Array): Fields {
   const [from, id, at, part, authors, puts]: Puts = decode(body);
   const fieldsOfPut = ([author, ms, logical, , , , key]: Puts[5][number]): Fields => {
@@ -165,21 +168,24 @@ function number(fields: Fields | undefined, name: string): number | undefined {
   return typeof value === 'number' ? value : undefined;
 }
 
-/** What an oracle reads of a frame of the tree; empty text and undefined where it is absent. */
+/** The fields of a tree frame that the oracle needs. Missing fields are empty or undefined. */
 interface WireFrame {
   readonly type: string;
-  /** Of a write, an acknowledgement, a question. */
+  /** Set on writes, acknowledgements and requests. */
   readonly messageId: string;
   /** The value of a write. */
   readonly data: Uint8Array | undefined;
-  /** The enclave that a write names. */
+  /** The enclave that a write claims to belong to. */
   readonly enclave: string;
 }
 
-/** A frame goes to many in the same bytes: they are read once. */
+/** The same buffer is sent to many children, so it is parsed only once. */
 const readFrames = new WeakMap<Uint8Array, WireFrame | undefined>();
 
-/** Reads a frame of two nodes of ours without the node's own decoder. `undefined` where it is none. */
+/**
+ * Parses a binary frame between two repram-node processes, independently of the node's decoder. Returns `undefined` for
+ * anything else.
+ */
 export function readFrame(data: string | Uint8Array): WireFrame | undefined {
   if (typeof data === 'string') return undefined;
   if (!readFrames.has(data)) readFrames.set(data, frameOf(data));
@@ -200,7 +206,7 @@ function frameOf(data: Uint8Array): WireFrame | undefined {
   };
 }
 
-/** CBOR carries text as bytes here. */
+/** This protocol encodes text as CBOR byte strings. */
 function textOf(value: unknown): string {
   if (typeof value === 'string') return value;
   return value instanceof Uint8Array ? Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString() : '';

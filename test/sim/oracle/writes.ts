@@ -11,7 +11,9 @@ import { INVARIANTS, type Invariant, type Sighting, writeText } from './invarian
 import { type Cast, isOurs, PerNode } from './ledger.js';
 import { readFrame, readMessage, type WireMessage, writesIn } from './wire.js';
 
-/** Whatever a node stores, a client wrote under that key: nothing is made up on the way, or mixed up. */
+/**
+ * Checks that every stored value was written by a client under that key, and wasn't corrupted or mixed up in transit.
+ */
 export class ValuesAreGenuine implements Invariant {
   readonly #world: World;
 
@@ -21,22 +23,23 @@ export class ValuesAreGenuine implements Invariant {
 
   offered({ node, entry, outcome, write }: Sighting): void {
     if (outcome !== 'stored' || write?.key === entry.key || isDeletion(entry.version)) return;
-    const what = write === undefined ? 'which nobody wrote' : `of ${writeText(write)}`;
-    const detail = `${node.id} stored a value of ${entry.bytes.byteLength} bytes under ${entry.key}, version ${versionText(entry.version)}, ${what}`;
+    const what = write === undefined ? 'that no client wrote' : `that came from ${writeText(write)}`;
+    const detail = `${node.id} stored ${entry.bytes.byteLength} bytes under ${entry.key} (version ${versionText(entry.version)}) ${what}`;
     this.#world.violated(INVARIANTS.authenticity, detail);
   }
 }
 
 /**
- * A version names one write: no two writes of a key share one, every replica of a write has the same, and a node's own
- * write is above all it held before. Of writes of the old protocol, which carry none, nothing is claimed.
+ * Checks that a version identifies exactly one write. No two writes of a key share a version, all copies of a write
+ * have the same version, and a node's own write is newer than anything it had for that key. Writes through older nodes
+ * have no version and are skipped.
  */
 export class VersionsAreNames implements Invariant {
   readonly #world: World;
-  /** By key and version. Bounded by the writes of the run. */
+  /** By key and version. Bounded by the number of writes in the run. */
   readonly #writes = new Map<string, WriteOperation>();
 
-  /** Writes that some node has been given. */
+  /** Writes that have been offered to at least one store. */
   readonly #offered = new WeakSet<WriteOperation>();
 
   constructor(world: World) {
@@ -49,12 +52,12 @@ export class VersionsAreNames implements Invariant {
     const isNew = !this.#offered.has(write);
     this.#offered.add(write);
     if (isNew && write.host === node && outcome === 'stale' && !write.isConditional) {
-      const held = before === undefined ? 'what had expired' : versionText(before.version);
-      this.#violated(`${writeText(write)} was older than what its origin held: ${held}`);
+      const held = before === undefined ? 'an expired entry' : versionText(before.version);
+      this.#violated(`${writeText(write)} was older than the entry on its origin: ${held}`);
     }
     if (compareVersions(version, write.version) === 0) this.#claim(write);
     else if (!write.formerVersions.some((former) => compareVersions(version, former) === 0))
-      this.#violated(`${node.id} gives version ${versionText(version)} to ${writeText(write)}`);
+      this.#violated(`${node.id} assigned version ${versionText(version)} to ${writeText(write)}`);
   }
 
   #claim(write: WriteOperation): void {
@@ -71,9 +74,9 @@ export class VersionsAreNames implements Invariant {
 }
 
 /**
- * What was written in one enclave is never stored in another, nor sent there by a node that must know better: where
- * only one node has ever run at an address, and that one never in the sender's enclave, whatever was said about it
- * names another.
+ * Checks that a value written in one enclave is never stored in another. Sending it to another enclave is a violation
+ * only if the sender can't have been misled: just one node has ever run at that address, and that node was never in the
+ * value's enclave.
  */
 export class EnclavesKeepTheirData implements Invariant {
   readonly #world: World;
@@ -87,7 +90,7 @@ export class EnclavesKeepTheirData implements Invariant {
   offered({ node, entry, outcome, write }: Sighting): void {
     if (write === undefined || (outcome !== 'stored' && outcome !== 'stale')) return;
     if (write.host.enclave === node.enclave) return;
-    const detail = `${node.id} of ${node.enclave} took ${entry.key} (${outcome}), ${writeText(write)} of ${write.host.enclave}`;
+    const detail = `${node.id} in enclave ${node.enclave} accepted ${entry.key} (${outcome}) from enclave ${write.host.enclave}: ${writeText(write)}`;
     this.#world.violated(INVARIANTS.enclaves, detail);
   }
 
@@ -97,13 +100,13 @@ export class EnclavesKeepTheirData implements Invariant {
     const machine = this.#world.network.machineAt(to);
     const receiver = this.#cast.at(machine);
     if (sender?.kind !== 'ours' || receiver === undefined) return;
-    // A member sends on what its children write, of whichever enclave.
+    // A member forwards its children's writes, which may belong to any enclave.
     const enclave = writesIn(request.body)
       .map((write) => write.enclave || sender.enclave)
       .find((named) => named !== receiver.enclave);
     if (enclave === undefined) return;
     if (!this.#cast.hasOneId(machine) || !this.#cast.isNeverIn(receiver.id, enclave)) return;
-    const detail = `${sender.id} sent a value of ${enclave} to ${receiver.id} of ${receiver.enclave}`;
+    const detail = `${sender.id} sent a value from enclave ${enclave} to ${receiver.id} in enclave ${receiver.enclave}`;
     this.#world.violated(INVARIANTS.enclaves, detail);
   }
 
@@ -114,12 +117,12 @@ export class EnclavesKeepTheirData implements Invariant {
     if (frame?.type !== 'put' || parent === undefined || child === undefined || isTransient(parent)) return;
     const enclave = frame.enclave || parent.enclave;
     if (child.enclave === enclave) return;
-    const detail = `${parent.id} sent a value of ${enclave} down to ${child.id} of ${child.enclave}`;
+    const detail = `${parent.id} sent a value from enclave ${enclave} to its child ${child.id} in enclave ${child.enclave}`;
     this.#world.violated(INVARIANTS.enclaves, detail);
   }
 }
 
-/** How long a message id is remembered at least, in milliseconds. */
+/** Minimum time that a node remembers a message id. */
 const WINDOW_MS = 60_000;
 
 interface Passed {
@@ -127,16 +130,19 @@ interface Passed {
   readonly atMs: number;
 }
 
-/** The message of a write is applied once a minute by a process, passed on once, and never back to where it came from. */
+/**
+ * Checks that a process applies and forwards each write message at most once a minute, and never sends it back to its
+ * origin.
+ */
 export class OnceIsEnough implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
-  /** By process, then message id: when it was applied. Bounded by those of the window: `scan` drops the older ones. */
+  /** When each message was applied, by process and message id. `scan` drops entries older than `WINDOW_MS`. */
   readonly #applied = new PerNode<string, number>();
-  /** By process, then message id. Bounded likewise. */
+  /** Forwarded messages, by process and message id. Pruned like `#applied`. */
   readonly #passed = new PerNode<string, Passed>();
 
-  /** What was offered since the last message was taken, by key. */
+  /** Entries stored since the last message was handled, by key. */
   readonly #offered = new Map<
     string,
     { readonly node: SimNode; readonly write: WriteOperation; readonly idStart: string; readonly atMs: number }
@@ -148,18 +154,22 @@ export class OnceIsEnough implements Invariant {
   }
 
   offered({ node, entry, outcome, write }: Sighting): void {
-    // What a client writes here comes by no message. One that finds a later version changes nothing, however often it comes.
+    // Local client writes don't arrive in a message. A write that loses to a newer version changes nothing, however
+    // often it arrives.
     if (write === undefined || write.isConditional || write.host === node || outcome !== 'stored') return;
     const idStart = `hlc.${entry.version.ms}.${entry.version.logical}.`;
     this.#offered.set(entry.key, { node, write, idStart, atMs: this.#world.elapsedMs });
   }
 
-  /** What was stored while the message was answered, the message brought. Repair may bring it, too, and besides. */
+  /**
+   * Attributes to a message whatever was stored while it was handled. Repair may deliver the same write too, which
+   * doesn't count as a repeat.
+   */
   taken({ request }: Exchange, by: Machine, { status }: HostAnswer): void {
     const node = this.#cast.at(by);
     if (isOurs(node) && status === 200) {
       const writes = writesIn(request.body);
-      // Of several writes of one key, it cannot be told which one was offered.
+      // If a batch has several writes for one key, we can't tell which of them was stored.
       const isOnly = ({ key }: WireMessage): boolean => writes.filter((write) => write.key === key).length === 1;
       for (const message of writes.filter(isOnly)) this.#took(node, message);
     }
@@ -177,11 +187,14 @@ export class OnceIsEnough implements Invariant {
     applied.delete(messageId);
     applied.set(messageId, nowMs);
     if (atMs === undefined || nowMs - atMs >= WINDOW_MS) return;
-    const detail = `${node.id} applied ${writeText(offered.write)} a second time, after ${(nowMs - atMs).toFixed(0)} ms`;
+    const detail = `${node.id} applied ${writeText(offered.write)} twice, ${(nowMs - atMs).toFixed(0)} ms apart`;
     this.#world.violated(INVARIANTS.repetition, detail);
   }
 
-  /** What is passed on is one message, in the same bytes for all who get it: other bytes are another time. */
+  /**
+   * A node forwards a message to all recipients from one buffer, so a different buffer means that it forwarded the
+   * message again.
+   */
   sent({ id, type, from, to, request }: Exchange): void {
     if (type !== 'PUT') return;
     const node = this.#cast.at(from);
@@ -199,7 +212,7 @@ export class OnceIsEnough implements Invariant {
     passed.delete(message.messageId);
     passed.set(message.messageId, { body: request.body, atMs: nowMs });
     if (before === undefined || nowMs - before.atMs >= WINDOW_MS) return;
-    const detail = `${node.id} passed ${message.messageId} on a second time (#${id}), first at ${before.atMs.toFixed(0)}`;
+    const detail = `${node.id} forwarded ${message.messageId} twice (#${id}), first at ${before.atMs.toFixed(0)} ms`;
     this.#world.violated(INVARIANTS.repetition, detail);
   }
 
