@@ -39,11 +39,11 @@ export interface LegacyNodeOptions {
   readonly enclave: string;
   readonly seeds: readonly HostPort[];
   readonly flavour: LegacyFlavour;
-  /** 3 unless set. */
+  /** Defaults to 3. */
   readonly replication?: number;
-  /** Seconds; 300 unless set. */
+  /** In seconds. Defaults to 300. */
   readonly minTtl?: number;
-  /** Told to peers, never dialled; 9090 unless set. */
+  /** Announced to peers but never dialled. Defaults to 9090. */
   readonly gossipPort?: number;
   readonly secret?: string;
 }
@@ -51,9 +51,9 @@ export interface LegacyNodeOptions {
 const SWEEP_INTERVAL_MS = 30_000;
 
 /**
- * A model of the nodes in the field (wire v1) with what is wrong about them: SYNC storms, ghosts, ACKs counted by
- * message and not by holder, values without versions. One object is one run of a process: a restarted node is a new
- * one.
+ * Models the older Go and TypeScript nodes (wire v1), including their flaws: SYNC storms, evicted peers that reappear,
+ * ACKs counted per message instead of per replica, and unversioned values. Each instance is one process, so a restart
+ * needs a new instance.
  */
 export class LegacyNode {
   readonly #options: LegacyNodeOptions;
@@ -89,12 +89,12 @@ export class LegacyNode {
     this.#replication = new Replication(this.#parts, this.#store, { enclave, replication, minTtl });
   }
 
-  /** The ids of the nodes known, in the order they were learnt. */
+  /** Ids of the known peers, in order of discovery. */
   get peers(): readonly string[] {
     return this.#parts.peers.ids;
   }
 
-  /** Asks the seeds, once in the life of the node, and starts the rounds. To be called once. */
+  /** Starts the periodic tasks and contacts the seeds, which are never retried. Call only once. */
   start(): void {
     this.#heartbeat.start();
     this.#topology.start();
@@ -102,7 +102,7 @@ export class LegacyNode {
     void this.#join();
   }
 
-  /** Cancels every timer and sends no more. Writes under way end as if their time were over. */
+  /** Cancels all timers and stops sending. Pending writes finish as if they had timed out. */
   stop(): void {
     this.#parts.sender.close();
     this.#replication.end();
@@ -117,7 +117,7 @@ export class LegacyNode {
     return this.#store.get(key);
   }
 
-  /** Answers a POST of a peer. */
+  /** Handles a POST from a peer. */
   answer(path: string, headers: Readonly<Record<string, string | undefined>>, body: Uint8Array): LegacyResponse {
     if (path !== MESSAGE_PATH && path !== BOOTSTRAP_PATH) return this.#refusal(404, 'Not found');
     const fault = this.#options.secret && signatureFault(this.#options.secret, body, headers);
@@ -125,7 +125,7 @@ export class LegacyNode {
     return path === MESSAGE_PATH ? this.#receive(body) : this.#admit(body);
   }
 
-  /** The seeds in turn; the first answer wins. Without any the node is the first. */
+  /** Tries the seeds in order until one answers. If none does, this node starts a new cluster. */
   async #join(): Promise<void> {
     const { address, seeds } = this.#options;
     for (const seed of seeds) {
@@ -137,7 +137,7 @@ export class LegacyNode {
     }
   }
 
-  /** Only the Go node tells others of who joined. */
+  /** Only the Go node announces a new member to its peers. */
   #admit(body: Uint8Array): LegacyResponse {
     const { flavour } = this.#options;
     const joiner = decodeJoin(flavour, body);
@@ -154,7 +154,7 @@ export class LegacyNode {
     return { status: 200, body: answerText(this.#options.flavour, '{"success":true}') };
   }
 
-  /** A type that is not known is no error. */
+  /** Unknown message types are ignored. */
   #dispatch(message: LegacyMessage): void {
     if (message.type === 'PUT') this.#replication.receivePut(message);
     else if (message.type === 'ACK') this.#replication.receiveAck(message);

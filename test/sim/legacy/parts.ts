@@ -12,10 +12,10 @@ import {
   signatureHeader,
 } from './wire.js';
 
-/** Timers that end together. */
+/** A group of timers that can be cancelled together. */
 export class Timers {
   readonly #clock: Clock;
-  /** Timers that have neither fired nor been cancelled: bounded by what is in flight, since every one fires or ends. */
+  /** Bounded by the work in flight, since every timer is removed when it fires or is cancelled. */
   readonly #pending = new Set<Timer>();
   #ended = false;
 
@@ -38,7 +38,7 @@ export class Timers {
     };
   }
 
-  /** Calls `fn` at a fixed period. The first call comes one period from now. */
+  /** Calls `fn` every `periodMs`, starting one period from now. */
   every(periodMs: number, fn: () => void): void {
     this.set(periodMs, () => {
       this.every(periodMs, fn);
@@ -46,12 +46,12 @@ export class Timers {
     });
   }
 
-  /** Resolves after `ms`; never, once the timers have ended. */
+  /** Resolves after `ms`, or never if `end` is called first. */
   pause(ms: number): Promise<void> {
     return new Promise((resolve) => this.set(ms, resolve));
   }
 
-  /** Cancels every timer. None can be set any more. */
+  /** Cancels all timers and ignores any that are set later. */
   end(): void {
     this.#ended = true;
     for (const timer of this.#pending) timer.cancel();
@@ -59,7 +59,7 @@ export class Timers {
   }
 }
 
-/** Failed pings in a row after which a peer is forgotten. */
+/** A peer is evicted after this many consecutive failed pings. */
 const FAILED_PINGS_TO_EVICT = 3;
 
 interface Peer {
@@ -67,10 +67,10 @@ interface Peer {
   failedPings: number;
 }
 
-/** Who is known. Nothing is remembered of a peer that was evicted, so whoever names it brings it back: a ghost. */
+/** The known peers. An evicted peer is forgotten completely, so any mention brings it back, even if it is dead. */
 export class PeerTable {
   readonly #selfId: string;
-  /** In the order they were learnt. Old nodes do not bound it; here the ids that a world gives out do. */
+  /** In order of discovery. Older nodes have no limit here, but a simulation has a limited number of ids. */
   readonly #peers = new Map<string, Peer>();
 
   constructor(selfId: string) {
@@ -97,7 +97,9 @@ export class PeerTable {
     return this.infos.filter((info) => info.enclave === enclave);
   }
 
-  /** The last word on an address wins. A node without a name or an address is not learnt, nor is this node itself. */
+  /**
+   * Adds or updates a peer; the latest address wins. Ignores this node itself, and entries without an id or address.
+   */
   learn(info: LegacyNodeInfo): void {
     if (info.id === this.#selfId || info.id === '' || info.address === '' || info.http_port === 0) return;
     const known = this.#peers.get(info.id);
@@ -105,13 +107,12 @@ export class PeerTable {
     else known.info = info;
   }
 
-  /** A ping of this peer failed. */
   pingFailed(id: string): void {
     const peer = this.#peers.get(id);
     if (peer !== undefined && ++peer.failedPings >= FAILED_PINGS_TO_EVICT) this.#peers.delete(id);
   }
 
-  /** A PONG came from this peer. */
+  /** Called when a PONG arrives from this peer. */
   clear(id: string): void {
     const peer = this.#peers.get(id);
     if (peer !== undefined) peer.failedPings = 0;
@@ -121,7 +122,6 @@ export class PeerTable {
 export const MESSAGE_PATH = '/v1/gossip/message';
 export const BOOTSTRAP_PATH = '/v1/bootstrap';
 
-/** How long a sender gives a request, in milliseconds. */
 const SEND_TIMEOUT_MS = 5000;
 
 export interface LegacyResponse {
@@ -130,8 +130,8 @@ export interface LegacyResponse {
 }
 
 /**
- * Posts a body; `undefined` where no answer came within `timeoutMs`. Never rejects. It must take virtual time: nodes
- * that answer each other for ever would else keep time from passing.
+ * Posts a body, and resolves to `undefined` if no response arrives within `timeoutMs`. Never rejects. Each call must
+ * take some virtual time, or nodes that answer each other forever would freeze the clock.
  */
 export type LegacyPost = (
   to: HostPort,
@@ -141,7 +141,7 @@ export type LegacyPost = (
   timeoutMs: number,
 ) => Promise<LegacyResponse | undefined>;
 
-/** Sends what one node has to say, signed where the cluster has a secret. Any status but 200 is a failed send. */
+/** Sends a node's requests, signed if the cluster has a secret. Any status other than 200 counts as a failure. */
 export class Sender {
   readonly #post: LegacyPost;
   readonly #flavour: LegacyFlavour;
@@ -154,19 +154,19 @@ export class Sender {
     this.#secret = secret;
   }
 
-  /** Whether the peer took the message. */
+  /** Returns true if the peer accepted the message. */
   async send(to: LegacyNodeInfo, message: LegacyMessage): Promise<boolean> {
     const body = encodeMessage(this.#flavour, message);
     return (await this.#request(httpAddress(to), MESSAGE_PATH, body)) !== undefined;
   }
 
-  /** Asks a seed for its nodes; `undefined` where it does not tell. */
+  /** Requests a seed's node list. Returns `undefined` on failure. */
   async join(seed: HostPort, self: LegacyNodeInfo): Promise<readonly LegacyNodeInfo[] | undefined> {
     const body = await this.#request(seed, BOOTSTRAP_PATH, encodeJoin(this.#flavour, self));
     return body && decodeJoinAnswer(this.#flavour, body);
   }
 
-  /** Nothing is sent any more, and nothing under way is answered. */
+  /** Stops sending, and discards the responses to requests in flight. */
   close(): void {
     this.#closed = true;
   }
@@ -185,20 +185,20 @@ export class Sender {
   }
 }
 
-/** How long a message id is remembered, in milliseconds. */
+/** How long a message id is remembered. */
 const DEDUP_MS = 60_000;
 
-/** Dedup of writes by message id. */
+/** Deduplicates writes by message id. */
 export class SeenIds {
   readonly #clock: Clock;
-  /** When each id was first seen, oldest first. Bounded by the writes of 60 s: `isNew` drops the older ones. */
+  /** When each id was first seen, oldest first. `isNew` drops entries older than 60 s. */
   readonly #seenMs = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Whether the id has not been seen for 60 s. It has been, from now on. */
+  /** Returns true and records the id, unless it was already recorded in the last 60 s. */
   isNew(id: string): boolean {
     const nowMs = this.#clock.monotonicMs();
     for (const [old, seenMs] of this.#seenMs) {
@@ -219,16 +219,14 @@ export interface LegacyValue {
 
 interface Held {
   readonly bytes: Uint8Array;
-  /** Monotonic: a jump of the wall clock does not change how long a value is kept. */
+  /** Monotonic, so a wall-clock jump doesn't affect the TTL. */
   readonly deadlineMs: number;
 }
 
-/**
- * What an old node holds. There are no versions: the last arrival wins, and its time to live counts from its arrival.
- */
+/** An older node's store. Values have no versions: the last write to arrive wins, and its TTL starts on arrival. */
 export class LegacyStore {
   readonly #clock: Clock;
-  /** Bounded by the time to live: `sweep` drops what has expired. */
+  /** Bounded by the TTL, since `sweep` drops expired entries. */
   readonly #held = new Map<string, Held>();
 
   constructor(clock: Clock) {
@@ -254,7 +252,7 @@ export class LegacyStore {
   }
 }
 
-/** How long a write waits for its quorum, in milliseconds. */
+/** How long a write waits for its quorum. */
 const WRITE_TIMEOUT_MS = 5000;
 
 interface Pending {
@@ -264,15 +262,15 @@ interface Pending {
   readonly done: (status: 201 | 202) => void;
 }
 
-/** How many copies an old node wants of a write: floor(min(enclave nodes, replication) / 2) + 1, itself included. */
+/** The number of copies an older node requires for a write, including its own. */
 export function quorumOf(enclaveNodes: number, replication: number): number {
   return Math.floor(Math.min(enclaveNodes, replication) / 2) + 1;
 }
 
-/** Writes that wait for ACKs. Every ACK counts as one more copy, whoever sends it and however often. */
+/** Writes that are waiting for ACKs. Every ACK counts as another copy, even a duplicate from the same sender. */
 export class PendingWrites {
   readonly #timers: Timers;
-  /** Bounded by the writes of five seconds. */
+  /** Bounded by the 5 s write timeout. */
   readonly #pending = new Map<string, Pending>();
   #ended = false;
 
@@ -280,7 +278,7 @@ export class PendingWrites {
     this.#timers = timers;
   }
 
-  /** 201 once there is a quorum, the copy of this node included; 202 where there is none in time. */
+  /** Resolves to 201 once a quorum is reached, counting the local copy, or to 202 on timeout. */
   wait(id: string, quorum: number): Promise<201 | 202> {
     if (quorum <= 1) return Promise.resolve(201);
     if (this.#ended) return Promise.resolve(202);
@@ -295,7 +293,7 @@ export class PendingWrites {
     if (write !== undefined && ++write.copies >= write.quorum) this.#finish(id, 201);
   }
 
-  /** No write waits any longer, nor will one. */
+  /** Resolves all pending writes with 202. Later writes return immediately. */
   end(): void {
     this.#ended = true;
     for (const id of [...this.#pending.keys()]) this.#finish(id, 202);
@@ -310,7 +308,7 @@ export class PendingWrites {
   }
 }
 
-/** What the rooms of one node share. */
+/** Dependencies shared by a node's components. */
 export interface LegacyParts {
   readonly clock: Clock;
   readonly rng: Rng;

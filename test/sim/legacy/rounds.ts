@@ -2,11 +2,11 @@ import { sample } from '../../../src/gossip/ports/ports.js';
 import { type LegacyParts, type LegacyStore, PendingWrites, quorumOf, SeenIds } from './parts.js';
 import type { LegacyMessage, LegacyNodeInfo } from './wire.js';
 
-/** Time between two pings of a peer, in milliseconds. */
 const PING_INTERVAL_MS = 30_000;
 
 /**
- * Pings everybody known. A request that fails is a failed ping; a PONG, which comes by a request of its own, clears them.
+ * Pings all known peers. A failed request counts as a failed ping. Only a PONG, which arrives as a separate request,
+ * resets the count.
  */
 export class Heartbeat {
   readonly #parts: LegacyParts;
@@ -21,7 +21,7 @@ export class Heartbeat {
     });
   }
 
-  /** Strangers get no PONG. */
+  /** Pings from unknown nodes get no PONG. */
   receivePing(message: LegacyMessage): void {
     const { peers, sender, composer } = this.#parts;
     const peer = peers.get(message.from);
@@ -38,26 +38,26 @@ export class Heartbeat {
   }
 }
 
-/** Time between two topology syncs of a node that knows too few, in milliseconds. */
+/** Interval between topology syncs while a node knows too few peers. */
 const SYNC_INTERVAL_MS = 30_000;
 
-/** When a hearsay SYNC that failed is tried again, in milliseconds after the failure. */
+/** Delay before each retry of a failed SYNC that announces another node. */
 const HEARSAY_RETRIES_MS = [1000, 2000, 4000] as const;
 
-/** What an answer costs the processor of an old node, in milliseconds. It keeps a storm from standing still in time. */
+/** CPU time that an older node spends on each answer. Without this cost, a SYNC storm would freeze virtual time. */
 const ANSWER_COST_MS = 1;
 
-/** The node's own bound, not the field's: more answers than these are not owed to one peer at a time. */
+/** Maximum number of pending answers per peer. Only this model has the limit; the real nodes don't. */
 const MAX_OWED = 4;
 
 /**
- * Topology exchange with its trap: every "this is me" is answered, and every answer holds a "this is me". So two nodes
- * that have exchanged one SYNC go on for ever.
+ * Topology exchange, including its flaw. A node answers every SYNC in which the sender describes itself, and every
+ * answer includes such a SYNC. Two nodes that have exchanged one SYNC therefore never stop.
  */
 export class Topology {
   readonly #parts: LegacyParts;
   readonly #replication: number;
-  /** Answers owed, the one being given included. Bounded by the peers and by MAX_OWED; gone once all are given. */
+  /** Pending answers per peer, including the one being sent. At most `MAX_OWED`; the entry is deleted at zero. */
   readonly #owed = new Map<string, number>();
 
   constructor(parts: LegacyParts, replication: number) {
@@ -73,7 +73,7 @@ export class Topology {
     });
   }
 
-  /** Learns whoever is named, the evicted and the long dead included. */
+  /** Adds any node that a SYNC describes, even if it was evicted or died long ago. */
   receive(message: LegacyMessage): void {
     const info = message.node_info;
     if (info === undefined) return;
@@ -81,7 +81,7 @@ export class Topology {
     if (message.from === info.id && this.#parts.peers.get(info.id) !== undefined) this.#owe(info.id);
   }
 
-  /** Tells everybody else of a node that joined here. */
+  /** Announces a new member to all other peers. */
   spread(joiner: LegacyNodeInfo): void {
     const others = this.#parts.peers.infos.filter((peer) => peer.id !== joiner.id);
     for (const peer of others) void this.#tell(peer, joiner);
@@ -112,7 +112,7 @@ export class Topology {
     this.#owed.delete(id);
   }
 
-  /** One SYNC for each node known, in turn, this node last; it ends early where the peer is evicted meanwhile. */
+  /** Sends one SYNC per known node, our own last. Stops if the peer is evicted in the meantime. */
   async #answer(id: string): Promise<void> {
     const { peers, sender, composer } = this.#parts;
     const others = peers.infos.filter((info) => info.id !== id);
@@ -124,7 +124,7 @@ export class Topology {
   }
 }
 
-/** Up to this many enclave peers the origin reaches all itself and nobody forwards. */
+/** With at most this many enclave peers, the origin sends a write to all of them and no node forwards it. */
 const FULL_FAN_OUT = 10;
 const DEFAULT_TTL_S = 3600;
 const MAX_TTL_S = 86_400;
@@ -132,11 +132,11 @@ const MAX_TTL_S = 86_400;
 interface ReplicationOptions {
   readonly enclave: string;
   readonly replication: number;
-  /** Seconds. */
+  /** In seconds. */
   readonly minTtl: number;
 }
 
-/** Writes: those of clients, and those of peers. */
+/** Handles writes from clients and peers. */
 export class Replication {
   readonly #parts: LegacyParts;
   readonly #store: LegacyStore;
@@ -152,7 +152,7 @@ export class Replication {
     this.#pending = new PendingWrites(parts.timers);
   }
 
-  /** 201 with a quorum, 202 without one in time. */
+  /** Returns 201 if a quorum is reached in time, and 202 otherwise. */
   async put(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<201 | 202> {
     const ttl = this.#clamp(Number.isInteger(ttlSeconds) && ttlSeconds > 0 ? ttlSeconds : DEFAULT_TTL_S);
     this.#store.put(key, bytes, ttl);

@@ -2,23 +2,23 @@ import { createHmac } from 'node:crypto';
 import type { HostPort } from '../../../src/gossip/address.js';
 import { type Clock, type Rng, randomInt } from '../../../src/gossip/ports/ports.js';
 
-/** The two implementations in the field. They differ in field order, message ids and what they make of bad input. */
+/** The two older implementations. They differ in field order, message ids and handling of bad input. */
 export const FLAVOURS = ['go', 'ts'] as const;
 export type LegacyFlavour = (typeof FLAVOURS)[number];
 
-/** Go's HTTP helpers end a line of text or JSON with a line feed; the TypeScript node writes the bare text. */
+/** Go's HTTP helpers append a newline to text and JSON responses. The TypeScript node doesn't. */
 export function answerText(flavour: LegacyFlavour, text: string): Uint8Array {
   return Buffer.from(flavour === 'go' ? `${text}\n` : text);
 }
 
-/** JSON as the flavour prints it: Go escapes what could end a script element, in the form `\u003c`. */
+/** Go escapes HTML-sensitive characters in JSON, so `<` becomes `\u003c`. */
 function stringify(flavour: LegacyFlavour, value: unknown): string {
   const text = JSON.stringify(value);
   if (flavour === 'ts') return text;
   return text.replace(/[<>&\u2028\u2029]/g, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** The value of a JSON text in UTF-8; `undefined` where it is none. */
+/** Parses UTF-8 JSON. Returns `undefined` if it is invalid. */
 function parseJson(body: Uint8Array): unknown {
   try {
     return JSON.parse(Buffer.from(body).toString());
@@ -28,9 +28,9 @@ function parseJson(body: Uint8Array): unknown {
 }
 
 /**
- * Reads the fields of a JSON object. Absent reads as empty or zero. What has the wrong type makes the Go node refuse
- * the whole text (`ok` turns false), and reads as absent in the TypeScript node, which takes even an array for an
- * object.
+ * Reads the fields of a JSON object. Missing fields read as empty or zero. If a field has the wrong type, the Go node
+ * rejects the whole body (`ok` becomes false). The TypeScript node treats that field as missing, and even accepts an
+ * array as an object.
  */
 class LegacyFields {
   readonly #strict: boolean;
@@ -58,7 +58,7 @@ class LegacyFields {
     return Number.isSafeInteger(value) ? (value as number) : this.#bad(value, 0);
   }
 
-  /** Standard base64 text. The TypeScript node reads of it what it can. */
+  /** Reads standard base64. The TypeScript node decodes as much of an invalid string as it can. */
   base64(name: string): string {
     const text = this.text(name);
     const canonical = Buffer.from(text, 'base64').toString('base64');
@@ -70,7 +70,10 @@ class LegacyFields {
     return Array.isArray(value) ? value : this.#bad(value, []);
   }
 
-  /** The fields of an object inside; `undefined` where there is none. What is wrong inside is wrong here. */
+  /**
+   * Reads a nested object, or returns `undefined` if it is missing. An invalid nested object counts as an invalid
+   * field.
+   */
   inside<T>(name: string, read: (value: unknown) => T | undefined): T | undefined {
     const value = this.#fields[name];
     if (value === undefined || value === null) return undefined;
@@ -85,10 +88,10 @@ class LegacyFields {
 
 const DEFAULT_ENCLAVE = 'default';
 
-/** Carried in every node_info and never dialled. */
+/** Included in every node_info, but never dialled. */
 export const DEFAULT_GOSSIP_PORT = 9090;
 
-/** A node as messages describe it, in the field names and the field order of the wire. */
+/** A node's description, with the field names and order used on the wire. */
 export interface LegacyNodeInfo {
   readonly id: string;
   readonly address: string;
@@ -109,12 +112,13 @@ function readNodeInfo(flavour: LegacyFlavour, value: unknown): LegacyNodeInfo | 
   return fields.ok ? info : undefined;
 }
 
-/** Where a node is dialled. */
 export function httpAddress(info: LegacyNodeInfo): HostPort {
   return { host: info.address, port: info.http_port };
 }
 
-/** One gossip message, in the field names of the wire. Empty text, zero and absent mean the same. */
+/**
+ * A gossip message, with the field names used on the wire. An empty string or zero is equivalent to a missing field.
+ */
 export interface LegacyMessage {
   readonly type: string;
   readonly from: string;
@@ -122,7 +126,7 @@ export interface LegacyMessage {
   readonly key?: string;
   /** Standard base64 with padding. */
   readonly data?: string;
-  /** Seconds. */
+  /** In seconds. */
   readonly ttl?: number;
   /** Whole seconds since the Unix epoch. */
   readonly timestamp: number;
@@ -137,7 +141,6 @@ const FIELD_ORDER = {
 
 const NEVER_LEFT_OUT: ReadonlySet<string> = new Set(['type', 'from', 'timestamp', 'message_id']);
 
-/** The message as the flavour writes it. */
 export function encodeMessage(flavour: LegacyFlavour, message: LegacyMessage): Uint8Array {
   const fields: Record<string, unknown> = {};
   for (const name of FIELD_ORDER[flavour]) {
@@ -146,7 +149,7 @@ export function encodeMessage(flavour: LegacyFlavour, message: LegacyMessage): U
   return Buffer.from(stringify(flavour, fields));
 }
 
-/** The message of a body, without the fields that the old protocol does not know; `undefined` where it is none. */
+/** Decodes a message, dropping fields that older nodes don't know. Returns `undefined` if the body is invalid. */
 export function decodeMessage(flavour: LegacyFlavour, body: Uint8Array): LegacyMessage | undefined {
   const fields = new LegacyFields(flavour, parseJson(body));
   const info = fields.inside('node_info', (value) => readNodeInfo(flavour, value));
@@ -164,13 +167,13 @@ export function decodeMessage(flavour: LegacyFlavour, body: Uint8Array): LegacyM
   return fields.ok ? message : undefined;
 }
 
-/** What a joiner posts: a node_info under other names. */
+/** A join request has the same content as a node_info, with different field names. */
 export function encodeJoin(flavour: LegacyFlavour, self: LegacyNodeInfo): Uint8Array {
   const { id, address, port, http_port, enclave } = self;
   return Buffer.from(stringify(flavour, { node_id: id, address, gossip_port: port, http_port, enclave }));
 }
 
-/** The joiner that a request describes; `undefined` where the request is none. */
+/** Returns the joining node, or `undefined` if the request is invalid. */
 export function decodeJoin(flavour: LegacyFlavour, body: Uint8Array): LegacyNodeInfo | undefined {
   const fields = new LegacyFields(flavour, parseJson(body));
   const info = {
@@ -183,12 +186,12 @@ export function decodeJoin(flavour: LegacyFlavour, body: Uint8Array): LegacyNode
   return fields.ok ? info : undefined;
 }
 
-/** The answer to a joiner: everybody known, the answerer last. */
+/** The response to a join request lists all known nodes, with the responder last. */
 export function encodeJoinAnswer(flavour: LegacyFlavour, peers: readonly LegacyNodeInfo[]): Uint8Array {
   return answerText(flavour, stringify(flavour, { success: true, peers }));
 }
 
-/** The nodes that an answer names; `undefined` where it is no answer. */
+/** Returns the listed nodes, or `undefined` if the response is invalid. */
 export function decodeJoinAnswer(flavour: LegacyFlavour, body: Uint8Array): readonly LegacyNodeInfo[] | undefined {
   const fields = new LegacyFields(flavour, parseJson(body));
   const infos = fields.list('peers').map((value) => readNodeInfo(flavour, value));
@@ -197,12 +200,14 @@ export function decodeJoinAnswer(flavour: LegacyFlavour, body: Uint8Array): read
 
 const HEADER = 'x-repram-signature';
 
-/** The header that signs a body: the HMAC-SHA256 of its bytes in hexadecimal, the secret taken as UTF-8. */
+/** Signs a body with a hex-encoded HMAC-SHA256. The key is the secret in UTF-8. */
 export function signatureHeader(secret: string, body: Uint8Array): Readonly<Record<string, string>> {
   return { [HEADER]: createHmac('sha256', secret).update(body).digest('hex') };
 }
 
-/** Why a request is refused; `undefined` where its signature is right. */
+/**
+ * Returns the error text, or `undefined` if the signature is valid. The texts must match those of the real older nodes.
+ */
 export function signatureFault(
   secret: string,
   body: Uint8Array,
@@ -214,11 +219,11 @@ export function signatureFault(
 }
 
 /**
- * Message ids as the recordings show them.
+ * Generates message ids in the formats seen in recorded traffic.
  *
- * - Go: `<key>-<ns>` for a write, `<ns>-<counter>` for the rest; writes do not count.
- * - TypeScript: `<key>-<ms>-<ns>-<counter>` for a write, `<ns>-<counter>` for the rest; the nanoseconds are
- *   milliseconds with six zeros, and everything counts.
+ * - Go: `<key>-<ns>` for writes, and `<ns>-<counter>` otherwise. Writes don't increment the counter.
+ * - TypeScript: `<key>-<ms>-<ns>-<counter>` for writes, and `<ns>-<counter>` otherwise. The nanoseconds are just
+ *   milliseconds followed by six zeros. Every message increments the counter.
  */
 export class MessageIds {
   readonly #clock: Clock;
@@ -247,7 +252,10 @@ export class MessageIds {
     return Math.floor(this.#clock.nowMs());
   }
 
-  /** As text: nanoseconds since the epoch exceed 2^53. Within one virtual millisecond Go's go on by one. */
+  /**
+   * Returns a string because nanoseconds since the epoch exceed 2^53. For Go, calls within one virtual millisecond
+   * return consecutive values.
+   */
   #nanoseconds(): string {
     const ms = this.#milliseconds();
     if (this.#flavour === 'ts') return `${ms}000000`;
@@ -259,7 +267,6 @@ export class MessageIds {
 
 type Body = Partial<Omit<LegacyMessage, 'type' | 'from' | 'timestamp'>>;
 
-/** Composes the messages of one node. */
 export class Composer {
   readonly #clock: Clock;
   readonly #ids: MessageIds;
@@ -279,7 +286,7 @@ export class Composer {
     return this.#message('PONG', { to, node_info: this.#self });
   }
 
-  /** "This is me" with the node's own info, hearsay with another's. */
+  /** Describes this node by default, or passes on another node's info as hearsay. */
   sync(info: LegacyNodeInfo = this.#self): LegacyMessage {
     return this.#message('SYNC', { node_info: info });
   }
@@ -289,7 +296,7 @@ export class Composer {
     return this.#message('PUT', { key, data, ttl, message_id: this.#ids.forWrite(key) });
   }
 
-  /** An ACK takes the id of the write, not one of its own. */
+  /** An ACK reuses the write's message id. */
   ack(put: LegacyMessage): LegacyMessage {
     return this.#message('ACK', { to: put.from, key: put.key ?? '', message_id: put.message_id });
   }

@@ -15,38 +15,40 @@ import type { HostAnswer, Listener, Machine } from './links.js';
 import type { Connection, ExchangeResult, Network } from './network.js';
 import type { SimProcess } from './process.js';
 
-/** A server of ours says that it ends what is idle for 75 s; the HTTP client ends it two seconds before. */
+/** The server announces a 75 s idle timeout, and the HTTP client closes idle connections two seconds earlier. */
 const IDLE_TIMEOUT_MS = 73_000;
 
-/** When a connection that is being made is tried again (RFC 6298), and when it has failed, since it was begun. */
+/** A connection attempt is retried after 1 s and 3 s (RFC 6298), and fails after 5 s. */
 const CONNECT_TIMEOUT_MS = 5000;
 const CONNECT_ATTEMPTS_MS = [1000, 3000, CONNECT_TIMEOUT_MS] as const;
 
-/** An answer this much longer than what is kept of it is cut off. */
+/** The connection is reset if a response exceeds `keepBytes` by more than this. */
 const MAX_DISCARDED_BYTES = 64 * 1024;
 
 const LANES = ['bulk', 'control', 'replica', 'join'] as const;
 
-/** A request that is queued or under way. */
+/** A request that is queued or in flight. */
 interface Pending {
   readonly request: PeerRequest;
   readonly keepBytes: number;
-  /** None once the result is known: what was given up while queued stays queued, and counts, until its turn comes. */
+  /**
+   * Undefined once the request has a result. A cancelled request stays in the queue, and counts toward its limits,
+   * until it reaches the front.
+   */
   settle: ((result: PeerResult) => void) | undefined;
 }
 
-/** Room for one connection, which carries one request at a time. */
+/** A slot for one connection, which carries one request at a time. */
 interface Slot {
   readonly lane: Lane;
   underWay: Pending | undefined;
   connection: Connection | undefined;
-  /** World time at which the last request set out. */
+  /** World time at which the last request was sent. */
   sentMs: number;
-  /** World time of the last answer. */
+  /** World time of the last response. */
   answeredMs: number;
 }
 
-/** What the connections of one process need of the world. */
 interface ConnectionParts {
   readonly clock: Clock;
   readonly network: Network;
@@ -55,9 +57,9 @@ interface ConnectionParts {
 }
 
 /**
- * The connections of one process to one peer, as the HTTP client keeps them: so many at a time for each lane, the rest
- * queued within bounds. A request that is given up ends its connection, which is no loss: only what the other side
- * ends, or the network, is reported as lost.
+ * Models the HTTP client's connection pool for one peer. Each lane has a limited number of connections, and further
+ * requests wait in a bounded queue. Cancelling a request closes its connection, but `onLost` is called only if the peer
+ * or the network closes it.
  */
 export class SimConnections implements PeerLink {
   readonly address: HostPort;
@@ -66,7 +68,7 @@ export class SimConnections implements PeerLink {
   readonly #peer: Machine;
   readonly #mayDial: boolean;
   readonly #queues: Readonly<Record<Lane, Pending[]>> = { bulk: [], control: [], replica: [], join: [] };
-  /** Oldest first, which are the first to be used. At most `LANE_CONNECTIONS` of each lane. */
+  /** Oldest first, which is also the order of reuse. At most `LANE_CONNECTIONS` per lane. */
   readonly #slots: Readonly<Record<Lane, Slot[]>> = { bulk: [], control: [], replica: [], join: [] };
   #requests = 0;
   #bytes = 0;
@@ -89,12 +91,12 @@ export class SimConnections implements PeerLink {
     return this.#bytes;
   }
 
-  /** Connections begun so far. */
+  /** Number of connection attempts so far. */
   get opened(): number {
     return this.#opened;
   }
 
-  /** As a process says that answers there. It may be another one by the time that the request arrives. */
+  /** Reflects the process currently at that address, which may be replaced before the request arrives. */
   get takesCbor(): boolean {
     return this.#opened > 0 && this.#peer.listener?.takesCbor === true;
   }
@@ -139,7 +141,7 @@ export class SimConnections implements PeerLink {
     }
   }
 
-  /** The process that accepted some of the connections has ended, and its machine says so. */
+  /** Called when the peer's process has exited and its kernel resets the connections that it had accepted. */
   broken(listener: Listener): void {
     for (const lane of LANES) {
       for (const slot of this.#slots[lane]) {
@@ -198,7 +200,10 @@ export class SimConnections implements PeerLink {
     if ('failure' in result && result.failure.kind === 'reset') this.#lost();
   }
 
-  /** The connection takes a moment to end: what is given up at the same moment costs no connection of its own. */
+  /**
+   * Closing a connection takes a moment, so queued requests that are cancelled at the same instant don't open new
+   * connections.
+   */
   #giveUp(pending: Pending, failure: SendOutcome): void {
     const { lane } = pending.request;
     pending.settle?.({ failure });
@@ -212,9 +217,7 @@ export class SimConnections implements PeerLink {
     this.#parts.clock.setTimer(0, () => this.#work(lane));
   }
 
-  /**
-   * A connection that is being made outlives the request, which keeps its place, and is had or fails in its own time.
-   */
+  /** A connection attempt outlives its cancelled request. It occupies the slot until it succeeds or times out. */
   #keepConnecting(slot: Slot, pending: Pending): void {
     const { clock, network, machine } = this.#parts;
     const sinceMs = clock.monotonicMs() - slot.sentMs;

@@ -13,41 +13,43 @@ import { type PutStatus, textOf, type WriteOperation } from './host.js';
 import type { SimNode } from './node.js';
 import type { World } from './world.js';
 
-/** A value as clients name it in a condition. */
+/** A value and its entity tag, for use in a condition. */
 export interface Named {
   readonly value: string;
   readonly tag: string;
 }
 
-/** What a client learns of a conditional write, a deletion or a read on quorum. */
+/** The result of a conditional write, deletion or quorum read, as the client sees it. */
 export interface Answer {
   readonly outcome: RegisterChange['outcome'] | 'read';
-  /** What is there now, by this answer; without its value where nobody has told that yet. */
+  /** The key's current state. `value` is missing if the response contained only the tag. */
   readonly present?: { readonly tag: string; readonly value?: string | undefined } | undefined;
 }
 
-/** Told of the answer; never where the node ends before. */
+/** Not called if the node exits before it answers. */
 export type OnAnswer = (answer: Answer) => void;
 
 type Open<Operation> = { -readonly [Field in keyof Operation]: Operation[Field] };
 
-/** Clients that write with and without conditions, and read on quorum. Everything they do is recorded for `checkRegisters`. */
+/**
+ * Simulated clients that make conditional writes, plain writes and quorum reads. Records every operation for
+ * `checkRegisters`.
+ */
 export class Contenders {
   readonly #world: World;
-  /** Bounded by the run. */
+  /** Bounded by the length of the run. */
   readonly #operations: RegisterOperation[] = [];
-  /** The values of tags that some node has stored. Bounded by the run. */
+  /** Maps the tag of each stored entry to its value. Bounded by the number of writes in the run. */
   readonly #values = new Map<string, string>();
-  /** Tags that were answered, by what they were answered to. Bounded by the run. */
+  /** The tag returned for each failed condition. Bounded by the number of operations in the run. */
   readonly #foundTags = new Map<RegisterOperation, string>();
-  /** Plain writes that have no answer yet. */
+  /** Plain writes that are waiting for a response. */
   readonly #puts = new Map<WriteOperation, (status: PutStatus) => void>();
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** Everything so far. */
   get operations(): readonly RegisterOperation[] {
     return this.#operations.map((operation) => {
       const tag = this.#foundTags.get(operation);
@@ -83,7 +85,7 @@ export class Contenders {
     this.#write({ node, key, needs: former, condition: { ifMatch: former.tag }, onAnswer }, ttlSeconds);
   }
 
-  /** @param former absent: whatever is there */
+  /** @param former if omitted, the deletion is unconditional */
   delete(node: SimNode, key: string, former?: Named, onAnswer?: OnAnswer): void {
     const condition = former === undefined ? {} : { ifMatch: former.tag };
     this.#change({ node, key, needs: former ?? 'whatever', condition, onAnswer });
@@ -94,7 +96,7 @@ export class Contenders {
     node.process.input(async () => {
       const hadVoters = hasVoters(this.#world);
       const outcome = await node.readOnQuorum(key);
-      // Decisions may end together with a majority of the voters.
+      // Decisions can be lost when a majority of the voters is gone, so such a read isn't recorded.
       if (!hadVoters || !hasVoters(this.#world)) return onAnswer?.({ outcome: 'undone' });
       if (outcome.kind !== 'found' && outcome.kind !== 'absent') return onAnswer?.({ outcome: 'undone' });
       const entry = outcome.kind === 'found' ? outcome.entry : undefined;
@@ -102,7 +104,7 @@ export class Contenders {
       const completedMs = this.#world.elapsedMs;
       const read: RegisterRead = { kind: 'read', key, node: node.id, invokedMs, completedMs, found };
       this.#operations.push(read);
-      this.#world.note('get', `${key} on quorum: ${found ?? 'nothing'}`, node.id);
+      this.#world.note('get', `${key} quorum read: ${found ?? 'nothing'}`, node.id);
       onAnswer?.({ outcome: 'read', present: entry && { tag: entityTag(entry), value: found } });
     });
   }
@@ -123,8 +125,8 @@ export class Contenders {
 
   #change({ node, key, needs, condition, onAnswer }: Call, write?: Written): void {
     const operation = this.#begin({ node, key, needs }, write);
-    const what = write === undefined ? 'deletion' : `write of ${write.value} for ${write.ttlSeconds} s`;
-    this.#world.note('put', `${key} ${what} over ${typeof needs === 'string' ? needs : needs.value}`, node.id);
+    const what = write === undefined ? 'deletion' : `write of ${write.value} (TTL ${write.ttlSeconds} s)`;
+    this.#world.note('put', `${key} ${what}, expecting ${typeof needs === 'string' ? needs : needs.value}`, node.id);
     const value = write && { bytes: Buffer.from(write.value), ttlSeconds: write.ttlSeconds };
     node.process.input(async () => {
       const outcome = await node.change({ key, condition, value });
@@ -146,7 +148,7 @@ export class Contenders {
       operation.fence = outcome.entry.version.ms;
       if (operation.needs === 'whatever') operation.needs = 'anything';
     }
-    // A deletion of nothing has found nothing, and would have passed over anything.
+    // The deletion found no value. Record it as a failed condition that any value would have met.
     if (outcome?.kind === 'absent') operation.needs = 'anything';
   }
 }
@@ -182,7 +184,9 @@ const PLAIN_OUTCOMES: Readonly<Record<PutStatus, RegisterChange['outcome']>> = {
   507: 'undone',
 };
 
-/** Whether a majority of the latest list of voters is running. The node that a client asks may not know that. */
+/**
+ * Returns true if a majority of the latest voter list is running. The node that serves the client may not know this.
+ */
 function hasVoters({ members }: World): boolean {
   const lists = members.flatMap(({ core }) => core.gossip.voters.list ?? []);
   const voters = lists.sort(compareLists).at(-1)?.voters ?? [];

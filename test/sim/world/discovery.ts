@@ -7,13 +7,18 @@ import { KEYS, MemoryFiles, OTHER_KEYS, signedLine } from '../../support/root-li
 import type { Machine } from './links.js';
 
 /**
- * What DNS gives: the list last published; nothing, at once or after a while; an older list; or one that is none, since
- * another key signed it, a bit of it was turned, or it has expired.
+ * How DNS behaves:
+ *
+ * - `truth`: returns the latest published list.
+ * - `down`: fails immediately.
+ * - `silent`: times out.
+ * - `old`: returns a random list from all that were published.
+ * - `forged`: returns a list that is signed with the wrong key, has a flipped bit, or has expired.
  */
 export type Weather = 'truth' | 'down' | 'silent' | 'old' | 'forged';
 
 export const DOMAIN = 'net.sim';
-/** What nodes trust. */
+/** The key that nodes trust. */
 export const PUBLIC_KEY: string = formatPublicKey(KEYS.publicKey);
 
 const LIST_NAME = `_roots.${DOMAIN}`;
@@ -21,27 +26,33 @@ const SLOWEST_MS = 200;
 const SILENCE_MS = 4000;
 const EVIL: readonly string[] = ['10.9.9.9:8080'];
 
-/** The root lists of a world: who publishes them, and DNS. One key signs them. */
+/**
+ * Simulates root list discovery. It publishes lists signed with one key, serves them over DNS, and gives each machine a
+ * disk for its cache.
+ */
 export class Discovery {
-  /** What DNS gives everybody it reaches. */
+  /** Applies to all machines that can reach DNS. */
   weather: Weather = 'truth';
-  /** Machines that DNS does not reach. Bounded by the machines of the run. */
+  /** Machines that can't reach DNS. Bounded by the number of machines in the run. */
   readonly cutOff = new Set<Machine>();
   readonly #rng: () => Rng;
   /** In the order of publication. Bounded by the scenario. */
   readonly #published: string[] = [];
   readonly #genuine = new Set<string>();
-  /** The disk of each machine: it outlives the processes. */
+  /** Each machine's disk, which survives process restarts. */
   readonly #disks = new Map<Machine, MemoryFiles>();
   #drawn: Rng | undefined;
   #newestS = 0;
 
-  /** @param rng drawn from the first time it is needed */
+  /** @param rng called on first use */
   constructor(rng: () => Rng) {
     this.#rng = rng;
   }
 
-  /** Publishes a list that expires at `expiresS`, or as soon afterwards as makes it newer than all before. */
+  /**
+   * Publishes a list that expires at `expiresS`. If necessary, the expiry is raised so that the list is newer than all
+   * earlier lists.
+   */
   publish(roots: readonly HostPort[], expiresS: number): void {
     const nodes = roots.map(formatHostPort);
     this.#newestS = Math.max(Math.floor(expiresS), this.#newestS + 1);
@@ -49,12 +60,12 @@ export class Discovery {
     this.#genuine.add(nameOf(this.#newestS, nodes));
   }
 
-  /** Whether such a list was published. */
+  /** Returns true if this list was published. */
   isGenuine(expiresS: number, nodes: readonly string[]): boolean {
     return this.#genuine.has(nameOf(expiresS, nodes));
   }
 
-  /** DNS and the disk, as the process on this machine has them. */
+  /** Returns the DNS resolver and the disk for a process on this machine. */
   portsOf(machine: Machine, clock: Clock): { readonly resolver: Resolver; readonly files: MemoryFiles } {
     const files = this.#disks.get(machine) ?? new MemoryFiles();
     this.#disks.set(machine, files);
@@ -65,7 +76,7 @@ export class Discovery {
     await clock.sleep(this.#draw() * SLOWEST_MS);
     const isSilent = this.cutOff.has(machine) || this.weather === 'silent';
     if (isSilent) await clock.sleep(SILENCE_MS);
-    // Who was cut off when the question was asked gets no answer, whatever is so by now.
+    // A query that was sent while the machine was cut off fails, even if DNS has recovered since.
     if (isSilent || this.weather === 'down') return { kind: 'failed', reason: isSilent ? 'ETIMEOUT' : 'ECONNREFUSED' };
     if (name === pointerName(DOMAIN)) return { kind: 'found', records: [`omega=${LIST_NAME}`] };
     const record = name === LIST_NAME ? this.#record() : undefined;

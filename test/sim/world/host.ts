@@ -8,36 +8,36 @@ import type { Listener, Machine } from './links.js';
 import type { WorldObserver } from './observer.js';
 import type { SimProcess } from './process.js';
 
-/** What a read says: the value and when it ends by its holder's own wall clock, in milliseconds. */
+/** The result of a read. `expiresAtMs` is by the node's own wall clock. */
 export interface HeldValue {
   readonly bytes: Uint8Array;
   readonly expiresAtMs: number;
 }
 
-/** How a write of a client ended, by the status a client sees. */
+/** The HTTP status of a client write. */
 export type PutStatus = 201 | 202 | 503 | 507;
 
-/** A node of either kind, as the world runs it: a process on a machine that answers peers and clients. */
+/** A simulated repram-node or older node: a process on a machine that serves peers and clients. */
 export interface SimHost extends Listener {
   readonly id: string;
   readonly enclave: string;
   readonly address: HostPort;
   readonly machine: Machine;
   readonly process: SimProcess;
-  /** `ours`: this repository's code. `legacy`: a model of what is in the field. */
+  /** `ours` runs this repository's code. `legacy` is the model of the older nodes. */
   readonly kind: 'ours' | 'legacy';
-  /** Its connections to other machines, by address. */
+  /** Outgoing connections, by address. */
   readonly connections: ReadonlyMap<string, SimConnections>;
-  /** Ids this node lists as live, sorted. */
+  /** Sorted ids of the members that this node considers alive. */
   readonly peers: readonly string[];
   put(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<PutStatus>;
   get(key: string): HeldValue | undefined;
   start(): void;
-  /** Shuts down in order; resolves when done. */
+  /** Shuts down gracefully. */
   shutDown(): Promise<void>;
 }
 
-/** A client's write at one node. Times are true ones: milliseconds of the world's own wall clock. */
+/** A client write to one node. Times are in milliseconds on the world's true wall clock. */
 export interface WriteOperation {
   readonly id: number;
   readonly host: SimHost;
@@ -45,21 +45,23 @@ export interface WriteOperation {
   /** Unique among all writes of a run. */
   readonly value: string;
   readonly ttlSeconds: number;
-  /** Whoever finishes what voters have begun tells everybody, and so it may come more than once. */
+  /**
+   * A conditional write may arrive more than once, because any node that completes the voters' decision broadcasts it.
+   */
   readonly isConditional: boolean;
   readonly invokedMs: number;
   completedMs: number | undefined;
-  /** Undefined while no answer has come, which may be for ever. */
+  /** Undefined until the response arrives, which may never happen. */
   status: PutStatus | undefined;
-  /** What its origin stored; undefined for nodes of the old protocol, and before it was stored. */
+  /** The version that the origin stored. Undefined until then, and always for older nodes. */
   version: Version | undefined;
   /** The versions of earlier attempts. The origin repeats a write that would be lost, but only while the client waits. */
   readonly formerVersions: Version[];
-  /** When the copy of its origin expires. */
+  /** When the origin's copy expires. */
   expiresAtMs: number | undefined;
 }
 
-/** A client's read at one node, which takes no time. */
+/** A client read from one node. Reads take no time. */
 export interface ReadOperation {
   readonly host: SimHost;
   readonly key: string;
@@ -67,9 +69,9 @@ export interface ReadOperation {
   readonly atMs: number;
 }
 
-/** The clients of a world: every value they write is unique, so a read tells which write it saw. */
+/** Simulated clients. Every value they write is unique, so a read identifies the write that it saw. */
 export class Clients {
-  /** By value. Bounded by the run. */
+  /** By value. Bounded by the length of the run. */
   readonly writes = new Map<string, WriteOperation>();
   readonly #clock: VirtualClock;
   readonly #observer: WorldObserver;
@@ -80,8 +82,8 @@ export class Clients {
   }
 
   /**
-   * Writes a fresh value of at least `bytes` bytes. The operation is completed in its own time, or never where the
-   * process ends before it answers.
+   * Writes a unique value of at least `bytes` bytes. The returned operation is updated when the node answers, and stays
+   * incomplete if the process exits first.
    */
   put(host: SimHost, key: string, ttlSeconds: number, bytes = 0): WriteOperation {
     const operation = this.#begin(host, key, ttlSeconds, bytes, false);
@@ -90,7 +92,7 @@ export class Clients {
     return operation;
   }
 
-  /** Thinks up a fresh value for a client that writes it under a condition. */
+  /** Generates a unique value for a conditional write, without sending it. */
   beginConditional(host: SimHost, key: string, ttlSeconds: number): WriteOperation {
     return this.#begin(host, key, ttlSeconds, 0, true);
   }
@@ -115,7 +117,7 @@ export class Clients {
     return operation;
   }
 
-  /** Reads at once; `undefined` where the process cannot answer now. */
+  /** Reads synchronously. Returns `undefined` if the process is stalled or has exited. */
   get(host: SimHost, key: string): ReadOperation | undefined {
     if (host.process.hasEnded || host.process.isStalled) return undefined;
     const held = host.get(key);
@@ -129,7 +131,7 @@ export class Clients {
     return operation;
   }
 
-  /** A node stored an entry: of its own write this tells the version. */
+  /** Records a write's version when its origin stores it. */
   stored(host: SimHost, entry: Entry): void {
     const operation = this.writeOf(entry);
     if (operation?.host !== host) return;
@@ -142,7 +144,7 @@ export class Clients {
     operation.expiresAtMs = this.#clock.nowMs() + entry.ttlSeconds * 1000;
   }
 
-  /** The write an entry came from. */
+  /** Returns the write that produced an entry. */
   writeOf(entry: Pick<Entry, 'bytes'>): WriteOperation | undefined {
     return this.writes.get(textOf(entry.bytes));
   }

@@ -9,11 +9,11 @@ import { ProcessClock, SimProcess } from './process.js';
 import type { World } from './world.js';
 
 type SimLegacyOptions = Omit<LegacyNodeOptions, 'address'> & {
-  /** A machine's; a new one where it is left out. */
+  /** The machine to run on. Defaults to a new machine. */
   readonly address?: HostPort;
 };
 
-/** A model of a node of the old protocol, on a simulated machine. */
+/** Runs the model of an older node on a simulated machine. */
 export class SimLegacy implements SimHost {
   readonly kind = 'legacy';
   readonly id: string;
@@ -21,7 +21,7 @@ export class SimLegacy implements SimHost {
   readonly machine: Machine;
   readonly process: SimProcess;
   readonly node: LegacyNode;
-  /** Connections to every peer dialled. Bounded by the peers of the run. */
+  /** Outgoing connections, by address. Bounded by the number of peers in the run. */
   readonly connections = new Map<string, SimConnections>();
 
   constructor(world: World, rng: Rng, machine: Machine, options: LegacyNodeOptions) {
@@ -69,14 +69,14 @@ export class SimLegacy implements SimHost {
     return this.node.get(key);
   }
 
-  /** Nodes of the old protocol go without a word. */
+  /** Older nodes exit without notifying their peers. */
   shutDown(): Promise<void> {
     this.node.stop();
     return Promise.resolve();
   }
 }
 
-/** Starts a node of the old protocol in a world. */
+/** Starts an older node. */
 export function startLegacy(world: World, options: SimLegacyOptions): SimLegacy {
   const machine = world.network.machineAt(options.address ?? world.freeAddress());
   machine.label = options.id;

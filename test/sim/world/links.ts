@@ -4,43 +4,43 @@ import type { ChildLink } from '../../../src/tree/ports.js';
 import type { SimProcess, WallClock } from './process.js';
 
 /**
- * How long a message is on its way, in milliseconds.
+ * The distribution of message latency.
  *
- * - `uniform`: anything between the two equally.
- * - `long-tail`: log-normal around the median; with `sigma` 1, one in a hundred takes ten times as long.
+ * - `uniform`: evenly distributed between the minimum and the maximum.
+ * - `long-tail`: log-normal around the median. With `sigma` 1, one message in a hundred takes ten times as long.
  */
 type Delay =
   | { readonly kind: 'uniform'; readonly minMs: number; readonly maxMs: number }
   | { readonly kind: 'long-tail'; readonly medianMs: number; readonly sigma: number };
 
 /**
- * What becomes of what is sent on a path.
+ * What happens to traffic on a path.
  *
  * - `open`: it arrives.
- * - `silent`: it vanishes, as on a half-open connection or behind a firewall that drops.
- * - `refused`: the far end seems not to listen; a connection that is open breaks.
- * - `reset`: the connection is made, and breaks before anything arrives.
+ * - `silent`: it is dropped, as on a half-open connection or behind a firewall.
+ * - `refused`: new connections are refused, and open connections break.
+ * - `reset`: connections are established, but break before any data arrives.
  *
- * Where only the way back is `refused` or `reset`, the request arrives and the connection breaks under its answer.
+ * If only the return path is `refused` or `reset`, the request arrives and the connection breaks during the response.
  */
 export type Path = 'open' | 'silent' | 'refused' | 'reset';
 
-/** What one direction of a link does to the messages on it. Probabilities are for each message. */
+/** The behaviour of one direction of a link. Probabilities apply per message. */
 export interface Conditions {
   readonly path: Path;
   readonly delay: Delay;
-  /** Probability that a message vanishes, be it a request or an answer. */
+  /** Probability that a request or response is dropped. */
   readonly loss: number;
-  /** Probability that a request arrives twice, the second time after another delay. */
+  /** Probability that a request arrives twice. The duplicate has its own delay. */
   readonly duplication: number;
-  /** Probability that one bit of the body of a message is changed. */
+  /** Probability that one bit of the body is flipped. */
   readonly corruption: number;
-  /** Probability that the far end answers 429 instead of taking a request. */
+  /** Probability that the receiver returns 429 instead of handling the request. */
   readonly busy: number;
   readonly bytesPerSecond: number;
 }
 
-/** A sound local network. */
+/** A healthy local network. */
 const SOUND: Conditions = {
   path: 'open',
   delay: { kind: 'uniform', minMs: 0.2, maxMs: 2 },
@@ -51,7 +51,7 @@ const SOUND: Conditions = {
   bytesPerSecond: Number.POSITIVE_INFINITY,
 };
 
-/** Draws one delay, in milliseconds. At most a minute: a tail has to end somewhere. */
+/** Samples a delay in milliseconds. The long tail is capped at one minute. */
 export function drawDelayMs(rng: Rng, delay: Delay): number {
   if (delay.kind === 'uniform') return delay.minMs + rng.next() * (delay.maxMs - delay.minMs);
   return Math.min(60_000, delay.medianMs * Math.exp(delay.sigma * standardNormal(rng)));
@@ -75,42 +75,42 @@ export interface HostAnswer {
   readonly body: Uint8Array;
 }
 
-/** How a process takes in links. What it calls runs as input of the process. */
+/** A process's hooks for incoming WebSocket links. They run as input to that process. */
 export interface LinkAcceptance {
   mayAccept(): boolean;
-  /** Sets the handlers of a link that has opened, before it returns. */
+  /** Must set the link's handlers before it returns. */
   accept(link: ChildLink): void;
 }
 
 /** A process that listens on a machine. */
 export interface Listener {
   readonly process: SimProcess;
-  /** It reads writes as CBOR. */
+  /** True if the process accepts CBOR-encoded writes. */
   readonly takesCbor?: boolean;
-  /** None where it takes in no links. */
+  /** Undefined if the process accepts no WebSocket links. */
   readonly links?: LinkAcceptance;
   /**
-   * Answers a request of a peer, at once or in its own time; `undefined` where it takes it and never does. Runs as input of
-   * the process. What it promises must not be refused.
+   * Handles a peer's request, as input to the process. Returning `undefined` accepts the request but never answers it.
+   * A returned promise must not reject.
    */
   answer(request: HostRequest): HostAnswer | Promise<HostAnswer> | undefined;
 }
 
-/** Where processes run: one address, one wall clock, one process at a time. */
+/** A machine has one address and one wall clock, and runs one process at a time. */
 export class Machine {
   readonly index: number;
   readonly address: HostPort;
-  /** The address as text. */
+  /** The address as a string. */
   readonly name: string;
   readonly wall: WallClock = { offsetMs: 0 };
-  /** Who runs there, for the log; the address until somebody does. */
+  /** The name shown in the event log: the node's id, or the address if no node has run here yet. */
   label: string;
   listener: Listener | undefined;
-  /** Without power nothing refuses a connection: all is silent. */
+  /** A machine without power drops all traffic instead of refusing connections. */
   hasPower = true;
-  /** How long each request of a peer takes the process before it answers, one after the other, in milliseconds. */
+  /** Processing time per peer request. Requests are handled one at a time. */
   serviceMs = 0;
-  /** World time until which earlier requests keep the process. */
+  /** World time until which the process is busy with earlier requests. */
   servingUntilMs = 0;
 
   constructor(index: number, address: HostPort) {
@@ -122,22 +122,22 @@ export class Machine {
 }
 
 /**
- * The longest queue of a link, in milliseconds of sending. Whoever sends gives up after 5 s and closes the connection, so
- * bytes that would have to wait for longer than that, and for longer than those of others that wait already, never leave.
+ * Maximum length of a link's queue, measured in transmission time. Senders time out after 5 s and close the connection,
+ * so bytes that would wait much longer than that are never sent.
  */
 const MAX_QUEUE_MS = 10_000;
 
 /**
- * Bytes leave a narrow link one after the other. A queue outlives the conditions that made it: it drains at the rate it
- * had, and what is sent later leaves after it, however wide the link has become. So nothing overtakes within a queue.
+ * Queues bytes on links with limited bandwidth. If the bandwidth changes, queued bytes still drain at the old rate and
+ * new bytes wait behind them, so a queue never reorders.
  */
 export class LinkQueues {
-  /** World time until which what was sent before occupies a link, by its name. Bounded by the links of the run. */
+  /** World time until which each link is busy, by link name. Bounded by the number of links in the run. */
   readonly #freeAtMs = new Map<string, number>();
 
   /**
-   * Queues bytes sent at `nowMs`. Returns how long they take to leave, behind those that wait already, in milliseconds;
-   * `undefined` where the queue would grow longer than `MAX_QUEUE_MS`.
+   * Queues bytes sent at `nowMs`. Returns the milliseconds until they have been transmitted, including the wait in the
+   * queue, or `undefined` if that would exceed `MAX_QUEUE_MS`.
    */
   add(from: Machine, to: Machine, bytes: number, bytesPerSecond: number, nowMs: number): number | undefined {
     const isWide = bytesPerSecond === Number.POSITIVE_INFINITY;
@@ -154,41 +154,40 @@ export class LinkQueues {
     return freeAtMs - nowMs;
   }
 
-  /** Forgets the queues: nothing waits behind them any more. */
+  /** Forgets all queues, so that new messages don't wait behind earlier ones. */
   clear(): void {
     this.#freeAtMs.clear();
   }
 }
 
-/** What is changed of the conditions of a link; the rest stays. */
 export type Override = Partial<Conditions>;
 
 /**
- * The conditions of links between machines. Every direction of every link has its own: those of the network, changed by
- * those of its two machines, changed by its own.
+ * Stores the conditions for each direction of each link. They come in three layers, each overriding the previous: the
+ * whole network, the two machines, and the link itself.
  */
 export class Links {
-  /** Bounded by the machines of the run, as pairs of them bound the others. */
+  /** Bounded by the number of machines in the run. The other maps are bounded by the number of machine pairs. */
   readonly #ofMachine = new Map<Machine, Override>();
   readonly #ofLink = new Map<string, Override>();
-  /** What the layers come to, by link, until one of them changes. */
+  /** Caches the merged conditions of each link until a layer changes. */
   readonly #effective = new Map<string, Conditions>();
   #base: Conditions = SOUND;
 
-  /** The conditions of every link that has no others of its own. */
+  /** Sets the default conditions for all links. */
   setBase(conditions: Override): void {
     this.#base = { ...SOUND, ...conditions };
     this.#effective.clear();
   }
 
-  /** Changes the conditions of everything one machine sends and receives; `undefined` takes that back. */
+  /** Overrides the conditions for all traffic to and from a machine. `undefined` removes the override. */
   setMachine(machine: Machine, conditions: Override | undefined): void {
     if (conditions === undefined) this.#ofMachine.delete(machine);
     else this.#ofMachine.set(machine, conditions);
     this.#effective.clear();
   }
 
-  /** Changes the conditions of one direction of one link; `undefined` takes that back. */
+  /** Overrides the conditions for one direction of one link. `undefined` removes the override. */
   setLink(from: Machine, to: Machine, conditions: Override | undefined): void {
     const name = linkName(from, to);
     if (conditions === undefined) this.#ofLink.delete(name);
@@ -196,7 +195,7 @@ export class Links {
     this.#effective.delete(name);
   }
 
-  /** Cuts every link between machines of different groups, both ways. */
+  /** Cuts all links between different groups, in both directions. */
   partition(groups: readonly (readonly Machine[])[], path: 'silent' | 'refused' | 'reset'): void {
     for (const group of groups) {
       for (const other of groups) {
@@ -206,7 +205,7 @@ export class Links {
     }
   }
 
-  /** Makes every link as sound as a local network. */
+  /** Resets all links to a healthy local network. */
   heal(): void {
     this.#base = SOUND;
     this.#ofMachine.clear();
@@ -231,7 +230,7 @@ export class Links {
   }
 }
 
-/** Names one direction of one link. */
+/** Returns a map key for one direction of a link. */
 export function linkName(from: Machine, to: Machine): string {
   return `${from.index}>${to.index}`;
 }

@@ -12,14 +12,14 @@ import type { World } from './world.js';
 
 const SECOND_MS = 1000;
 
-/** What becomes of one question to a provisioner: `ask` does what is asked for. */
+/** Wraps a provisioner request, so that a test can delay or fail it. Calling `ask` performs the request. */
 type Provisioning = (
   ask: () => Promise<ProvisionerAnswer>,
   verb: ProvisionerVerb,
   by: SimNode,
 ) => Promise<ProvisionerAnswer>;
 
-/** That a manager had another one started. */
+/** Records that one manager started another. */
 interface Started {
   readonly id: string;
   readonly atMs: number;
@@ -29,36 +29,36 @@ interface Started {
 }
 
 interface ManagersObserver {
-  /** A manager has asked its provisioner for another one. */
+  /** A manager asked its provisioner to start another manager. */
   starting?(by: SimNode, place: number): void;
-  /** A manager has given its consent to another one. */
+  /** A manager consented to another manager's request to start a node. */
   consented?(node: SimNode, message: ConsentMessage): void;
 }
 
 interface ManagersOptions {
   readonly size: number;
   readonly config?: Partial<SimConfig>;
-  /** Where all managers look for the cluster, besides where they are told to. */
+  /** Seeds for all managers, in addition to those passed by the provisioner. */
   readonly seeds?: readonly HostPort[];
 }
 
-/** A group of managers, and what starts them. */
+/** A group of managers and their simulated provisioner. */
 export class SimManagers {
   readonly name = 'managers';
-  /** What managers that start from now on name. */
+  /** The group size configured for managers started from now on. */
   size: number;
-  /** In order. Bounded by the run. */
+  /** In chronological order. Bounded by the length of the run. */
   readonly starts: Started[] = [];
-  /** Ids of the starts whose nodes were to be destroyed. */
+  /** Start ids for which the provisioner received a `destroy` request. */
   readonly destroyed: string[] = [];
   observer: ManagersObserver = {};
-  /** How the provisioner behaves. */
+  /** Replace this to make the provisioner misbehave. */
   provisioning: Provisioning = (ask) => ask();
-  /** How long a node takes to start, in milliseconds. */
+  /** How long a node takes to start. */
   startMs = 500;
-  /** Whether managers that are started are told where the others are. */
+  /** If true, new managers receive the addresses of the other managers. */
   passesSeeds = true;
-  /** Whether managers that are started reach only whom the one reaches that started them. */
+  /** If true, a new manager is on the same side of any partition as the manager that started it. */
   sharesNetwork = true;
   readonly #world: World;
   readonly #options: ManagersOptions;
@@ -69,7 +69,7 @@ export class SimManagers {
     this.size = options.size;
   }
 
-  /** Starts the whole group, and lets it settle. */
+  /** Starts the whole group and waits for it to settle. */
   async start(): Promise<readonly SimNode[]> {
     const first = this.startOne(1);
     for (let place = 2; place <= this.size; place++) this.startOne(place, [first.address]);
@@ -103,12 +103,12 @@ export class SimManagers {
     return node;
   }
 
-  /** Managers that run. */
+  /** The running managers. */
   get live(): readonly SimNode[] {
     return this.#world.nodes.filter(({ config }) => config.group === this.name);
   }
 
-  /** Whether there is one manager for each place, and all of them know it. */
+  /** True if each slot has exactly one manager, and every manager sees the whole group as alive. */
   get isComplete(): boolean {
     const { live } = this;
     const places = new Set(live.map(placeOf));
@@ -135,7 +135,7 @@ export class SimManagers {
     }
     const place = Number(order.logicalId.slice(1));
     const isThere = this.starts.some(({ id, node }) => id === order.start && !node.process.hasEnded);
-    if (verb === 'describe') return isThere ? DONE : { kind: 'absent', detail: 'it does not run' };
+    if (verb === 'describe') return isThere ? DONE : { kind: 'absent', detail: 'not running' };
     this.#world.after(this.startMs, () => {
       const node = this.startOne(place, this.passesSeeds ? order.peers : [NOBODY], order.start);
       if (this.sharesNetwork) this.#cutOffLike(by.machine, node.machine);
@@ -146,12 +146,12 @@ export class SimManagers {
   }
 }
 
-/** An address where no machine is. */
+/** An unused address. */
 const NOBODY: HostPort = { host: '10.9.9.9', port: 8080 };
 
-const DONE: ProvisionerAnswer = { kind: 'done', detail: 'it runs' };
+const DONE: ProvisionerAnswer = { kind: 'done', detail: 'running' };
 
-/** The place in its group that a node is to hold. */
+/** Returns the node's configured slot in its group. */
 export function placeOf({ config }: SimNode): number {
   return config.logicalId ?? 0;
 }

@@ -16,12 +16,12 @@ import {
 } from './links.js';
 import type { SimProcess } from './process.js';
 
-/** One request on its way, and what is known of it. */
+/** A request in transit. */
 export interface Exchange {
   readonly id: number;
   readonly from: Machine;
   readonly to: HostPort;
-  /** The type of the gossip message, or BOOTSTRAP, or REPLICA. */
+  /** The gossip message type, BOOTSTRAP or REPLICA. */
   readonly type: string;
   readonly request: HostRequest;
   readonly sentMs: number;
@@ -29,62 +29,65 @@ export interface Exchange {
 
 export type ExchangeResult = { readonly answer: HostAnswer } | { readonly failure: SendOutcome };
 
-/** A connection of one process to one machine; the first request on it makes it. */
+/** A connection from a process to a machine. The first request establishes it. */
 export interface Connection {
-  /** The process that accepted it; none while it is being made. */
+  /** The process that accepted the connection. Undefined while connecting. */
   listener: Listener | undefined;
 }
 
-/** A request as the process that makes it sees it: from the moment it asks for it until it gets a result. */
+/** A request from its sender's point of view, from submission to result. */
 export interface Post {
   readonly process: SimProcess;
   readonly to: HostPort;
-  /** As in `Exchange`. */
+  /** Same values as `Exchange.type`. */
   readonly type: string;
   readonly request: PostRequest;
   readonly postedMs: number;
 }
 
-/** A request, and how long the process waits for its answer. */
 interface PostRequest extends HostRequest {
   readonly timeoutMs: number;
 }
 
-/** What the process is told: of the answer as much as it wants to keep. */
+/** The result that the sender receives. The body is truncated to the length it asked to keep. */
 export type PostResult = { readonly answer: Pick<HostAnswer, 'status' | 'body'> } | { readonly failure: SendOutcome };
 
-/** Called as messages pass; must not change anything. */
+/** Observes network traffic. Must not modify anything. */
 export interface NetworkObserver {
   /**
-   * A process asks for a request to be sent, which may have to wait for a connection and be given up before it has one.
+   * A process submitted a request. The request may still have to wait for a connection, and may be cancelled before it
+   * is sent.
    */
   posted?(post: Post): void;
-  /** The process gets the result of its request, unless it was refused at once. */
+  /** The process received the result of its request. Not called for requests that were rejected immediately. */
   settled?(post: Post, result: PostResult): void;
   sent?(exchange: Exchange): void;
-  /** It vanished, request or answer. */
+  /** A request or response was dropped. */
   lost?(exchange: Exchange, what: 'request' | 'answer'): void;
-  /** A process took the request; `answer` is what it said, before it is on its way back. */
+  /** A process handled the request. `answer` is its response, before the network can alter it. */
   taken?(exchange: Exchange, by: Machine, answer: HostAnswer): void;
-  /** The asking process got its answer or a failure. */
+  /** A response or failure reached the sender. */
   concluded?(exchange: Exchange, result: ExchangeResult): void;
 }
 
-/** What went over the network, in requests and answers each, bodies only. */
+/** Totals for requests and responses. Only body bytes are counted. */
 interface Traffic {
   messages: number;
   bytes: number;
 }
 
-/** Machines, the links between them, and the messages on the way. */
+/**
+ * The simulated network. It owns the machines and carries HTTP requests and responses between them, applying the delays
+ * and faults configured in `Links`. Observers are notified at each stage.
+ */
 export class Network {
   readonly traffic: Traffic = { messages: 0, bytes: 0 };
   readonly #clock: VirtualClock;
   readonly #rng: Rng;
   readonly #observer: NetworkObserver;
-  /** DNS: the addresses of each name. Any other host is a machine's own name. */
+  /** DNS records: the addresses for each name. Any other host name is treated as a machine's address. */
   readonly names = new Map<string, readonly string[]>();
-  /** By address. Bounded by the addresses of the run. */
+  /** By address. Bounded by the number of addresses in the run. */
   readonly #machines = new Map<string, Machine>();
   readonly #links = new Links();
   readonly #queues = new LinkQueues();
@@ -97,7 +100,7 @@ export class Network {
     this.#observer = observer;
   }
 
-  /** The machine at an address; a new one where there is none yet. */
+  /** Returns the machine at an address, creating it if needed. */
   machineAt({ host, port, ip = this.names.get(host)?.[0] ?? host }: Seed): Machine {
     const address = { host: ip, port };
     const name = formatHostPort(address);
@@ -109,34 +112,34 @@ export class Network {
     return machine;
   }
 
-  /** Messages between two machines now, answers included. */
+  /** Number of requests and responses currently in transit. */
   get inTransit(): number {
     return this.#inTransit;
   }
 
-  /** As `Links` says. */
+  /** See `Links.setBase`. */
   setBase(conditions: Override): void {
     this.#links.setBase(conditions);
   }
 
-  /** As `Links` says. */
+  /** See `Links.setMachine`. */
   setMachine(machine: Machine, conditions: Override | undefined): void {
     this.#links.setMachine(machine, conditions);
   }
 
-  /** As `Links` says. What waits on the link leaves at the rate it had, and before all that is sent from now on. */
+  /** See `Links.setLink`. Bytes already queued on the link drain at the old rate, ahead of new traffic. */
   setLink(from: Machine, to: Machine, conditions: Override | undefined): void {
     this.#links.setLink(from, to, conditions);
   }
 
-  /** As `Links` says. */
+  /** See `Links.partition`. */
   partition(groups: readonly (readonly Machine[])[], path: 'silent' | 'refused' | 'reset' = 'silent'): void {
     this.#links.partition(groups, path);
   }
 
   /**
-   * Makes every link as sound as a local network, as if it were laid anew: what waits on the old one arrives when it
-   * would have, and holds up nothing that is sent from now on. Slow processes stay slow.
+   * Resets all links to a healthy local network. Queued messages still arrive at their scheduled time, but don't delay
+   * new traffic. Slow processes stay slow.
    */
   heal(): void {
     this.#links.heal();
@@ -147,12 +150,12 @@ export class Network {
     return this.#links.conditions(from, to);
   }
 
-  /** Whether a machine hears nothing of another, be it an answer or a refusal. */
+  /** Returns true if `from` would get neither a response nor a refusal from `to`. */
   isSilent(from: Machine, to: Machine): boolean {
     return !to.hasPower || this.conditions(from, to).path === 'silent' || this.conditions(to, from).path === 'silent';
   }
 
-  /** Tells the observers of a request that a process makes. Returns how to tell of its result. */
+  /** Notifies the observers of a new request. Returns a callback for reporting its result. */
   posted(process: SimProcess, to: HostPort, request: PostRequest): (result: PostResult) => void {
     const post = { process, to, type: typeOf(request), request, postedMs: this.#clock.monotonicMs() };
     this.#observer.posted?.(post);
@@ -160,8 +163,8 @@ export class Network {
   }
 
   /**
-   * Carries a request to a process and its answer back, on a new connection unless told. Says nothing where either
-   * vanishes.
+   * Delivers a request and returns its response, on a new connection by default. `done` is never called if either
+   * message is dropped.
    */
   carry(
     from: Machine,
@@ -187,7 +190,7 @@ export class Network {
     return exchange;
   }
 
-  /** How long word of a broken connection takes from one machine to another; `undefined` where it never arrives. */
+  /** Returns how long a connection reset takes to reach the other machine, or `undefined` if it never arrives. */
   breakDelayMs(from: Machine, to: Machine): number | undefined {
     const { path, delay } = this.conditions(from, to);
     return from.hasPower && path === 'open' ? drawDelayMs(this.#rng, delay) : undefined;
@@ -199,7 +202,7 @@ export class Network {
     if (path === 'reset') return back({ failure: { kind: 'reset' } });
     const listener = path === 'refused' ? undefined : target.listener;
     connection.listener ??= listener;
-    // Whoever did not accept the connection, or has ended since, knows nothing of it.
+    // A connection is valid only for the process that accepted it, and only while that process runs.
     if (listener === undefined || connection.listener !== listener) {
       return back({ failure: { kind: connection.listener === undefined ? 'refused' : 'reset' } });
     }
@@ -220,7 +223,7 @@ export class Network {
     );
   }
 
-  /** Requests wait for each other at a process that takes its time. */
+  /** A slow process handles requests one at a time. */
   #whenServed(target: Machine, run: () => void): void {
     if (target.serviceMs === 0) return run();
     const nowMs = this.#clock.monotonicMs();
@@ -248,8 +251,8 @@ export class Network {
   }
 
   /**
-   * What a result comes to on its way back; `undefined` where it vanishes. Whoever refuses on the way does so both
-   * ways.
+   * Applies the return path's conditions to a result. Returns `undefined` if it is dropped. A return path that refuses
+   * traffic resets the connection.
    */
   #onReturn({ path, corruption }: Conditions, result: ExchangeResult): ExchangeResult | undefined {
     if (path === 'silent') return undefined;

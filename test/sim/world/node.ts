@@ -37,19 +37,19 @@ import { ProcessClock, SimProcess } from './process.js';
 import { SimDialer, type SimLinks } from './sim-link.js';
 import type { World } from './world.js';
 
-/** How long a small file takes to be on the disk, in milliseconds. */
+/** Time to write a small file to disk. */
 const WRITE_MS = 3;
 
-/** The data directory of a node, which outlives its process. */
+/** A node's data directory, which survives restarts. */
 export class SimDisk {
-  /** The record of a move, as it is stored; '' where there is none. */
+  /** The stored migration record, or '' if there is none. */
   text = '';
-  /** Why nothing more can be written, as on a full disk. What is there can still be removed. */
+  /** If set, writes fail with this error, as on a full disk. Deletions still succeed. */
   fault: string | undefined;
 
   #claims: { readonly at: Clocks; readonly leftMs: number; readonly voters: readonly FormerVoter[] } | undefined;
 
-  /** As `claims.json` in a data directory. */
+  /** Simulates `claims.json`. */
   claims(clock: Clock, upMs: () => number): ClaimsFile {
     const known = this.#claims;
     const clocks = (): Clocks => ({ wallMs: clock.nowMs(), upMs: upMs() });
@@ -63,7 +63,7 @@ export class SimDisk {
     };
   }
 
-  /** As `cluster.json`; '' if there is none. */
+  /** The content of `cluster.json`, or '' if the file doesn't exist. */
   clusterText = '';
 
   cluster(clock: Clock): ClusterFile {
@@ -97,7 +97,7 @@ export class SimDisk {
 
 export interface NodeOptions {
   readonly id?: string;
-  /** A machine's, where a process is to run on one that exists. */
+  /** Set this to run the node on an existing machine. */
   readonly address?: HostPort;
   readonly seeds?: readonly HostPort[];
   readonly enclave?: string;
@@ -108,7 +108,7 @@ export interface NodeOptions {
 }
 
 /**
- * Makes a node of ours on its machine: what the options leave open follows from how many processes there were before.
+ * Creates a repram-node process. The default id and address are derived from the number of processes started so far.
  */
 export function createNode(world: World, secret: string | undefined, options: NodeOptions): SimNode {
   const count = world.everyHost.length + 1;
@@ -116,7 +116,7 @@ export function createNode(world: World, secret: string | undefined, options: No
   const address = options.address ?? world.freeAddress();
   const config: SimConfig = {
     ...defaultConfig(),
-    // The same on every machine.
+    // The default depends on the real machine, which would make runs irreproducible.
     maxStorageBytes: 0,
     network: 'private',
     inbound: 'true',
@@ -151,7 +151,7 @@ export function createNode(world: World, secret: string | undefined, options: No
   return node;
 }
 
-/** Tells an observer of what a node does inside. */
+/** Reports a node's store writes and membership changes to an observer. */
 export function watchNode(node: SimNode, observer: WorldObserver): void {
   const { store, gossip } = node.core;
   const put = store.put.bind(store);
@@ -165,18 +165,17 @@ export function watchNode(node: SimNode, observer: WorldObserver): void {
 
 const STATUS: Readonly<Record<WriteOutcome, PutStatus>> = { quorum: 201, pending: 202, full: 507, overloaded: 503 };
 
-/** The machine ends connections together with the process. */
+/** There is no server to close, because the simulated machine drops connections when the process exits. */
 const NO_SERVER = { close: (): Promise<void> => Promise.resolve(), destroy: (): void => undefined };
 const NOTHING_OPEN = { close: (): void => undefined };
 const NO_STANDSTILL = { stop: (): void => undefined };
 
-/** The configuration of a node, and what nobody but a measurement sets. */
+/** A node's configuration, plus settings that only the measurements use. */
 export interface SimConfig extends NodeConfig {
-  /** Whether its failure detector is slower to judge while the node itself fares badly. True unless set. */
+  /** If true (the default), the failure detector waits longer while the node itself is unhealthy. */
   readonly localHealth?: boolean;
 }
 
-/** What a node needs of its world. */
 interface NodeParts {
   readonly clock: VirtualClock;
   readonly network: Network;
@@ -185,18 +184,21 @@ interface NodeParts {
   readonly machine: Machine;
   readonly rng: Rng;
   readonly onRun: (process: SimProcess) => void;
-  /** The node has decided to stop by itself. */
+  /** Called when the node decides to stop itself. */
   readonly onStop: () => void;
-  /** Starts managers, for a manager. */
+  /** Used by a manager to start other managers. */
   readonly provisioner?: Provisioner | undefined;
-  /** What outlives a restart. */
+  /** State that survives a restart. */
   readonly disk?: SimDisk | undefined;
-  /** Called with each point of a move that the node comes to. */
+  /** Called at each checkpoint of a migration. */
   readonly reached?: Reached | undefined;
   readonly log: (kind: string, text: string) => void;
 }
 
-/** This repository's node, from the configuration to the bytes on the wire, on a simulated machine. */
+/**
+ * Runs the real repram-node core on a simulated machine, from its configuration down to the bytes on the wire. The
+ * clock, network, DNS and disk are simulated. Clients call the core directly instead of going through HTTP.
+ */
 export class SimNode implements SimHost {
   readonly kind = 'ours';
   readonly takesCbor = true;
@@ -206,13 +208,13 @@ export class SimNode implements SimHost {
   readonly config: NodeConfig;
   readonly self: Self;
   readonly core: Core;
-  /** Where a root list is configured. */
+  /** Set if a root list is configured. */
   readonly omega: Omega | undefined;
   readonly metrics: ReadableMetrics = new ReadableMetrics();
-  /** Connections to every peer dialled. Bounded by the peers of the run. */
+  /** Outgoing connections, by address. Bounded by the number of peers in the run. */
   readonly connections = new Map<string, SimConnections>();
   readonly links: LinkAcceptance;
-  /** Once it has been drained: how many values end with it though others were there. */
+  /** After a drain: the number of values lost with this node even though other nodes were available. */
   leftBehind = 0;
   readonly #peers: PeerHandler;
   readonly #log: NodeLog;
@@ -271,17 +273,16 @@ export class SimNode implements SimHost {
     return this.self.enclave;
   }
 
-  /** Whether its operator says that nobody can dial it: it attaches to a node that can be dialled, and is no member. */
+  /** True if the node is configured as unreachable. It then attaches to a substrate instead of becoming a member. */
   get isTransient(): boolean {
     return this.config.inbound === 'false';
   }
 
-  /** Whether it shuts down. */
   get isLeaving(): boolean {
     return this.core.serving.isDraining;
   }
 
-  /** A node that has moved redirects clients, which isn't simulated: it answers them itself. */
+  /** A migrated node would redirect clients. Redirects aren't simulated, so it serves them itself. */
   get #refusesClients(): boolean {
     const { isDraining, removal } = this.core.serving;
     return isDraining || removal !== undefined;
@@ -291,7 +292,7 @@ export class SimNode implements SimHost {
     return this.self.address;
   }
 
-  /** Whether it holds what its enclave holds, by its own word. */
+  /** True if the node reports that it has caught up with its enclave. */
   get isReady(): boolean {
     const { gossip, tree } = this.core;
     return gossip.repair.catchUp.kind === 'over' || tree.transient.hasCaughtUp;
@@ -329,7 +330,7 @@ export class SimNode implements SimHost {
     return this.core.store.get(key);
   }
 
-  /** A write of a client under a condition, or a deletion; `undefined` where clients are turned away. */
+  /** Performs a conditional write or a deletion. Returns `undefined` if the node is rejecting clients. */
   async change(change: Change): Promise<ChangeOutcome | undefined> {
     if (this.#refusesClients) return undefined;
     return this.#writes.during(() => this.core.gossip.conditional.make(change));
@@ -339,7 +340,7 @@ export class SimNode implements SimHost {
     return this.core.gossip.reader.read(key);
   }
 
-  /** An operator removes a member; `undefined` where this node knows none of that id. */
+  /** Removes a member, as an operator would. Returns `undefined` if the id is unknown. */
   remove(memberId: string): Tombstone | undefined {
     return this.core.gossip.remove(memberId);
   }
@@ -360,7 +361,7 @@ export class SimNode implements SimHost {
   }
 }
 
-/** What the process at an address lists, if it can be reached. */
+/** Returns the status of the process at an address, or `undefined` if it is unreachable. */
 async function askMachine({ network, machine }: NodeParts, address: HostPort): Promise<NodeAnswer | undefined> {
   const target = network.machineAt(address);
   const host = target.listener as SimHost | undefined;
@@ -374,7 +375,7 @@ async function askMachine({ network, machine }: NodeParts, address: HostPort): P
   return { role: isTransient(host) ? 'transient' : 'substrate', ...known, ...storage, ...waiting };
 }
 
-/** Whether a process takes part through another node, and is listed by nobody. */
+/** Returns true if the process attaches to a parent instead of being a member. */
 export function isTransient(host: SimHost): boolean {
   return host instanceof SimNode && host.isTransient;
 }

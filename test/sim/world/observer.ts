@@ -12,33 +12,32 @@ import type { SimNode } from './node.js';
 import type { SimProcess } from './process.js';
 import type { LinkObserver } from './sim-link.js';
 
-/**
- * What a wall clock shows, in milliseconds, as seconds since the world began: to be read against the times of events.
- */
+/** Formats a wall-clock time as seconds since the simulation started, to match the timestamps of events. */
 export function momentText(wallMs: number): string {
   return ((wallMs - VIRTUAL_START_MS) / 1000).toFixed(3);
 }
 
-/** Its moment, its logical part and its origin, such as `22.494.0.n12`. The same in events and in violations. */
+/**
+ * Formats a version as time, logical counter and origin, such as `22.494.0.n12`. Used in both events and violations.
+ */
 export function versionText({ ms, logical, origin }: Version): string {
   return `${momentText(ms)}.${logical}.${origin}`;
 }
 
-/** A value without what fills it up to its size. */
+/** Strips a value's padding and truncates it for display. */
 function valueText(value: string): string {
   return value.replace(/\.+$/, '').slice(0, 40);
 }
 
-/** Something that must never happen has happened. */
 export interface Violation {
-  /** The invariant that does not hold. */
+  /** The name of the violated invariant. */
   readonly invariant: string;
-  /** Milliseconds since the world began. */
+  /** Milliseconds since the simulation started. */
   readonly atMs: number;
   readonly detail: string;
 }
 
-/** Ends a run at the step in which an invariant was broken. */
+/** Thrown at the end of the step that violated an invariant. */
 export class InvariantViolated extends Error {
   readonly violation: Violation;
   readonly seed: number;
@@ -52,9 +51,9 @@ export class InvariantViolated extends Error {
   }
 }
 
-/** One line of what happened in a world. `node` is empty where it concerns no node in particular. */
+/** One line of the event log. `node` is empty if the event isn't tied to a node. */
 export interface LoggedEvent {
-  /** Milliseconds since the world began. */
+  /** Milliseconds since the simulation started. */
   readonly atMs: number;
   readonly node: string;
   readonly kind: string;
@@ -62,8 +61,8 @@ export interface LoggedEvent {
 }
 
 /**
- * Tells of everything that happens in a run, in order. The digest is over every line, so two runs are the same exactly if
- * their digests are.
+ * Passes every event of a run to a listener, in order, and hashes it. Two runs have the same digest exactly if they had
+ * the same events.
  */
 export class EventLog {
   readonly #hash: Hash = createHash('sha256');
@@ -84,18 +83,18 @@ export class EventLog {
     return this.#count;
   }
 
-  /** SHA-256 over all lines so far, in hexadecimal. */
+  /** Returns the hex SHA-256 of all events so far. */
   digest(): string {
     return this.#hash.copy().digest('hex');
   }
 }
 
-/** The event as a line of text, newline included. Whoever compares two runs compares these bytes. */
+/** Formats the line that goes into the digest. */
 function formatEvent({ atMs, node, kind, text }: LoggedEvent): string {
   return `${atMs.toFixed(3)} ${node === '' ? '-' : node} ${kind} ${text}\n`;
 }
 
-/** Puts what a node logs into the event log of its world. */
+/** Forwards a node's log messages to the world's event log. */
 export class NodeLog implements Log {
   readonly #write: (kind: string, text: string) => void;
 
@@ -126,27 +125,27 @@ function format(message: string, fields: LogFields = {}): string {
   return text;
 }
 
-/** How a process ended: by SIGKILL, with its machine, or in order. */
+/** How a process exited: SIGKILL, power loss or graceful shutdown. */
 export type Ending = 'killed' | 'power lost' | 'left';
 
-/** Called as things happen in a world, from within the code of the nodes: must neither throw nor change anything. */
+/** Hooks for events in a world. They are called from inside node code, so they must not throw or modify anything. */
 export interface WorldObserver extends NetworkObserver, LinkObserver {
   started?(host: SimHost): void;
   ended?(host: SimHost, how: Ending): void;
-  /** A node of ours put an entry into its store, its own write or a peer's. */
+  /** A repram-node process offered an entry to its store, from a local write or from a peer. */
   stored?(node: SimNode, entry: Entry, outcome: PutOutcome): void;
   memberChanged?(node: SimNode, event: MemberEvent): void;
-  /** An operator had a node of ours remove another. */
+  /** An operator removed a member through this node. */
   removed?(node: SimNode, tombstone: Tombstone): void;
-  /** A client's write begins; the operation is completed when `wrote` is called. */
+  /** A client write started. `wrote` is called when it completes. */
   writing?(operation: WriteOperation): void;
   wrote?(operation: WriteOperation): void;
   read?(operation: ReadOperation): void;
-  /** A step is over, with everything it set off; `ran` are the processes whose code ran in it. */
+  /** A step and all its promise continuations have finished. `ran` contains the processes that ran in it. */
   stepped?(ran: ReadonlySet<SimProcess>): void;
 }
 
-/** One observer that passes everything on to those in the list, in order, late ones included. */
+/** Returns an observer that forwards each call to all `observers` in order, including any added to the array later. */
 export function broadcast(observers: readonly WorldObserver[]): WorldObserver {
   return {
     posted: (post) => {
@@ -203,7 +202,10 @@ export function broadcast(observers: readonly WorldObserver[]): WorldObserver {
   };
 }
 
-/** Writes what is observed into an event log. What concerns a key begins with it. `writeOf` names the write of an entry. */
+/**
+ * Returns an observer that writes to the event log. Events about a key start with that key, which the timeline relies
+ * on. `writeOf` finds the write that produced an entry.
+ */
 export function logTo(
   note: (node: string, kind: string, text: string) => void,
   writeOf: (entry: Entry) => WriteOperation | undefined,
@@ -217,8 +219,8 @@ export function logTo(
     ended: (host, how) => note(host.id, 'end', how),
     stored: (node, entry, outcome) => note(node.id, 'store', storedText(entry, outcome, writeOf(entry))),
     removed: (node, { id, incarnation }) => note(node.id, 'remove', `${id} up to incarnation ${incarnation}`),
-    writing: ({ host, key, id, ttlSeconds }) => note(host.id, 'put', `${key} write ${id} for ${ttlSeconds} s`),
-    wrote: ({ host, key, id, status }) => note(host.id, 'put', `${key} write ${id} answered ${status}`),
+    writing: ({ host, key, id, ttlSeconds }) => note(host.id, 'put', `${key} write ${id} (TTL ${ttlSeconds} s)`),
+    wrote: ({ host, key, id, status }) => note(host.id, 'put', `${key} write ${id} returned ${status}`),
     read: ({ host, key, value }) =>
       note(host.id, 'get', `${key} ${value === undefined ? 'nothing' : valueText(value)}`),
   };
@@ -229,8 +231,8 @@ function named({ id, type }: Exchange): string {
 }
 
 function storedText(entry: Entry, outcome: PutOutcome, write: WriteOperation | undefined): string {
-  const what = write === undefined ? 'what nobody wrote' : `write ${write.id}`;
-  return `${entry.key} ${what} ${outcome}, ${versionText(entry.version)} until ${momentText(entry.expiresAtMs)}`;
+  const what = write === undefined ? 'unknown write' : `write ${write.id}`;
+  return `${entry.key} ${what} ${outcome}, version ${versionText(entry.version)}, expires at ${momentText(entry.expiresAtMs)}`;
 }
 
 function resultText(result: ExchangeResult): string {

@@ -9,19 +9,18 @@ interface Leaving {
   readonly resolve: () => void;
 }
 
-/** What the table needs of its world. */
 interface ProcessTableParts {
   readonly clock: VirtualClock;
   readonly network: Network;
   readonly observer: WorldObserver;
 }
 
-/** The processes of a world, from their start to their end. */
+/** Starts and stops a world's processes, and tracks which are running. */
 export class ProcessTable {
-  /** Every process ever started, in order. Bounded by the run. */
+  /** All processes ever started, in order. Bounded by the length of the run. */
   readonly ever: SimHost[] = [];
   readonly #parts: ProcessTableParts;
-  /** Processes that shut down. Bounded by those that run. */
+  /** Processes that are shutting down. */
   readonly #leaving = new Map<SimHost, Leaving>();
   #running: readonly SimHost[] = [];
 
@@ -29,19 +28,19 @@ export class ProcessTable {
     this.#parts = parts;
   }
 
-  /** Processes that run, or are stalled, in the order they were started. */
+  /** Running and stalled processes, in start order. */
   get running(): readonly SimHost[] {
     return this.#running;
   }
 
   /**
-   * Takes a process in, and starts it after `delayMs`. It answers its peers meanwhile.
+   * Adds a process and starts it after `delayMs`. It already answers peers during the delay.
    *
-   * @throws where another process runs on its machine
+   * @throws if another process is running on its machine
    */
   adopt(host: SimHost, delayMs: number): void {
     const { machine, process } = host;
-    if (machine.listener !== undefined) throw new Error(`${machine.name} is taken: end its process first`);
+    if (machine.listener !== undefined) throw new Error(`${machine.name} is in use: stop its process first`);
     this.ever.push(host);
     this.#running = [...this.#running, host];
     machine.listener = host;
@@ -52,19 +51,19 @@ export class ProcessTable {
     else this.#parts.clock.setTimer(delayMs, () => process.input(() => host.start()));
   }
 
-  /** As `World.kill`. */
+  /** See `World.kill`. */
   kill(host: SimHost): void {
     this.#end(host, 'killed');
   }
 
-  /** As `World.cutPower`. */
+  /** See `World.cutPower`. */
   cutPower(host: SimHost): void {
     if (host.process.hasEnded) return;
     host.machine.hasPower = false;
     this.#end(host, 'power lost');
   }
 
-  /** As `World.leave`. */
+  /** See `World.leave`. */
   leave(host: SimHost): Promise<void> {
     if (host.process.hasEnded) return Promise.resolve();
     const leaving = this.#leaving.get(host) ?? this.#leave(host);
@@ -82,7 +81,7 @@ export class ProcessTable {
     return leaving;
   }
 
-  /** Ends a process, unless it has ended by something else meanwhile. */
+  /** Does nothing if the process has already exited, for example if it was killed during shutdown. */
   #end(host: SimHost, how: Ending): void {
     if (host.process.hasEnded) return;
     host.process.end();
@@ -94,7 +93,7 @@ export class ProcessTable {
     if (host.machine.hasPower) this.#breakConnections(host);
   }
 
-  /** The kernel of the machine ends the connections of a process that has ended. */
+  /** The kernel resets the connections of a process that has exited. */
   #breakConnections(host: SimHost): void {
     const { clock, network } = this.#parts;
     const name = formatHostPort(host.address);

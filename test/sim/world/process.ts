@@ -4,36 +4,35 @@ import { settle, sleepOn, type VirtualClock } from '../../support/virtual-clock.
 import { InvariantViolated, type Violation, type WorldObserver } from './observer.js';
 
 /**
- * Runs every promise continuation that can run, to its end, and returns. Does nothing where it is called from such a
- * continuation. Node.js has no call for it; a turn of the event loop does the same, and takes twenty times as long,
- * which was a fifth of the time of a simulated run.
+ * Drains the microtask queue synchronously. Does nothing if called from a microtask. Node.js has no API for this. A
+ * turn of the event loop would work too, but takes twenty times as long, which adds up to a fifth of a run's time.
  */
 const runMicrotasks: () => void = compileCheckpoint();
 
-/** The flag stays set: it is of the whole process, and threads that simulate compile this at the same time. */
+/** The flag is never reset, because it is process-wide and other threads may be compiling this at the same time. */
 function compileCheckpoint(): () => void {
   setFlagsFromString('--allow-natives-syntax');
   return new Function('%PerformMicrotaskCheckpoint()') as () => void;
 }
 
-/** Work that waits while the event loop stands still. */
+/** A callback deferred by a stall. */
 interface Waiting {
   readonly run: () => void;
 }
 
 /**
- * The event loop of one simulated process. All of its code runs inside `timer` or `input`; while it is stalled that
- * waits, and once it has ended nothing of it runs any more.
+ * The event loop of a simulated process. All of the process's code runs through `timer` or `input`. Callbacks are
+ * deferred while the process is stalled, and dropped after it has exited.
  */
 export class SimProcess {
-  /** Called as it ends. Bounded by its open links. */
+  /** Callbacks to run on exit, one per open link. */
   readonly onEnd = new Set<() => void>();
   readonly #clock: VirtualClock;
   readonly #onRun: (process: SimProcess) => void;
   #state: 'running' | 'stalled' | 'ended' = 'running';
   #stalledUntilMs = 0;
   #resumedMs = Number.NEGATIVE_INFINITY;
-  /** Bounded by the stall: it holds what came due within it. */
+  /** Callbacks that became due during the current stall. */
   #dueTimers: Waiting[] = [];
   #dueInputs: Waiting[] = [];
 
@@ -46,7 +45,7 @@ export class SimProcess {
     return this.#state === 'stalled';
   }
 
-  /** World time at which it last went on after it had stood still; -Infinity before. */
+  /** World time at which the process last resumed from a stall, or -Infinity if it never has. */
   get resumedMs(): number {
     return this.#resumedMs;
   }
@@ -55,19 +54,19 @@ export class SimProcess {
     return this.#state === 'ended';
   }
 
-  /** A timer of the process is due. */
+  /** Runs a timer callback. */
   timer(run: () => void): void {
     this.#enter(run, this.#dueTimers);
   }
 
-  /** Something arrived for the process: a request, an answer, the end of a connection. */
+  /** Runs an I/O callback, such as for a request, a response or a closed connection. */
   input(run: () => void): void {
     this.#enter(run, this.#dueInputs);
   }
 
   /**
-   * The event loop stands still for `ms`, or until it is resumed: the kernel goes on taking connections and bytes for
-   * it. Of stalls that overlap, the one that ends last counts.
+   * Pauses the event loop for `ms`, or until `resume` is called. The kernel keeps accepting connections and data.
+   * Overlapping stalls last until the latest of them ends.
    */
   stall(ms: number): void {
     if (this.#state === 'ended') return;
@@ -79,8 +78,8 @@ export class SimProcess {
   }
 
   /**
-   * The event loop goes on. As in Node.js, overdue timers come before what arrived meanwhile: so a request may time out
-   * although its answer has long been there.
+   * Resumes the event loop. As in Node.js, overdue timers run before pending I/O, so a request may time out even though
+   * its response has already arrived.
    */
   resume(): void {
     if (this.#state !== 'stalled') return;
@@ -113,12 +112,12 @@ export class SimProcess {
   }
 }
 
-/** A machine's idea of wall-clock time: how far it is off, in milliseconds. Outlives the processes of the machine. */
+/** A machine's wall clock, as an offset from true time. It survives process restarts. */
 export interface WallClock {
   offsetMs: number;
 }
 
-/** Time as one simulated process sees it: the wall clock of its machine, and timers that wait while it is stalled. */
+/** A process's view of time: its machine's wall clock, and timers that are deferred during stalls. */
 export class ProcessClock implements Clock {
   readonly #world: VirtualClock;
   readonly #wall: WallClock;
@@ -130,7 +129,7 @@ export class ProcessClock implements Clock {
     this.#process = process;
   }
 
-  /** Whole milliseconds, as a machine's wall clock gives them. */
+  /** Returns whole milliseconds, like a real wall clock. */
   nowMs(): number {
     return Math.floor(this.#world.nowMs() + this.#wall.offsetMs);
   }
@@ -158,43 +157,44 @@ export class ProcessClock implements Clock {
   }
 }
 
-/** Steps within one moment after which time has to move: nothing that is sound needs as many. */
+/** Detects livelocks: correct code never needs this many steps without time advancing. */
 const MAX_STEPS_PER_MOMENT = 1_000_000;
 
-/** Steps after which the event loop of this real process has a turn: signals, and messages of other threads. */
+/** Yield to the real event loop after this many steps, so that signals and messages from other threads are handled. */
 const STEPS_PER_TURN = 1000;
 
 /**
- * Lets time pass step by step, one timer and all it sets off at a time, up to the first step that breaks an invariant.
+ * Advances virtual time in steps. A step runs one timer and all the promise continuations it triggers. Stops after the
+ * first step that violates an invariant.
  */
 export class Stepper {
   readonly #clock: VirtualClock;
   readonly #observer: WorldObserver;
   readonly #seed: number;
-  /** Processes whose code ran in this step. */
+  /** Processes that ran in the current step. */
   readonly #ran = new Set<SimProcess>();
   #violation: Violation | undefined;
   #stepsNow = 0;
   #momentMs = -1;
 
-  /** The seed is for whoever reads of a violation. */
+  /** The seed is only used to report violations. */
   constructor(ports: { readonly clock: VirtualClock; readonly observer: WorldObserver }, seed: number) {
     this.#clock = ports.clock;
     this.#observer = ports.observer;
     this.#seed = seed;
   }
 
-  /** Code of the process runs in this step. */
+  /** Records that the process ran in the current step. */
   entered(process: SimProcess): void {
     this.#ran.add(process);
   }
 
-  /** An invariant does not hold. The first to be told of ends the run, after the step. */
+  /** Records a violation. The first violation ends the run after the current step. */
   violated(invariant: string, detail: string): void {
     this.#violation ??= { invariant, atMs: this.#clock.monotonicMs(), detail };
   }
 
-  /** As `World.runUntil`. */
+  /** See `World.runUntil`. */
   async runUntil(isReached: () => boolean, withinMs: number): Promise<boolean> {
     const untilMs = this.#clock.monotonicMs() + withinMs;
     await settle();
@@ -206,8 +206,8 @@ export class Stepper {
   }
 
   /**
-   * A number of steps, in one turn of the event loop, outside of any promise continuation: those of a step run before the
-   * next one. Whether `isReached`, or `undefined` while that is open.
+   * Runs a batch of steps in one turn of the event loop. This must happen outside a microtask, so that `runMicrotasks`
+   * works between steps. Resolves to true if `isReached`, false on timeout, and `undefined` if more steps are needed.
    */
   #turn(isReached: () => boolean, untilMs: number): Promise<boolean | undefined> {
     return new Promise((resolve, reject) => {
@@ -241,12 +241,13 @@ export class Stepper {
     }
   }
 
-  /** All that a step sets off has been done. */
+  /** Called once a step and all its continuations have finished. */
   #stepped(): void {
     const nowMs = this.#clock.monotonicMs();
     if (this.#momentMs !== nowMs) this.#stepsNow = 0;
     this.#momentMs = nowMs;
-    if (++this.#stepsNow > MAX_STEPS_PER_MOMENT) this.violated('time goes on', 'work without end in one moment');
+    if (++this.#stepsNow > MAX_STEPS_PER_MOMENT)
+      this.violated('time goes on', 'livelock: too many steps without time advancing');
     this.#observer.stepped?.(this.#ran);
     this.#ran.clear();
     if (this.#violation !== undefined) throw new InvariantViolated(this.#violation, this.#seed);

@@ -14,10 +14,10 @@ import {
   SYN_RETRY_MS,
 } from './sim-stream.js';
 
-/** As with the real links: how long the closing handshake may take, in milliseconds. */
+/** Timeout for the closing handshake, the same as for real links. */
 const CLOSE_TIMEOUT_MS = 1000;
 
-/** No close frame has come (RFC 6455 section 7.1.5). */
+/** Close code for a connection that ended without a close frame (RFC 6455 section 7.1.5). */
 const ABNORMAL = 1006;
 
 interface SimLinkParts {
@@ -28,17 +28,17 @@ interface SimLinkParts {
   readonly peer: Machine;
 }
 
-/** What a link does with the frames of the handshake, until it is open. */
+/** Handles handshake frames until the link is open. */
 interface Opening {
-  /** A frame has come, or there is no connection any more. */
+  /** Receives a frame, or `ended` if the connection closed. */
   on(frame: StreamFrame | 'ended'): void;
 }
 
-/** Told of the messages on links, at each end; must not change anything. */
+/** Observes the messages at both ends of every link. Must not modify anything. */
 export interface LinkObserver {
-  /** The process hands a message over. */
+  /** The process sent a message. */
   linkSaid?(link: SimLink, data: string | Uint8Array): void;
-  /** The process reads a message, in the bytes that were handed over. */
+  /** The process received a message. `data` is the same object that was sent. */
   linkHeard?(link: SimLink, data: string | Uint8Array): void;
 }
 
@@ -53,8 +53,8 @@ interface Connected extends Streams {
 }
 
 /**
- * One end of a simulated WebSocket. All it tells its process of runs as input of the process; and so nothing is answered
- * while that is stalled. What the kernel does, it does for as long as the machine has power.
+ * One end of a simulated WebSocket. Its callbacks run as input to the process, so a stalled process doesn't even answer
+ * pings. Kernel behaviour, such as retransmission, continues as long as the machine has power.
  */
 export class SimLink implements ChildLink, StreamEnd {
   readonly codec = 'cbor';
@@ -73,9 +73,9 @@ export class SimLink implements ChildLink, StreamEnd {
   #code: number = ABNORMAL;
   #hasSentClose = false;
   #hasSentFin = false;
-  /** No message is taken in any more. */
+  /** Incoming messages are ignored, but control frames are still handled. */
   #hasRefused = false;
-  /** Nothing is. */
+  /** All incoming frames are ignored. */
   #isDeaf = false;
   #isGone = false;
   #isDark = false;
@@ -105,31 +105,30 @@ export class SimLink implements ChildLink, StreamEnd {
     return this.#isDark;
   }
 
-  /** The other end, once the connection is made. */
+  /** The other end, once connected. */
   get far(): SimLink | undefined {
     return this.#far;
   }
 
-  /** Whether the process takes it for open: it has neither closed it, nor seen its end. */
+  /** True if the process considers the link open: it hasn't closed the link or seen it close. */
   get isOpen(): boolean {
     return this.#state === 'open' && !this.#isDeaf;
   }
 
-  /** The connection is made. */
+  /** Called when the TCP connection is established. */
   connected({ far, observer, ...streams }: Connected): void {
     this.#streams = streams;
     this.#far = far;
     this.#observer = observer;
   }
 
-  /** A step of the handshake. */
+  /** Writes a raw frame, such as a step of the handshake. */
   say(frame: StreamFrame): void {
     if (!this.#isGone) this.#streams?.out.write(frame);
   }
 
   /**
-   * The handshake is done. Whoever gets the link has until the end of this step to set its handlers: nothing is read
-   * before.
+   * Completes the handshake. Reading is held back until the next step, so that the link's owner can set its handlers.
    */
   opened(): void {
     this.#opening = undefined;
@@ -182,7 +181,7 @@ export class SimLink implements ChildLink, StreamEnd {
     }
   }
 
-  /** Nothing behind the head of that frame is read. */
+  /** Nothing after the oversized frame's header is read. */
   oversized(): void {
     if (this.#isDeaf) return;
     this.close(CLOSE.tooBig, '');
@@ -224,7 +223,7 @@ export class SimLink implements ChildLink, StreamEnd {
     this.say({ kind: 'fin' });
   }
 
-  /** The kernel is left with what it has taken. */
+  /** Closes the socket. The kernel still sends the data that it has already buffered. */
   #drop(): void {
     this.#isDeaf = true;
     if (this.#isGone) return;
@@ -244,7 +243,7 @@ export class SimLink implements ChildLink, StreamEnd {
     else opening.on('ended');
   }
 
-  /** The kernel ends the connection, unless the machine went with the process. */
+  /** The kernel closes the connection, unless the machine lost power. */
   readonly #processEnded = (): void => {
     this.#isDark = !this.machine.hasPower;
     if (this.#isDark) this.#isGone = true;
@@ -253,13 +252,13 @@ export class SimLink implements ChildLink, StreamEnd {
   };
 }
 
-/** Makes links between the machines of a world. */
+/** Creates WebSocket links between a world's machines. */
 export class SimLinks {
   readonly #ports: PacketPorts;
   readonly #packets: SimPackets;
   readonly #observer: LinkObserver;
 
-  /** The randomness has to be its own, so that links do not change what others draw. */
+  /** Needs its own random generator, so that links don't affect the random numbers of other components. */
   constructor(ports: PacketPorts, observer: LinkObserver = {}) {
     this.#ports = ports;
     this.#observer = observer;
@@ -270,7 +269,7 @@ export class SimLinks {
     return this.#ports.clock;
   }
 
-  /** Asks for a connection, and then, in the name of the process, for a link. */
+  /** Opens a TCP connection, then sends the process's WebSocket upgrade request. */
   connect(link: SimLink, address: HostPort): void {
     const [from, to] = [link.machine, this.machineAt(address)];
     const back = (onArrival: () => void, isStill: () => boolean): void =>
@@ -299,7 +298,7 @@ export class SimLinks {
     return this.#ports.network.machineAt(address);
   }
 
-  /** The kernel takes the connection; the process answers the request when it gets to it. */
+  /** The kernel accepts the connection immediately. The process answers the upgrade request when it next runs. */
   #accept(link: SimLink, listener: Listener, machine: Machine): SimLink {
     const { clock } = this.#ports;
     const { process } = listener;
@@ -333,11 +332,11 @@ interface SimDialerParts {
   readonly links: SimLinks;
   readonly machine: Machine;
   readonly process: SimProcess;
-  /** Time as the process sees it. */
+  /** The process's own clock. */
   readonly clock: Clock;
 }
 
-/** Opens simulated links in the name of one process. */
+/** Opens simulated links for one process. */
 export class SimDialer implements LinkDialer {
   readonly #parts: SimDialerParts;
 

@@ -5,30 +5,29 @@ import { drawDelayMs, linkName, type Machine, type Path } from './links.js';
 import type { Network } from './network.js';
 import type { SimProcess } from './process.js';
 
-/** First time until a packet that got lost is sent again, and of one that opens a connection (RFC 6298), in milliseconds. */
+/** Initial retransmission timeouts for data packets and for SYN packets (RFC 6298). */
 const RETRY_MS = 200;
 export const SYN_RETRY_MS = 1000;
 
-/** The time doubles with each attempt, up to this. */
+/** The timeout doubles with each attempt, up to this limit. */
 const MAX_RETRY_MS = 60_000;
 
-/** As often as Linux: about eight minutes by these times. */
+/** The same as in Linux. With these timeouts, the attempts take about eight minutes. */
 const MAX_ATTEMPTS = 15;
 
-/** A packet that the kernel of a machine sends until it has arrived. */
+/** A packet that the kernel retransmits until it arrives. */
 interface Packet {
   readonly from: Machine;
   readonly to: Machine;
   readonly bytes: number;
   readonly retryMs: number;
-  /** Asked before each attempt. */
+  /** Checked before each attempt. */
   readonly isWanted: () => boolean;
-  /** It has come as far as the path lets it: to the machine, or to whoever refuses on the way. */
+  /** Called when the packet reaches the machine, or is rejected on the way. */
   readonly onArrival: (path: Exclude<Path, 'silent'>) => void;
   readonly onGivenUp?: () => void;
 }
 
-/** What simulated links need of the world. */
 export interface PacketPorts {
   readonly clock: VirtualClock;
   readonly network: Network;
@@ -36,12 +35,12 @@ export interface PacketPorts {
 }
 
 /**
- * Packets under a reliable stream: what is lost, or vanishes on a silent path, is sent again. Links have the rate of a
- * path for themselves: requests do not take of it.
+ * The packet layer below `SimStream`. Retransmits packets that are lost or dropped on a silent path. Streams get a
+ * path's full bandwidth; they don't share it with HTTP requests.
  */
 export class SimPackets {
   readonly #ports: PacketPorts;
-  /** World time until which what was sent before occupies a narrow path. Bounded by the paths of the run. */
+  /** World time until which each bandwidth-limited path is busy. Bounded by the number of paths in the run. */
   readonly #freeAtMs = new Map<string, number>();
 
   constructor(ports: PacketPorts) {
@@ -79,36 +78,36 @@ export class SimPackets {
   }
 }
 
-/** What goes over a connection: the handshake, the frames of WebSocket, and its end. */
+/** Everything a connection carries: the handshake, WebSocket frames and the final FIN. */
 export type StreamFrame =
   | { readonly kind: 'request' | 'accepted' | 'rejected' | 'ping' | 'pong' | 'fin' }
   | { readonly kind: 'message'; readonly data: string | Uint8Array }
   | { readonly kind: 'close'; readonly code: number };
 
-/** One end of a connection, as its streams see it. */
+/** One end of a connection. */
 export interface StreamEnd {
   readonly machine: Machine;
   readonly process: SimProcess;
-  /** Its machine knows nothing of the connection any more, and says so to whoever goes on with it. */
+  /** True if the machine has forgotten the connection, and answers further packets with a reset. */
   readonly isGone: boolean;
-  /** Its machine lost power, and sends nothing more. */
+  /** True if the machine lost power and sends nothing. */
   readonly isDark: boolean;
-  /** A frame has come in whole. Runs as input of the process. */
+  /** Called with each complete frame, as input to the process. */
   received(frame: StreamFrame): void;
-  /** A frame has begun to come in that is longer than any may be. Runs as input of the process. */
+  /** Called when a frame that exceeds the size limit starts to arrive, as input to the process. */
   oversized(): void;
-  /** The network ended the connection. */
+  /** Called when the network resets the connection. */
   reset(): void;
 }
 
 const SEGMENT_BYTES = 64 * 1024;
 
-/** What the kernels at both ends take in before the process at the far end reads: bytes, and segments. */
+/** How much data both kernels buffer before the receiving process must read, in bytes and in segments. */
 const WINDOW_BYTES: number = 1024 * 1024;
 const MAX_SEGMENTS = 64;
 
 interface Segment {
-  /** Where it ends in the stream. */
+  /** The segment's end offset in the stream. */
   readonly end: number;
   readonly bytes: number;
   hasArrived: boolean;
@@ -120,14 +119,14 @@ interface Placed {
   readonly end: number;
 }
 
-/** One direction of a connection: bytes that arrive in order and complete, as long as they arrive at all. */
+/** One direction of a TCP connection. Bytes arrive in order and without gaps until the connection breaks. */
 export class SimStream {
   readonly #packets: SimPackets;
   readonly #from: StreamEnd;
   readonly #to: StreamEnd;
-  /** Frames that have not been read whole. Bounded by what the process at this end lets itself queue. */
+  /** Frames that haven't been fully read. Bounded by the sending process's own queue limit. */
   readonly #frames: Placed[] = [];
-  /** On their way, or not yet acknowledged. At most `MAX_SEGMENTS`. */
+  /** Segments in transit or not yet acknowledged. At most `MAX_SEGMENTS`. */
   readonly #segments: Segment[] = [];
   #written = 0;
   #sent = 0;
@@ -142,12 +141,12 @@ export class SimStream {
     this.#to = to;
   }
 
-  /** Bytes that the kernel has not taken yet. */
+  /** Bytes that the kernel hasn't accepted yet. */
   get queued(): number {
     return this.#written - this.#sent;
   }
 
-  /** Bytes that the process at the far end has read. */
+  /** Bytes that the receiving process has read. */
   get read(): number {
     return this.#read;
   }
@@ -159,14 +158,14 @@ export class SimStream {
     this.#fill();
   }
 
-  /** What the kernel has not taken is dropped; after the rest the stream ends. */
+  /** Drops the frames that the kernel hasn't fully accepted, and ends the stream after the rest. */
   end(): void {
     while ((this.#frames.at(-1)?.end ?? 0) > this.#sent) this.#frames.pop();
     this.#written = this.#sent;
     this.write({ kind: 'fin' });
   }
 
-  /** The process at the far end reads nothing until the release. */
+  /** Stops the receiving process from reading until `release` is called. */
   hold(): void {
     this.#isHeld = true;
   }
@@ -214,7 +213,7 @@ export class SimStream {
     this.#deliver();
   }
 
-  /** Frames one at a time; what one of them sets off may stop the rest. */
+  /** Delivers one frame at a time, because a handler may pause or close the stream. */
   #deliver(): void {
     while (!this.#isHeld && !this.#to.isGone) {
       const first = this.#frames[0];
@@ -245,7 +244,7 @@ export class SimStream {
     if (!this.#from.isDark) this.#fill();
   }
 
-  /** Whoever does not know the connection says so to the sender; whoever refuses on the way says so to both. */
+  /** Resets both ends. Happens if the receiver has forgotten the connection, or if the path rejects the packet. */
   #break(): void {
     this.#to.reset();
     this.#packets.send({
@@ -259,7 +258,7 @@ export class SimStream {
   }
 }
 
-/** Bytes on the wire, the head of a WebSocket frame included (RFC 6455 section 5.2). */
+/** Returns the size on the wire, including the WebSocket frame header (RFC 6455 section 5.2). */
 function bytesOf(frame: StreamFrame): number {
   if (frame.kind === 'message') {
     const size = sizeOf(frame.data);

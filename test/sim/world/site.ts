@@ -6,7 +6,7 @@ import { World } from './world.js';
 
 interface SiteOptions extends Omit<NodeOptions, 'id' | 'address' | 'seeds'> {
   readonly port?: number;
-  /** Numbers stand for the addresses of machines. */
+  /** A number refers to the machine with that number. */
   readonly seeds?: readonly (number | HostPort)[];
 }
 
@@ -37,7 +37,9 @@ export class Site {
     });
   }
 
-  /** Starts a node called `prefix` and its number on each machine, and lets them settle. */
+  /**
+   * Starts a node on each machine and waits for them to settle. Each id is `prefix` followed by the machine's number.
+   */
   async startAll(
     prefix: string,
     machines: readonly number[],
@@ -52,13 +54,14 @@ export class Site {
     return this.world.run(seconds * 1000);
   }
 
-  /** Lets time pass until the promise has resolved. */
+  /** Runs the world until the promise resolves. */
   async result<T>(promise: Promise<T>): Promise<T> {
     let isDone = false;
     void promise.finally(() => {
       isDone = true;
     });
-    if (!(await this.world.runUntil(() => isDone, 60_000))) throw new Error('no result within a minute');
+    if (!(await this.world.runUntil(() => isDone, 60_000)))
+      throw new Error('the promise did not resolve within a simulated minute');
     return promise;
   }
 
@@ -66,7 +69,7 @@ export class Site {
     return this.result(this.world.leave(node));
   }
 
-  /** Cuts these machines off from all others, also from those that aren't in use yet. */
+  /** Isolates these machines from all others, including machines that aren't in use yet. */
   cut(machines: readonly number[]): void {
     const { network } = this.world;
     const all = Array.from({ length: 30 }, (_, index) => index + 1);
@@ -78,7 +81,7 @@ export class Site {
     this.world.network.heal();
   }
 
-  /** Writes the key as its own value, and returns the status. */
+  /** Writes a key with its own name as the value, and returns the status. */
   put(node: SimNode, key: string): Promise<number> {
     return this.result(node.put(key, Buffer.from(key), 3600));
   }
@@ -88,7 +91,10 @@ export class Site {
     return nextNode(await this.result(operations.nodes()), operations.tasks());
   }
 
-  /** The running members, grouped by identity, as in `['a1 a2', 'b1']`. Throws unless the member lists agree with that. */
+  /**
+   * The running members grouped by cluster identity, such as `['a1 a2', 'b1']`. Throws if the member lists disagree
+   * with the grouping.
+   */
   get clusters(): readonly string[] {
     const groups = new Map<string, SimNode[]>();
     for (const node of this.world.members) {
@@ -98,7 +104,7 @@ export class Site {
     return [...groups.values()].map(idsOf).sort();
   }
 
-  /** The ids of the running nodes that hold the key. */
+  /** Returns the ids of the running nodes that have the key. */
   holders(key: string): string {
     const ids = this.world.nodes.filter((node) => node.get(key) !== undefined).map(({ id }) => id);
     return ids.sort().join(' ');
@@ -109,7 +115,8 @@ function idsOf(group: readonly SimNode[]): string {
   const ids = group.map(({ id }) => id).sort();
   for (const node of group) {
     const listed = [node.id, ...node.peers].sort();
-    if (listed.join() !== ids.join()) throw new Error(`${node.id} lists ${listed}, and has the identity of ${ids}`);
+    if (listed.join() !== ids.join())
+      throw new Error(`${node.id} lists ${listed}, but the nodes with its cluster identity are ${ids}`);
   }
   return ids.join(' ');
 }

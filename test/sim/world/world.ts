@@ -12,7 +12,7 @@ import { type SimProcess, Stepper } from './process.js';
 import { ProcessTable } from './process-table.js';
 import { SimLinks } from './sim-link.js';
 
-/** A seed for one purpose within a run of another seed: FNV-1a (RFC 9923) over both, 32 bits. */
+/** Derives a seed for one purpose from the run's seed, using 32-bit FNV-1a (RFC 9923). */
 export function forkSeed(seed: number, purpose: string): number {
   let hash = 0x811c9dc5;
   for (const byte of Buffer.from(`${seed} ${purpose}`)) hash = Math.imul(hash ^ byte, 0x01000193) >>> 0;
@@ -20,16 +20,17 @@ export function forkSeed(seed: number, purpose: string): number {
 }
 
 export interface WorldOptions {
-  /** The cluster secret of every node. */
+  /** The cluster secret for all nodes. */
   readonly secret?: string;
-  /** Whether there is an event log at all: writing it takes a tenth of the time of a large run. Default true. */
+  /** Set to false to disable the event log, which takes a tenth of the time of a large run. */
   readonly logs?: boolean;
   readonly onEvent?: (event: LoggedEvent) => void;
 }
 
 /**
- * Machines, processes, a network and clients under one clock and one seed. Everything that happens follows from the
- * seed and from what is called here; nothing takes real time, and nothing outside is touched.
+ * A deterministic simulation of machines, processes, a network and clients, driven by one virtual clock and one seed.
+ * Tests use it to start nodes, inject faults and advance time, while observers such as the oracle watch the result. It
+ * never waits for real time or performs real I/O.
  */
 export class World {
   readonly seed: number;
@@ -38,10 +39,10 @@ export class World {
   /** WebSockets between machines. */
   readonly links: SimLinks;
   readonly clients: Clients;
-  /** Those that write under conditions. */
+  /** Clients that make conditional writes. */
   readonly contenders: Contenders = new Contenders(this);
   readonly log: EventLog;
-  /** Where nodes find root lists that are configured to. */
+  /** Serves root lists to the nodes that are configured to use them. */
   readonly discovery: Discovery = new Discovery(() => this.fork('discovery'));
   readonly #options: WorldOptions;
   readonly #observers: WorldObserver[] = [];
@@ -58,7 +59,7 @@ export class World {
     const linkPorts = { clock: this.clock, network: this.network, rng: this.fork('links') };
     this.links = new SimLinks(linkPorts, this.#observer);
     this.clients = new Clients(this.clock, this.#observer);
-    // First of all: whoever else is told of an entry finds the version of its write there.
+    // These come first, so that a write's version is recorded before other observers see its entry.
     this.#observers.push(this.clients, this.contenders);
     const parts = { clock: this.clock, network: this.network, observer: this.#observer };
     this.#processes = new ProcessTable(parts);
@@ -67,37 +68,36 @@ export class World {
     if (options.logs !== false) this.#observers.push(logTo(note, (entry) => this.clients.writeOf(entry)));
   }
 
-  /** Processes that run, or are stalled, in the order they were started. */
+  /** Running and stalled processes, in start order. */
   get hosts(): readonly SimHost[] {
     return this.#processes.running;
   }
 
-  /** Every process ever started, in order. */
+  /** All processes ever started, in order. */
   get everyHost(): readonly SimHost[] {
     return this.#processes.ever;
   }
 
-  /** Those that run and are this repository's nodes. */
+  /** The running repram-node processes, without the older nodes. */
   get nodes(): readonly SimNode[] {
     return this.hosts.filter((host) => host instanceof SimNode);
   }
 
-  /** Those of them that are members: the others are attached to one. */
+  /** The running repram-node processes that aren't transients. */
   get members(): readonly SimNode[] {
     return this.nodes.filter((node) => !node.isTransient);
   }
 
-  /** Nodes of ours that run and that nobody can dial. */
   get transients(): readonly SimNode[] {
     return this.nodes.filter((node) => node.isTransient);
   }
 
-  /** Milliseconds since the world began. */
+  /** Milliseconds since the simulation started. */
   get elapsedMs(): number {
     return this.clock.monotonicMs();
   }
 
-  /** Wall-clock time as a machine whose clock is right has it. */
+  /** The true wall-clock time, without any machine's offset. */
   get trueMs(): number {
     return VIRTUAL_START_MS + this.clock.monotonicMs();
   }
@@ -106,39 +106,39 @@ export class World {
     this.#observers.push(observer);
   }
 
-  /** Randomness of its own for a purpose: what one part draws does not change what another draws. */
+  /** Returns an independent random generator, so that one component's use of randomness doesn't affect another's. */
   fork(purpose: string): Rng {
     return new SeededRng(forkSeed(this.seed, purpose));
   }
 
-  /** Where the next process may run that needs a machine of its own. */
+  /** Returns the address of a new machine for the next process. */
   freeAddress(): HostPort {
     const count = this.everyHost.length + 1;
     return { host: `10.0.${count >> 8}.${count & 255}`, port: 8080 };
   }
 
-  /** Code of the process runs in this step. */
+  /** Records that the process ran in the current step. */
   entered(process: SimProcess): void {
     this.#stepper.entered(process);
   }
 
-  /** Puts a line into the event log. */
+  /** Adds a line to the event log. */
   note(kind: string, text: string, node = ''): void {
     if (this.#options.logs === false) return;
     this.log.add({ atMs: this.elapsedMs, node, kind, text });
   }
 
-  /** Says that an invariant does not hold. The run ends with the first, after the step. */
+  /** Reports a violation. The first violation ends the run after the current step. */
   violated(invariant: string, detail: string): void {
     this.#stepper.violated(invariant, detail);
   }
 
-  /** Starts a node of ours: on a machine of its own, unless it is given the address of one. */
+  /** Starts a repram-node process, on a new machine unless an address is given. */
   startNode(options: NodeOptions = {}): SimNode {
     return this.adopt(this.makeNode(options));
   }
 
-  /** Makes a node of ours that is not there yet, for `adopt` to take in. */
+  /** Creates a repram-node process without starting it. Pass it to `adopt` to start it. */
   makeNode(options: NodeOptions = {}): SimNode {
     const node = createNode(this, this.#options.secret, options);
     watchNode(node, this.#observer);
@@ -146,30 +146,32 @@ export class World {
   }
 
   /**
-   * Takes a process in, and starts it. One that starts after `delayMs` answers its peers meanwhile: so the periods of
-   * nodes that are there from the beginning need not be in step.
+   * Adds a process and starts it after `delayMs`. It already answers peers during the delay. Use delays to stagger the
+   * timers of a cluster's initial nodes.
    */
   adopt<Host extends SimHost>(host: Host, delayMs = 0): Host {
     this.#processes.adopt(host, delayMs);
     return host;
   }
 
-  /** SIGKILL: the machine goes on, refuses connections, and ends those there are. */
+  /** Simulates SIGKILL. The machine stays up, resets open connections and refuses new ones. */
   kill(host: SimHost): void {
     this.#processes.kill(host);
   }
 
-  /** The machine loses power: from now on all is silent. */
+  /** Simulates a power failure. The machine silently drops all traffic. */
   cutPower(host: SimHost): void {
     this.#processes.cutPower(host);
   }
 
-  /** SIGTERM: the node shuts down in order. Resolves when it has ended, be it by something else meanwhile. */
+  /**
+   * Simulates SIGTERM and a graceful shutdown. Resolves when the process exits, even if it is killed in the meantime.
+   */
   leave(host: SimHost): Promise<void> {
     return this.#processes.leave(host);
   }
 
-  /** An operator has a node remove another, which is not to come back by what others say. */
+  /** Removes a member through `node`, as an operator would. Gossip must not bring the member back. */
   remove(node: SimNode, memberId: string): void {
     node.process.input(() => {
       const tombstone = node.remove(memberId);
@@ -177,36 +179,37 @@ export class World {
     });
   }
 
-  /** The event loop of the process stands still for `ms`. */
+  /** Pauses the process's event loop for `ms`. */
   stall(host: SimHost, ms: number): void {
     this.note('fault', `stalls for ${ms.toFixed(0)} ms`, host.id);
     host.process.stall(ms);
   }
 
-  /** Sets the wall clock of the machine on, or back. */
+  /** Moves the machine's wall clock forward, or back if `ms` is negative. */
   jumpClock(host: SimHost, ms: number): void {
-    this.note('fault', `clock set by ${ms.toFixed(0)} ms`, host.id);
+    this.note('fault', `clock jumps by ${ms.toFixed(0)} ms`, host.id);
     host.machine.wall.offsetMs += ms;
   }
 
-  /** Calls `fn` after `ms`, from outside of every process. */
+  /** Calls `fn` after `ms`, outside any process. */
   after(ms: number, fn: () => void): void {
     this.clock.setTimer(ms, fn);
   }
 
   /**
-   * Lets `ms` pass.
+   * Advances time by `ms`.
    *
-   * @throws InvariantViolated at the end of the step that broke an invariant
+   * @throws InvariantViolated at the end of the step that violated an invariant
    */
   async run(ms: number): Promise<void> {
     await this.runUntil(() => false, ms);
   }
 
   /**
-   * Lets time pass until `isReached`, which is asked after every step, or for `withinMs`. Whether it was reached.
+   * Advances time until `isReached` returns true, for at most `withinMs`. The condition is checked after every step.
+   * Returns false on timeout.
    *
-   * @throws InvariantViolated at the end of the step that broke an invariant
+   * @throws InvariantViolated at the end of the step that violated an invariant
    */
   runUntil(isReached: () => boolean, withinMs: number): Promise<boolean> {
     return this.#stepper.runUntil(isReached, withinMs);
@@ -215,7 +218,7 @@ export class World {
 
 const MEET_MS = 5000;
 
-/** Starts `count` nodes `n1`, `n2`…, the first of them the seed of the others, and lets them find each other. */
+/** Starts `count` nodes named `n1`, `n2` and so on, with `n1` as the seed, and waits for them to form a cluster. */
 export async function startMany(world: World, count: number): Promise<SimNode[]> {
   const first = world.startNode({ id: 'n1' });
   const seeds = [first.address];
