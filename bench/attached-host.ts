@@ -4,32 +4,32 @@ import { frame, handshake, OPCODE } from '../scripts/lib/raw-websocket.js';
 import { CBOR_SUBPROTOCOL, PING_PERIOD_MS } from '../src/tree/ports.js';
 import { createFrameCodec } from '../src/tree/wire/codecs.js';
 
-// Attaches many children to one node, each of which only reads, and writes lines to standard output: `attached` once all are welcome,
-// and from then on how many writes each of them has by now:
-//   node attached-host.js PORT COUNT MIN_BYTES
-// What has fewer bytes than MIN_BYTES is no write.
+// Attaches many read-only children to one node. Prints `attached` once all are accepted, and then the number of writes
+// that have reached every child. Frames shorter than MIN_BYTES don't count as writes.
+//
+// Usage: node attached-host.js PORT COUNT MIN_BYTES
 
 const [port = 0, count = 0, minBytes = 0] = process.argv.slice(2).map(Number);
 
-/** The substrate takes no more than 256 that have said nothing. */
+/** The substrate accepts at most 256 connections that haven't sent a hello yet. */
 const AT_A_TIME = 64;
 
 const codec = createFrameCodec('cbor', { areGiven: false, sign: () => undefined, verify: () => 'ok' });
 const SIGN_OF_LIFE = frame(OPCODE.pong, '');
 
-/** How many children have so many writes, by number of writes. */
+/** `having[n]` is the number of children that have received n writes. */
 const having: number[] = [];
 
-/** One more child has so many writes. */
+/** Records that one more child has received this many writes. */
 function counted(writes: number): void {
   having[writes] = (having[writes] ?? 0) + 1;
   if (having[writes] === count) process.stdout.write(`${writes}\n`);
 }
 
-/** Counts frames by their heads (RFC 6455 section 5.2), and looks at nothing else. */
+/** Counts frames by parsing only their headers (RFC 6455 section 5.2). */
 class Child {
   #head: number[] = [];
-  /** Bytes of the payload that have not come yet. */
+  /** Payload bytes still to come. */
   #left = 0;
   #writes = 0;
 
@@ -59,12 +59,12 @@ function attach(index: number): Promise<void> {
   const socket = connect({ host: '127.0.0.1', port, noDelay: true });
   socket.write(handshake([`Sec-WebSocket-Protocol: ${CBOR_SUBPROTOCOL}`]));
   socket.on('close', () => {
-    process.stderr.write(`child ${index} was cut off\n`);
+    process.stderr.write(`child ${index} was disconnected\n`);
     process.exit(1);
   });
   return new Promise((resolve, reject) => {
     socket.on('error', reject);
-    // The answer to the handshake comes alone: the node waits for the hello.
+    // The first chunk contains only the handshake response, because the node then waits for the hello.
     socket.once('data', () => {
       socket.write(frame(OPCODE.binary, hello(index)));
       socket.once('data', resolve);

@@ -12,7 +12,7 @@ import { cpuSecondsOf, withNodes } from './measurements.js';
 
 const CHILDREN = 3000;
 const HOST = fileURLToPath(new URL('attached-host.js', import.meta.url));
-/** Longer than any other frame that a child is sent here. */
+/** Longer than any other frame that a child receives in this benchmark. */
 const VALUE: Uint8Array = Buffer.alloc(256, 'x');
 
 const SINGLE_WRITES = 20;
@@ -21,18 +21,18 @@ const WRITES_PER_SECOND = 200;
 const LOOK_EVERY_MS = 50;
 const PATIENCE_MS = 60_000;
 
-/** One node with many children, to each of which it sends every write. */
+/** Measures one node that forwards every write to many children. */
 export const attached: Measurement = {
   id: 'attached',
-  title: `PUT 256 B to one node with ${CHILDREN} attached`,
+  title: `PUT 256 B to one node with ${CHILDREN} attached nodes`,
   figures: () => [
-    { id: 'attached.idle', title: 'nothing written: CPU', unit: '%', better: 'lower' },
-    { id: 'attached.one.cpu', title: 'one write at a time: CPU a write', unit: 'ms', better: 'lower' },
-    { id: 'attached.one.last', title: '  until the last has it, median', unit: 'ms', better: 'lower' },
-    { id: 'attached.rate', title: `${WRITES_PER_SECOND} writes a second: answered`, unit: '/s', better: 'higher' },
-    { id: 'attached.cpu', title: '  CPU a write', unit: 'ms', better: 'lower' },
+    { id: 'attached.idle', title: 'idle: CPU', unit: '%', better: 'lower' },
+    { id: 'attached.one.cpu', title: 'one write at a time: CPU per write', unit: 'ms', better: 'lower' },
+    { id: 'attached.one.last', title: '  time to reach the last child, median', unit: 'ms', better: 'lower' },
+    { id: 'attached.rate', title: `${WRITES_PER_SECOND} writes per second: answered`, unit: '/s', better: 'higher' },
+    { id: 'attached.cpu', title: '  CPU per write', unit: 'ms', better: 'lower' },
     { id: 'attached.p99', title: '  latency, 99th percentile', unit: 'ms', better: 'lower' },
-    { id: 'attached.last', title: '  from the last answer until all have all', unit: 'ms', better: 'lower' },
+    { id: 'attached.last', title: '  last response to last delivery', unit: 'ms', better: 'lower' },
     { id: 'attached.live', title: '  /livez, median', unit: 'ms', better: 'lower' },
     { id: 'attached.live.worst', title: '  /livez, slowest', unit: 'ms', better: 'lower' },
     { id: 'attached.unexpected', title: '  not answered with 201', unit: '', better: 'lower' },
@@ -42,7 +42,7 @@ export const attached: Measurement = {
       kind,
       1,
       async ([node]) => {
-        if (node === undefined) throw new TypeError('a cluster of one has no node');
+        if (node === undefined) throw new TypeError('the cluster has no node');
         const crowd = await Crowd.attach(node);
         const agent = new Agent({ keepAlive: true });
         try {
@@ -58,9 +58,9 @@ export const attached: Measurement = {
     ),
 };
 
-/** The children, in a process of their own. */
+/** The children, which run in a separate process. */
 class Crowd {
-  /** How many writes each of them has. */
+  /** The number of writes that have reached every child. */
   writes = 0;
   readonly #process: ReturnType<typeof startGroup>;
 
@@ -73,9 +73,11 @@ class Crowd {
   static async attach(node: KindNode): Promise<Crowd> {
     const crowd = new Crowd(node);
     const { stdout } = crowd.#process;
-    if (stdout === null) throw new TypeError('the crowd has no output');
+    if (stdout === null) throw new TypeError('the process that hosts the children has no stdout');
     const lines = createInterface(stdout);
-    const ended = once(crowd.#process, 'exit').then(() => Promise.reject(new Error('the crowd has ended')));
+    const ended = once(crowd.#process, 'exit').then(() =>
+      Promise.reject(new Error('the process that hosts the children exited')),
+    );
     await Promise.race([once(lines, 'line'), ended]);
     ended.catch(() => undefined);
     lines.on('line', (line) => {
@@ -85,7 +87,7 @@ class Crowd {
   }
 
   has(writes: number): Promise<number> {
-    return eventually(() => this.writes >= writes, `${writes} writes at every child`, PATIENCE_MS, 1);
+    return eventually(() => this.writes >= writes, `${writes} writes to reach every child`, PATIENCE_MS, 1);
   }
 
   end(): void {
@@ -112,7 +114,7 @@ async function measureSingle(node: KindNode, crowd: Crowd, agent: Agent): Promis
   return { 'attached.one.cpu': cpuMs / SINGLE_WRITES, 'attached.one.last': median(lastMs) };
 }
 
-/** Writers that together begin so many writes a second, or fewer where the answers take longer. */
+/** Sends WRITES_PER_SECOND writes per second in total, or fewer if responses are slow. */
 async function measureLoad(node: KindNode, crowd: Crowd, agent: Agent, seconds: number): Promise<Sample> {
   const writeMs: number[] = [];
   const liveMs: number[] = [];
@@ -153,7 +155,7 @@ async function measureLoad(node: KindNode, crowd: Crowd, agent: Agent, seconds: 
   };
 }
 
-/** As a supervisor asks: on a connection of its own. */
+/** Times /livez on a new connection, as a supervisor would probe it. */
 async function liveTime({ base }: KindNode): Promise<number> {
   const startedMs = performance.now();
   const [answer] = await once(get(new URL('/livez', base), { agent: false }), 'response');

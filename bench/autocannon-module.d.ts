@@ -1,4 +1,4 @@
-/** What the benchmark uses of autocannon, which comes without types. */
+/** The parts of autocannon that the benchmark uses. The package ships no types. */
 declare module 'autocannon' {
   interface Request {
     readonly method: string;
@@ -19,7 +19,7 @@ declare module 'autocannon' {
   }
 
   interface Result {
-    /** Connections that broke, and requests that were given up, among them. */
+    /** Includes connection errors and timeouts. */
     readonly errors: number;
   }
 

@@ -10,10 +10,10 @@ const WRITERS = 8;
 const KEYS = 20_000;
 const VALUE: Uint8Array = Buffer.alloc(64, 'x');
 
-/** Small writes to all nodes in turn: what a write costs each of them, however many there are. */
+/** Sends small writes round-robin to all nodes, to measure the cost per node as the enclave grows. */
 export const enclave: Measurement = {
   id: 'enclave',
-  title: `PUT 64 B to every node in turn, ${WRITERS} writers`,
+  title: `PUT 64 B round-robin to all nodes, ${WRITERS} writers`,
   figures: () => SIZES.flatMap(figuresOf),
   run: async (conditions: Conditions): Promise<Sample> => {
     const samples: Sample[] = [];
@@ -29,8 +29,8 @@ function figuresOf(size: number): readonly Figure[] {
   return [
     { id: `${id}.rate`, title: `${size} nodes: writes`, unit: '/s', better: 'higher' },
     { id: `${id}.p99`, title: '  latency, 99th percentile', unit: 'ms', better: 'lower' },
-    { id: `${id}.first`, title: '  slowest first write of a node', unit: 'ms', better: 'lower' },
-    { id: `${id}.cpu`, title: '  CPU a write and node', unit: 'µs', better: 'lower' },
+    { id: `${id}.first`, title: '  slowest first write to a node', unit: 'ms', better: 'lower' },
+    { id: `${id}.cpu`, title: '  CPU per write per node', unit: 'µs', better: 'lower' },
     { id: `${id}.unexpected`, title: '  not answered with 201', unit: '', better: 'lower' },
   ];
 }
@@ -72,7 +72,10 @@ class Writers {
     this.#agent = agent;
   }
 
-  /** Each writes to the next node when its last write is answered. Resolves with how long each write took. */
+  /**
+   * Each writer sends to the next node as soon as its previous write is answered. Resolves with the latency of every
+   * write.
+   */
   async run(seconds: number): Promise<number[]> {
     const endMs = performance.now() + seconds * 1000;
     const latenciesMs: number[] = [];

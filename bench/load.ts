@@ -11,12 +11,12 @@ import type { KindNode } from '../scripts/live-wire-compat/cluster/nodes.js';
 import type { Conditions, Figure, Sample } from './measurement.js';
 import { cpuSecondsOf } from './measurements.js';
 
-/** Lends a folder, and removes it afterwards. */
+/** Runs `use` with a temporary folder, and removes the folder afterwards. */
 export async function withFolder<T>(use: (folder: string) => Promise<T>): Promise<T> {
   const folder = mkdtempSync(join(tmpdir(), 'repram-bench-'));
-  // Servers may write to it until they have ended.
+  // Retry, because servers may write to the folder until they exit.
   const remove = (): void => rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
-  // A signal ends the process without coming back here.
+  // A signal exits the process without running the `finally` block.
   process.once('exit', remove);
   try {
     return await use(folder);
@@ -28,7 +28,7 @@ export async function withFolder<T>(use: (folder: string) => Promise<T>): Promis
 
 const VALUE_BYTES = 1024;
 
-/** Keys a load goes round over: enough that no two writes of the same key meet. */
+/** The number of keys that a load cycles through. Large enough that writes to the same key never overlap. */
 export const LOAD_KEYS = 6400;
 
 export interface Load {
@@ -43,11 +43,11 @@ export interface LoadResult {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Answers of another status than a load of this method should get (201, 200), and requests without any. */
+  /** Requests that got no response, or a status other than 201 (PUT) or 200 (GET). */
   readonly unexpected: number;
 }
 
-/** Keeps `connections` requests under way, one a connection, each sent when the answer to the last has come. */
+/** Keeps one request in flight on each of `connections` connections. */
 export interface Generator {
   readonly name: string;
   run(load: Load): Promise<LoadResult>;
@@ -65,7 +65,7 @@ export const VALUE: Uint8Array = Buffer.alloc(VALUE_BYTES, 'x');
 
 const CONCURRENCY = 64;
 
-/** Writes `count` keys and resolves with how many were answered with anything but 201. */
+/** Writes `count` keys and resolves with the number of responses other than 201. */
 export async function fill(url: URL, count: number, prefix: string): Promise<number> {
   const agent = new Agent({ keepAlive: true, maxSockets: CONCURRENCY });
   let next = 0;
@@ -84,7 +84,7 @@ export async function fill(url: URL, count: number, prefix: string): Promise<num
   }
 }
 
-/** The status of the answer. */
+/** Resolves with the response status. */
 export function put(agent: Agent | undefined, url: URL, value: Uint8Array = VALUE): Promise<number> {
   return new Promise((resolve, reject) => {
     const outgoing = request(url, { agent, method: 'PUT', headers: { 'Content-Length': value.byteLength } });
@@ -98,7 +98,7 @@ export function put(agent: Agent | undefined, url: URL, value: Uint8Array = VALU
   });
 }
 
-/** Runs in this process: about 17 µs of CPU a GET, 25 µs a PUT of 1 KiB. */
+/** Runs in this process. Uses about 17 µs of CPU per GET and 25 µs per 1 KiB PUT. */
 export const autocannonGenerator: Generator = {
   name: 'autocannon',
   async run(load: Load): Promise<LoadResult> {
@@ -122,7 +122,7 @@ export const autocannonGenerator: Generator = {
   },
 };
 
-/** What has come of a load that ends now. */
+/** Summarises a load that has just finished. */
 export function resultSince(startedMs: number, latenciesMs: readonly number[], unexpected: number): LoadResult {
   const elapsedSeconds = (performance.now() - startedMs) / 1000;
   const sorted = Float64Array.from(latenciesMs).sort();
@@ -135,7 +135,7 @@ export function resultSince(startedMs: number, latenciesMs: readonly number[], u
   };
 }
 
-/** Its share of the keys, built once: building a request for each one sent would cost more than sending it. */
+/** Prebuilds the requests for this connection's share of the keys. Building a request costs more than sending it. */
 function requestsOf(load: Load, connection: number): { method: string; path: string; body?: Uint8Array }[] {
   const share = Math.floor(LOAD_KEYS / load.connections);
   return Array.from({ length: share }, (_, index) => {
@@ -150,7 +150,7 @@ export function isWrkInstalled(): boolean {
   return spawnSync(WRK, ['--version']).error === undefined;
 }
 
-/** Runs as a process of its own, in C: a few µs of CPU a request. */
+/** wrk is a separate process, written in C. It uses a few µs of CPU per request. */
 export const wrkGenerator: Generator = {
   name: 'wrk',
   run: (load: Load): Promise<LoadResult> =>
@@ -165,7 +165,7 @@ async function output(load: Load, script: string): Promise<string> {
   const { connections, seconds, url } = load;
   const flags = ['-t1', `-c${connections}`, `-d${seconds}s`, '--timeout', '10s', '-s', script];
   const child = startGroup([WRK, ...flags, url.origin], process.env);
-  if (child.stdout === null || child.stderr === null) throw new TypeError('wrk has no output');
+  if (child.stdout === null || child.stderr === null) throw new TypeError('wrk has no stdout or stderr');
   const failed = new Promise<never>((_resolve, reject) => child.once('error', reject));
   const [printed, complaints] = await Promise.race([Promise.all([text(child.stdout), text(child.stderr)]), failed]);
   if (!printed.includes(MARK)) throw new Error(`wrk: ${complaints.trim() || printed.trim()}`);
@@ -183,7 +183,10 @@ function resultOf(printed: string): LoadResult {
   return { requests, perSecond, p50Ms: p50Us / 1000, p99Ms: p99Us / 1000, unexpected };
 }
 
-/** The requests are built before the load begins. Times are in µs. Looking at each status costs, and a GET that fails is counted by wrk itself. */
+/**
+ * Returns the Lua script for wrk. It prebuilds the requests and reports times in µs. Checking each status costs CPU, so
+ * only PUTs do it; wrk counts failed GETs itself.
+ */
 function scriptOf({ method }: Load): string {
   const count = `
 other = 0
@@ -208,7 +211,7 @@ end
 `;
 }
 
-/** A load, and the CPU time that all the nodes together spent on each of its requests, in µs. */
+/** A load result plus the CPU time per request, in µs, summed over all nodes. */
 export interface CostedResult extends LoadResult {
   readonly cpuUs: number;
 }
@@ -231,7 +234,7 @@ interface LoadTitles {
   readonly unexpected: string;
 }
 
-/** The rows that a load gives. */
+/** Returns the table rows for one load. */
 export function loadFigures(id: string, titles: LoadTitles): readonly Figure[] {
   return [
     { id: `${id}.rate`, title: titles.rate, unit: '/s', better: 'higher' },

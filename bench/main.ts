@@ -22,7 +22,7 @@ interface Report {
   readonly generator: string;
   readonly subjects: readonly Subject[];
   readonly results: readonly MeasurementResult[];
-  /** What could not be measured, and why. */
+  /** One message for each failed run. */
   readonly failures: readonly string[];
 }
 
@@ -45,7 +45,7 @@ async function measureRivals(options: Options): Promise<Report> {
   const generator = 'plain sockets';
   const { systems, missing } = findSystems(options.only);
   introduce(options, generator);
-  for (const program of missing) process.stdout.write(`left out: ${program} is not on the PATH\n`);
+  for (const program of missing) process.stdout.write(`skipped: ${program} is not on the PATH\n`);
   const failures: string[] = [];
   const plan = tolerant(comparison(options, options.only), ({ label }, error) => {
     const failure = `${label} could not be measured: ${errorText(error)}`;
@@ -59,7 +59,7 @@ async function measureRivals(options: Options): Promise<Report> {
 
 function introduce({ runs }: Options, generator: string): void {
   process.stdout.write(
-    `${MACHINE.cores} cores, Node ${MACHINE.node}; load from ${generator}; medians of ${runs}, range in brackets\n`,
+    `${MACHINE.cores} cores, Node ${MACHINE.node}; load generator: ${generator}; medians of ${runs}, range in brackets\n`,
   );
 }
 

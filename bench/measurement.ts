@@ -5,7 +5,7 @@ import type { Options } from './options.js';
 
 type Unit = '/s' | 'ms' | 'µs' | 'MiB' | '%' | '';
 
-/** Something measured, as it stands in a row of the table. */
+/** A measured quantity: one row of the table. */
 export interface Figure {
   readonly id: string;
   readonly title: string;
@@ -13,17 +13,17 @@ export interface Figure {
   readonly better: 'higher' | 'lower';
 }
 
-/** What one run gave, by figure id. A figure that could not be had, or did not come in time, is missing. */
+/** The results of one run, by figure id. A figure is missing if it couldn't be measured or timed out. */
 export type Sample = Readonly<Record<string, number | undefined>>;
 
 export interface Conditions {
   readonly kind: Kind;
   readonly generator: Generator;
-  /** How long each load lasts, and how long one goes before it uncounted, in seconds. */
+  /** Duration of each load and of the uncounted warm-up before it. */
   readonly loadSeconds: number;
   readonly warmUpSeconds: number;
   readonly idleSeconds: number;
-  /** Entries for the memory figures. */
+  /** The number of keys to write for the memory figures. */
   readonly keys: number;
   readonly evictionTimeoutMs: number;
 }
@@ -36,7 +36,7 @@ export interface Measurement {
   run(conditions: Conditions): Promise<Sample>;
 }
 
-/** A figure, and the values it had for each subject, in the order of the subjects. */
+/** A figure and its values for each subject, in subject order. */
 interface Row {
   readonly figure: Figure;
   readonly samples: readonly (readonly number[])[];
@@ -51,10 +51,10 @@ export interface MeasurementResult {
 
 type Progress = (text: string) => void;
 
-/** What is measured: a column of the table. */
+/** A system under test: one column of the table. */
 export interface Subject {
   readonly label: string;
-  /** The command that starts it. */
+  /** The command that starts the subject. */
   readonly template: string;
 }
 
@@ -65,7 +65,7 @@ export interface Plan<S extends Subject> {
   readonly run: (subject: S) => Promise<Sample>;
 }
 
-/** Measures the subjects in turn, `runs` times, so that what disturbs the machine disturbs all of them. */
+/** Alternates between the subjects for `runs` rounds, so that noise on the machine affects them all equally. */
 export async function runInTurn<S extends Subject>(
   { id, title, figures, run }: Plan<S>,
   subjects: readonly S[],
@@ -96,13 +96,15 @@ interface Summary {
   readonly max: number;
 }
 
-/** `undefined` where nothing was measured. */
 function summarise(values: readonly number[]): Summary | undefined {
   if (values.length === 0) return undefined;
   return { median: median(values), min: Math.min(...values), max: Math.max(...values) };
 }
 
-/** One measurement as text: a row a figure, a column a subject, and the ratio of the first median to each other one. */
+/**
+ * Renders one row per figure and one column per subject, followed by the ratios of the first subject's median to the
+ * others.
+ */
 export function renderTable(result: MeasurementResult, subjects: readonly Subject[]): string {
   const labels = subjects.map(({ label }) => label);
   const ratios = labels.slice(1).map((label) => `${labels[0]} ÷ ${label}`);
@@ -116,14 +118,14 @@ export function renderTable(result: MeasurementResult, subjects: readonly Subjec
   return alignColumns([head, ...body], (column) => column < 2);
 }
 
-/** Median, and the range in brackets where there was more than one run. */
+/** Formats the median, with the range in brackets if the runs differ. */
 function cellOf(summary: Summary | undefined): string {
   if (summary === undefined) return 'none';
   const { median, min, max } = summary;
   return min === max ? formatNumber(median) : `${formatNumber(median)} (${formatNumber(min)}–${formatNumber(max)})`;
 }
 
-/** Ours divided by that of each other. */
+/** Divides our median by each other subject's median. */
 function ratiosOf({ summaries: [ours, ...others] }: Row): readonly string[] {
   return others.map((theirs) => {
     if (ours === undefined || theirs === undefined || theirs.median === 0) return '';

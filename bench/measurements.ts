@@ -7,13 +7,19 @@ import { fill, LOAD_KEYS, loadFigures, loadSample, runLoad } from './load.js';
 import type { Conditions, Figure, Measurement, Sample } from './measurement.js';
 import { answeredWith, PROBE_TIMEOUT_MS, RawConnection } from './rivals/raw-client.js';
 
-/** Old nodes complete their topology at their 30 s sync at the latest. */
+/** Older nodes may not have a complete topology until their sync, which runs every 30 s. */
 const TOPOLOGY_TIMEOUT_MS = 90_000;
 
-/** All load comes from one address, which must not be taken for a flood; a log line a request would be measured too. */
+/**
+ * All load comes from one address, so the rate limit must be high. Request logging is off because it would distort the
+ * results.
+ */
 const ENVIRONMENT = { REPRAM_RATE_LIMIT: '1000000', REPRAM_LOG_LEVEL: 'warn' };
 
-/** Lends `count` fresh nodes that all list each other, and ends them afterwards. `environment` is what they are told besides. */
+/**
+ * Runs `use` with `count` fresh nodes that all list each other, then kills them. `environment` adds variables to every
+ * node.
+ */
 export async function withNodes<T>(
   kind: Kind,
   count: number,
@@ -31,35 +37,35 @@ export async function withNodes<T>(
   }
 }
 
-/** Lends one fresh node. */
+/** Runs `use` with one fresh node. */
 export function withNode<T>(kind: Kind, use: (node: KindNode) => Promise<T>): Promise<T> {
   return withNodes(kind, 1, async ([node]) => {
-    if (node === undefined) throw new TypeError('a cluster of one has no node');
+    if (node === undefined) throw new TypeError('the cluster has no node');
     return use(node);
   });
 }
 
-/** CPU seconds that all of the nodes have used so far. */
+/** Total CPU seconds that the nodes have used so far. */
 export function cpuSecondsOf(nodes: readonly Pick<KindNode, 'pid'>[]): number {
   return nodes.reduce((sum, node) => sum + (cpuSeconds(node.pid) ?? Number.NaN), 0);
 }
 
-/** CPU seconds a second below which a node counts as at rest. */
+/** A node counts as idle below this share of one core. */
 const REST = 0.02;
 
-/** Waits until the nodes are at rest: for some seconds after their start they get to know each other. */
+/** Waits until the nodes are idle. After starting, they spend a few seconds discovering each other. */
 export async function untilRested(nodes: readonly KindNode[]): Promise<void> {
   const isRested = async (): Promise<boolean> => {
     const before = cpuSecondsOf(nodes);
     await delay(1000);
     return cpuSecondsOf(nodes) - before < REST * nodes.length;
   };
-  await eventually(isRested, 'the nodes to be at rest', TOPOLOGY_TIMEOUT_MS);
+  await eventually(isRested, 'the nodes to become idle', TOPOLOGY_TIMEOUT_MS);
 }
 
 const CONNECTIONS = [16, 64] as const;
 
-/** One of three takes the writes: a quorum is two, and every value goes to both others. */
+/** One of three nodes receives the writes and replicates each to both others. The quorum is two. */
 export const put: Measurement = {
   id: 'put',
   title: 'PUT 1 KiB, quorum 2 of 3',
@@ -80,7 +86,7 @@ export const put: Measurement = {
 function figuresOf(connections: number): readonly Figure[] {
   return loadFigures(`put.${connections}`, {
     rate: `${connections} connections: writes`,
-    cpu: 'CPU a write, three nodes together',
+    cpu: 'CPU per write, all three nodes',
     unexpected: 'not answered with 201',
   });
 }
@@ -90,7 +96,7 @@ const READERS = 64;
 export const get: Measurement = {
   id: 'get',
   title: `GET 1 KiB, one node, ${READERS} connections`,
-  figures: () => loadFigures('get', { rate: 'reads', cpu: 'CPU a read', unexpected: 'not answered with 200' }),
+  figures: () => loadFigures('get', { rate: 'reads', cpu: 'CPU per read', unexpected: 'not answered with 200' }),
   run: (conditions: Conditions): Promise<Sample> =>
     withNode(conditions.kind, async (node) => {
       await fill(node.base, LOAD_KEYS, 'load');
@@ -100,7 +106,7 @@ export const get: Measurement = {
     }),
 };
 
-/** For what the last writes left behind: garbage that a collector takes back, memory that goes back to the system. */
+/** Time after the last write for garbage collection, and for memory to be returned to the OS. */
 const SETTLE_MS = 3000;
 
 export const memory: Measurement = {
@@ -108,7 +114,7 @@ export const memory: Measurement = {
   title: 'Resident memory with many keys of 1 KiB',
   figures: ({ keys }) => [
     { id: 'memory.one', title: `one node, ${keys} keys`, unit: 'MiB', better: 'lower' },
-    { id: 'memory.three', title: `each of three, ${keys} keys: median`, unit: 'MiB', better: 'lower' },
+    { id: 'memory.three', title: `three nodes, ${keys} keys each: median`, unit: 'MiB', better: 'lower' },
     { id: 'memory.three.max', title: '  largest', unit: 'MiB', better: 'lower' },
     { id: 'memory.failed', title: 'writes not answered with 201', unit: '', better: 'lower' },
   ],
@@ -133,16 +139,16 @@ async function filled(
   return { residentMiB: nodes.map(({ pid }) => residentMiB(pid)), failed };
 }
 
-/** Nodes that have just started compare often, and V8 compiles what they do. */
+/** Right after starting, nodes run anti-entropy more often and V8 is still compiling. */
 const IDLE_SETTLE_MS = 60_000;
 
-/** Two nodes know fewer peers than the replication asks for, which keeps old nodes talking. */
+/** With two nodes, each has fewer peers than the replication factor requires, which makes older nodes keep syncing. */
 export const idle: Measurement = {
   id: 'idle',
   title: 'Two idle nodes',
   figures: ({ idleSeconds }) => [
-    { id: 'idle.rss', title: 'resident memory, the larger', unit: 'MiB', better: 'lower' },
-    { id: 'idle.cpu', title: `CPU over ${idleSeconds} s, the busier, of one core`, unit: '%', better: 'lower' },
+    { id: 'idle.rss', title: 'resident memory, larger node', unit: 'MiB', better: 'lower' },
+    { id: 'idle.cpu', title: `CPU over ${idleSeconds} s, busier node, share of one core`, unit: '%', better: 'lower' },
   ],
   run: ({ kind, idleSeconds }: Conditions): Promise<Sample> =>
     withNodes(kind, 2, async (nodes) => {
@@ -163,7 +169,7 @@ const STARTS = 5;
 
 const HEALTH = Buffer.from('GET /v1/health HTTP/1.1\r\nHost: localhost\r\n\r\n');
 
-/** Asks with as little work as possible: it would take a core from the node that starts. */
+/** Uses a raw socket to keep the check cheap, so that it doesn't take CPU from the starting node. */
 async function isHealthy(port: number): Promise<boolean> {
   const connection = new RawConnection(port, PROBE_TIMEOUT_MS);
   try {
@@ -175,10 +181,10 @@ async function isHealthy(port: number): Promise<boolean> {
   }
 }
 
-/** Starts again and again, so that the files are in the system's cache. */
+/** Restarts one node repeatedly, so its files are in the page cache. */
 export const startup: Measurement = {
   id: 'startup',
-  title: `Start of one node, ${STARTS} times`,
+  title: `Startup of one node, ${STARTS} times`,
   figures: () => [
     { id: 'startup.median', title: 'process start to health 200: median', unit: 'ms', better: 'lower' },
     { id: 'startup.worst', title: '  slowest', unit: 'ms', better: 'lower' },
@@ -199,23 +205,23 @@ export const startup: Measurement = {
 
 const POLL_MS = 10;
 
-/** For every member to have been probed once, as it would be in a cluster that has run for a while. */
+/** Long enough for every member to be probed once, as in a cluster that has been running for a while. */
 const EVICTION_SETTLE_MS = 3000;
 
 export const eviction: Measurement = {
   id: 'eviction',
-  title: 'One of three killed (SIGKILL) and restarted',
+  title: 'One of three nodes killed (SIGKILL) and restarted',
   figures: ({ evictionTimeoutMs }) => {
-    const bound = `(none: not within ${evictionTimeoutMs / 1000} s)`;
+    const bound = `(none = not within ${evictionTimeoutMs / 1000} s)`;
     return [
-      { id: 'eviction.gone', title: `gone from both survivors ${bound}`, unit: 'ms', better: 'lower' },
-      { id: 'eviction.back', title: 'process start to back in every list', unit: 'ms', better: 'lower' },
+      { id: 'eviction.gone', title: `evicted by both survivors ${bound}`, unit: 'ms', better: 'lower' },
+      { id: 'eviction.back', title: 'process start to listed by all nodes', unit: 'ms', better: 'lower' },
     ];
   },
   run: ({ kind, evictionTimeoutMs }: Conditions): Promise<Sample> =>
     withNodes(kind, 3, async (nodes, cluster) => {
       const victim = nodes[2];
-      if (victim === undefined) throw new TypeError('a cluster of three has no third node');
+      if (victim === undefined) throw new TypeError('the cluster has no third node');
       const survivors = nodes.filter((node) => node !== victim);
       await delay(EVICTION_SETTLE_MS);
 
@@ -232,7 +238,7 @@ export const eviction: Measurement = {
     }),
 };
 
-/** Milliseconds from `sinceMs` until `holds` did; `undefined` where the time ran out. */
+/** Returns the milliseconds from `sinceMs` until `holds` is true, or `undefined` on timeout. */
 async function msUntil(sinceMs: number, timeoutMs: number, holds: () => Promise<boolean>): Promise<number | undefined> {
   while (performance.now() - sinceMs < timeoutMs) {
     if (await holds()) return performance.now() - sinceMs;

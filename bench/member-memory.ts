@@ -1,6 +1,7 @@
 /**
- * What grows with the number of nodes: the memory of a node that knows them all, and what it tells of them.
- * Run compiled, one size at a time: node --expose-gc member-memory.js NODES
+ * Measures what grows with cluster size: the memory of the member table, and the size of the join and sync messages.
+ *
+ * Run the compiled file once per size: node --expose-gc member-memory.js NODES
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Member, memberInfo } from '../src/gossip/membership/member.js';
@@ -43,7 +44,7 @@ const count = Number(process.argv[2] ?? 10_000);
 const self = nodeOf(0);
 const members = new MemberTable({ clock, log, metrics }, self);
 const emptyBytes = await heapBytes();
-// One is this node itself.
+// Start at 1, because node 0 is this node.
 for (let n = 1; n < count; n++) members.learn(selfInfo(nodeOf(n)), 'hearsay');
 members.live();
 const fullBytes = await heapBytes();

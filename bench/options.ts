@@ -10,7 +10,7 @@ import { tls } from './tls.js';
 
 export const MEASUREMENTS: readonly Measurement[] = [put, get, tls, memory, idle, startup, eviction, enclave, attached];
 
-/** The measurements named, all of them where none is. */
+/** Returns the named measurements, or all of them if `names` is empty. */
 export function measurementsOf(names: readonly string[]): readonly Measurement[] {
   return names.length === 0 ? MEASUREMENTS : MEASUREMENTS.filter(({ id }) => names.includes(id));
 }
@@ -35,7 +35,7 @@ export interface Options {
 }
 
 const DEFAULTS = { runs: 5, seconds: 5, 'warm-up': 3, 'idle-seconds': 20 } as const;
-/** So that five rounds take a quarter of an hour. */
+/** Shorter loads, so that five rounds take about 15 minutes. */
 const RIVALS = { ...DEFAULTS, seconds: 4 } as const;
 const QUICK = { runs: 1, seconds: 2, 'warm-up': 2, 'idle-seconds': 5 } as const;
 
@@ -56,16 +56,16 @@ const FLAGS = {
   help: { type: 'boolean', short: 'h' },
 } as const;
 
-/** @throws UsageError naming the flag and what is allowed */
+/** @throws UsageError that names the flag and its allowed values */
 export function parseOptions(args: readonly string[]): Options {
   const given = parseFlags(args, FLAGS);
   const names = namesIn(given.only ?? []);
   const values = { ...given, rivals: given.rivals || names.some(isOnlyCompared) };
   const { against, json } = values;
-  if (json === '') throw new UsageError('--json must name a file');
+  if (json === '') throw new UsageError('--json needs a file name');
   if (against !== undefined) checkCommand(against);
   for (const flag of ['against', 'generator'] as const) {
-    if (values.rivals && values[flag] !== undefined) throw new UsageError(`--rivals goes without --${flag}`);
+    if (values.rivals && values[flag] !== undefined) throw new UsageError(`--rivals cannot be combined with --${flag}`);
   }
   const fallback = defaultsOf(values);
   const count = (flag: keyof typeof DEFAULTS, max: number) => whole(flag, values[flag], fallback[flag], max);
@@ -96,7 +96,7 @@ function defaultsOf({ quick, rivals }: Modes): Readonly<Record<keyof typeof DEFA
   return rivals ? RIVALS : DEFAULTS;
 }
 
-/** What `--only` may name. */
+/** The names that `--only` accepts. */
 function allowedNames({ rivals }: Modes): readonly string[] {
   return rivals ? COMPARED : MEASUREMENTS.map(({ id }) => id);
 }
@@ -117,13 +117,13 @@ function isOnlyCompared(name: string): boolean {
 function checkNames(names: readonly string[], allowed: readonly string[]): readonly string[] {
   const wrong = names.find((name) => !allowed.includes(name));
   if (wrong === undefined) return names;
-  throw new UsageError(`--only ${JSON.stringify(wrong)}: allowed are ${allowed.join(', ')}`);
+  throw new UsageError(`--only ${JSON.stringify(wrong)}: expected one of ${allowed.join(', ')}`);
 }
 
 function parseGenerator(text: string): GeneratorName {
   const name = GENERATORS.find((known) => known === text);
   if (name === undefined) {
-    throw new UsageError(`--generator ${JSON.stringify(text)}: allowed is ${GENERATORS.join(', ')}`);
+    throw new UsageError(`--generator ${JSON.stringify(text)}: expected one of ${GENERATORS.join(', ')}`);
   }
   return name;
 }
@@ -132,29 +132,29 @@ function whole(flag: string, text: string | undefined, fallback: number, max: nu
   return text === undefined ? fallback : parseWhole(flag, text, { max });
 }
 
-export const HELP = `Measures real node processes, and compares them with a foreign node.
+export const HELP = `Benchmark real node processes, and compare them with other implementations.
 
 Usage: npm run bench -- [options]
 
-  --against 'COMMAND'     Measure this node too, in turn with ours, and print ratios. It is started without a shell, with
-                          the environment of wire v1, or with placeholders: ${PLACEHOLDERS.slice(0, 3).map(braced).join(' ')}
-                          ${PLACEHOLDERS.slice(3).map(braced).join(' ')}
-  --rivals                Measure replicated writes, and reads, beside Redis and NATS where redis-server and nats-server
-                          are installed, and reads beside node:http alone, and nothing else. Takes a quarter of an
-                          hour; less with --runs and --seconds, and with --only and some of:
+  --against 'COMMAND'     Also measure this node, alternating with repram-node, and print ratios. The command runs without
+                          a shell. It gets the wire v1 environment variables, or can use these placeholders:
+                          ${PLACEHOLDERS.slice(0, 3).map(braced).join(' ')} ${PLACEHOLDERS.slice(3).map(braced).join(' ')}
+  --rivals                Instead of the usual measurements, compare replicated writes and reads with Redis and NATS (if
+                          redis-server and nats-server are installed), and reads with bare node:http. Takes about
+                          15 minutes; shorten it with --runs, --seconds, or --only with some of:
                           ${COMPARED.join(' ')}
-  --only NAME,...         Only these measurements (--list). What there is only with --rivals, such as create, means that.
-  --list                  Print the measurements and end.
+  --only NAME,...         Run only these measurements (see --list). Names specific to --rivals, such as create, imply it
+  --list                  List the measurements and exit
   --quick                 One short run: --runs ${QUICK.runs} --seconds ${QUICK.seconds} --warm-up ${QUICK['warm-up']} --idle-seconds ${QUICK['idle-seconds']}
-  --runs N                How often each is measured; medians are printed: ${DEFAULTS.runs}
-  --seconds N             How long a load lasts: ${DEFAULTS.seconds}, with --rivals ${RIVALS.seconds}
-  --warm-up N             How long a load goes before one that counts, in seconds: ${DEFAULTS['warm-up']}
-  --idle-seconds N        How long idle nodes are watched: ${DEFAULTS['idle-seconds']}
-  --keys N                Entries for the memory figures: 100000
-  --eviction-timeout N    How long an eviction may take, in seconds: 120
-  --generator NAME        wrk, autocannon, or auto: wrk where it is installed, as it takes less of the CPU the nodes need.
-  --json FILE             Also write every sample as JSON (schema ${REPORT_SCHEMA}).
-  -h, --help              This text.
+  --runs N                Runs per measurement; the median is printed (default ${DEFAULTS.runs})
+  --seconds N             Duration of each load (default ${DEFAULTS.seconds}, or ${RIVALS.seconds} with --rivals)
+  --warm-up N             Seconds of uncounted load before measuring (default ${DEFAULTS['warm-up']})
+  --idle-seconds N        How long to watch idle nodes (default ${DEFAULTS['idle-seconds']})
+  --keys N                Number of keys for the memory figures (default 100000)
+  --eviction-timeout N    Seconds to wait for an eviction (default 120)
+  --generator NAME        Load generator: wrk, autocannon or auto. auto prefers wrk, which leaves more CPU for the nodes
+  --json FILE             Also write every sample as JSON (schema ${REPORT_SCHEMA})
+  -h, --help              Show this help
 
 Examples
   npm run bench -- --quick
@@ -164,8 +164,8 @@ Examples
   npm run bench -- --rivals --runs 1 --only http,get
   npm run bench -- --only create
 
-What each figure means: docs/performance.md.
-Exit code: 0 measured · 1 a node could not be started or measured · 2 usage.
+The figures are explained in docs/performance.md.
+Exit codes: 0 success · 1 a node could not be started or measured · 2 usage error
 `;
 
 function braced(name: string): string {

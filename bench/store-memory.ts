@@ -1,6 +1,8 @@
 /**
- * Resident memory of the store, beyond keys and values: where ENTRY_OVERHEAD_BYTES comes from. And how long it takes to list all keys.
- * Run compiled, one size at a time: node --expose-gc store-memory.js ENTRIES VALUE_BYTES
+ * Measures the store's resident memory beyond keys and values, which is the source of ENTRY_OVERHEAD_BYTES. Also times
+ * listing all keys.
+ *
+ * Run the compiled file once per size: node --expose-gc store-memory.js ENTRIES VALUE_BYTES
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { keyList } from '../src/node/http/key-routes.js';
@@ -32,7 +34,10 @@ const entries = Number(process.argv[2] ?? 100_000);
 const valueBytes = Number(process.argv[3] ?? 1024);
 const store = new MemoryStore({ clock, log: silent, metrics: unmeasured }, { maxBytes: 0 });
 
-/** Short values are copied by the store. A buffer for each would leave holes in the memory, which a node uses again. */
+/**
+ * The store copies short values, so they can share one source buffer. Separate buffers would leave gaps in memory that
+ * a real node would reuse.
+ */
 const shared = Buffer.alloc(valueBytes, 'x');
 const emptyBytes = await residentBytes();
 let keyBytes = 0;

@@ -14,17 +14,17 @@ const METHODS = ['PUT', 'GET'] as const;
 type Method = (typeof METHODS)[number];
 
 const TITLES = {
-  PUT: { rate: 'writes', cpu: 'CPU a write, three nodes together', unexpected: 'not answered with 201' },
-  GET: { rate: 'reads', cpu: 'CPU a read, three nodes together', unexpected: 'not answered with 200' },
+  PUT: { rate: 'writes', cpu: 'CPU per write, all three nodes', unexpected: 'not answered with 201' },
+  GET: { rate: 'reads', cpu: 'CPU per read, all three nodes', unexpected: 'not answered with 200' },
 } as const;
 
-/** Nodes without TLS and nodes with it, side by side, which take each load in turn. */
+/** Runs one cluster with TLS and one without, and applies each load to both in turn. */
 export const tls: Measurement = {
   id: 'tls',
   title: `Cost of TLS: 1 KiB, quorum 2 of 3, ${CONNECTIONS} connections`,
   figures: () => METHODS.flatMap(figuresOf),
   run: async ({ kind, ...conditions }: Conditions): Promise<Sample> => {
-    // A foreign node would have to be told of its certificate in another way.
+    // Other implementations don't support these certificate variables.
     if (!kind.own) return {};
     return withFolder((folder) =>
       withNodes(kind, 3, (plain) =>
@@ -45,8 +45,8 @@ function figuresOf(method: Method): readonly Figure[] {
 }
 
 /**
- * Makes a CA, which this process trusts from now on, and a certificate, which all nodes share, since they share their
- * address. Returns what a node is told of them.
+ * Creates a CA, makes this process trust it, and issues one certificate for all nodes, since they share an address.
+ * Returns the nodes' TLS variables.
  */
 function certificatesIn(folder: string): Readonly<Record<string, string>> {
   const host = '127.0.0.1';

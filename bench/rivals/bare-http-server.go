@@ -1,4 +1,4 @@
-// Answers every request with the same headers and the same body, as bare-http-server.ts does, which says how it is called.
+// Answers every request with the same headers and body. See bare-http-server.ts for usage.
 package main
 
 import (

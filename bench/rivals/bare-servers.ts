@@ -10,18 +10,21 @@ import { http, PROBE_TIMEOUT_MS, RawConnection } from './raw-client.js';
 import { type Servers, type System, withProcesses } from './system.js';
 
 const PROGRAM = fileURLToPath(new URL('./bare-http-server.js', import.meta.url));
-/** Tools run in the root of the repository. */
+/** Relative to the repository root, which is the working directory of all tools. */
 const GO_SOURCE = resolve('bench/rivals/bare-http-server.go');
 
-/** What the server is told as JSON. */
+/** The server's configuration, passed as a JSON argument. */
 export interface BareOrder {
   readonly port: number;
-  /** Names and values in turn. */
+  /** Alternating names and values. */
   readonly headers: readonly string[];
   readonly body: string;
 }
 
-/** One server that stores nothing, and answers every read as our node does, byte for byte: what its language can do at best. */
+/**
+ * A bare server stores nothing and answers every read with the same bytes as repram-node. It shows the upper limit for
+ * its language.
+ */
 const BARE = { protocol: http, loads: ['get', 'crowd'] } as const;
 
 export const bareHttp: System = {
@@ -32,11 +35,11 @@ export const bareHttp: System = {
   withServers: (use) => withServer([process.execPath, PROGRAM], use),
 };
 
-/** The nodes in the field that are written in Go do more than this for a read. */
+/** An upper limit for the older Go nodes, which do more work per read. */
 export const bareGo: System = {
   ...BARE,
   id: 'go',
-  label: 'net/http of Go',
+  label: 'Go net/http',
   template: 'go',
   program: 'go',
   withServers: (use) =>
@@ -48,7 +51,7 @@ export const bareGo: System = {
     }),
 };
 
-/** @param command is told what to answer, as JSON */
+/** @param command gets the `BareOrder` as an additional JSON argument */
 async function withServer<T>(command: readonly string[], use: (servers: Servers) => Promise<T>): Promise<T> {
   const port = await freePort();
   const order: BareOrder = { port, headers: await headersOfOurs(), body: Buffer.from(VALUE).toString() };
@@ -59,7 +62,7 @@ async function withServer<T>(command: readonly string[], use: (servers: Servers)
   );
 }
 
-/** These the servers write themselves. */
+/** Headers that the servers add themselves. */
 const OWN_HEADERS: readonly string[] = ['connection', 'date', 'keep-alive'];
 
 function headersOfOurs(): Promise<readonly string[]> {

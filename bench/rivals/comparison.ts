@@ -7,13 +7,13 @@ import { redis } from './redis.js';
 import { ours, session } from './session.js';
 import { LOAD_NAMES, type LoadName, type Servers, type System, versionOf } from './system.js';
 
-/** A server may fail to start once, such as where another program has taken its port meanwhile. */
+/** A server may fail to start once, for example because another program has just taken its port. */
 const MOST_FAILURES = 2;
 
 /**
- * A plan in which one that fails loses its own samples only, and is left alone once it has failed again.
+ * Wraps a plan so that a failing subject loses only its own samples. After its second failure the subject is skipped.
  *
- * @param failed is told of every failure
+ * @param failed called for every failure
  */
 export function tolerant<S extends Subject>(plan: Plan<S>, failed: (subject: S, error: unknown) => void): Plan<S> {
   const failures = new Map<S, number>();
@@ -35,17 +35,17 @@ export function tolerant<S extends Subject>(plan: Plan<S>, failed: (subject: S, 
 
 const RIVALS: readonly System[] = [session, redis, nats, bareHttp, bareGo];
 
-/** What a comparison can be narrowed to. */
+/** The names that `--only` accepts with `--rivals`. */
 export const COMPARED: readonly string[] = [...RIVALS.map(({ id }) => id), ...LOAD_NAMES];
 
 interface Found {
-  /** Ours first. */
+  /** repram-node comes first. */
   readonly systems: readonly System[];
-  /** The programs of those that are not installed. */
+  /** Programs that aren't installed. */
   readonly missing: readonly string[];
 }
 
-/** @param only where it names rivals, only these; where it names loads, only rivals that mean something to one of them */
+/** @param only names of rivals and loads. A load name selects the rivals that support that load */
 export function findSystems(only: readonly string[]): Found {
   const names = loadsOf(only);
   const able = RIVALS.filter(({ loads }) => loads.some((name) => names.includes(name)));
@@ -63,7 +63,7 @@ function withVersion(system: System): System {
   return { ...system, label: `${system.label} ${versionOf(system.program)}` };
 }
 
-/** Those that were asked for; all where none was. */
+/** Returns the wanted items, or all items if none is wanted. */
 function chosen<T>(all: readonly T[], isWanted: (one: T) => boolean): readonly T[] {
   return all.some(isWanted) ? all.filter(isWanted) : all;
 }
@@ -78,8 +78,8 @@ interface LoadPlan {
   readonly titles: { readonly rate: string; readonly cpu: string; readonly unexpected: string };
 }
 
-const WRITE_CPU = 'CPU a write, all servers together';
-const READ_TITLES = { cpu: 'CPU a read, all servers together', unexpected: 'without a value' };
+const WRITE_CPU = 'CPU per write, all servers';
+const READ_TITLES = { cpu: 'CPU per read, all servers', unexpected: 'no value returned' };
 
 const LOADS: Readonly<Record<LoadName, LoadPlan>> = {
   put: {
@@ -88,25 +88,25 @@ const LOADS: Readonly<Record<LoadName, LoadPlan>> = {
     titles: {
       rate: 'writes, 2 of 3 copies',
       cpu: WRITE_CPU,
-      unexpected: 'without a second copy',
+      unexpected: 'no second copy',
     },
   },
   get: { method: 'GET', connections: [16, 64], titles: { ...READ_TITLES, rate: 'reads' } },
-  /** The time of a first read counts from the opening of all connections. */
+  /** The latency of each first read includes the time to open all connections. */
   crowd: { method: 'GET', connections: [1000], titles: { ...READ_TITLES, rate: 'reads, all opened at once' } },
   create: {
     method: 'PUT',
     connections: [16, 64],
-    titles: { rate: 'creations', cpu: WRITE_CPU, unexpected: 'a new key refused, or an old one not' },
+    titles: { rate: 'creations', cpu: WRITE_CPU, unexpected: 'new key rejected, or existing key accepted' },
   },
 };
 
 const WARM_UP_CONNECTIONS = 64;
 
 /**
- * The same loads on each system, from one client that costs the same for all.
+ * Runs the same loads on each system, with a client that costs the same CPU for all of them.
  *
- * @param only where it names loads, only these
+ * @param only if this contains load names, only those loads run
  */
 export function comparison(
   conditions: Pick<Conditions, 'loadSeconds' | 'warmUpSeconds'>,

@@ -14,18 +14,18 @@ import {
 } from './raw-client.js';
 import { SERVERS, type System, withProcesses } from './system.js';
 
-/** A bucket of the key-value store is a stream with a subject for each key. */
+/** A NATS key-value bucket is a stream with one subject per key. */
 const BUCKET = 'bench';
 const STREAM = `KV_${BUCKET}`;
 const SUBJECT = `$KV.${BUCKET}`;
 
-/** With it, a message is only taken where the subject has none: so clients create a key. */
+/** With this header, NATS accepts a message only if the subject is empty. This is how its clients create a key. */
 const IF_ABSENT = `NATS/1.0${LINE_END}Nats-Expected-Last-Subject-Sequence: 0${LINE_END}${LINE_END}`;
 
-/** The number that a message was given. A refusal has the number 0. */
+/** Matches the sequence number of an accepted message. A rejection has sequence number 0. */
 const TAKEN = /"seq": ?[1-9]/;
 
-/** A put is a message that the stream acknowledges, a read a direct get, which any of the replicas answers. */
+/** A put is a message that the stream acknowledges. A read is a direct get, which any replica can answer. */
 const protocol: Protocol = {
   greeting: {
     request: (_key, connection) => {
@@ -61,7 +61,7 @@ function saying(words: RegExp): Operation['judge'] {
 
 const PROGRAM = 'nats-server';
 
-/** As clients set up a bucket of the key-value store. */
+/** The settings that NATS clients use for a key-value bucket. */
 const STREAM_CONFIG = {
   name: STREAM,
   subjects: [`${SUBJECT}.>`],
@@ -76,7 +76,7 @@ const STREAM_CONFIG = {
   allow_direct: true,
 };
 
-/** A cluster with one bucket in memory. Requests go to the leader of the bucket, where they are cheapest. */
+/** A cluster with one in-memory bucket. Requests go to the bucket's leader, which is the fastest path. */
 export const nats: System = {
   id: 'nats',
   label: 'NATS',
@@ -120,7 +120,7 @@ interface StreamInfo {
   readonly cluster?: { readonly leader?: string; readonly replicas?: readonly { readonly current: boolean }[] };
 }
 
-/** Creates the bucket where there is none. Returns the port of its leader once all replicas follow that, else 0. */
+/** Creates the bucket if it doesn't exist. Returns the leader's port once all replicas are current, otherwise 0. */
 async function leaderOfBucket(port: number): Promise<number> {
   const connection = new RawConnection(port, PROBE_TIMEOUT_MS);
   try {
@@ -160,16 +160,17 @@ function publish(
 }
 
 interface Reply {
-  /** Without headers. An error of the server has an empty one. */
+  /** Excludes the headers. Empty for a server error. */
   readonly payload: Buffer;
 }
 
-/** The server asks for a sign of life two seconds after the beginning, and goes without for minutes. */
+/** The server pings two seconds after a client connects, but tolerates a missing PONG for minutes. */
 const PING = `PING${LINE_END}`;
 
 /**
- * `undefined` while the reply is not whole: `MSG subject sid bytes`, or `HMSG subject sid header-bytes bytes`, and what it
- * announces. There are two blanks before the sizes where the server that is asked has the value itself.
+ * Parses `MSG subject sid bytes` or `HMSG subject sid header-bytes bytes` and the payload that follows. Returns
+ * `undefined` if the reply is incomplete. The sizes are preceded by two spaces if the queried server has the value
+ * itself.
  */
 function replyIn(answer: Buffer): Reply | undefined {
   const from = answer.toString('latin1', 0, PING.length) === PING ? PING.length : 0;

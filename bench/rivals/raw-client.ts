@@ -2,46 +2,44 @@ import { randomBytes } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { type Generator, LOAD_KEYS, type Load, type LoadResult, resultSince, VALUE } from '../load.js';
 
-/** One kind of request, and what a good answer to it looks like. */
+/** One kind of request, and how to check its response. */
 export interface Operation {
-  /** @param connection the number of the connection, where answers are addressed to one */
+  /** @param connection the connection's index, for protocols that need a reply address */
   readonly request: (key: string, connection: number) => Uint8Array;
-  /** Whether the answer is the one hoped for; `undefined` while it is not whole. */
+  /** Returns whether the response is the expected one, or `undefined` if it is incomplete. */
   readonly judge: (answer: Buffer) => boolean | undefined;
 }
 
-/** What a server is told in its own language, byte by byte. */
+/** The raw requests in a server's own wire protocol. */
 export interface Protocol {
-  /** What a new connection begins with. */
+  /** The first exchange on a new connection. */
   readonly greeting?: Operation;
-  /** For clients that share a connection. Without it, each has one of its own. */
+  /** Opens clients that share one connection. By default each client has its own. */
   readonly open?: (port: number, count: number) => readonly RawClient[];
-  /** A replicated write: answered when two of three servers hold the value. */
+  /** A replicated write, acknowledged once two of three servers have the value. */
   readonly PUT: Operation;
   readonly GET: Operation;
-  /** The same as PUT, but only where there is no value yet. */
+  /** Like PUT, but succeeds only if the key doesn't exist. */
   readonly CREATE?: Creation;
 }
 
 export interface Creation extends Operation {
-  /** Whether the answer says that there is a value, and that nothing has changed. */
+  /** Returns whether the server rejected the write because the key exists. */
   readonly judgeRefusal: Operation['judge'];
 }
 
-/** Where all servers listen. */
 export const LOOPBACK = '127.0.0.1';
 
 export const LINE_END = '\r\n';
 
-/** How long a write may wait for its second copy, in milliseconds. */
+/** How long a write may wait for its second copy. */
 export const REPLICATION_TIMEOUT_MS = 5000;
 
-/** Lifetime of every value, in seconds. */
 export const TTL_SECONDS = 3600;
 
-/** Ends what hangs: on a busy machine a server may stand still for many seconds. */
+/** Generous, because a server on a busy machine can stall for many seconds. */
 const ANSWER_TIMEOUT_MS = 60_000;
-/** For questions to a server that may not be ready, and may then never answer. */
+/** For readiness probes. A server that isn't ready may never answer. */
 export const PROBE_TIMEOUT_MS = 2000;
 const READ_BYTES = 16 * 1024;
 const NOTHING = Buffer.alloc(0);
@@ -52,9 +50,9 @@ interface Asked {
   readonly reject: (error: Error) => void;
 }
 
-/** Has one request under way at a time. */
+/** A client with at most one request in flight. */
 export interface RawClient {
-  /** Resolves with whether the answer was the one hoped for. */
+  /** Resolves with whether the response was the expected one. */
   ask(request: Uint8Array, judge: Operation['judge']): Promise<boolean>;
   close(): void;
 }
@@ -62,7 +60,7 @@ export interface RawClient {
 export class RawConnection implements RawClient {
   readonly #socket: Socket;
   #asked: Asked | undefined;
-  /** The beginning of an answer that is not whole yet. */
+  /** The start of an incomplete response. */
   #held: Buffer = NOTHING;
 
   constructor(port: number, timeoutMs: number = ANSWER_TIMEOUT_MS) {
@@ -74,7 +72,7 @@ export class RawConnection implements RawClient {
       },
     };
     this.#socket = connect({ host: LOOPBACK, port, noDelay: true, onread });
-    this.#socket.setTimeout(timeoutMs, () => this.#socket.destroy(new Error(`no answer from port ${port}`)));
+    this.#socket.setTimeout(timeoutMs, () => this.#socket.destroy(new Error(`no response from port ${port}`)));
     this.#socket.on('error', (error) => this.#asked?.reject(error));
     this.#socket.on('close', () => this.#asked?.reject(new Error(`port ${port} closed the connection`)));
   }
@@ -99,13 +97,13 @@ export class RawConnection implements RawClient {
   #receive(chunk: Buffer): void {
     const answer = this.#held.length === 0 ? chunk : Buffer.concat([this.#held, chunk]);
     const isGood = this.#asked?.judge(answer);
-    // The memory of a chunk is used again for the next one.
+    // Copy the bytes, because the next chunk reuses the buffer.
     this.#held = isGood === undefined ? Buffer.from(answer) : NOTHING;
     if (isGood !== undefined) this.#asked?.resolve(isGood);
   }
 }
 
-/** Costs the same whatever it speaks: plain sockets, and requests whose bytes are there before the load begins. */
+/** Uses plain sockets and prebuilt requests, so the client costs the same for every protocol. */
 export function rawGenerator(protocol: Protocol): Generator {
   return generatorOf(protocol, ({ method, connections }) => {
     const { judge } = protocol[method];
@@ -117,13 +115,16 @@ export function rawGenerator(protocol: Protocol): Generator {
   });
 }
 
-/** One in so many creations has a key that is there already. */
+/** Every nth creation uses a key that already exists. */
 const OLD_EVERY = 100;
 
-/** Creates a new key with each request, whose bytes are put together then, and now and then one that has to be refused. */
+/**
+ * Creates a new key with each request, so the requests can't be prebuilt. Occasionally repeats a key, which the server
+ * must reject.
+ */
 export function creationGenerator(protocol: Protocol): Generator {
   const { CREATE: creation } = protocol;
-  if (creation === undefined) throw new TypeError('there is no creation in this language');
+  if (creation === undefined) throw new TypeError('this protocol does not support creating keys');
   return generatorOf(protocol, () => {
     const name = randomBytes(4).toString('hex');
     return (client, connection, count) => {
@@ -134,7 +135,10 @@ export function creationGenerator(protocol: Protocol): Generator {
   });
 }
 
-/** Makes one request, and resolves with whether the answer was the one hoped for. `count` is how many the client has made before. */
+/**
+ * Sends one request and resolves with whether the response was the expected one. `count` is the number of earlier
+ * requests from this client.
+ */
 type Exchange = (client: RawClient, connection: number, count: number) => Promise<boolean>;
 
 function generatorOf(protocol: Protocol, exchangeFor: (load: Load) => Exchange): Generator {
@@ -161,7 +165,7 @@ async function run(protocol: Protocol, { url, connections, seconds }: Load, exch
   });
 }
 
-/** Writes every key of the loads once. */
+/** Writes each key that the loads use once. */
 export async function fill(protocol: Protocol, port: number, connections: number): Promise<void> {
   const { judge } = protocol.PUT;
   const shares = requestsOf(protocol, 'PUT', connections);
@@ -174,7 +178,7 @@ export async function fill(protocol: Protocol, port: number, connections: number
   );
 }
 
-/** For each connection its share of the keys. */
+/** Builds the requests for each connection's share of the keys. */
 function requestsOf(protocol: Protocol, method: Load['method'], connections: number): readonly Uint8Array[][] {
   const share = Math.floor(LOAD_KEYS / connections);
   return Array.from({ length: connections }, (_, connection) =>
@@ -199,7 +203,7 @@ async function withClients<T>(
   }
 }
 
-/** Opens the conversation where the protocol has a greeting. */
+/** Sends the protocol's greeting, if it has one. */
 export async function greet(client: RawClient, { greeting }: Protocol, connection: number): Promise<void> {
   if (greeting !== undefined && !(await client.ask(greeting.request('', connection), greeting.judge))) {
     throw new Error('the server refused the connection');
@@ -210,7 +214,7 @@ const HEAD_END = LINE_END + LINE_END;
 const STATUS_AT = 'HTTP/1.1 '.length;
 const STATUS_LENGTH = 3;
 
-/** What our nodes are told. */
+/** The HTTP API of repram-node. */
 export const http: Protocol = {
   PUT: { request: (key) => putOf(key), judge: answeredWith('201') },
   GET: { request: (key) => Buffer.from(headOf('GET', key)), judge: answeredWith('200') },
@@ -225,7 +229,7 @@ function putOf(key: string, ...headers: readonly string[]): Uint8Array {
   return Buffer.concat([Buffer.from(headOf('PUT', key, `Content-Length: ${VALUE.byteLength}`, ...headers)), VALUE]);
 }
 
-/** @param key with its query, where there is one */
+/** @param key may include a query string */
 export function headOf(method: string, key: string, ...headers: readonly string[]): string {
   return [`${method} /v1/data/${key} HTTP/1.1`, `Host: ${LOOPBACK}`, ...headers, '', ''].join(LINE_END);
 }
@@ -235,7 +239,7 @@ interface HttpAnswer {
   readonly body: Buffer;
 }
 
-/** `undefined` while the answer is not whole. It must say how long it is. */
+/** Returns `undefined` if the response is incomplete. Requires a Content-Length header. */
 export function httpAnswerIn(answer: Buffer): HttpAnswer | undefined {
   const headBytes = answer.indexOf(HEAD_END);
   if (headBytes < 0) return undefined;

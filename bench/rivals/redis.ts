@@ -11,7 +11,7 @@ import {
 } from './raw-client.js';
 import { SERVERS, type System, withProcesses } from './system.js';
 
-/** A write is a SET, and a WAIT for one replica sent along with it. */
+/** A write is a SET pipelined with a WAIT for one replica. */
 const resp: Protocol = {
   PUT: {
     request: (key) =>
@@ -27,7 +27,7 @@ const resp: Protocol = {
     judge: (answer) => {
       const lineBytes = answer.indexOf(LINE_END);
       if (lineBytes < 0) return undefined;
-      // `$1024` before a value, `$-1` where there is none, `-ERR …`
+      // The first line is `$1024` for a value, `$-1` for a missing key, or `-ERR …`.
       const valueBytes = Number(answer.toString('latin1', 1, lineBytes));
       if (!(valueBytes >= 0)) return false;
       return answer.length >= lineBytes + valueBytes + 2 * LINE_END.length ? true : undefined;
@@ -37,7 +37,7 @@ const resp: Protocol = {
 
 const PROGRAM = 'redis-server';
 
-/** One that takes the writes, and two replicas of it. */
+/** A primary that receives the writes, and two replicas. */
 export const redis: System = {
   id: 'redis',
   label: 'Redis',

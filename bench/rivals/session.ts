@@ -10,7 +10,7 @@ import { bound, SERVERS, type System } from './system.js';
 
 const HEAD_END = LINE_END + LINE_END;
 
-/** The condition, and the value. */
+/** The body of a create call: the condition, then the value. */
 const NEW_VALUE = Buffer.concat([Buffer.from(`${IF_ABSENT}\n`), VALUE]);
 
 const protocol: Protocol = {
@@ -27,7 +27,7 @@ const protocol: Protocol = {
   },
 };
 
-/** Three of our nodes: a write is answered with 201 when a quorum of two holds it. */
+/** Three repram-node processes. A write returns 201 once a quorum of two has it. */
 export const ours: System = {
   ...kindOf(OWN_WORD),
   id: OWN_WORD,
@@ -39,7 +39,9 @@ export const ours: System = {
   },
 };
 
-/** Our nodes, and one client that makes all its calls over one WebSocket: as many are under way as others have connections. */
+/**
+ * Like `ours`, but all calls share one WebSocket. It has as many calls in flight as the other systems have connections.
+ */
 export const session: System = {
   ...ours,
   id: 'session',
@@ -52,10 +54,13 @@ function answeredWith(status: number): Operation['judge'] {
   return (answer) => answer.readUInt16LE(ANSWER.status) === status;
 }
 
-/** Every byte of the mask is the same, so that calls can be masked before it is known where in a message they stand. */
+/** All four mask bytes are equal, so a call can be masked before its offset in the message is known. */
 const MASK = 0x5a;
 
-/** A call as it stands in a message, masked as clients have to (RFC 6455 section 5.3), but each with the same mask. */
+/**
+ * Encodes a call and masks it, as RFC 6455 section 5.3 requires of clients. Unlike a real client, it always uses the
+ * same mask.
+ */
 function masked(id: number, operation: number, key: string, body: Uint8Array = NOTHING): Uint8Array {
   const head = Buffer.alloc(CALL.headBytes);
   head.writeUInt32LE(id, CALL.id);
@@ -63,13 +68,13 @@ function masked(id: number, operation: number, key: string, body: Uint8Array = N
   head.writeUInt16LE(Buffer.byteLength(key), CALL.keyBytes);
   head.writeUInt32LE(body.length, CALL.bodyBytes);
   const bytes = Buffer.concat([head, Buffer.from(key), body]);
-  // `map` takes nine times as long, which is 7 µs that the servers would lack.
+  // `map` is nine times slower, and would take 7 µs of CPU away from the servers.
   for (let at = 0; at < bytes.length; at++) bytes[at] = (bytes[at] ?? 0) ^ MASK;
   return bytes;
 }
 
 const HEAD_BYTES = 14;
-/** Longer than any message: the last call may exceed what one is to have. */
+/** Larger than any message, since the last call may push a batch over its limit. */
 const SPACE_BYTES = 2 * MAX_BATCH_BYTES;
 const NOTHING = Buffer.alloc(0);
 
@@ -80,14 +85,14 @@ interface Asked {
 }
 
 /**
- * One connection for many clients, each with one call under way. What they send in one turn of the event loop is one message, or
- * more where it is long.
+ * One connection shared by many clients, each with one call in flight. Calls made in the same event loop turn go out as
+ * one message, or as several if they exceed the batch size.
  */
 class SharedSession {
   readonly #socket: Socket;
-  /** By the number of the client. */
+  /** Keyed by client index. */
   readonly #asked = new Map<number, Asked>();
-  /** Where messages are put together, and where they are read: collecting garbage would take a core from the servers. */
+  /** Reused buffers for outgoing and incoming messages. Garbage collection would take a core from the servers. */
   #space = Buffer.allocUnsafeSlow(SPACE_BYTES);
   readonly #input = Buffer.allocUnsafeSlow(SPACE_BYTES);
   #isOpen = false;
@@ -134,13 +139,13 @@ class SharedSession {
   #flush(): void {
     if (!this.#isOpen || this.#requests.length === 0) return;
     this.#socket.write(this.#message());
-    // The system has not taken all of it, and reads the rest from there later.
+    // The socket still references the buffer after a partial write, so allocate a new one.
     if (this.#socket.writableLength > 0) this.#space = Buffer.allocUnsafeSlow(SPACE_BYTES);
     this.#requests = [];
     this.#requestBytes = 0;
   }
 
-  /** One message with many calls, as the client of the library sends them. */
+  /** Batches the pending calls into one message, as the library's client does. */
   #message(): Buffer {
     this.#space.fill(MASK, 0, HEAD_BYTES);
     this.#space.writeUInt16BE(0x82ff, 0);
@@ -187,7 +192,10 @@ function startOfPayload(bytes: Buffer, at: number): number {
   return at + (length < 126 ? 2 : length === 126 ? 4 : 10);
 }
 
-/** `undefined` while the message is not whole. A server does not mask, and ours sends each in one frame. */
+/**
+ * Returns `undefined` if the message is incomplete. Servers don't mask, and repram-node sends each message as one
+ * frame.
+ */
 function endOfMessage(bytes: Buffer, at: number): number | undefined {
   if (bytes.length < at + 2 || bytes.length < startOfPayload(bytes, at)) return undefined;
   const start = startOfPayload(bytes, at);

@@ -3,31 +3,31 @@ import { eventually, NodeProcess } from '../../scripts/lib/node-process.js';
 import type { Subject } from '../measurement.js';
 import type { Protocol } from './raw-client.js';
 
-/** What the systems are put under, each one those that mean something to it. */
+/** All loads. Each system runs only the loads that it supports. */
 export const LOAD_NAMES = ['put', 'get', 'crowd', 'create'] as const;
 export type LoadName = (typeof LOAD_NAMES)[number];
 
-/** Three servers that replicate to each other, or one that only answers reads. */
+/** Three replicating servers, or a single server that only answers reads. */
 export interface Servers {
   readonly processes: readonly { readonly pid: number }[];
-  /** Port of the one that takes all requests. */
+  /** The port of the server that receives all requests. */
   readonly port: number;
 }
 
 export interface System extends Subject {
-  /** What it is called on the command line. */
+  /** The name used on the command line. */
   readonly id: string;
-  /** What must be on the PATH. Without it, nothing that is not here anyway. */
+  /** An additional program that must be on the PATH. */
   readonly program?: string;
   readonly protocol: Protocol;
   readonly loads: readonly LoadName[];
-  /** Lends fresh servers, and ends them afterwards. */
+  /** Runs `use` with fresh servers, and kills them afterwards. */
   withServers<T>(use: (servers: Servers) => Promise<T>): Promise<T>;
 }
 
 export const SERVERS = 3;
 
-/** The version that a program says it has; `undefined` where there is no such program. */
+/** Returns the version that a program reports, or `undefined` if it isn't installed. */
 export function versionOf(program: string): string | undefined {
   const ask = (word: string) => spawnSync(program, [word], { encoding: 'utf8' });
   const { error, status, stdout } = ask('--version');
@@ -35,14 +35,14 @@ export function versionOf(program: string): string | undefined {
   return /\d+(\.\d+)+/.exec(status === 0 ? stdout : ask('version').stdout)?.[0] ?? '';
 }
 
-/** The command, such that what it starts ends with this process, even where that is killed. */
+/** Wraps a command so that its process dies with this one, even after a SIGKILL. Needs `setpriv`. */
 export function bound(command: readonly string[]): readonly string[] {
   return versionOf('setpriv') === undefined ? command : ['setpriv', '--pdeathsig', 'KILL', '--', ...command];
 }
 
 const READY_TIMEOUT_MS = 60_000;
 
-/** Starts a server for each command, lends them once they are ready, and ends them afterwards. */
+/** Starts one server per command, runs `use` once they are ready, and kills them afterwards. */
 export async function withProcesses<T>(
   commands: readonly (readonly string[])[],
   isReady: () => Promise<boolean>,

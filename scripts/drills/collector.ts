@@ -1,4 +1,4 @@
-// Loaded into a node before the product (`--import`): takes garbage back whenever SIGUSR2 comes.
+// Preloaded into a node with `--import`. Runs the garbage collector on SIGUSR2.
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 

@@ -5,7 +5,7 @@ import type { CrowdEvent, CrowdOrder } from './events.js';
 // Runs many transients in one process, and writes what happens to each as a line of JSON on standard output:
 //   node crowd-host.js '{"prefix":"t1-","count":50,"seeds":[{"host":"127.0.0.1","port":9000}]}'
 
-/** As much of the library as this needs. */
+/** The part of the library's API that this script uses. */
 interface Library {
   defaultConfig(): object;
   startNode(config: object, options: { readonly log: Record<string, () => void> }): Promise<RunningNode>;

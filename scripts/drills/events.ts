@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { request } from 'undici';
 import { signalGroup, startGroup } from '../lib/node-process.js';
 
-/** Wakes the one that waits for something to happen. */
+/** Wakes a single waiter. */
 class Bell {
   #wake: () => void = () => undefined;
 
@@ -12,7 +12,7 @@ class Bell {
     this.#wake();
   }
 
-  /** Resolves when it rings next, or when the time is over. */
+  /** Resolves at the next ring, or on timeout. */
   rung(withinMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, withinMs);
@@ -24,20 +24,20 @@ class Bell {
   }
 }
 
-/** An event of a node, as its stream tells it. */
+/** An event from a node's event stream. */
 export interface FeedEvent {
   readonly kind: string;
   readonly parent?: { readonly id: string };
   readonly member?: { readonly id: string };
   readonly duration_ms?: number;
-  /** Reading of `performance.now()` when it came. */
+  /** When the event arrived, by `performance.now()`. */
   readonly atMs: number;
 }
 
-/** The events of one node as they come, until it is closed. */
+/** Collects one node's events until it is closed. */
 export class EventFeed {
   readonly #closing = new AbortController();
-  /** Bounded by the drill. */
+  /** Never trimmed, because a drill runs for a limited time. */
   readonly #events: FeedEvent[] = [];
   readonly #bell = new Bell();
 
@@ -45,7 +45,7 @@ export class EventFeed {
     void this.#follow(`${origin}/v1/events`);
   }
 
-  /** The first event after `sinceMs` that `matches`; `undefined` where none comes in time. */
+  /** Waits for the first matching event since `sinceMs`. Returns `undefined` on timeout. */
   async next(
     matches: (event: FeedEvent) => boolean,
     { sinceMs, timeoutMs }: { readonly sinceMs: number; readonly timeoutMs: number },
@@ -59,7 +59,7 @@ export class EventFeed {
     }
   }
 
-  /** All events since `sinceMs` that `matches`, up to now. */
+  /** Returns all matching events received since `sinceMs`. */
   all(matches: (event: FeedEvent) => boolean, sinceMs: number): readonly FeedEvent[] {
     return this.#events.filter((event) => event.atMs >= sinceMs && matches(event));
   }
@@ -79,7 +79,7 @@ export class EventFeed {
         for (const frame of frames) this.#take(frame);
       }
     } catch {
-      // Closed, or the node has ended: whoever waits for an event does so in vain, and says so.
+      // The feed was closed or the node exited. Callers of `next` will time out and report that.
     }
   }
 
@@ -95,36 +95,39 @@ export class EventFeed {
   }
 }
 
-/** What a process of a crowd is told. */
+/** The JSON argument of `crowd-host.ts`. */
 export interface CrowdOrder {
   readonly prefix: string;
   readonly count: number;
   readonly seeds: readonly { readonly host: string; readonly port: number }[];
 }
 
-/** Something that happened to one transient of a crowd. */
+/** An event of one transient in a crowd. */
 export interface CrowdEvent {
   readonly id: string;
   readonly kind: 'attached' | 'detached';
   readonly parent: string;
-  /** Milliseconds since the epoch, by the monotonic clock of its process. */
+  /** Milliseconds since the epoch, measured with the host process's monotonic clock. */
   readonly atMs: number;
 }
 
-/** Transients in one process: each has its own sockets, ports and timers, and 300 processes would need a larger machine. */
+/**
+ * Transients per process. Each has its own sockets, ports and timers; 300 separate processes would need a larger
+ * machine.
+ */
 const PER_PROCESS = 50;
 const HOST = fileURLToPath(new URL('./crowd-host.js', import.meta.url));
 
-/** Many transients with the defaults of the product, in a few processes. */
+/** Runs many transients with default settings in a few processes, and tracks their parents. */
 export class Crowd {
   readonly #name: string;
   readonly #processes: ChildProcess[] = [];
-  /** Bounded by the drill. */
+  /** Never trimmed, because a drill runs for a limited time. */
   readonly #events: CrowdEvent[] = [];
   readonly #parents = new Map<string, string>();
   readonly #bell = new Bell();
 
-  /** @param name begins the ids of its nodes */
+  /** @param name the prefix for node ids */
   constructor(name = 't') {
     this.#name = name;
   }
@@ -143,17 +146,17 @@ export class Crowd {
     }
   }
 
-  /** Who is attached to whom. */
+  /** Maps the id of each attached transient to its parent's id. */
   get parents(): ReadonlyMap<string, string> {
     return this.#parents;
   }
 
-  /** What happened since a time in milliseconds since the epoch. */
+  /** @param sinceMs milliseconds since the epoch */
   since(sinceMs: number): readonly CrowdEvent[] {
     return this.#events.filter(({ atMs }) => atMs >= sinceMs);
   }
 
-  /** Whether it came to hold in time. */
+  /** Waits until the condition holds. Returns false on timeout. */
   async until(holds: () => boolean, timeoutMs: number): Promise<boolean> {
     const deadlineMs = performance.now() + timeoutMs;
     while (!holds() && performance.now() < deadlineMs) await this.#bell.rung(deadlineMs - performance.now());

@@ -8,15 +8,15 @@ export interface Target {
   readonly most: number;
 }
 
-/** Of what must not happen at all. */
+/** The target for things that must never happen. */
 export const NONE: Target = { of: 'max', most: 0 };
 
-/** Something measured once a run. */
+/** A quantity that is measured once per run. */
 export interface Figure {
   readonly title: string;
   readonly unit: Unit;
   readonly samples: readonly number[];
-  /** Runs in which what was waited for did not come in time. */
+  /** The number of runs that timed out. */
   readonly missed: number;
   readonly target?: Target;
 }
@@ -33,7 +33,7 @@ function summaryOf({ samples }: Figure): Summary | undefined {
   return { p50: percentile(sorted, 50), p99: percentile(sorted, 99), max: percentile(sorted, 100) };
 }
 
-/** `undefined` of a figure without a target. A figure of which nothing was measured misses its target. */
+/** Returns `undefined` if the figure has no target. A figure without samples misses its target. */
 function isMet(figure: Figure): boolean | undefined {
   const { target, missed } = figure;
   const summary = summaryOf(figure);
@@ -41,33 +41,33 @@ function isMet(figure: Figure): boolean | undefined {
   return missed === 0 && summary !== undefined && summary[target.of] <= target.most;
 }
 
-/** Picks a field of every run. */
+/** Returns a function that picks one field from every run. */
 export function fieldsOf<Run>(runs: readonly Run[]): <Name extends keyof Run>(name: Name) => readonly Run[Name][] {
   return (name) => runs.map((run) => run[name]);
 }
 
-/** A figure from one value a run, `undefined` where it did not come in time. */
+/** Builds a figure from one value per run. An `undefined` value means that the run timed out. */
 export function figureOf(title: string, unit: Unit, values: readonly (number | undefined)[], target?: Target): Figure {
   const samples = values.filter((value) => value !== undefined);
   const missed = values.length - samples.length;
   return { title, unit, samples, missed, ...(target !== undefined && { target }) };
 }
 
-/** The longest of several waits; `undefined` where one was in vain. */
+/** Returns the longest time, or `undefined` if any wait timed out. */
 export function longest(times: readonly (number | undefined)[]): number | undefined {
   return times.includes(undefined) ? undefined : Math.max(...times.map((ms) => ms ?? 0));
 }
 
-/** For the progress of a drill. */
+/** Formats a duration for progress messages. */
 export function showMs(ms: number | undefined): string {
   return ms === undefined ? 'NEVER' : `${Math.round(ms)} ms`;
 }
 
 const HEAD = ['figure', 'unit', 'runs', 'p50', 'p99', 'max', 'target', 'verdict'] as const;
-/** The columns that hold words. */
+/** Text columns are left-aligned. */
 const LEFT = [true, true, false, false, false, false, false, true] as const;
 
-/** A row a figure, aligned for a terminal. */
+/** Renders one row per figure, aligned for a terminal. */
 export function renderTable(title: string, figures: readonly Figure[]): string {
   const rows = [HEAD, ...figures.map(cellsOf)];
   return `${title}\n${alignColumns(rows, (column) => LEFT[column] === true)}`;
@@ -83,7 +83,7 @@ function cellsOf(figure: Figure): readonly string[] {
 
 function verdictOf(figure: Figure): string {
   const met = isMet(figure);
-  const late = figure.missed === 0 ? '' : `, ${figure.missed} not in time`;
+  const late = figure.missed === 0 ? '' : `, ${figure.missed} timed out`;
   return met === undefined ? late.slice(2) : `${met ? 'met' : 'MISSED'}${late}`;
 }
 
@@ -97,12 +97,12 @@ export interface Outcome {
   readonly figures: readonly Figure[];
 }
 
-/** Whether no figure missed its target. */
+/** Returns true if no figure missed its target. */
 export function isPassed(figures: readonly Figure[]): boolean {
   return figures.every((figure) => isMet(figure) !== false);
 }
 
-/** What the figures were taken on, in a line. */
+/** Describes the date and the machine in one line. */
 export function circumstances(startedAt: Date): string {
   const day = startedAt.toISOString().slice(0, 10);
   return `${day}, ${MACHINE.cores} cores, Node ${MACHINE.node}`;

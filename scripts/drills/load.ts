@@ -7,9 +7,9 @@ const VALUE_BYTES = 1024;
 const WIDTH = 48;
 
 /**
- * Writes `<prefix>0` and so on, each on one of the nodes in turn.
+ * Writes the keys `<prefix>0`, `<prefix>1` and so on, round-robin across the nodes.
  *
- * @throws where one write is not answered with 201
+ * @throws if a write isn't answered with 201
  */
 export async function fill(nodes: readonly DrillNode[], count: number, prefix: string): Promise<void> {
   const value = Buffer.alloc(VALUE_BYTES, 'x');
@@ -22,12 +22,12 @@ export async function fill(nodes: readonly DrillNode[], count: number, prefix: s
 const TICK_MS = 1;
 
 /**
- * Does `work` at a fixed rate, whether or not what came before is done: a stall is counted in full.
+ * Calls `work` at a fixed rate without waiting for earlier calls, so a stall shows up fully in the latencies.
  *
- * @returns ends it, and resolves when all of it is done
+ * @returns a function that stops the calls, and resolves once the pending ones have finished
  */
 export function atRate(perSecond: number, work: (dueMs: number) => Promise<void>): () => Promise<void> {
-  /** Bounded by the rate times the longest time a piece of work takes. */
+  /** Bounded by the rate times the longest duration of a call. */
   const underWay = new Set<Promise<void>>();
   let hasEnded = false;
   const launch = (dueMs: number): void => {
@@ -49,18 +49,18 @@ export function atRate(perSecond: number, work: (dueMs: number) => Promise<void>
   };
 }
 
-/** A loop: the load adds no more keys than these. */
+/** The load cycles through this many keys. */
 const KEYS = 5000;
 
-/** What the writes of a time came to. */
+/** The results of the writes in one period. */
 export interface Window {
-  /** From the moment each was due until it was answered, in milliseconds. */
+  /** Measured from when each write was due until it was answered. */
   readonly latenciesMs: readonly number[];
-  /** How many were not answered with 201. */
+  /** Writes that were not answered with 201. */
   readonly refused: number;
 }
 
-/** Writes at a fixed rate from its making on. */
+/** Writes at a fixed rate, starting on construction. */
 export class SteadyLoad {
   readonly end: () => Promise<void>;
   readonly #nodes: readonly DrillNode[];
@@ -75,7 +75,7 @@ export class SteadyLoad {
     this.end = atRate(perSecond, (dueMs) => this.#write(dueMs));
   }
 
-  /** What was answered since the last call. */
+  /** Returns the results since the previous call. */
   take(): Window {
     const window = { latenciesMs: this.#latenciesMs, refused: this.#refused };
     this.#latenciesMs = [];
@@ -91,9 +91,9 @@ export class SteadyLoad {
   }
 }
 
-/** Keys that one writer goes round. */
+/** The number of keys that a ledger cycles through. */
 const LEDGER_KEYS = 200;
-/** Reads at a time of whoever looks what is there. */
+/** Concurrent reads when verifying a node. */
 const READERS = 16;
 
 interface Acknowledged {
@@ -102,9 +102,9 @@ interface Acknowledged {
 }
 
 /**
- * Writes numbers that rise, at a fixed rate from its making on, and knows for each key the last that was answered with 201: no
- * node may ever show an older one of that key once the write has spread. Two writes of one key are never under way at a time:
- * their order would be anybody's.
+ * Writes increasing numbers at a fixed rate, starting on construction, and remembers for each key the last number that
+ * got a 201. Once that write has spread, no node may return a lower number for the key. Writes to the same key never
+ * overlap, because their order would be undefined.
  */
 export class Ledger {
   readonly end: () => Promise<void>;
@@ -112,7 +112,7 @@ export class Ledger {
   readonly #targets: () => readonly DrillNode[];
   /** Bounded by `LEDGER_KEYS`. */
   readonly #acknowledged = new Map<string, Acknowledged>();
-  /** Keys. Bounded by `LEDGER_KEYS`. */
+  /** Keys with a write in flight. Bounded by `LEDGER_KEYS`. */
   readonly #underWay = new Set<string>();
   readonly #answers = new Map([
     [201, 0],
@@ -120,19 +120,22 @@ export class Ledger {
   ]);
   #sequence = 0;
 
-  /** @param targets the nodes that are written to in turn, as they are at the moment */
+  /** @param targets returns the nodes that currently receive writes, round-robin */
   constructor(prefix: string, perSecond: number, targets: () => readonly DrillNode[]) {
     this.#prefix = prefix;
     this.#targets = targets;
     this.end = atRate(perSecond, () => this.#write());
   }
 
-  /** How many were answered with what; 0 is no answer. */
+  /** Response counts by status. Status 0 means no response. */
   get answers(): Readonly<Record<string, number>> {
     return Object.fromEntries(this.#answers);
   }
 
-  /** What has been acknowledged up to now, since a reading of `performance.now()`. */
+  /**
+   * Returns the latest acknowledged number per key, for writes acknowledged since `sinceMs` (a `performance.now()`
+   * time).
+   */
   snapshot(sinceMs = Number.NEGATIVE_INFINITY): ReadonlyMap<string, number> {
     const recent = [...this.#acknowledged].filter(([, { atMs }]) => atMs >= sinceMs);
     return new Map(recent.map(([key, { sequence }]) => [key, sequence]));
@@ -151,7 +154,7 @@ export class Ledger {
   }
 }
 
-/** The acknowledged writes that a node does not show: it has nothing, or an older one. */
+/** Returns the acknowledged writes that are missing or stale on a node. */
 export async function behind(
   node: DrillNode,
   acknowledged: ReadonlyMap<string, number>,
@@ -166,7 +169,7 @@ export async function behind(
   return missing;
 }
 
-/** Milliseconds until the node shows all of them; `undefined` where that takes too long. */
+/** Returns the milliseconds until the node has all these writes, or `undefined` on timeout. */
 export function untilShown(
   node: DrillNode,
   acknowledged: ReadonlyMap<string, number>,
@@ -180,17 +183,17 @@ export function untilShown(
   });
 }
 
-/** Between the two writes of a conflicting key: more than clocks of one machine differ by. */
+/** The gap between two conflicting writes. Larger than the clock skew between processes on one machine. */
 const APART_MS = 50;
 
-/** How many writes were answered with what; 0 is no answer. */
+/** Write counts by response status. Status 0 means no response. */
 type Answers = ReadonlyMap<number, number>;
 
-/** What two sides write that do not see each other, and what has to be left of it once they do. */
+/** Writes to both sides of a partition, and tracks which values must remain after it heals. */
 export class TwoHistories {
-  /** The value each key has to have: bounded by the rounds that are played. */
+  /** The expected value of each key. Bounded by the number of rounds. */
   readonly expected = new Map<string, string>();
-  /** The keys written on both sides, or before and on one side: their presence alone proves nothing. */
+  /** Keys that were written more than once. For these, the value must be checked, not only the key's presence. */
   readonly contested = new Set<string>();
   readonly #sides: readonly (readonly DrillNode[])[];
   readonly #answers = new Map<number, number>();
@@ -203,12 +206,15 @@ export class TwoHistories {
     return this.#answers;
   }
 
-  /** Writes, while all see each other, what round `round` will write anew on one side. */
+  /** Before the partition, writes the key that this round will overwrite on one side. */
   async prepare(round: number): Promise<void> {
     await this.#write(0, round, `old-${round}`, 'before');
   }
 
-  /** One key on each side, one on both, the sides taking turns in being last, and one that was there before. */
+  /**
+   * Writes one key on each side and one on both sides, and overwrites the prepared key. The sides take turns writing
+   * last.
+   */
   async play(round: number): Promise<void> {
     const last = round % 2;
     this.contested.add(`both-${round}`).add(`old-${round}`);
@@ -222,7 +228,7 @@ export class TwoHistories {
     ]);
   }
 
-  /** A write that is not answered may have happened or not: its key is no longer looked at. */
+  /** An unanswered write may or may not have been applied, so its key is no longer checked. */
   async #write(side: number, round: number, key: string, value: string): Promise<void> {
     const nodes = this.#sides[side] ?? [];
     const status = await nodes[round % nodes.length]?.put(key, Buffer.from(value));

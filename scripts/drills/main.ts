@@ -49,7 +49,7 @@ const DRILLS: ReadonlyMap<DrillName, Drill> = new Map(ALL.map((drill) => [drill.
 
 const PARENT_CHECK_MS = 500;
 
-/** Ends this process, and by that its nodes, soon after the one that started it. */
+/** Exits soon after the parent process does, which also kills the nodes. */
 function endWithParent(): void {
   const parent = process.ppid;
   const check = () => {
@@ -80,13 +80,13 @@ async function main(args: readonly string[]): Promise<number> {
     return EXIT_MET;
   }
   const drill = DRILLS.get(commandLine.drill);
-  if (drill === undefined) throw new Error(`${commandLine.drill} is in no catalogue`);
+  if (drill === undefined) throw new Error(`drill ${commandLine.drill} is not registered`);
   endWithParent();
   if (!drill.isolated || isInside()) return hold(drill, commandLine);
   const obstacle = whyNoNamespaces();
   if (obstacle === undefined) return runInside(args);
   if (drill.isolated === true) throw new Error(obstacle);
-  process.stderr.write(`${drill.name}: ${obstacle}; so no node is cut off\n`);
+  process.stderr.write(`${drill.name}: running without network partitions (${obstacle})\n`);
   return hold(drill, commandLine);
 }
 

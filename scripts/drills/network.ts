@@ -3,20 +3,20 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import type { Place } from './nodes.js';
 
-/** Addresses set aside for measurements (RFC 2544). The last one is this process. */
+/** From the range reserved for benchmarks (RFC 2544). This process uses the last host address. */
 const SUBNET = '198.18.0';
 const OWN = `${SUBNET}.254`;
 const BRIDGE = 'drill-bridge';
 const PORT = 8080;
 
 /**
- * Every node in a network namespace of its own, all on one bridge that this process is on too. What is cut or lost is
- * dropped without a word, and never between a node and this process.
+ * Puts each node in its own network namespace, connected by a bridge that this process is also on. Partitions and
+ * packet loss drop packets silently, and never affect traffic between a node and this process.
  */
 export class NamespaceNetwork {
   readonly #places: Place[] = [];
 
-  /** Only inside namespaces of its own: nothing is taken down again. */
+  /** Only call this under `runInside`, because nothing is torn down. */
   constructor(count: number) {
     run(['ip', 'link', 'add', BRIDGE, 'type', 'bridge']);
     run(['ip', 'address', 'add', `${OWN}/24`, 'dev', BRIDGE]);
@@ -28,13 +28,13 @@ export class NamespaceNetwork {
     return this.#places;
   }
 
-  /** Returns the first `count` places, and adds any that are missing. */
+  /** Returns the first `count` addresses, creating namespaces as needed. */
   grow(count: number): readonly Place[] {
     while (this.#places.length < count) this.#places.push(addPlace(this.#places.length + 1));
     return this.#places.slice(0, count);
   }
 
-  /** From now on nothing gets from the ones to the others, or back. */
+  /** Drops all packets between the two sets of nodes, in both directions. */
   cut(these: readonly Place[], those: readonly Place[]): void {
     const away = those.map(({ host }) => host).join(', ');
     for (const place of these) filter(place, `add element inet drill away { ${away} }`);
@@ -44,7 +44,7 @@ export class NamespaceNetwork {
     for (const place of this.places) filter(place, 'flush set inet drill away');
   }
 
-  /** From now on each packet from one node to another is lost with this probability. */
+  /** Drops each packet between nodes with this probability. */
   lose(percent: number): void {
     const rule = `ip saddr != ${OWN} iifname eth0 numgen random mod 100 < ${percent} drop`;
     for (const place of this.places) {
@@ -94,24 +94,24 @@ const TOOLS: Readonly<Record<string, string>> = {
 };
 const ENDING = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-/** A private /run, in which `ip netns` keeps its names; then the words that follow. */
+/** Mounts a private /run for the names of `ip netns`, then runs its arguments. */
 const PREPARE = 'mount -t tmpfs tmpfs /run && mkdir /run/netns && ip link set lo up && exec "$@"';
 
 export function isInside(): boolean {
   return process.env[INSIDE] !== undefined;
 }
 
-/** What stands against namespaces on this machine, if anything. */
+/** Returns why network namespaces can't be used on this machine, or `undefined` if they can. */
 export function whyNoNamespaces(): string | undefined {
   const env = withSbin();
   const missing = Object.keys(TOOLS).filter((tool) => spawnSync(tool, ['--version'], { env }).error);
   if (missing.length > 0)
     return `not installed: ${missing.map((tool) => `${tool} (package ${TOOLS[tool]})`).join(', ')}`;
   const { status, stderr } = spawnSync('unshare', [...inside(), 'nft', 'list', 'ruleset'], { env, encoding: 'utf8' });
-  return status === 0 ? undefined : `no network namespaces: ${stderr.trim()}`;
+  return status === 0 ? undefined : `cannot create network namespaces: ${stderr.trim()}`;
 }
 
-/** The words before a command that give it namespaces of its own. */
+/** Returns the `unshare` arguments that run a command in new namespaces. */
 function inside(): readonly string[] {
   const user = process.getuid?.() === 0 ? [] : ['--user', '--map-root-user'];
   const namespaces = ['--net', '--mount', '--propagation', 'private', '--pid', '--fork', '--kill-child'];
@@ -119,9 +119,8 @@ function inside(): readonly string[] {
 }
 
 /**
- * Runs this tool again in network, mount and process namespaces of its own, and resolves with its exit code. What it
- * builds in there, bridges, interfaces, the namespaces of the nodes and the nodes themselves, is gone when either of
- * the two processes has ended, however that comes.
+ * Reruns this tool in new network, mount and PID namespaces, and resolves with its exit code. Everything created inside
+ * (bridges, interfaces, namespaces and nodes) disappears when either process exits, for any reason.
  */
 export async function runInside(args: readonly string[]): Promise<number> {
   const again = [process.execPath, ...process.execArgv, process.argv[1] ?? '', ...args];
@@ -129,7 +128,7 @@ export async function runInside(args: readonly string[]): Promise<number> {
     stdio: ['ignore', 'inherit', 'inherit'],
     env: { ...withSbin(), [INSIDE]: '1' },
   });
-  // unshare passes no signal on. Nodes of a drill have nothing to lose.
+  // unshare doesn't forward signals. SIGKILL is safe, because drill nodes have no data worth keeping.
   const end = () => child.kill('SIGKILL');
   process.on('exit', end);
   for (const signal of ENDING) process.on(signal, end);

@@ -1,24 +1,24 @@
 import { CLI, eventually, freePorts, NodeProcess, type SpawnOptions } from '../lib/node-process.js';
 import { longest } from './figures.js';
 
-/** Where a node runs: its address, and the words before its command that take it there. */
+/** Where a node runs: its address, and the command prefix that enters its network namespace. */
 export interface Place {
   readonly host: string;
   readonly port: number;
   readonly enter: readonly string[];
 }
 
-/** As seeds are written. */
+/** Formats addresses for `--peers`. */
 export function endpoints(places: readonly Place[]): string {
   return places.map(({ host, port }) => `${host}:${port}`).join(',');
 }
 
-/** Ports of this machine that nobody listens on. */
+/** Returns free ports on 127.0.0.1. */
 export async function loopbackPlaces(count: number): Promise<readonly Place[]> {
   return (await freePorts(count)).map((port) => ({ host: '127.0.0.1', port, enter: [] }));
 }
 
-/** A member as a node's topology lists it. */
+/** A member, as listed in a node's topology. */
 interface Listed {
   readonly id: string;
   readonly state?: string;
@@ -37,19 +37,19 @@ export interface ProcessMemory {
 const LOOK_TIMEOUT_MS = 2000;
 const PAGE = 10_000;
 
-/** One of our nodes, and what a drill asks it. */
+/** A repram-node process, with the queries that drills need. */
 export class DrillNode extends NodeProcess {
   readonly place: Place;
   #upMs = Number.NaN;
 
-  /** @param fetch for one that may speak TLS */
+  /** @param fetch override this if the node may use TLS */
   constructor(id: string, place: Place, environment: NodeJS.ProcessEnv, fetch = globalThis.fetch) {
     const { host, port, enter } = place;
     super(id, port, environment, { host, command: [...enter, process.execPath, CLI], fetch });
     this.place = place;
   }
 
-  /** When it first answered, by `performance.now()`. */
+  /** When the node first answered, by `performance.now()`. */
   get upMs(): number {
     return this.#upMs;
   }
@@ -60,7 +60,7 @@ export class DrillNode extends NodeProcess {
     return this;
   }
 
-  /** Who only looks does not wait for a node that has stopped. */
+  /** Requests without a body get a short timeout, so that polling doesn't hang on a paused node. */
   override request(path: string, init: RequestInit = {}): ReturnType<NodeProcess['request']> {
     return super.request(
       path,
@@ -68,7 +68,7 @@ export class DrillNode extends NodeProcess {
     );
   }
 
-  /** The status of the answer; 0 where none came. */
+  /** Returns the response status, or 0 if there was no response. */
   override put(key: string, value: string | Uint8Array, ttlSeconds = 3600): Promise<number> {
     return super.put(key, value, ttlSeconds).catch(() => 0);
   }
@@ -77,18 +77,17 @@ export class DrillNode extends NodeProcess {
     return (await this.get(key))?.toString();
   }
 
-  /** The members it lists, by id. */
+  /** Returns the members that the node lists, by id. */
   async members(): Promise<Members> {
     const { peers } = await this.json<{ peers: { id: string; x?: Omit<Listed, 'id'> }[] }>('/v1/topology?verbose');
     return new Map(peers.map(({ id, x = {} }) => [id, { id, ...x }]));
   }
 
-  /** Whom it is attached to, if anybody. */
   async parentId(): Promise<string | undefined> {
     return (await this.json<{ parent?: { readonly id: string } | null }>('/v1/topology')).parent?.id;
   }
 
-  /** What it says of the root list that counts for it; `undefined` where it finds others without one. */
+  /** Returns the state of the node's root list, or `undefined` if the node doesn't use one. */
   async listState(): Promise<string | undefined> {
     return (await this.json<{ omega?: { readonly state: string } }>('/v1/status')).omega?.state;
   }
@@ -97,7 +96,7 @@ export class DrillNode extends NodeProcess {
     return (await this.json<{ memory: ProcessMemory }>('/v1/status')).memory;
   }
 
-  /** The keys with this prefix that it lists, asked page by page. */
+  /** Lists all keys with this prefix, following pagination. */
   async keys(prefix: string): Promise<readonly string[]> {
     const keys: string[] = [];
     let cursor = '';
@@ -117,12 +116,12 @@ export class DrillNode extends NodeProcess {
 
 interface Watch {
   readonly timeoutMs: number;
-  /** Reading of `performance.now()` from which times count: the call, unless given. */
+  /** The `performance.now()` time to measure from. Default: the time of the call. */
   readonly sinceMs?: number;
   readonly everyMs?: number;
 }
 
-/** Milliseconds until `holds`; one that throws does not hold yet. `undefined` where the time ran out. */
+/** Returns the milliseconds until `holds` is true, or `undefined` on timeout. An exception counts as false. */
 export async function msUntil(
   { timeoutMs, sinceMs = performance.now(), everyMs = 20 }: Watch,
   holds: () => Promise<boolean>,
@@ -133,9 +132,9 @@ export async function msUntil(
 }
 
 /**
- * Looks at the list of each node, each at its own pace, until it satisfies.
+ * Polls each node's member list independently until `satisfies` returns true.
  *
- * @returns for each node, milliseconds until it did; `undefined` where the time ran out
+ * @returns the milliseconds that each node took, or `undefined` for a node that timed out
  */
 export function untilEach(
   nodes: readonly DrillNode[],
@@ -149,8 +148,8 @@ export function untilEach(
 /**
  * Waits until every node lists all the others as alive.
  *
- * @returns milliseconds until the last did
- * @throws saying who lacked whom, where the time runs out
+ * @returns the milliseconds that the slowest node took
+ * @throws on timeout, naming the nodes whose lists are incomplete
  */
 export async function untilComplete(nodes: readonly DrillNode[], timeoutMs: number): Promise<number> {
   const times = await untilEach(nodes, { timeoutMs }, (node, listed) =>
@@ -159,12 +158,15 @@ export async function untilComplete(nodes: readonly DrillNode[], timeoutMs: numb
   const lastMs = longest(times);
   if (lastMs !== undefined) return lastMs;
   const late = nodes.filter((_, index) => times[index] === undefined);
-  throw new Error(`not complete within ${timeoutMs} ms: ${late.map(({ id }) => id).join(', ')}`);
+  throw new Error(`member lists still incomplete after ${timeoutMs} ms on: ${late.map(({ id }) => id).join(', ')}`);
 }
 
 const MOST_VOTERS = 5;
 
-/** Whether the list of voters is complete. The first voter is alone at first, and killing it then blocks conditional writes. */
+/**
+ * Returns whether all voters have been chosen. A new cluster starts with one voter, and killing that voter would block
+ * conditional writes.
+ */
 export async function haveVoters(nodes: readonly DrillNode[]): Promise<boolean> {
   const known = await Promise.all(nodes.map((node) => node.metric('repram_voters')));
   return known.every((voters) => voters >= (nodes.length < MOST_VOTERS ? 3 : MOST_VOTERS));
@@ -172,18 +174,18 @@ export async function haveVoters(nodes: readonly DrillNode[]): Promise<boolean> 
 
 const COMPLETE_TIMEOUT_MS = 60_000;
 
-/** Nodes with the defaults of the product, each with all the others as seeds. */
+/** A set of nodes with default settings, each with all the others as seeds. */
 export class Cluster {
   readonly nodes: DrillNode[] = [];
   readonly #extra: Readonly<Record<string, string>>;
 
-  /** @param extra further variables of every node */
+  /** @param extra additional variables for every node */
   constructor(places: readonly Place[], extra: Readonly<Record<string, string>> = {}) {
     this.#extra = extra;
     for (const place of places) this.#add(place, places);
   }
 
-  /** One more node, seeded with those there are, with variables of its own. It is not started. */
+  /** Adds a node without starting it. The existing nodes are its seeds, and `extra` applies only to this node. */
   extend(place: Place, extra: Readonly<Record<string, string>> = {}): DrillNode {
     return this.#add(
       place,
@@ -213,7 +215,7 @@ export class Cluster {
 
   #add(place: Place, seeds: readonly Place[], own: Readonly<Record<string, string>> = {}): DrillNode {
     const node = new DrillNode(`drill-${this.nodes.length + 1}`, place, {
-      // A log line a request would be measured too.
+      // Request logging would distort the measurements.
       REPRAM_LOG_LEVEL: 'warn',
       REPRAM_PEERS: endpoints(seeds),
       ...this.#extra,
@@ -224,7 +226,7 @@ export class Cluster {
   }
 }
 
-/** Nodes on loopback of which the first few are the seeds of all. */
+/** Creates a cluster on loopback in which only the first `seeds` nodes are seeds. */
 export async function seededCluster(
   nodes: number,
   seeds: number,
@@ -234,7 +236,7 @@ export async function seededCluster(
   return new Cluster(places, { ...environment, REPRAM_PEERS: endpoints(places.slice(0, seeds)) });
 }
 
-/** Lends a cluster that is complete, and ends it afterwards. */
+/** Starts a cluster, runs `use` once all nodes list each other, and then kills them. */
 export async function withCluster<T>(
   places: readonly Place[],
   environment: Readonly<Record<string, string>>,
@@ -251,7 +253,7 @@ export async function withCluster<T>(
 
 const EVICTIONS = 'repram_peer_evictions_total';
 
-/** How many evictions each node has counted since it was started. */
+/** Each node's eviction count since it started. */
 type EvictionCounts = ReadonlyMap<DrillNode, number>;
 
 export async function countEvictions(nodes: readonly DrillNode[]): Promise<EvictionCounts> {
@@ -260,9 +262,9 @@ export async function countEvictions(nodes: readonly DrillNode[]): Promise<Evict
 }
 
 /**
- * Evictions beyond those that were due.
+ * Counts the evictions beyond the expected ones.
  *
- * @param due how many evictions were to be expected of a node since `before`
+ * @param due returns how many evictions are expected on a node since `before`
  */
 export function excessEvictions(
   before: EvictionCounts,

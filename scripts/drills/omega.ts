@@ -14,7 +14,7 @@ import { Cluster, type DrillNode, type Place } from './nodes.js';
 const DOMAIN = 'drill.internal';
 const SEED_BYTES = 32;
 
-/** `omega serve` in a process of its own: DNS for the root list of a drill, and the key that signs it. */
+/** Runs `omega serve` in a separate process to publish a drill's root list over DNS, and holds the signing key. */
 export class ListPublisher {
   readonly folder: string;
   readonly key: ListKey;
@@ -27,7 +27,7 @@ export class ListPublisher {
     this.key = key;
   }
 
-  /** Makes a key. Nothing is published yet. */
+  /** Generates a key, but doesn't publish anything yet. */
   static async open(place: Place): Promise<ListPublisher> {
     const folder = await mkdtemp(join(tmpdir(), 'drill-omega-'));
     const file = join(folder, 'omega.key');
@@ -36,7 +36,7 @@ export class ListPublisher {
     return new ListPublisher(place, folder, new ListKey(secret.subarray(0, SEED_BYTES)));
   }
 
-  /** What a node needs to find the list by DNS, keeping it in a cache of its own. */
+  /** Returns the variables that a node needs to find the list over DNS. Each node gets its own cache directory. */
   environmentOf(id: string): Readonly<Record<string, string>> {
     return {
       REPRAM_NETWORK: 'public',
@@ -52,7 +52,7 @@ export class ListPublisher {
     return join(this.folder, `cache-${id}`);
   }
 
-  /** Publishes a list of these nodes, newer than any before, and resolves when it answers. */
+  /** Publishes a newer list with these nodes, and resolves once the server is up. */
   async publish(roots: readonly Pick<DrillNode, 'endpoint'>[]): Promise<void> {
     await this.stop();
     const nodes = join(this.folder, 'nodes.txt');
@@ -69,10 +69,10 @@ export class ListPublisher {
       await ended;
     };
     const said = child.stdout === null ? ended : once(child.stdout, 'data');
-    await Promise.race([said, ended.then(() => Promise.reject(new Error('omega serve ended')))]);
+    await Promise.race([said, ended.then(() => Promise.reject(new Error('omega serve exited')))]);
   }
 
-  /** Nobody answers for the list any more. */
+  /** Stops serving the list. */
   async stop(): Promise<void> {
     await this.#end?.();
     this.#end = undefined;
@@ -84,7 +84,7 @@ export class ListPublisher {
   }
 }
 
-/** Nodes of a public network that know nobody but a root list. */
+/** Nodes in a public network that discover each other only through a root list. */
 export class RootedCluster {
   readonly #cluster: Cluster;
   readonly #publisher: ListPublisher;
@@ -94,13 +94,13 @@ export class RootedCluster {
     this.#cluster = new Cluster([], environment);
   }
 
-  /** One more node. It is not started. */
+  /** Adds a node without starting it. */
   add(place: Place, extra: Readonly<Record<string, string>> = {}): DrillNode {
     const id = `drill-${this.#cluster.nodes.length + 1}`;
     return this.#cluster.extend(place, { ...this.#publisher.environmentOf(id), ...extra });
   }
 
-  /** Publishes a list of these nodes, starts them, and resolves when each lists all others. */
+  /** Publishes a list of these nodes, starts them, and resolves once they all list each other. */
   async found(nodes: readonly DrillNode[]): Promise<void> {
     await this.#publisher.publish(nodes);
     await this.#cluster.start(nodes);
@@ -113,7 +113,7 @@ export class RootedCluster {
 
 const EXPIRED_FOR_S = 3600;
 
-/** Puts a list into a cache directory that was signed properly, and expired an hour ago. */
+/** Writes a validly signed root list that expired an hour ago into a cache directory. */
 export async function cacheExpiredList(directory: string, key: ListKey, nodes: readonly string[]): Promise<void> {
   const expires = nowSeconds() - EXPIRED_FOR_S;
   const content = { version: 'omega-v1', expires, nodes };
@@ -122,7 +122,10 @@ export async function cacheExpiredList(directory: string, key: ListKey, nodes: r
   await writeFile(join(directory, 'root-list.json'), JSON.stringify({ ...content, signature }), { mode: 0o600 });
 }
 
-/** A line, once with each of these bits turned: bytes, one line each. A line break would make two of one: it is left out. */
+/**
+ * Returns one copy of `line` per entry of `bits`, with that bit flipped. Skips a copy if the flip produces a line
+ * break.
+ */
 export function turned(line: string, bits: readonly number[]): Buffer {
   const lines = bits.map((bit) => {
     const bytes = Buffer.from(line);
@@ -133,7 +136,7 @@ export function turned(line: string, bits: readonly number[]): Buffer {
   return Buffer.concat(lines);
 }
 
-/** Serves a root list over HTTP, each answer late. */
+/** Serves a root list over HTTP, delaying each response. */
 export class SlowListServer {
   readonly #server: Server;
   #answeredMs: number | undefined;
@@ -158,7 +161,7 @@ export class SlowListServer {
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}/omega`;
   }
 
-  /** When the first answer was given, by `performance.now()`. */
+  /** When the first response was sent, by `performance.now()`. */
   get answeredMs(): number | undefined {
     return this.#answeredMs;
   }

@@ -5,7 +5,7 @@ import { type Figure, REPORT_SCHEMA } from './figures.js';
 
 export type Progress = (text: string) => void;
 
-/** Does one run after the other, and says how each went. */
+/** Calls `once` for each run in sequence, and reports each result as progress. */
 export async function repeat<Run>(
   runs: number,
   progress: Progress,
@@ -21,20 +21,20 @@ export async function repeat<Run>(
   return done;
 }
 
-/** Something done to a running cluster, and what is measured about it. Leaves no process behind. */
+/** Disturbs a running cluster and measures the effect. Must not leave any process behind. */
 export interface Drill {
   readonly name: DrillName;
   readonly title: string;
-  /** Whether its nodes need network namespaces of their own, or only have them where that is possible. */
+  /** Whether the nodes need their own network namespaces. With 'where-possible', the drill also runs without them. */
   readonly isolated: boolean | 'where-possible';
-  /** @param print for what belongs to the result, besides its figures */
+  /** @param print prints results other than the figures */
   run(options: Options, progress: Progress, print: Progress): Promise<readonly Figure[]>;
 }
 
-/** What a drill can be told about itself. Times are in milliseconds. */
+/** The numeric settings of a drill. */
 interface Settings {
   readonly nodes: number;
-  /** For a drill that is held with several clusters. `nodes` is the first. */
+  /** Cluster sizes, for a drill that runs with several. `nodes` is the first of them. */
   readonly sizes: readonly number[];
   readonly runs: number;
   readonly cutMs: number;
@@ -48,11 +48,11 @@ interface Settings {
 }
 
 export interface Options extends Settings {
-  /** Further variables of every node, by name. */
+  /** Additional variables for every node. */
   readonly environment: Readonly<Record<string, string>>;
-  /** The one change that is made; left out, all. */
+  /** The only row of the `changes` drill to run. Default: all rows. */
   readonly only?: string;
-  /** The absolute path of an earlier release's program, for the upgrade rows. */
+  /** The absolute path of an earlier release's executable, for the upgrade rows. */
   readonly former?: string;
 }
 
@@ -96,7 +96,7 @@ const SETTING_FLAGS = [
 type SettingFlag = (typeof SETTING_FLAGS)[number];
 type Defaults = Readonly<Partial<Record<SettingFlag, string>>>;
 
-/** The flags each drill takes, and what they are where they are not given. */
+/** The flags that each drill accepts, with their defaults. */
 const DEFAULTS = {
   kill: { nodes: '3', runs: '30' },
   stop: { nodes: '3', runs: '30' },
@@ -138,16 +138,16 @@ const MAX_SEED = 2 ** 32 - 1;
 const MAX_LOSS = 90;
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000 };
 
-/** @throws UsageError naming what is wrong and what is allowed */
+/** @throws UsageError that says what is wrong and what is allowed */
 export function parseCommandLine(args: readonly string[]): CommandLine {
   const [first] = args;
   const drill = first === undefined || first.startsWith('-') ? undefined : drillOf(first);
   const values = parseFlags(drill === undefined ? args : args.slice(1), FLAGS);
   const { json, only, former } = values;
-  if (json === '') throw new UsageError('--json must name a file');
+  if (json === '') throw new UsageError('--json needs a file name');
   for (const flag of ['only', 'former'] as const) {
     if (values[flag] !== undefined && drill !== 'changes')
-      throw new UsageError(`--${flag} means nothing to ${drill ?? 'no drill'}`);
+      throw new UsageError(`--${flag} only applies to the changes drill`);
   }
   return {
     drill,
@@ -162,7 +162,7 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   };
 }
 
-/** The words that select this drill and its settings again. */
+/** Returns the command-line arguments that reproduce this run. */
 export function commandOf(drill: DrillName, options: Options): string {
   const given: Readonly<Record<SettingFlag, string>> = {
     nodes: options.sizes.join(','),
@@ -185,14 +185,16 @@ export function commandOf(drill: DrillName, options: Options): string {
 
 function drillOf(text: string): DrillName {
   if (Object.hasOwn(DEFAULTS, text)) return text as DrillName;
-  throw new UsageError(`${JSON.stringify(text)}: allowed are ${Object.keys(DEFAULTS).join(', ')}`);
+  throw new UsageError(`unknown drill ${JSON.stringify(text)}: expected one of ${Object.keys(DEFAULTS).join(', ')}`);
 }
 
 function parseSettings(drill: DrillName | undefined, values: Readonly<Partial<Record<SettingFlag, string>>>): Settings {
   const defaults: Defaults = drill === undefined ? {} : DEFAULTS[drill];
   for (const flag of SETTING_FLAGS) {
     if (values[flag] !== undefined && defaults[flag] === undefined) {
-      throw new UsageError(`--${flag} means nothing to ${drill ?? 'no drill'}`);
+      throw new UsageError(
+        `--${flag} does not apply ${drill === undefined ? 'without a drill' : `to the ${drill} drill`}`,
+      );
     }
   }
   const whole = (flag: SettingFlag, range: { readonly min?: number; readonly max: number }): number =>
@@ -218,7 +220,7 @@ function parseSettings(drill: DrillName | undefined, values: Readonly<Partial<Re
 function parseSizes(drill: DrillName | undefined, list: string): readonly number[] {
   const sizes = list.split(',').map((text) => parseWhole('nodes', text, { min: 3, max: MAX_NODES }));
   const [nodes = 0] = sizes;
-  if (sizes.length > 1 && drill !== 'changes') throw new UsageError('--nodes: one number');
+  if (sizes.length > 1 && drill !== 'changes') throw new UsageError('--nodes: expected a single number');
   if (drill === 'halves' && nodes % 2 !== 0) throw new UsageError('--nodes: halves needs an even number');
   if (drill === 'history' && nodes !== 3 && nodes !== 5) throw new UsageError('--nodes: history needs 3 or 5');
   return sizes;
@@ -227,7 +229,7 @@ function parseSizes(drill: DrillName | undefined, list: string): readonly number
 function parseDuration(flag: string, text: string): number {
   const [, number = '', unit = ''] = /^(\d{1,6})(ms|s|m)$/.exec(text) ?? [];
   if (number === '')
-    throw new UsageError(`--${flag} ${JSON.stringify(text)}: allowed is a time such as 5m, 30s, 500ms`);
+    throw new UsageError(`--${flag} ${JSON.stringify(text)}: expected a duration such as 5m, 30s or 500ms`);
   return Number(number) * (UNIT_MS[unit] ?? 1);
 }
 
@@ -240,94 +242,117 @@ function parseEnvironment(pairs: readonly string[]): Readonly<Record<string, str
   return Object.fromEntries(
     pairs.map((pair) => {
       const [, name, value] = /^(REPRAM_[A-Z_]+)=(.*)$/s.exec(pair) ?? [];
-      if (name === undefined) throw new UsageError(`--env ${JSON.stringify(pair)}: allowed is REPRAM_NAME=value`);
+      if (name === undefined) throw new UsageError(`--env ${JSON.stringify(pair)}: expected REPRAM_NAME=value`);
       return [name, value ?? ''];
     }),
   );
 }
 
-export const HELP = `Disturbs real node processes, and measures what the cluster makes of it.
+export const HELP = `Inject faults into real node processes, and measure how the cluster recovers.
 
 Usage: npm run drill -- DRILL [options]
 
-Drills
-  kill      One of --nodes ${DEFAULTS.kill.nodes} is killed (SIGKILL) and started again, --runs ${DEFAULTS.kill.runs} times.
-            Target: gone from every list within 4 s at p99; no healthy member evicted.
-  stop      One of --nodes ${DEFAULTS.stop.nodes} is stopped (SIGSTOP) and continued, --runs ${DEFAULTS.stop.runs} times.
-            Target: 10 s; no healthy member evicted.
-  drop      Every packet of one of --nodes ${DEFAULTS.drop.nodes} is dropped, --runs ${DEFAULTS.drop.runs} times. Target: 10 s.
-            --loss P: meanwhile, P % of all packets between nodes are lost too. Target: 90 s.
-  halves    --nodes ${DEFAULTS.halves.nodes} are cut into two halves for --cut ${DEFAULTS.halves.cut}, both written to --rate ${DEFAULTS.halves.rate} rounds a second (a key
-            on each side, one on both, one that was there before), --runs ${DEFAULTS.halves.runs} times. Targets: one cluster 15 s after
-            the path is back, every key equal on all nodes 10 s later, the newer write kept of each conflict.
-  crowd     --nodes ${DEFAULTS.crowd.nodes} are started in one moment, and a third of them killed later, --runs ${DEFAULTS.crowd.runs} times. Targets: all list all
-            within 30 s, none is marked dead by mistake, and the killed are gone from every list within 5 s.
-  join      --nodes ${DEFAULTS.join.nodes} hold --keys ${DEFAULTS.join.keys} of 1 KiB and are written to, --rate ${DEFAULTS.join.rate} a second, while one more
-            joins, --runs ${DEFAULTS.join.runs} times. Targets: every key on it within 20 s, p99 of the writes less than doubled.
-  restart   One of --nodes ${DEFAULTS.restart.nodes} that hold --keys ${DEFAULTS.restart.keys} is killed and started at once, --runs ${DEFAULTS.restart.runs} times.
-            Targets: the others have noticed within 4 s, its data is back within 10 s.
-  changes   Each of a table of changes, right and wrong ones, goes from node to node of --nodes ${DEFAULTS.changes.nodes} that hold --keys ${DEFAULTS.changes.keys} and
-            take --rate ${DEFAULTS.changes.rate} writes a second; --only NAME makes one of them. The next node is stopped once /readyz of the
-            last one says 200. Targets: no value is lost, a right change reaches all nodes, a wrong one stops at the
-            first, which says why. Further rows check that nodes stay in their own cluster, for example when an address
-            is reused or two halves remove each other. --former PATH adds an upgrade and a downgrade: PATH is
-            dist/node/cli/main.js of an earlier release.
-  reattach-term, reattach-kill, reattach-silent, reattach-all
-            A transient on one of three substrates, --rate ${DEFAULTS['reattach-kill'].rate} writes a second on it and as many on them, loses its parent:
-            SIGTERM, SIGKILL (--runs ${DEFAULTS['reattach-kill'].runs}), every packet between the two dropped, all substrates killed (--runs ${DEFAULTS['reattach-all'].runs}).
-            Targets: attached again within 250 ms, 300 ms at p99, 12 s, 2 s after the first is back; no
-            acknowledged write is lost, and all written meanwhile is there 2 s later.
-  reattach-many
-            --children ${DEFAULTS['reattach-many'].children} transients on three substrates lose one of them (SIGKILL), --runs ${DEFAULTS['reattach-many'].runs} times.
-            Targets: all attached again within 3 s, no survivor above its share + 20 %, nobody moved twice; 60 KiB
-            of memory a child.
-  omega-start
-            A node of a public network starts with a key and a domain, --runs ${DEFAULTS['omega-start'].runs} times: with DNS, with a cache and DNS
-            that refuses or is silent, with an expired cache, with records of which a bit was turned; and a transient
-            whose list comes late. Targets: a replicated write after 2 s, attached after 1 s, refused by exit code 69.
-  omega-tick, omega-eviction
-            One of five roots loses everybody; the others are replaced on new ports, and a new list is published. Its path
-            returns 30 to 60 s after the last eviction (--runs ${DEFAULTS['omega-tick'].runs}), or within 30 s (--runs ${DEFAULTS['omega-eviction'].runs}). Targets: in the new
-            cluster 5 s after the next tick, or 1 s after the return; one recovery cycle from the loss on, and nobody joins twice.
-  seeds, seeds-replaced
-            Both seeds of --nodes ${DEFAULTS.seeds.nodes} are killed, given up, and started again, under the same ids or new ones, --runs ${DEFAULTS.seeds.runs} times.
-            Target: all complete in 5 s.
-  heal      Of groups of three and of five managers, every number is killed: those left start the others, --runs ${DEFAULTS.heal.runs} times.
-            Targets: complete within 5 min, each started once. --env REPRAM_HEAL_AFTER=2s makes it faster.
-  heal-disturbed
-            Three of five managers are killed. Meanwhile others are killed too, or what starts them fails, hangs, answers
-            late or starts two, --runs ${DEFAULTS['heal-disturbed'].runs} times. Targets: complete within 3 min, and five of them 10 s later.
-  move-crashes
-            A node takes the place of another. One of the two, or the node that was asked for it, is killed at each point of that
-            and started again, --runs ${DEFAULTS['move-crashes'].runs} times. Targets: finished or undone within 30 s of the start, nothing left over, no
-            acknowledged write lost.
-  move-load A node takes the place of one of three that hold --keys ${DEFAULTS['move-load'].keys} of 1 KiB and are written to, --rate ${DEFAULTS['move-load'].rate} a second,
-            --runs ${DEFAULTS['move-load'].runs} times. Targets: no write is answered 202, every read is right.
-  soak      Three nodes take 70 % of the writes that they can, for --minutes ${DEFAULTS.soak.minutes}. Halfway one is killed and started again,
-            then another, which stays away for longer. Targets: every write answered 201 can be read on every node 10 s
-            later, until it is overwritten or expires; before a node is killed, all are answered 201; the memory of no
-            node is more than 15 % larger in the last quarter than in the second.
-  tasks     Ten workers do --keys ${DEFAULTS.tasks.keys} tasks, each under a claim, by conditional writes to --nodes ${DEFAULTS.tasks.nodes}. Every two seconds
-            one of these is killed and started again, or stopped and continued; one is cut off again and again, and
-            workers are killed. Targets: no task is done twice, none is left, and none has two holders.
-  claims    A claim is released, and the next holder is killed, --runs ${DEFAULTS.claims.runs} times, with --nodes ${DEFAULTS.claims.nodes}. Targets: whoever waits
-            has it 20 ms after a release at p50, and 1 s after the lifetime of what a dead holder left.
-  history   Clients send conditional writes, plain writes and quorum reads to --nodes ${DEFAULTS.history.nodes} (or 5) for --seconds ${DEFAULTS.history.seconds}. One
-            node at a time is killed, restarted, paused or cut off. From --seconds 180 on, the run starts with one node
-            away for 105 s. --seed N repeats the faults and the clients' choices, but not their timing; the default is
-            random. Targets: the history checker finds no wrong answer, and once /v1/cluster/next says yes,
-            conditional writes survive the loss of another node.
+Drills, with their options and defaults
+  kill [--nodes ${DEFAULTS.kill.nodes}] [--runs ${DEFAULTS.kill.runs}]
+      Kill a node with SIGKILL and restart it.
+      Targets: evicted by all nodes within 4 s at p99; no healthy member evicted.
+  stop [--nodes ${DEFAULTS.stop.nodes}] [--runs ${DEFAULTS.stop.runs}]
+      Pause a node with SIGSTOP and resume it.
+      Targets: evicted within 10 s at p99; no healthy member evicted.
+  drop [--nodes ${DEFAULTS.drop.nodes}] [--runs ${DEFAULTS.drop.runs}] [--loss ${DEFAULTS.drop.loss}]
+      Drop all packets to and from one node. --loss also drops that percentage of all packets between nodes.
+      Targets: evicted within 10 s at p99, or 90 s with --loss; no healthy member evicted.
+  halves [--nodes ${DEFAULTS.halves.nodes}] [--runs ${DEFAULTS.halves.runs}] [--cut ${DEFAULTS.halves.cut}] [--rate ${DEFAULTS.halves.rate}]
+      Split the cluster in half for the time given by --cut, and write --rate rounds per second. Each round writes
+      one key on each side and one on both sides, and overwrites an existing key.
+      Targets: one cluster within 15 s of healing; all keys converge 10 s later; the newer write wins each conflict.
+  crowd [--nodes ${DEFAULTS.crowd.nodes}] [--runs ${DEFAULTS.crowd.runs}]
+      Start all nodes at once, then kill a third of them.
+      Targets: all nodes list each other within 30 s; no false evictions; killed nodes evicted within 5 s.
+  join [--nodes ${DEFAULTS.join.nodes}] [--runs ${DEFAULTS.join.runs}] [--keys ${DEFAULTS.join.keys}] [--rate ${DEFAULTS.join.rate}]
+      Add a node to a cluster that stores 1 KiB values and receives --rate writes per second.
+      Targets: the new node has every key within 20 s; write p99 at most doubles.
+  restart [--nodes ${DEFAULTS.restart.nodes}] [--runs ${DEFAULTS.restart.runs}] [--keys ${DEFAULTS.restart.keys}]
+      Kill a node that has data, and restart it immediately.
+      Targets: the other nodes notice within 4 s; its data is restored within 10 s.
+  changes [--nodes ${DEFAULTS.changes.nodes}] [--keys ${DEFAULTS.changes.keys}] [--rate ${DEFAULTS.changes.rate}] [--only NAME] [--former PATH]
+      Roll out correct and wrong configuration changes node by node, under --rate writes per second. The next node
+      is stopped once the previous one's /readyz returns 200. Other rows check that nodes stay in their own
+      cluster, for example when an address is reused or two halves remove each other. --only runs a single row.
+      --former adds an upgrade and a downgrade; PATH is the dist/node/cli/main.js of an earlier release.
+      Targets: no value is lost; a correct change reaches all nodes; a wrong change stops at the first node,
+      which reports why.
+  reattach-term, reattach-kill [--runs ${DEFAULTS['reattach-kill'].runs}] [--rate ${DEFAULTS['reattach-kill'].rate}]
+  reattach-silent, reattach-all [--runs ${DEFAULTS['reattach-all'].runs}] [--rate ${DEFAULTS['reattach-all'].rate}]
+      A transient loses its parent, one of three substrates. The transient receives --rate writes per second, and
+      the substrates together receive as many.
+      Targets: no acknowledged write is lost; caught up within 2 s of reattaching; and reattached within:
+        term     250 ms at p99, after SIGTERM
+        kill     300 ms at p99, after SIGKILL
+        silent   12 s, after all packets between the transient and its parent are dropped
+        all      2 s of the first substrate's restart, after all substrates are killed
+  reattach-many [--runs ${DEFAULTS['reattach-many'].runs}] [--children ${DEFAULTS['reattach-many'].children}]
+      Attach many transients to three substrates, then kill one substrate with SIGKILL.
+      Targets: all reattach within 3 s; no survivor exceeds its share by more than 20%; no transient moves twice;
+      at most 60 KiB of memory per child.
+  omega-start [--runs ${DEFAULTS['omega-start'].runs}]
+      Start a node in a public network with only a key and a domain: with working DNS, with a cache while DNS
+      refuses or times out, with an expired cache, and with corrupted records. Also start a transient whose root
+      list is delayed.
+      Targets: a replicated write within 2 s; attached within 1 s; exit code 69 with an expired cache.
+  omega-tick [--runs ${DEFAULTS['omega-tick'].runs}], omega-eviction [--runs ${DEFAULTS['omega-eviction'].runs}]
+      Isolate one of five roots, replace the others on new ports, and publish a new root list. Reconnect the node
+      30 to 60 s after its last eviction (tick), or within 30 s (eviction).
+      Targets: it rejoins within 5 s of the next tick (tick), or within 1 s (eviction); exactly one recovery
+      cycle; no duplicate joins.
+  seeds, seeds-replaced [--nodes ${DEFAULTS.seeds.nodes}] [--runs ${DEFAULTS.seeds.runs}]
+      Kill both seeds, wait until they are evicted, and restart them with the same ids (seeds) or new ones.
+      Target: all nodes list each other within 5 s.
+  heal [--runs ${DEFAULTS.heal.runs}]
+      In groups of three and five, kill from one manager up to all but one, and let the survivors replace them.
+      --env REPRAM_HEAL_AFTER=2s speeds this up.
+      Targets: healed within 5 min; each replacement is started only once.
+  heal-disturbed [--runs ${DEFAULTS['heal-disturbed'].runs}]
+      Kill three of five managers. While they are being replaced, another manager is killed, or the provisioner
+      fails, hangs, returns late or starts duplicates.
+      Targets: healed within 3 min; exactly five managers 10 s later.
+  move-crashes [--runs ${DEFAULTS['move-crashes'].runs}]
+      At each point of a migration, kill and restart the source, the target or the node that received the request.
+      Targets: finished or undone within 30 s of the restart; no problems left; no acknowledged write is lost.
+  move-load [--runs ${DEFAULTS['move-load'].runs}] [--keys ${DEFAULTS['move-load'].keys}] [--rate ${DEFAULTS['move-load'].rate}]
+      Migrate one of three nodes that store 1 KiB values and receive --rate writes per second.
+      Targets: no write returns 202; every read is correct.
+  soak [--minutes ${DEFAULTS.soak.minutes}]
+      Run three nodes at 70% of their peak write rate. Halfway through, kill and restart one node; then do the
+      same to another, which stays down longer.
+      Targets: every write that returned 201 is readable on every node from 10 s later until it is overwritten or
+      expires; all writes before the first kill return 201; no node uses over 15% more memory in the last quarter
+      than in the second.
+  tasks [--nodes ${DEFAULTS.tasks.nodes}] [--keys ${DEFAULTS.tasks.keys}]
+      Ten workers process --keys tasks, claiming each with a conditional write. Every two seconds a node is killed
+      and restarted, or paused and resumed. One node is cut off repeatedly, and workers are killed too.
+      Targets: no task is done twice, left undone, or held by two workers at once.
+  claims [--nodes ${DEFAULTS.claims.nodes}] [--runs ${DEFAULTS.claims.runs}]
+      Release a claim, then kill its next holder.
+      Targets: a waiting client gets the claim within 20 ms of a release at p50, and within 1 s of the end of a
+      dead holder's claim lifetime.
+  history [--nodes ${DEFAULTS.history.nodes}] [--seconds ${DEFAULTS.history.seconds}] [--seed ${DEFAULTS.history.seed}]
+      Clients send conditional writes, plain writes and quorum reads to 3 or 5 nodes. One node at a time is
+      killed, restarted, paused or cut off. With --seconds 180 or more, the run starts with one node away for
+      105 s. --seed N repeats the faults and the clients' choices, but not their timing.
+      Targets: the history checker finds no wrong answer; once /v1/cluster/next says yes, conditional writes
+      survive the loss of another node.
 
 Options
-  --env REPRAM_X=value    A variable for every node; may be repeated. Without: the defaults of the product, but for
-                          the rate limit and the log level.
-  --json FILE             Also write every sample as JSON (schema ${REPORT_SCHEMA}).
-  -h, --help              This text.
+  --env REPRAM_X=value    Set a variable on every node; can be repeated. Otherwise nodes use their defaults, except
+                          for the rate limit and the log level
+  --json FILE             Also write every sample as JSON (schema ${REPORT_SCHEMA})
+  -h, --help              Show this help
 
-drop, halves, reattach-silent, omega-tick and omega-eviction give each node a network namespace, as do tasks, history
-and one row of changes if that is possible. They need Linux, unshare and nsenter (package util-linux), ip (iproute2)
-and nft (nftables), and to be root or allowed user namespaces. They run in namespaces of their own, which are gone with
-them however they end: nothing is left on the machine, and nothing of its network is touched.
+drop, halves, reattach-silent, omega-tick and omega-eviction put each node in its own network namespace. So do tasks,
+history and one row of changes, if possible. This needs Linux, unshare and nsenter (package util-linux), ip (iproute2),
+nft (nftables), and either root or permission to create user namespaces. The namespaces disappear when the drill exits,
+for any reason. Nothing is left on the machine, and its own network is not touched.
 
 Examples
   npm run drill -- kill --nodes 10
@@ -335,5 +360,5 @@ Examples
   npm run drill -- halves --cut 30s --json halves.json
   npm run drill -- history --seed 7 --seconds 300
 
-Exit code: 0 every target met · 1 one missed, or the drill could not be held · 2 usage.
+Exit codes: 0 all targets met · 1 a target was missed, or the drill could not run · 2 usage error
 `;

@@ -10,11 +10,11 @@ const ANSWER_TIMEOUT_MS = 15_000;
 
 interface Answer {
   readonly status: number;
-  /** The number that the value begins with; NaN where there is none. */
+  /** The number at the start of the value, or NaN if there is none. */
   readonly number: number;
 }
 
-/** A connection to a node, which stores numbers as values of 1 KiB. One request at a time; costs little CPU. */
+/** A low-overhead connection that stores numbers as 1 KiB values. Handles one request at a time. */
 class NodeConnection {
   readonly #raw: RawConnection;
 
@@ -26,7 +26,7 @@ class NodeConnection {
     return this.#raw.isClosed;
   }
 
-  /** The status of the answer; 0 where none comes, and none will. */
+  /** Returns the response status, or 0 if the connection failed or timed out. */
   async put(key: string, number: number, ttlSeconds: number): Promise<number> {
     const head = headOf('PUT', `${key}?ttl=${ttlSeconds}`, `Content-Length: ${VALUE_BYTES}`);
     const digits = String(number);
@@ -34,7 +34,7 @@ class NodeConnection {
     return answer?.status ?? 0;
   }
 
-  /** `undefined` where no answer comes, and none will. */
+  /** Returns `undefined` if the connection failed or timed out. */
   get(key: string): Promise<Answer | undefined> {
     return this.#ask(Buffer.from(headOf('GET', key), 'latin1'));
   }
@@ -56,13 +56,13 @@ class NodeConnection {
   }
 }
 
-/** Every other key is written again long before its value expires, the ones in between after it has. */
+/** TTLs for even and odd slots. Even slots are rewritten long before they expire, odd slots only afterwards. */
 const KEPT_SECONDS = 600;
 const BRIEF_SECONDS = 10;
-/** Until a key is written again. */
+/** The time between two writes to the same key. */
 const ROUND_SECONDS = 20;
 
-/** What the nodes must be told to take values that live as briefly. */
+/** The `--min-ttl` that the nodes need in order to accept the short TTL. */
 export const MIN_TTL_SECONDS: number = BRIEF_SECONDS;
 
 interface Write {
@@ -72,17 +72,20 @@ interface Write {
   readonly ttlSeconds: number;
 }
 
-/** What a node has to answer for a key. Times are readings of `performance.now()`. */
+/** What a node must return for a key. Times come from `performance.now()`. */
 export interface Expectation {
   readonly key: string;
-  /** The last that was acknowledged. A later write that was not may be there instead. */
+  /** The last acknowledged number. A later, unacknowledged write may have replaced it. */
   readonly number: number;
-  /** Its lifetime began no earlier than it was sent, and no later than it was acknowledged. */
+  /** Bounds on the expiry time. The TTL started some time between sending the write and its acknowledgement. */
   readonly livesUntilMs: number;
   readonly goneFromMs: number;
 }
 
-/** Rising numbers, written round a fixed set of keys, and the last of each key that was acknowledged: 25 bytes a key. */
+/**
+ * Tracks increasing numbers that are written round-robin to a fixed set of keys, and the last acknowledged number of
+ * each key. Uses 25 bytes per key.
+ */
 export class NumberedWrites {
   readonly #prefix: string;
   readonly #numbers: Float64Array;
@@ -103,7 +106,9 @@ export class NumberedWrites {
     return this.#numbers.length;
   }
 
-  /** @returns `undefined` where the last write of that key is still under way: the order of the two would be anybody's */
+  /**
+   * @returns `undefined` if the previous write to that key is still in flight, because their order would be undefined
+   */
   begin(number: number): Write | undefined {
     const slot = number % this.slots;
     if (this.#underWay[slot] === 1) return undefined;
@@ -119,7 +124,7 @@ export class NumberedWrites {
     this.#acknowledgedMs[slot] = answeredMs;
   }
 
-  /** `undefined` of a key of which no write was acknowledged. */
+  /** Returns `undefined` if no write to this key has been acknowledged. */
   expectationOf(slot: number): Expectation | undefined {
     const [number = 0, sentMs = 0, acknowledgedMs = 0] = [this.#numbers, this.#sentMs, this.#acknowledgedMs].map(
       (column) => column[slot],
@@ -129,7 +134,7 @@ export class NumberedWrites {
     return { key: this.#keyOf(slot), number, livesUntilMs: sentMs + ttlMs, goneFromMs: acknowledgedMs + ttlMs };
   }
 
-  /** Of all keys whose last write was acknowledged since then. */
+  /** Returns expectations for all keys with a write that was acknowledged since `ms`. */
   since(ms: number): readonly Expectation[] {
     const found: Expectation[] = [];
     for (let slot = 0; slot < this.slots; slot += 1) {
@@ -148,13 +153,13 @@ function ttlOf(slot: number): number {
   return slot % 2 === 0 ? KEPT_SECONDS : BRIEF_SECONDS;
 }
 
-/** Nodes count lifetimes by their wall clocks. */
+/** Tolerance for expiry checks, because nodes measure TTLs with their wall clocks. */
 const CLOCK_MS = 1000;
 
 /**
- * What is wrong with what a node answered; `undefined` where nothing is.
+ * Describes what is wrong with a node's response, or returns `undefined` if it is correct.
  *
- * @param found the number it has; `undefined` where it has nothing
+ * @param found the number that the node returned, or `undefined` if the key is missing
  */
 function faultOf(
   { key, number, livesUntilMs, goneFromMs }: Expectation,
@@ -162,25 +167,27 @@ function faultOf(
   askedMs: number,
   answeredMs: number,
 ): string | undefined {
-  if (found === undefined) return answeredMs < livesUntilMs - CLOCK_MS ? `${key}: nothing, not ${number}` : undefined;
-  if (!(found >= number)) return `${key}: ${found}, not ${number}`;
-  return found === number && askedMs > goneFromMs + CLOCK_MS ? `${key}: ${number}, which has expired` : undefined;
+  if (found === undefined)
+    return answeredMs < livesUntilMs - CLOCK_MS ? `${key}: missing, expected ${number}` : undefined;
+  if (!(found >= number)) return `${key}: found ${found}, expected ${number}`;
+  return found === number && askedMs > goneFromMs + CLOCK_MS
+    ? `${key}: found ${number}, which should have expired`
+    : undefined;
 }
 
-/** Where a node is found. */
 interface Readable {
   readonly id: string;
   readonly port: number;
 }
 
-/** Reads at a time from a node. */
+/** Concurrent reads per node. */
 const READERS = 4;
 const AGAIN_MS = 250;
 
 /**
- * Reads on each of the nodes what is expected. What is wrong at first has the time of `settleMs` to come right.
+ * Verifies the expected values on each node. Wrong values are retried for up to `settleMs`.
  *
- * @returns what is wrong then
+ * @returns the problems that remain after that
  */
 export async function readBack(
   nodes: readonly Readable[],
@@ -229,17 +236,17 @@ async function read(connection: NodeConnection, expectation: Expectation): Promi
   return faultOf(expectation, status === 200 ? number : undefined, askedMs, performance.now());
 }
 
-/** Every bucket ends 2 % above the one before: so exact are the percentiles. */
+/** Each bucket is 2% above the previous one, which sets the precision of the percentiles. */
 const STEP = 1.02;
 const LOG_STEP = Math.log(STEP);
 const LEAST_MS = 0.01;
-/** The last one takes all from two minutes on. */
+/** The last bucket collects everything from two minutes up. */
 const BUCKETS = Math.ceil(Math.log(120_000 / LEAST_MS) / LOG_STEP);
 
-/** How many answers there were of each status, and how long they took: of the same size for any number of them. */
+/** Counts responses by status and keeps a latency histogram, in constant memory. */
 export class Tally {
   readonly #buckets = new Uint32Array(BUCKETS);
-  /** Bounded by the statuses there are. 0 is no answer. */
+  /** Status 0 means no response. */
   readonly #statuses = new Map<number, number>();
   #count = 0;
 
@@ -259,7 +266,7 @@ export class Tally {
     return this.#statuses;
   }
 
-  /** In milliseconds; NaN of nothing. */
+  /** In milliseconds. Returns NaN if there are no samples. */
   percentile(percent: number): number {
     if (this.#count === 0) return Number.NaN;
     const rank = Math.ceil((percent / 100) * this.#count);
@@ -280,15 +287,18 @@ export class Tally {
   }
 }
 
-/** Connections to each node, each with one write at a time: enough that a due write finds one free, unless all nodes are slow. */
+/**
+ * Connections per node, each with one write in flight. Enough that a due write finds a free one, unless all nodes are
+ * slow.
+ */
 const LANES = 64;
-/** Between two attempts to reach a node that does not run. */
+/** The delay before retrying a node that is down. */
 const RETRY_MS = 200;
 const TICK_MS = 1;
 
 /**
- * Writes from its making on, on all nodes that answer. A write is due at its time, whether or not earlier ones are answered, and
- * its latency counts from then: a stall is counted in full.
+ * Writes to all responsive nodes, starting on construction. Writes follow a fixed schedule, whether or not earlier ones
+ * have been answered. Latency counts from the scheduled time, so a stall shows up in full.
  */
 export class Writer {
   readonly #writes: NumberedWrites;
@@ -297,14 +307,14 @@ export class Writer {
   readonly #startedMs: number = performance.now();
   readonly #lanes: Promise<unknown>;
   readonly #ticking: NodeJS.Timeout;
-  /** The lanes that wait for a write to be due: `LANES` a node at most. */
+  /** Lanes that are waiting for the next write to be due. At most `LANES` per node. */
   readonly #idle: (() => void)[] = [];
   #taken = 0;
   #hasEnded = false;
 
   /**
-   * @param perSecond `Infinity` for as many as the nodes answer
-   * @param answered is told of every answer; the status is 0 where none came
+   * @param perSecond `Infinity` to write as fast as the nodes answer
+   * @param answered called after every write, with status 0 if there was no response
    */
   constructor(
     nodes: readonly DrillNode[],
@@ -319,7 +329,7 @@ export class Writer {
     this.#lanes = Promise.all(nodes.flatMap((node) => Array.from({ length: LANES }, () => this.#lane(node))));
   }
 
-  /** Resolves when all that was sent is answered. */
+  /** Stops writing, and resolves once all pending writes have finished. */
   async end(): Promise<void> {
     this.#hasEnded = true;
     this.#wake();
@@ -332,7 +342,7 @@ export class Writer {
   }
 
   #wake(): void {
-    // Each one that is woken takes its write before the next is looked at.
+    // Wake one lane for each write that is due.
     const due = this.#hasEnded ? this.#idle.length : Math.ceil((performance.now() - this.#dueMs) / this.#everyMs);
     for (const wake of this.#idle.splice(0, Math.max(0, due))) wake();
   }
@@ -340,7 +350,7 @@ export class Writer {
   async #lane(node: DrillNode): Promise<void> {
     let connection: NodeConnection | undefined;
     while (!this.#hasEnded) {
-      // One that was closed while it waited takes no write: another lane is woken for that.
+      // If the connection closed while this lane waited, reconnect first. Another lane is woken for the due write.
       if (connection === undefined || connection.isClosed) connection = await reach(node);
       if (connection === undefined) await delay(RETRY_MS);
       else if (performance.now() < this.#dueMs) await new Promise<void>((resolve) => this.#idle.push(resolve));
@@ -361,7 +371,7 @@ export class Writer {
   }
 }
 
-/** A connection to a node that answers. */
+/** Connects to a node. Returns `undefined` if it doesn't answer. */
 async function reach(node: DrillNode): Promise<NodeConnection | undefined> {
   const connection = new NodeConnection(node.port);
   if ((await connection.get('reach')) !== undefined) return connection;

@@ -6,11 +6,11 @@ import { concurrently } from '../lib/concurrently.js';
 import { atRate } from './load.js';
 import type { DrillNode } from './nodes.js';
 
-/** Keys that are written and read in turn. */
+/** The number of keys that the traffic cycles through. */
 const KEYS = 500;
 const VALUE_BYTES = 1024;
 const TTL_SECONDS = 3600;
-/** Reads at a time once all is written. */
+/** Concurrent reads in the final check. */
 const READERS = 16;
 const INSTANCE = '1';
 const WRITE_MS = 30_000;
@@ -25,19 +25,19 @@ const OUTCOMES: Readonly<Record<number, Exclude<WriteOutcome, 'unknown'>>> = {
 };
 
 /**
- * Writes at a fixed rate from its making on, and reads as often, each on one of the nodes in turn, and takes down what they
- * answer. Where a node sends it on to another, it asks that one, and where one does not answer a write, any other.
+ * Sends writes and reads at a fixed rate, round-robin across the nodes, and records the responses for the history
+ * checker. Starts on construction. Follows redirects, and retries an unanswered write on another node.
  */
 export class CheckedTraffic {
   readonly end: () => Promise<void>;
-  /** How many writes were answered with what; 0 is no answer. */
+  /** Write counts by response status. Status 0 means no response. */
   readonly answers = new Map<number, number>();
   /** Grows with every operation. */
   readonly #recorder = new HistoryRecorder(Date.now);
   readonly #nodes: readonly DrillNode[];
   #count = 0;
 
-  /** @param nodes all that may answer; those that do not run are left out */
+  /** @param nodes all nodes that may receive requests. Those that have exited are skipped */
   constructor(nodes: readonly DrillNode[], perSecond: number) {
     this.#nodes = nodes;
     this.end = atRate(perSecond, async () => {
@@ -54,7 +54,10 @@ export class CheckedTraffic {
     return this.#nodes.filter((node) => !node.hasExited);
   }
 
-  /** Reads every key on these nodes, once all is written. What was wrong at any time, for people; empty where nothing was. */
+  /**
+   * Call after `end`. Reads every key on these nodes, and returns a report of all violations in the run, or '' if there
+   * were none.
+   */
   async verdict(nodes: readonly DrillNode[]): Promise<string> {
     const sinceMs = Date.now();
     await concurrently(KEYS * nodes.length, READERS, async (index) => {
@@ -89,7 +92,7 @@ export class CheckedTraffic {
     if (answer.status === 404) open.end(undefined);
   }
 
-  /** `undefined` where the node has answered itself. */
+  /** Returns the target of a redirect, or `undefined` if the response isn't one. */
   #sentTo({ status, headers }: Answer): DrillNode | undefined {
     const to = headers.get('location') ?? '';
     return status === 307 ? this.#nodes.find(({ url }) => to.startsWith(url)) : undefined;
@@ -98,7 +101,7 @@ export class CheckedTraffic {
 
 type Answer = Awaited<ReturnType<DrillNode['request']>>;
 
-/** `undefined` where no answer came. */
+/** Returns `undefined` if there was no response. */
 function ask(node: DrillNode, path: string, init: RequestInit = {}): Promise<Answer | undefined> {
   return node.request(path, { ...init, redirect: 'manual' }).catch(() => undefined);
 }

@@ -3,26 +3,29 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { eventually } from '../lib/node-process.js';
 import type { DrillNode } from './nodes.js';
 
-/** How long a worker may hold a task, in seconds. */
+/** The lifetime of a claim on a task, in seconds. */
 const CLAIM_S = 2;
-/** Longer than the drill. */
+/** The TTL of a task's "done" mark. Longer than the drill. */
 const MARK_S = 3600;
-/** A stopped node takes requests and does not answer them. Whoever gives up does not know what became of a write. */
+/**
+ * Request timeout, since a paused node accepts requests but never answers. After a timeout, the outcome of a write is
+ * unknown.
+ */
 const ANSWER_MS = 1000;
 const PAUSE_MS = 20;
-/** Tasks that a worker takes out of the next ones that are left, before it looks again what is left. */
+/** A worker picks BATCH tasks at random from the next AHEAD open tasks, then refreshes its list. */
 const BATCH = 20;
 const AHEAD = 1000;
 const MOST_WORK_MS = 20;
-/** One in so many tasks is worked on for longer than its claim lives, by a worker that does not notice. */
+/** On one task in this many, the worker stalls past the end of its claim without noticing. */
 const STALL_EVERY = 500;
 const STALL_MS = 1.5 * CLAIM_S * 1000;
 
 const MARK = 'done-';
-/** How long a quorum may take to be there again. */
+/** How long to wait for a quorum to become available. */
 const QUORUM_MS = 60_000;
 
-/** Who has done a task, as a quorum of the nodes knows it. */
+/** Returns the id of the attempt that finished a task, using a quorum read. */
 export async function markOf(node: DrillNode, task: number): Promise<string | undefined> {
   let mark: string | undefined;
   const isKnown = async (): Promise<boolean> => {
@@ -30,16 +33,16 @@ export async function markOf(node: DrillNode, task: number): Promise<string | un
     mark = status === 200 ? text : undefined;
     return status === 200 || status === 404;
   };
-  await eventually(isKnown, `the mark of task ${task} from ${node.id}`, QUORUM_MS);
+  await eventually(isKnown, `${node.id} to return the mark of task ${task}`, QUORUM_MS);
   return mark;
 }
 
-/** A key that a worker has written, by its own account. Times are readings of `performance.now()`. */
+/** A key that a worker believes it has written. Times come from `performance.now()`. */
 interface Own {
   readonly tag: string;
-  /** Not told where the answer to the write was lost. */
+  /** Unknown if the response to the write was lost. */
   readonly fence?: number;
-  /** When it was asked for: its lifetime has not begun before that. */
+  /** When the write was sent. Its TTL cannot have started earlier. */
   readonly askedMs: number;
 }
 
@@ -47,15 +50,15 @@ interface Grant extends Own {
   isReleased: boolean;
 }
 
-/** What workers believe, by the answers that they got, and by nothing else. */
+/** What the workers believe, based only on the responses that they received. */
 export class Beliefs {
-  /** Who has done a task, by task: several where something is wrong. Bounded by the tasks. */
+  /** The attempts that finished each task. More than one is a bug. Bounded by the number of tasks. */
   readonly done = new Map<number, string[]>();
-  /** Those who were told that somebody else had done their task meanwhile. Bounded by the claims that ran out. */
+  /** Attempts that found their task already marked by another worker. Bounded by the number of expired claims. */
   readonly tooLate = new Set<string>();
-  /** Times at which a worker was given a task that another one still held, or a number that had not risen. */
+  /** Violations: a task was granted while another worker held it, or its fencing number didn't increase. */
   readonly faults: string[] = [];
-  /** The last of each task. Bounded by the tasks. */
+  /** The latest grant of each task. */
   readonly #grants = new Map<number, Grant>();
 
   granted(task: number, own: Own): Grant {
@@ -64,7 +67,7 @@ export class Beliefs {
     this.#grants.set(task, grant);
     if (before !== undefined && !before.isReleased && isHeld(before)) this.faults.push(`task ${task} has two holders`);
     if (before?.fence !== undefined && own.fence !== undefined && own.fence <= before.fence) {
-      this.faults.push(`task ${task}: number ${own.fence} after ${before.fence}`);
+      this.faults.push(`task ${task}: fencing number ${own.fence} after ${before.fence}`);
     }
     return grant;
   }
@@ -75,26 +78,26 @@ export class Beliefs {
   }
 }
 
-/** Whether a claim surely lives: it has begun after it was asked for. */
+/** Returns whether a claim is certain to still be valid. Its lifetime cannot have started before it was requested. */
 function isHeld({ askedMs }: Own): boolean {
   return performance.now() < askedMs + CLAIM_S * 1000;
 }
 
 /**
- * Does the tasks that are left, one after the other, as a program would that knows nothing of the others: it claims a task, works on it,
- * marks it as done, and releases it. The mark is written only if there is none. So a task is done once, also where a claim ran out
- * meanwhile.
+ * Processes open tasks one at a time, without knowing about other workers. It claims a task, works on it, marks it as
+ * done, and releases the claim. The mark is written only if none exists, so a task is done only once even if a claim
+ * expires.
  */
 export class Worker {
-  /** Its requests end, and it does nothing more. */
+  /** Aborts the worker's requests and stops it. */
   readonly kill: () => void;
-  /** Resolves when no task is left, or when it was killed. */
+  /** Resolves when no task is left, or when the worker is killed. */
   readonly ended: Promise<void>;
   readonly #nodes: readonly DrillNode[];
   readonly #tasks: number;
   readonly #beliefs: Beliefs;
   readonly #killed = new AbortController();
-  /** The node that it asks: the next one after each failure. */
+  /** The index of the node in use. Advances after each failure. */
   #at: number;
 
   constructor(number: number, nodes: readonly DrillNode[], tasks: number, beliefs: Beliefs) {
@@ -118,7 +121,7 @@ export class Worker {
     }
   }
 
-  /** The tasks without a mark. A node that has started again may not know all marks yet. */
+  /** Returns the tasks without a mark. A node that has just restarted may not have all marks yet. */
   async #left(): Promise<readonly number[]> {
     for (;;) {
       const marks = await this.#node.keys(MARK).catch(() => undefined);
@@ -135,7 +138,7 @@ export class Worker {
     const attempt = randomUUID();
     const key = `claim-${task}`;
     const own = await this.#create(key, attempt, CLAIM_S);
-    // An answer that came too late names a claim that may have ended.
+    // If the response came late, the claim may already have expired.
     if (own === undefined || !isHeld(own)) return;
     const grant = this.#beliefs.granted(task, own);
     if ((await this.#read(MARK + task)) === undefined) {
@@ -145,11 +148,11 @@ export class Worker {
       this.#beliefs.finished(task, attempt, mark !== undefined);
     }
     grant.isReleased = true;
-    // With the tag it never releases the claim of another. Where that fails, the claim ends by itself.
+    // The tag prevents releasing another worker's claim. If the delete fails, the claim expires anyway.
     await this.#ask(key, { method: 'DELETE', headers: { 'If-Match': own.tag } });
   }
 
-  /** Writes what is not there yet, and asks until that is certain. `undefined`: somebody else has written it. */
+  /** Creates a key, retrying until the outcome is certain. Returns `undefined` if another worker created it. */
   async #create(key: string, text: string, ttlSeconds: number): Promise<Own | undefined> {
     const firstMs = performance.now();
     for (let isLost = false; ; await this.#goOn()) {
@@ -160,7 +163,7 @@ export class Worker {
         return { tag: tagOf(answer), fence: Number(answer.headers.get('x-fencing-number')), askedMs };
       }
       if (answer?.status === 412) {
-        // What is there may be what an earlier request has written, whose answer was lost.
+        // The existing value may be from our own earlier request, whose response was lost.
         const there = isLost ? await this.#read(key) : undefined;
         return there?.text === text ? { tag: tagOf(there), askedMs: firstMs } : undefined;
       }
@@ -168,7 +171,7 @@ export class Worker {
     }
   }
 
-  /** What is there, as a quorum knows it. */
+  /** Does a quorum read, retrying until it succeeds. */
   async #read(key: string): Promise<Answer | undefined> {
     for (; ; await this.#goOn()) {
       const answer = await this.#ask(`${key}?consistency=quorum`);
@@ -183,7 +186,7 @@ export class Worker {
     return node;
   }
 
-  /** `undefined` where no answer came. */
+  /** Returns `undefined` if there was no response. */
   async #ask(path: string, init: RequestInit = {}): Promise<Answer | undefined> {
     const signal = AbortSignal.any([this.#killed.signal, AbortSignal.timeout(ANSWER_MS)]);
     const answer = await this.#node.request(`/v1/data/${path}`, { ...init, signal }).catch(() => undefined);

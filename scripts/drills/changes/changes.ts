@@ -3,22 +3,22 @@ import type { Stage } from './stage.js';
 
 export type Variables = Readonly<Record<string, string>>;
 
-/** The variables of a node besides those that all have: see `RolledCluster`. The first node has number 0. */
+/** Returns a node's variables, in addition to the common ones in `RolledCluster`. Nodes are numbered from 0. */
 export type VariablesOf = (stage: Stage, number: number) => Variables | Promise<Variables>;
 
-/** New options for every node of a cluster, which each gets by a restart. */
+/** New options that are rolled out by restarting every node of a cluster. */
 export interface Change {
   readonly name: string;
   readonly title: string;
-  /** What all have had before; left out, nothing. */
+  /** The variables before the change. Default: none. */
   readonly before?: VariablesOf;
-  /** What they get. One round reaches all nodes before the next begins. */
+  /** The new variables for each round. A round reaches all nodes before the next one starts. */
   readonly rounds: readonly VariablesOf[];
-  /** Of a wrong change: what the first node that gets it has to say. */
+  /** For a wrong change: the reason that the first changed node must report. */
   readonly says?: RegExp;
-  /** Whether the node alone cannot see the harm, so that an operator has to go by `repram-node next`. */
+  /** Set if the node can't detect the problem alone, so the operator must rely on `repram-node next`. */
   readonly asksNext?: true;
-  /** An option that the change is about, and that the node may not have yet. */
+  /** An option that the change needs. The row is skipped if the node doesn't support it. */
   readonly option?: string;
 }
 
@@ -28,12 +28,12 @@ export function withDataDir(stage: Stage, number: number): Variables {
 
 const [FORMER, NEXT] = ['the secret until now', 'the secret from now on'];
 
-/** Each keeps all nodes together, at any moment of it. */
+/** Changes that keep the cluster together throughout the rollout. */
 export const RIGHT_CHANGES: readonly Change[] = [
-  { name: 'restart', title: 'nothing but a restart', rounds: [() => ({})] },
+  { name: 'restart', title: 'a restart with the same options', rounds: [() => ({})] },
   {
     name: 'ports',
-    title: 'another port for each node',
+    title: 'a new port for each node',
     rounds: [
       ({ places, vacant }, number) => ({
         REPRAM_HTTP_PORT: String(vacant[number]?.port),
@@ -41,10 +41,14 @@ export const RIGHT_CHANGES: readonly Change[] = [
       }),
     ],
   },
-  { name: 'cluster-named', title: 'a --cluster for one without', rounds: [() => ({ REPRAM_CLUSTER: 'orders' })] },
+  {
+    name: 'cluster-named',
+    title: 'adding --cluster to an unnamed cluster',
+    rounds: [() => ({ REPRAM_CLUSTER: 'orders' })],
+  },
   {
     name: 'secret-rounds',
-    title: 'another cluster secret, in its three rounds',
+    title: 'rotating the cluster secret, in three rounds',
     before: () => ({ REPRAM_CLUSTER_SECRET: FORMER }),
     rounds: [
       () => ({ REPRAM_CLUSTER_SECRET: FORMER, REPRAM_ALSO_ACCEPT_SECRET: NEXT }),
@@ -54,7 +58,7 @@ export const RIGHT_CHANGES: readonly Change[] = [
   },
   {
     name: 'first-secret-rounds',
-    title: 'a first cluster secret, in its two rounds',
+    title: 'adding a cluster secret, in two rounds',
     option: 'also_accept_unsigned',
     rounds: [
       () => ({ REPRAM_CLUSTER_SECRET: NEXT, REPRAM_ALSO_ACCEPT_UNSIGNED: 'true' }),
@@ -63,7 +67,7 @@ export const RIGHT_CHANGES: readonly Change[] = [
   },
   {
     name: 'tls-rounds',
-    title: 'TLS, in its three rounds',
+    title: 'enabling TLS, in three rounds',
     option: 'tls_mode',
     rounds: ['allow', 'prefer', 'require'].map((mode) => async (stage) => ({
       ...(await stage.tls('ca')),
@@ -71,10 +75,10 @@ export const RIGHT_CHANGES: readonly Change[] = [
     })),
   },
   { name: 'data-dir', title: 'a --data-dir', rounds: [withDataDir] },
-  { name: 'replication', title: 'another --replication', rounds: [() => ({ REPRAM_REPLICATION: '5' })] },
+  { name: 'replication', title: 'changing --replication', rounds: [() => ({ REPRAM_REPLICATION: '5' })] },
   {
     name: 'peers-first',
-    title: '--peers that names only the first node, which has none',
+    title: '--peers lists only the first node, which has no --peers itself',
     rounds: [({ places }, number) => ({ REPRAM_PEERS: number === 0 ? '' : endpoints(places.slice(0, 1)) })],
   },
 ];
@@ -83,7 +87,7 @@ const SECRET: Variables = { REPRAM_CLUSTER_SECRET: 'the secret of this cluster' 
 const OTHER_SECRET: Variables = { REPRAM_CLUSTER_SECRET: 'the secret of another cluster' };
 const CLUSTER: Variables = { REPRAM_CLUSTER: 'orders' };
 
-/** A resolver that this process has in place of the machine's: see `no-dns.ts`. */
+/** Returns variables that replace the node's DNS resolver with a failing one. See `no-dns.ts`. */
 function dns(answer: 'silence' | 'nothing'): Variables {
   return {
     REPRAM_PEERS: '',
@@ -97,50 +101,52 @@ function wrong(name: string, title: string, says: RegExp, variablesOf: Variables
   return { name, title, says, rounds: [variablesOf], ...(before && { before }) };
 }
 
-/** Each separates nodes that belong together. */
+/** Misconfigurations that would split the cluster. */
 export const WRONG_CHANGES: readonly Change[] = [
-  wrong('tls-at-once', 'TLS, which the others do not speak', /TLS/, (stage) => stage.tls('ca')),
+  wrong('tls-at-once', 'enabling TLS while the other nodes use plaintext', /TLS/, (stage) => stage.tls('ca')),
   wrong(
     'tls-other-ca',
-    'certificates of another CA',
+    'certificates from a different CA',
     /certificate/,
     (stage) => stage.tls('other-ca'),
     (stage) => stage.tls('ca'),
   ),
   wrong(
     'secret-wrong',
-    'another cluster secret',
+    'a wrong cluster secret',
     /secret/,
     () => OTHER_SECRET,
     () => SECRET,
   ),
   wrong(
     'secret-wrong-dead-peer',
-    'another cluster secret, and one of --peers is dead',
+    'a wrong cluster secret, and a dead node in --peers',
     /secret/,
     ({ places, vacant }) => ({ ...OTHER_SECRET, REPRAM_PEERS: endpoints([...vacant.slice(0, 1), ...places]) }),
     () => SECRET,
   ),
-  wrong('secret-at-once', 'a first secret, which the others do not have', /secret|sign/, () => SECRET),
+  wrong('secret-at-once', 'adding a secret while the other nodes have none', /secret|sign/, () => SECRET),
   wrong(
     'cluster-wrong',
-    'another --cluster',
+    'a mistyped --cluster',
     /cluster/,
     () => ({ REPRAM_CLUSTER: 'ordres' }),
     () => CLUSTER,
   ),
   wrong('enclave-mistyped', 'a mistyped --enclave', /enclave/, () => ({ REPRAM_ENCLAVE: 'defualt' })),
-  wrong('peers-wrong-port', '--peers with ports on which nobody listens', /./, ({ vacant }) => ({
+  wrong('peers-wrong-port', '--peers lists only closed ports', /./, ({ vacant }) => ({
     REPRAM_PEERS: endpoints(vacant),
   })),
-  wrong('peers-dead', '--peers that do not answer', /does not answer/, ({ silent }) => ({ REPRAM_PEERS: silent })),
-  wrong('peers-itself', '--peers with only the node itself', /./, ({ places }, number) => ({
+  wrong('peers-dead', '--peers lists only an unresponsive address', /does not answer/, ({ silent }) => ({
+    REPRAM_PEERS: silent,
+  })),
+  wrong('peers-itself', '--peers lists only the node itself', /./, ({ places }, number) => ({
     REPRAM_PEERS: endpoints(places.slice(number, number + 1)),
   })),
   wrong('peers-none', 'no --peers', /./, () => ({ REPRAM_PEERS: '' })),
-  wrong('dns-silent', '--seed-domain, and DNS is silent', /DNS|nodes\.drill/, () => dns('silence')),
-  wrong('dns-empty', '--seed-domain, and DNS names nobody', /DNS|nodes\.drill/, () => dns('nothing')),
-  wrong('address-wrong', 'an --address at which nobody reaches the node', /--address/, () => ({
+  wrong('dns-silent', '--seed-domain, and DNS times out', /DNS|nodes\.drill/, () => dns('silence')),
+  wrong('dns-empty', '--seed-domain, and DNS has no records', /DNS|nodes\.drill/, () => dns('nothing')),
+  wrong('address-wrong', 'an unreachable --address', /--address/, () => ({
     REPRAM_ADDRESS: '127.0.0.99',
   })),
   wrong(
@@ -155,20 +161,25 @@ export const WRONG_CHANGES: readonly Change[] = [
   })),
   wrong(
     'omega-key-wrong',
-    'another --omega-pubkey',
+    'a wrong --omega-pubkey',
     /root list|key/,
     (stage, number) => stage.rootList(number, false),
     (stage, number) => stage.rootList(number, true),
   ),
   wrong('id-taken', 'the same --node-id for all nodes', /id/, () => ({ REPRAM_NODE_ID: 'drill-2' })),
   wrong('network-public', '--network public', /./, () => ({ REPRAM_NETWORK: 'public' })),
-  wrong('storage-small', 'a --max-storage-mb that the values do not fit into', /storage|full/, () => ({
+  wrong('storage-small', 'a --max-storage-mb that is too small for the values', /storage|full/, () => ({
     REPRAM_MAX_STORAGE_MB: '1',
   })),
   {
-    ...wrong('inbound-false', '--inbound false, and so nobody to attach to in the end', /cannot be dialled/, () => ({
-      REPRAM_INBOUND: 'false',
-    })),
+    ...wrong(
+      'inbound-false',
+      '--inbound false on every node, which leaves none to attach to',
+      /is an attached node/,
+      () => ({
+        REPRAM_INBOUND: 'false',
+      }),
+    ),
     asksNext: true,
   },
 ];

@@ -1,9 +1,9 @@
-// Loaded into a node before the product (`--import`): in place of the machine's DNS, one that is silent, or names nobody.
+// Preloaded into a node with `--import`. Replaces DNS with a resolver that times out or finds no records.
 import dns from 'node:dns/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** About as long as a system waits for its servers. */
+/** Roughly the timeout of a system resolver. */
 const SILENCE_MS = 5000;
 
 const isSilent = process.env['DRILL_DNS'] === 'silence';

@@ -1,5 +1,5 @@
-// Loaded into a node before the product (`--import`). Resolves every name to the addresses in DRILL_ADDRESSES, and lists
-// the node's own address first, as real resolvers do (RFC 6724).
+// Preloaded into a node with `--import`. Resolves every name to the addresses in DRILL_ADDRESSES, and lists the node's
+// own address first, as real resolvers do (RFC 6724).
 import type { LookupOptions } from 'node:dns';
 import dns from 'node:dns/promises';
 import { syncBuiltinESMExports } from 'node:module';

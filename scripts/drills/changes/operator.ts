@@ -1,4 +1,4 @@
-// What an operator runs and checks during a scenario.
+// The commands and checks that an operator runs during a scenario.
 import { execFile } from 'node:child_process';
 import { CLI, eventually } from '../../lib/node-process.js';
 import type { DrillNode } from '../nodes.js';
@@ -38,7 +38,7 @@ export function command(nodes: readonly DrillNode[], ...args: readonly string[])
 /** Runs a command that must succeed, and returns its output. */
 export async function order(nodes: readonly DrillNode[], ...args: readonly string[]): Promise<string> {
   const { code, text } = await command(nodes, ...args);
-  expect(code === 0, `"${args.join(' ')}" exits with ${code}: ${text}`);
+  expect(code === 0, `"${args.join(' ')}" exited with ${code}: ${text}`);
   return text;
 }
 
@@ -50,7 +50,7 @@ export async function clusterIdOf(node: DrillNode): Promise<string | undefined> 
 /** Waits until all nodes report the same `cluster_id`, and returns it. */
 export async function sharedClusterId(nodes: readonly DrillNode[]): Promise<string> {
   let ids: readonly (string | undefined)[] = [];
-  await expectSoon('one cluster_id', async () => {
+  await expectSoon('all nodes to report the same cluster_id', async () => {
     ids = await Promise.all(nodes.map(clusterIdOf));
     expect(ids[0] !== undefined && new Set(ids).size === 1, ids.map((id) => id ?? 'none').join(', '));
     return true;

@@ -6,24 +6,27 @@ import type { Variables, VariablesOf } from './changes.js';
 import type { Stage } from './stage.js';
 
 const START_MS = 60_000;
-/** Before a node is stopped, clients are sent elsewhere, and what they have begun comes to its end. */
+/** Time for in-flight requests to finish after a node is taken out of the load balancer. */
 const TURN_AWAY_MS = 200;
 
 const LOOK_EVERY_MS = 100;
 
-/** How long an operator waits until a node is ready. */
+/** How to wait for a node to become ready. */
 interface Patience {
   readonly timeoutMs: number;
-  /** A word of the node after which there is no need to wait. */
+  /** Stop waiting as soon as the node reports a reason that matches. */
   readonly enough?: RegExp | undefined;
-  /** Whether it also has to say that the next node may be stopped. */
+  /** Also wait until the node reports that the next node can be stopped. */
   readonly asksNext?: boolean | undefined;
 }
 
-/** Certificates of drills are signed by nobody that this process knows. */
+/** Skips certificate verification, because this process doesn't trust the drills' CAs. */
 const ask = fetchOver(() => createAgent({ rejectUnauthorized: false }));
 
-/** A cluster whose nodes are started again with other options, one after the other, as an operator does it. */
+/**
+ * A cluster that supports rolling restarts with new options, as an operator would do them. It also acts as the load
+ * balancer: clients only use the nodes in `serving`.
+ */
 export class RolledCluster {
   /** The program for nodes that start from now on. */
   program: string = CLI;
@@ -33,7 +36,7 @@ export class RolledCluster {
   /** The nodes that a load balancer sends clients to. */
   readonly #serving = new Set<DrillNode>();
 
-  /** @param common variables of every node */
+  /** @param common variables for every node */
   constructor(stage: Stage, common: Variables) {
     this.#stage = stage;
     this.#common = { REPRAM_LOG_LEVEL: 'warn', REPRAM_PEERS: endpoints(stage.places), ...common };
@@ -48,7 +51,7 @@ export class RolledCluster {
     return [...this.#serving];
   }
 
-  /** The first node has number 0. */
+  /** Nodes are numbered from 0. */
   node(number: number): DrillNode {
     const node = this.nodes.find(({ id }) => id === idOf(number));
     if (node === undefined) throw new RangeError(`${idOf(number)} is not running`);
@@ -59,7 +62,7 @@ export class RolledCluster {
   async start(variablesOf: VariablesOf = () => ({})): Promise<void> {
     const said = await Promise.all(this.#stage.places.map((_, number) => this.#begin(number, variablesOf)));
     const objection = said.find((text) => text !== undefined);
-    if (objection !== undefined) throw new Error(`the cluster does not start: ${objection}`);
+    if (objection !== undefined) throw new Error(`the cluster did not start: ${objection}`);
   }
 
   /** @returns the node's reason if it isn't ready in time */
@@ -68,7 +71,7 @@ export class RolledCluster {
     return this.#begin(number, variablesOf, patience);
   }
 
-  /** Restarts one node after the other. @throws if a node isn't ready in time */
+  /** Restarts the nodes one at a time. @throws if a node isn't ready in time */
   async roll(variablesOf: VariablesOf = () => ({})): Promise<void> {
     for (const number of this.#stage.places.keys()) {
       const said = await this.restart(number, variablesOf);
@@ -126,11 +129,14 @@ export async function expectReady(node: DrillNode): Promise<void> {
   if (said !== undefined) throw new Error(`${node.id} is not ready: ${said}`);
 }
 
-/** Waits until a node that isn't ready gives this reason. @throws if it gets ready or gives another reason */
+/**
+ * Waits until the node reports this reason for not being ready. @throws if it becomes ready or reports a different
+ * reason
+ */
 export async function expectWaiting(node: DrillNode, reason: RegExp): Promise<void> {
   const said = await untilReady(node, { timeoutMs: START_MS, enough: reason });
   if (said === undefined || !reason.test(said))
-    throw new Error(`${node.id} should wait and say ${reason}, but says: ${said ?? 'ready'}`);
+    throw new Error(`expected ${node.id} to wait with a reason matching ${reason}, but it reports: ${said ?? 'ready'}`);
 }
 
 /** @returns the node's reason if it isn't ready in time */
@@ -148,7 +154,7 @@ async function untilReady(
 
 /** The node's own reason for not being ready, or `undefined` if it is ready. */
 async function objectionOf(node: DrillNode, asksNext: boolean): Promise<string | undefined> {
-  if (node.hasExited) return `ends with ${await node.exited()}: ${node.lastLines(1)}`;
+  if (node.hasExited) return `exited with ${await node.exited()}: ${node.lastLines(1)}`;
   const { status, text } = await node.request('/readyz?verbose');
   const failed = text.split('\n').flatMap((line) => /^\[-\] \w+: (.*)/.exec(line)?.[1] ?? []);
   if (status !== 200) return failed.join('; ');

@@ -2,17 +2,20 @@ import type { Change, Variables } from './changes.js';
 import type { RolledCluster } from './rolled-cluster.js';
 import { type Tally, type Terms, Trial } from './trial.js';
 
-/** What became of a change or a scenario. */
+/** The result of a change or a scenario. */
 export interface Outcome extends Tally {
   readonly change: Pick<Change, 'name' | 'says'>;
   readonly terms: Terms;
-  /** The node that was not ready in time, as `round.node`, what it said, and what it said with its former options. */
+  /**
+   * Set if the rollout stopped at a node that wasn't ready in time. `at` is `round.node`, `said` is the node's reason,
+   * and `saidAgain` is its reason if it still wasn't ready after the rollback.
+   */
   readonly stopped?: { readonly at: string; readonly said: string; readonly saidAgain: string | undefined };
-  /** The first expectation of a scenario that failed, and the last log lines of its nodes. */
+  /** The scenario's first failed expectation, and the last log lines of its nodes. */
   readonly fault?: { readonly text: string; readonly logs: string };
 }
 
-/** Rolls a change out, stops where a node is not ready in time, and takes the change back there. */
+/** Rolls out a change. If a node isn't ready in time, stops and rolls that node back. */
 export async function rollOut(change: Change, terms: Terms, common: Variables): Promise<Outcome> {
   const trial = await Trial.open(terms, common);
   try {
@@ -41,9 +44,10 @@ async function goThrough(change: Change, cluster: RolledCluster, terms: Terms): 
 }
 
 /**
- * Whether a change went as it has to: no value is lost, writes go on but for a second, a right one reaches all nodes, and a wrong
- * one stops at the first node that it separates, which says why, and can be taken back there. It separates nobody where the others
- * make up for it.
+ * Returns whether a row passed. No value may be lost, and at most one second's worth of writes may fail. A correct
+ * change must reach all nodes. A wrong change must stop at the first node that it cuts off; that node must report why,
+ * and recover after a rollback. A wrong change also passes if the other nodes compensate for it, so that no node is cut
+ * off.
  */
 export function isAsItShouldBe({ change, terms, lost, failed, stopped, fault }: Outcome): boolean {
   if (fault !== undefined || lost > 0 || failed > terms.rate) return false;

@@ -5,13 +5,13 @@ import { ADMIN } from './operator.js';
 import type { Outcome } from './rollout.js';
 import { type Terms, Trial } from './trial.js';
 
-/** A row that has its own steps and expectations. */
+/** A row of the `changes` drill that has its own steps and expectations. */
 export interface Scenario {
   readonly name: string;
   readonly title: string;
-  /** Why the row can't run here, if it can't. */
+  /** Returns the reason to skip this row, if there is one. */
   whyLeftOut?(): string | undefined | Promise<string | undefined>;
-  /** Where the nodes run. Default: free ports of 127.0.0.1. */
+  /** The nodes' addresses. Default: free ports of 127.0.0.1. */
   places?(nodes: number): readonly Place[] | Promise<readonly Place[]>;
   /** Starts the nodes and the load, and throws at the first expectation that fails. */
   play(trial: Trial): Promise<void>;
@@ -19,7 +19,7 @@ export interface Scenario {
 
 const LOG_LINES = 15;
 
-/** Plays a scenario, and then counts the lost values on the nodes that serve clients. */
+/** Runs a scenario, and then counts the lost values on the nodes that serve clients. */
 export async function playOut(scenario: Scenario, terms: Terms, common: Variables): Promise<Outcome> {
   const trial = await Trial.open(terms, { ...common, ...ADMIN }, await scenario.places?.(terms.nodes));
   try {

@@ -12,14 +12,14 @@ import type { Variables } from './changes.js';
 
 const HOST = '127.0.0.1';
 
-/** What changes are made of: places for nodes, ports, certificates and a root list. All of it is gone after `close`. */
+/** The fixtures for a change: node addresses, spare ports, certificates and a root list. `close` cleans them up. */
 export class Stage {
-  /** Those of the nodes. */
+  /** The nodes' addresses. */
   readonly places: readonly Place[];
-  /** As many on which nobody listens. */
+  /** One unused address per node. */
   readonly vacant: readonly Place[];
   readonly #folder = mkdtempSync(join(tmpdir(), 'drill-changes-'));
-  /** Also where the drill is interrupted. */
+  /** Also runs on exit, in case the drill is interrupted. */
   readonly #clear = (): void => rmSync(this.#folder, { recursive: true, force: true });
   readonly #mute: Server;
   #rootList: Promise<readonly string[]> | undefined;
@@ -39,18 +39,18 @@ export class Stage {
     return new Stage(places ?? free.slice(0, nodes), free.slice(nodes), mute);
   }
 
-  /** Takes connections, and never answers. */
+  /** An address that accepts connections but never answers. */
   get silent(): string {
     const address = this.#mute.address();
     return `${HOST}:${typeof address === 'object' ? address?.port : ''}`;
   }
 
-  /** A directory or file of this name, for one node. */
+  /** Returns a temporary path for one node's file or directory. */
   path(name: string, number: number): string {
     return join(this.#folder, `${name}-${number}`);
   }
 
-  /** Certificates of a CA of this name. */
+  /** Returns TLS variables with a certificate from the named CA, which is created on first use. */
   async tls(ca: string): Promise<Variables> {
     const folder = join(this.#folder, ca);
     // The command fails if the certificates already exist.
@@ -62,7 +62,10 @@ export class Stage {
     };
   }
 
-  /** Variables for a node that finds the others through a root list. It trusts the list only if it has the key. */
+  /**
+   * Returns variables for a node that finds the others through a root list. Unless `hasKey` is set, the node gets the
+   * wrong public key.
+   */
   async rootList(number: number, hasKey: boolean): Promise<Variables> {
     this.#rootList ??= this.#sign();
     const [file = '', key = '', otherKey = ''] = await this.#rootList;

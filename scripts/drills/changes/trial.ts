@@ -6,28 +6,28 @@ import { Stage } from './stage.js';
 
 export interface Terms {
   readonly nodes: number;
-  /** Values that the cluster holds. */
+  /** The number of values written before the change. */
   readonly keys: number;
-  /** Writes a second meanwhile. */
+  /** Writes per second during the change. */
   readonly rate: number;
-  /** How long a node may take to be ready. */
+  /** How long a node may take to become ready. */
   readonly patienceMs: number;
-  /** Whether a node that says what is wrong gets no more time than that takes. */
+  /** Stop waiting for a node as soon as it reports the expected problem. */
   readonly isBrief?: boolean;
 }
 
 /** What clients saw during a trial. */
 export interface Tally {
-  /** Values that a client does not find on every node in the end. */
+  /** Values that are missing or stale at the end, on the worst node. */
   readonly lost: number;
   /** Writes that were not answered 201. */
   readonly failed: number;
   readonly seconds: number;
 }
 
-/** The prefix of values that are written once and must never get lost. */
+/** The key prefix for values that are written once and must never be lost. */
 export const KEPT = 'kept-';
-/** How long nodes have in the end to show the same. */
+/** How long the nodes get to converge at the end. */
 const SETTLE_MS = 10_000;
 
 /** One row of the drill on one cluster: the nodes, their values and the write load. */
@@ -45,7 +45,7 @@ export class Trial {
     this.cluster = new RolledCluster(stage, common);
   }
 
-  /** Starts no node yet. @param common variables of every node */
+  /** Doesn't start any nodes. @param common variables for every node */
   static async open(terms: Terms, common: Variables, places?: readonly Place[]): Promise<Trial> {
     return new Trial(terms, await Stage.open(terms.nodes, places), common);
   }
@@ -80,7 +80,7 @@ export class Trial {
   }
 }
 
-/** Of the node that lacks most. */
+/** Counts the missing or stale values on the worst node. */
 async function countLost(
   nodes: readonly DrillNode[],
   keys: number,

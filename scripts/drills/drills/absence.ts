@@ -14,15 +14,15 @@ import {
 } from '../nodes.js';
 import { type Drill, type Progress, repeat } from '../options.js';
 
-/** One way of being away. */
+/** One way to take a node away and bring it back. */
 interface Absence {
-  /** What happens to the victim, in a word. */
+  /** What happens to the victim, as shown in the report. */
   readonly verb: string;
   begin(victim: DrillNode): Promise<void> | void;
   end(victim: DrillNode): unknown;
-  /** Whether its counters begin anew. */
+  /** Whether the victim restarts, which resets its counters. */
   readonly restarts: boolean;
-  /** How many members the victim may take for dead, as it sees no more of them than they of it. */
+  /** How many members the victim may rightly evict, because it can't reach them either. */
   readonly evictionsOfVictim: number;
 }
 
@@ -39,11 +39,14 @@ interface Run {
 }
 
 const RETURN_TIMEOUT_MS = 120_000;
-/** Between two runs: members get to know each other's state, and the next fault comes at any phase of a period. */
+/**
+ * Pause between runs, so that member state converges. Up to PHASE_MS is added at random, so that faults hit all phases
+ * of the probe period.
+ */
 const SETTLE_MS = 1500;
 const PHASE_MS = 1000;
 
-/** Takes one node after the other away, and back. */
+/** Takes the nodes away one at a time, and brings each one back. */
 async function measureAbsence(
   cluster: Cluster,
   absence: Absence,
@@ -57,8 +60,8 @@ async function measureAbsence(
   const of = fieldsOf(await repeat(runs, progress, once, describe));
   const target = { of: 'p99', most: evictedWithinMs } as const;
   return [
-    figureOf(`${absence.verb} to gone from every list`, 'ms', of('evictedMs'), target),
-    figureOf('back to listed by all, and listing all', 'ms', of('returnedMs')),
+    figureOf(`${absence.verb} until evicted by all nodes`, 'ms', of('evictedMs'), target),
+    figureOf('back until all nodes list each other', 'ms', of('returnedMs')),
     figureOf('evictions of healthy members', '', of('falseEvictions'), NONE),
   ];
 }
@@ -93,12 +96,12 @@ function absentAmong(nodes: readonly DrillNode[], viewer: DrillNode, listed: Mem
 }
 
 function describe({ evictedMs, returnedMs, falseEvictions }: Run): string {
-  const gone = evictedMs === undefined ? 'NOT gone' : `gone after ${Math.round(evictedMs)} ms`;
+  const gone = evictedMs === undefined ? 'NOT evicted' : `evicted after ${Math.round(evictedMs)} ms`;
   const wrong = falseEvictions === 0 ? '' : `, ${falseEvictions} evictions of healthy members`;
   return `${gone}, back after ${Math.round(returnedMs)} ms${wrong}`;
 }
 
-/** A drill in which processes on loopback are away one after the other. */
+/** Builds an absence drill for nodes that run on loopback. */
 function loopbackAbsence(
   names: Pick<Drill, 'name' | 'title'>,
   absence: Absence,
@@ -115,7 +118,7 @@ function loopbackAbsence(
 }
 
 export const kill: Drill = loopbackAbsence(
-  { name: 'kill', title: 'kill -9 of one node, and a new start' },
+  { name: 'kill', title: 'One node is killed with SIGKILL and restarted' },
   {
     verb: 'killed',
     begin: (victim) => victim.kill(),
@@ -127,7 +130,7 @@ export const kill: Drill = loopbackAbsence(
 );
 
 export const stop: Drill = loopbackAbsence(
-  { name: 'stop', title: 'SIGSTOP of one node, whose port goes on accepting connections, and SIGCONT' },
+  { name: 'stop', title: 'One node is paused with SIGSTOP while its port stays open, then resumed' },
   {
     verb: 'stopped',
     begin: (victim) => victim.signal('SIGSTOP'),
@@ -139,13 +142,13 @@ export const stop: Drill = loopbackAbsence(
 );
 
 const EVICTED_WITHIN_MS = 10_000;
-/** Of a request over TCP some six packets have to arrive in time: where 30 % are lost, most requests fail. */
+/** A request over TCP needs about six packets to arrive in time, so most requests fail at 30% packet loss. */
 const EVICTED_WITHIN_LOSSY_MS = 90_000;
 const TIMEOUT_MS = 90_000;
 
 export const drop: Drill = {
   name: 'drop',
-  title: 'Every packet from and to one node dropped without a word',
+  title: 'All packets to and from one node are silently dropped',
   isolated: true,
   async run({ nodes, runs, lossPercent, environment }, progress) {
     const evictedWithinMs = lossPercent > 0 ? EVICTED_WITHIN_LOSSY_MS : EVICTED_WITHIN_MS;

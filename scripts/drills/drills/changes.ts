@@ -14,15 +14,15 @@ import type { Drill, Options } from '../options.js';
 
 type Row = Change | Scenario;
 
-/** How long an operator waits for a node. Longer than a node waits for members that are silent, which takes 30 s. */
+/** How long the operator waits for a node. Must exceed the 30 s that a node waits for unresponsive members. */
 const PATIENCE_MS = 60_000;
 
-const HEAD = ['change', 'nodes', 'verdict', 'lost', 'failed', 's', 'stopped at', 'what the node said'];
+const HEAD = ['change', 'nodes', 'verdict', 'lost', 'failed', 's', 'stopped at', 'reason'];
 const WIDTHS = [Math.max(...allRows().map(({ name }) => name.length)) + 2, 7, 10, 8, 8, 6, 12];
 
 export const changes: Drill = {
   name: 'changes',
-  title: 'Changes that go from node to node',
+  title: 'Configuration changes, rolled out node by node',
   isolated: 'where-possible',
   async run(options, progress, print) {
     const { sizes, keys, rate, environment } = options;
@@ -33,7 +33,7 @@ export const changes: Drill = {
     for (const row of rows) {
       const obstacle = await whyLeftOut(row, known);
       if (obstacle !== undefined) {
-        print(lineOf([row.name, '', 'left out', '', '', '', '', obstacle], WIDTHS));
+        print(lineOf([row.name, '', 'skipped', '', '', '', '', obstacle], WIDTHS));
         continue;
       }
       for (const nodes of sizes) {
@@ -47,7 +47,7 @@ export const changes: Drill = {
     }
     const isWrong = (outcome: Outcome): number => Number(!isAsItShouldBe(outcome));
     return [
-      figureOf('changes that went as they must not', '', outcomes.map(isWrong), NONE),
+      figureOf('changes that failed', '', outcomes.map(isWrong), NONE),
       figureOf(
         'values lost',
         '',
@@ -69,12 +69,14 @@ function allRows(former?: string): readonly Row[] {
 
 function chosenRows({ only, former }: Options): readonly Row[] {
   if (former !== undefined && statSync(former, { throwIfNoEntry: false })?.isFile() !== true) {
-    throw new UsageError(`--former ${JSON.stringify(former)}: not a file; name dist/node/cli/main.js of a release`);
+    throw new UsageError(
+      `--former ${JSON.stringify(former)}: not a file; expected the dist/node/cli/main.js of a release`,
+    );
   }
   const all = allRows(former);
   const rows = all.filter(({ name }) => only === undefined || name === only);
   if (rows.length > 0) return rows;
-  throw new UsageError(`--only ${JSON.stringify(only)}: allowed are ${all.map(({ name }) => name).join(', ')}`);
+  throw new UsageError(`--only ${JSON.stringify(only)}: expected one of ${all.map(({ name }) => name).join(', ')}`);
 }
 
 async function whyLeftOut(row: Row, known: ReadonlySet<string>): Promise<string | undefined> {
@@ -82,7 +84,7 @@ async function whyLeftOut(row: Row, known: ReadonlySet<string>): Promise<string 
   return row.option === undefined || known.has(row.option) ? undefined : `the node has no option ${row.option}`;
 }
 
-/** As keys of a configuration file. */
+/** Returns the node's options, spelled as in a configuration file. */
 async function knownOptions(): Promise<ReadonlySet<string>> {
   const { stdout } = await promisify(execFile)(process.execPath, [CLI, '--print-config', '--json'], { env: {} });
   return new Set(Object.keys(JSON.parse(stdout)));
@@ -95,6 +97,6 @@ function cellsOf(outcome: Outcome): readonly string[] {
   const numbers = [terms.nodes, lost, failed, Math.round(seconds)].map(String);
   const [size = '', ...rest] = numbers;
   const { at = '', said = '', saidAgain } = stopped ?? {};
-  const then = saidAgain === undefined ? '' : `; with its former options: ${saidAgain}`;
+  const then = saidAgain === undefined ? '' : `; after the rollback: ${saidAgain}`;
   return [change.name, size, verdict, ...rest, at, fault?.text ?? said + then];
 }

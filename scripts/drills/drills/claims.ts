@@ -6,19 +6,19 @@ import { type Drill, repeat } from '../options.js';
 
 const KEY = 'drill';
 const TTL_S = 2;
-/** Until whoever wants the name waits for it. Its holder has renewed it by then, or is about to. */
+/** Time for the next claimant to start waiting. By then the holder has renewed its claim, or is about to. */
 const SETTLE_MS = 1000;
 const RELEASED_WITHIN_MS = 20;
 const DEAD_WITHIN_MS = 1000 * (TTL_S + 1);
 
 export const claims: Drill = {
   name: 'claims',
-  title: `A name goes from holder to holder: a claim lives for ${TTL_S} s`,
+  title: `A claim with a lifetime of ${TTL_S} s passes from holder to holder`,
   isolated: false,
   async run({ nodes, runs, environment }, progress) {
     return withCluster(await loopbackPlaces(nodes), environment, async (cluster) => {
       let holder = await claimantOf(cluster.nodes, 0);
-      /** Resolves with the milliseconds from the end of one holder until the next one has the name. */
+      /** Ends the current claim, and resolves with the milliseconds until the next claimant holds it. */
       const handOver = async (index: number, end: (holder: Claimant) => void): Promise<number> => {
         const next = claimantOf(cluster.nodes, index);
         await delay(SETTLE_MS * (1 + Math.random()));
@@ -33,13 +33,13 @@ export const claims: Drill = {
       });
       const of = fieldsOf(
         await repeat(runs, progress, once, ({ releasedMs, deadMs }) => {
-          return `released after ${showMs(releasedMs)}, left by a dead holder after ${showMs(deadMs)}`;
+          return `handover took ${showMs(releasedMs)} after a release, ${showMs(deadMs)} after the holder died`;
         }),
       );
       await holder.claim.release();
       return [
-        figureOf('released to held by the next', 'ms', of('releasedMs'), { of: 'p50', most: RELEASED_WITHIN_MS }),
-        figureOf('holder killed to held by the next', 'ms', of('deadMs'), { of: 'max', most: DEAD_WITHIN_MS }),
+        figureOf('handover after a release', 'ms', of('releasedMs'), { of: 'p50', most: RELEASED_WITHIN_MS }),
+        figureOf('handover after the holder is killed', 'ms', of('deadMs'), { of: 'max', most: DEAD_WITHIN_MS }),
       ];
     });
   },
@@ -47,13 +47,13 @@ export const claims: Drill = {
 
 interface Claimant {
   readonly claim: Claim;
-  /** By `performance.now()`. */
+  /** When the claim was acquired, by `performance.now()`. */
   readonly heldMs: number;
-  /** Nothing that it says reaches a node any more. */
+  /** Simulates a crash by failing all further requests from this claimant. */
   readonly kill: () => void;
 }
 
-/** Waits for the name with a client of its own, which asks another node first each time. */
+/** Waits for the claim with a new client. `index` selects the node that the client tries first. */
 async function claimantOf(nodes: readonly DrillNode[], index: number): Promise<Claimant> {
   const killed = new AbortController();
   const urls = nodes.map((_, at) => nodes[(at + index) % nodes.length]?.url ?? '');

@@ -8,7 +8,7 @@ const COMPLETE_WITHIN_MS = 30_000;
 const GONE_WITHIN_MS = 5000;
 const TIMEOUT_MS = 120_000;
 const REST_MS = 20_000;
-/** Each look at a list takes CPU that the nodes need, most of all while they start. */
+/** Poll rarely, because polling takes CPU that the nodes need, especially while they start. */
 const START_LOOK_MS = 5000;
 const LOOK_MS = 250;
 
@@ -18,10 +18,10 @@ interface Run {
   readonly goneMs: number | undefined;
 }
 
-/** More nodes than the machine can start in passing, all in one moment. Later a third of them is killed. */
+/** Starts enough nodes at once to overload the machine, and later kills a third of them. */
 export const crowd: Drill = {
   name: 'crowd',
-  title: 'Many nodes started at once, and then a third of them killed',
+  title: 'Many nodes start at once, then a third of them are killed',
   isolated: false,
   async run({ nodes, runs, environment }, progress) {
     const once = async (): Promise<Run> => {
@@ -34,9 +34,12 @@ export const crowd: Drill = {
     };
     const of = fieldsOf(await repeat(runs, progress, once, describe));
     return [
-      figureOf('started to all listing all', 'ms', of('completeMs'), { of: 'max', most: COMPLETE_WITHIN_MS }),
-      figureOf('evictions by mistake until then', '', of('falseEvictions'), NONE),
-      figureOf('killed to gone from every list', 'ms', of('goneMs'), { of: 'max', most: GONE_WITHIN_MS }),
+      figureOf('start until all nodes list each other', 'ms', of('completeMs'), {
+        of: 'max',
+        most: COMPLETE_WITHIN_MS,
+      }),
+      figureOf('false evictions during startup', '', of('falseEvictions'), NONE),
+      figureOf('killed until evicted by all nodes', 'ms', of('goneMs'), { of: 'max', most: GONE_WITHIN_MS }),
     ];
   },
 };
@@ -58,12 +61,15 @@ async function runOnce(cluster: Cluster): Promise<Run> {
   return { completeMs, falseEvictions, goneMs: longest(gone) };
 }
 
-/** When the node listed the last of the others, in milliseconds, by its log: looks at its list are seconds apart. */
+/**
+ * Returns when the node saw the last member join, in Unix milliseconds. Reads the log, because the polls are seconds
+ * apart.
+ */
 function lastJoinMs(log: string): number {
   const joins = log.split('\n').filter((line) => line.includes('"member joined"'));
   return Date.parse((JSON.parse(joins.at(-1) ?? '{}') as { time?: string }).time ?? '');
 }
 
 function describe({ completeMs, falseEvictions, goneMs }: Run): string {
-  return `complete after ${showMs(completeMs)}, ${falseEvictions} evictions by mistake, gone after ${showMs(goneMs)}`;
+  return `complete after ${showMs(completeMs)}, ${falseEvictions} false evictions, killed nodes evicted after ${showMs(goneMs)}`;
 }

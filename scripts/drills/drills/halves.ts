@@ -35,7 +35,7 @@ interface Run {
 
 export const halves: Drill = {
   name: 'halves',
-  title: 'Two halves that do not reach each other, both written to, and one cluster again',
+  title: 'The cluster splits in half, both halves accept writes, and the partition heals',
   isolated: true,
   async run(options, progress) {
     const network = new NamespaceNetwork(options.nodes);
@@ -73,7 +73,7 @@ async function splitOnce(
   const mergedMs = await untilComplete(cluster.nodes, TIMEOUT_MS).catch(() => undefined);
   const equalMs = await msUntilEqual(cluster.nodes, histories);
   progress(
-    `merged after ${showMs(mergedMs)}, equal ${showMs(equalMs)} later (${Math.round(performance.now() - healedMs)})`,
+    `merged after ${showMs(mergedMs)}, converged ${showMs(equalMs)} later (${Math.round(performance.now() - healedMs)})`,
   );
   const answered = (status: number) => (histories.answers.get(status) ?? 0) - (prepared.get(status) ?? 0);
   const excess = excessEvictions(before, await countEvictions(cluster.nodes), () => middle);
@@ -113,7 +113,7 @@ async function msUntilSplit(
   return longest(times);
 }
 
-/** Until each node has every key, and of those that were written more than once the newest value. */
+/** Waits until every node has every key, and the newest value of each key that was written more than once. */
 async function msUntilEqual(nodes: readonly DrillNode[], histories: TwoHistories): Promise<number | undefined> {
   const sinceMs = performance.now();
   const times = await Promise.all(nodes.map((node) => msUntilCaughtUp(node, histories, sinceMs)));
@@ -137,7 +137,7 @@ async function msUntilCaughtUp(
   });
 }
 
-/** Reads every key on every node. */
+/** Reads every key on every node, and counts the missing or stale copies. */
 async function countWrong(nodes: readonly DrillNode[], { expected }: TwoHistories): Promise<number> {
   const entries = [...expected];
   let wrong = 0;
@@ -157,16 +157,16 @@ function placesOf(nodes: readonly DrillNode[]): readonly DrillNode['place'][] {
 function figuresOf(runs: readonly Run[]): readonly Figure[] {
   const of = fieldsOf(runs);
   return [
-    figureOf('cut to each half listing only itself', 'ms', of('splitMs')),
+    figureOf('cut until each half lists only itself', 'ms', of('splitMs')),
     figureOf('writes during the cut: 201', '', of('answered201')),
     figureOf('writes during the cut: 202', '', of('answered202')),
     figureOf('writes during the cut: other, or no answer', '', of('unanswered'), NONE),
-    figureOf('path back to every node listing every other', 'ms', of('mergedMs'), {
+    figureOf('healed until all nodes list each other', 'ms', of('mergedMs'), {
       of: 'max',
       most: MERGED_WITHIN_MS,
     }),
-    figureOf('from then to every key equal everywhere', 'ms', of('equalMs'), { of: 'max', most: EQUAL_WITHIN_MS }),
-    figureOf('copies that are missing or not the newest write', '', of('wrong'), NONE),
+    figureOf('from then until all keys converge', 'ms', of('equalMs'), { of: 'max', most: EQUAL_WITHIN_MS }),
+    figureOf('missing or stale copies', '', of('wrong'), NONE),
     figureOf('evictions of reachable members', '', of('falseEvictions'), NONE),
   ];
 }

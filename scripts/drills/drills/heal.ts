@@ -7,19 +7,19 @@ import type { Drill } from '../options.js';
 
 const MINUTE_MS = 60_000;
 const LOOK_MS = 20;
-/** Within it a manager too many has stepped down, and whoever would start one more has done so. */
+/** Long enough for a surplus manager to step down, and for any late duplicate to be started. */
 const SETTLE_MS = 10_000;
-/** How many groups heal side by side: they mostly wait. */
+/** How many groups heal in parallel. They spend most of their time waiting. */
 const WIDTH = 3;
 
-/** Places of a group that live on, and what goes wrong while they start the others. */
+/** Which slots of a group survive, and what goes wrong while the other managers are replaced. */
 interface Case {
   readonly title: string;
   readonly size: number;
   readonly survivors: readonly number[];
   /** See `ManagersOptions`. */
   readonly provisioner?: string;
-  /** Whom to kill as soon as the first new one is started. */
+  /** Picks a manager to kill as soon as the first replacement starts. */
   readonly victim?: (managers: Managers, started: Manager) => Manager | undefined;
 }
 
@@ -27,16 +27,16 @@ interface Healed {
   readonly completeMs: number | undefined;
   /** How many more managers were started than were missing. */
   readonly surplus: number;
-  /** How far the number of managers is from what it should be, once nothing changes any more. */
+  /** The difference between the actual and desired number of managers, after the group has settled. */
   readonly excess: number;
 }
 
 function left(size: number, ...survivors: readonly number[]): Case {
   const places = survivors.map((place) => `L${place}`).join(' ');
-  return { title: `${size} managers, ${places} left: complete`, size, survivors };
+  return { title: `${size} managers, ${places} left: healed`, size, survivors };
 }
 
-/** Every set of survivors of three, and every number of survivors of five. */
+/** Every set of survivors in a group of three, and one set of each size in a group of five. */
 const CASES: readonly Case[] = [
   ...[[1], [2], [3], [1, 2], [1, 3], [2, 3]].map((survivors) => left(3, ...survivors)),
   ...[[5], [2, 4], [1, 3, 5], [2, 3, 4, 5]].map((survivors) => left(5, ...survivors)),
@@ -45,19 +45,19 @@ const CASES: readonly Case[] = [
 const DISTURBED = { size: 5, survivors: [4, 5] } as const;
 const FIRST_START = '[ "$1" = start ] && first';
 const DISTURBANCES: readonly Case[] = [
-  { title: 'a survivor is killed while it starts one', victim: ({ running }: Managers) => running.at(-1) },
-  { title: 'the first that is started is killed at once', victim: (_: Managers, started: Manager) => started },
-  { title: 'the provisioner fails, once for each', provisioner: `if ${FIRST_START}; then exit 1; fi; work "$1"` },
+  { title: 'a survivor is killed during a replacement', victim: ({ running }: Managers) => running.at(-1) },
+  { title: 'the first replacement is killed immediately', victim: (_: Managers, started: Manager) => started },
+  { title: 'the provisioner fails once per slot', provisioner: `if ${FIRST_START}; then exit 1; fi; work "$1"` },
   {
-    title: 'the provisioner hangs, once for each',
+    title: 'the provisioner hangs once per slot',
     provisioner: `if ${FIRST_START}; then exec sleep 30; fi; work "$1"`,
   },
   {
-    title: 'the provisioner answers too late, once for each',
+    title: 'the provisioner returns late once per slot',
     provisioner: `work "$1"; if ${FIRST_START}; then exec sleep 30; fi`,
   },
   {
-    title: 'the provisioner starts two of each',
+    title: 'the provisioner starts two managers per slot',
     provisioner: `work "$1"; if ${FIRST_START}; then work start; fi`,
   },
 ].map((disturbance) => ({ ...DISTURBED, ...disturbance }));
@@ -93,18 +93,18 @@ function healing(
 }
 
 export const heal: Drill = healing(
-  { name: 'heal', title: 'Managers of a group are killed, and the others start them again' },
+  { name: 'heal', title: 'Some managers of a group are killed, and the survivors replace them' },
   CASES,
   5 * MINUTE_MS,
-  { what: 'surplus', title: 'managers started beyond the missing ones' },
+  { what: 'surplus', title: 'surplus managers started' },
 );
 
-/** Times are short, unless told otherwise: a provisioner that hangs costs a whole time limit. */
+/** Uses short timeouts by default, because a hanging provisioner costs a full timeout. */
 export const healDisturbed: Drill = healing(
   { name: 'heal-disturbed', title: '3 of 5 managers are killed, and something goes wrong while they are replaced' },
   DISTURBANCES,
   3 * MINUTE_MS,
-  { what: 'excess', title: `managers too many or too few ${SETTLE_MS / 1000} s later` },
+  { what: 'excess', title: `surplus or missing managers ${SETTLE_MS / 1000} s later` },
   { REPRAM_HEAL_AFTER: '2s', REPRAM_HEAL_TIMEOUT: '5s' },
 );
 
@@ -122,7 +122,7 @@ async function healOnce(
     const sinceMs = performance.now();
     if (victim !== undefined) {
       const next = (): Manager | undefined => managers.started.find(({ nodeId }) => !before.has(nodeId));
-      await eventually(next, 'the first that is started', withinMs, LOOK_MS);
+      await eventually(next, 'the first replacement to start', withinMs, LOOK_MS);
       managers.kill(...[victim(managers, next() as Manager)].filter((found) => found !== undefined));
     }
     const inTime = await managers.complete(withinMs).catch(() => undefined);

@@ -13,7 +13,7 @@ const VOTERS_TIMEOUT_MS = 60_000;
 
 export const history: Drill = {
   name: 'history',
-  title: 'Clients compete for keys while nodes fail, and the history checker judges every answer',
+  title: 'Clients compete for keys while nodes fail, and the history checker verifies every response',
   isolated: 'where-possible',
   async run({ nodes, seconds, seed, environment }, progress, print) {
     progress(`seed ${seed}`);
@@ -23,7 +23,7 @@ export const history: Drill = {
     const adminToken = randomUUID();
     const variables = {
       REPRAM_MIN_TTL: '1',
-      // Plain and conditional writes only have one order if every node counts as a replica.
+      // Plain and conditional writes share a single order only if every node is a replica.
       REPRAM_REPLICATION: String(nodes),
       ...environment,
       REPRAM_ADMIN_TOKEN: adminToken,

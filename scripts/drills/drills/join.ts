@@ -23,7 +23,7 @@ interface Run {
 
 export const join: Drill = {
   name: 'join',
-  title: 'One more node joins a cluster with data, under a load of writes',
+  title: 'A new node joins a cluster that has data, under write load',
   isolated: false,
   async run(options, progress) {
     const runs: Run[] = [];
@@ -31,10 +31,13 @@ export const join: Drill = {
     const ratios = runs.map((run) => run.meanwhileP99Ms / run.beforeP99Ms);
     const of = fieldsOf(runs);
     return [
-      figureOf('process start to every key', 'ms', of('caughtUpMs'), { of: 'max', most: CAUGHT_UP_WITHIN_MS }),
-      figureOf('p99 of writes before', 'ms', of('beforeP99Ms')),
-      figureOf('p99 of writes meanwhile', 'ms', of('meanwhileP99Ms')),
-      figureOf('  divided by that before', '×', ratios, { of: 'max', most: P99_RATIO }),
+      figureOf('process start until it has every key', 'ms', of('caughtUpMs'), {
+        of: 'max',
+        most: CAUGHT_UP_WITHIN_MS,
+      }),
+      figureOf('write p99 before the join', 'ms', of('beforeP99Ms')),
+      figureOf('write p99 during the join', 'ms', of('meanwhileP99Ms')),
+      figureOf('  during ÷ before', '×', ratios, { of: 'max', most: P99_RATIO }),
       figureOf('writes not answered with 201', '', of('refused'), NONE),
     ];
   },
@@ -58,9 +61,9 @@ async function joinOnce({ nodes, keys, rate, environment }: Options, progress: P
       await joiner.start();
       const levelMs = await msUntilLevel(joiner, cluster.node(0), startedMs);
       const meanwhile = load.take();
-      // Listing them takes time from the writes.
+      // Count the keys only now, because listing them slows down the writes.
       const caughtUpMs = (await joiner.countKeys(PREFIX)) === keys ? levelMs : undefined;
-      progress(`every key after ${showMs(caughtUpMs)}`);
+      progress(`caught up after ${showMs(caughtUpMs)}`);
       return runOf(before, meanwhile, caughtUpMs);
     } finally {
       await load.end();
@@ -68,7 +71,7 @@ async function joinOnce({ nodes, keys, rate, environment }: Options, progress: P
   });
 }
 
-/** Until one node holds as many entries as another, which goes on being written to. */
+/** Waits until the joiner has as many entries as `other`, which keeps receiving writes. */
 function msUntilLevel(joiner: DrillNode, other: DrillNode, sinceMs: number): Promise<number | undefined> {
   return msUntil({ timeoutMs: TIMEOUT_MS, sinceMs, everyMs: COUNT_EVERY_MS }, async () => {
     const held = await joiner.metric(ENTRIES);

@@ -14,11 +14,11 @@ import type { Drill, Options, Progress } from '../options.js';
 import { CheckedTraffic } from '../traffic.js';
 
 const GROUP = 'managers';
-/** The place that changes hands. */
+/** The slot that is migrated. */
 const PLACE = 3;
 const START_MS = 60_000;
 
-/** What a node says of a move. */
+/** A migration, as a node reports it. */
 interface Move {
   readonly state: string;
   readonly phase: string;
@@ -28,25 +28,28 @@ interface Group {
   readonly members: readonly { readonly logical_id: string; readonly node_id: string | null; readonly state: string }[];
 }
 
-/** How a move stands, and what has yet to happen until nothing of it is left. */
+/** The state of a migration, and the problems that remain before the cluster has settled. */
 interface Standing {
-  /** `undefined` where no move is known. */
+  /** `undefined` if no migration is known. */
   readonly move: Move | undefined;
   readonly leftOver: readonly string[];
 }
 
-/** Three managers, and a fourth node that is kept for the place of the third. Each remembers moves, and can be killed at their points. */
+/**
+ * Three managers, plus a spare node that replaces the third. Each node persists its migrations in a data directory and
+ * has a failpoint, so it can be killed at any point of a migration.
+ */
 export class MovingCluster {
   readonly nodes: readonly DrillNode[];
-  /** The node that is asked for the move. */
+  /** The node that receives the migration request. */
   readonly asked: DrillNode;
-  /** It has no part in it. */
+  /** A node with no role in the migration. */
   readonly other: DrillNode;
   readonly source: DrillNode;
   readonly target: DrillNode;
   readonly #cluster: Cluster;
   readonly #directory = mkdtempSync(join(tmpdir(), 'repram-moving-'));
-  /** Also where the drill is interrupted. */
+  /** Also runs on exit, in case the drill is interrupted. */
   readonly #clear = (): void => rmSync(this.#directory, { recursive: true, force: true });
 
   private constructor(cluster: Cluster) {
@@ -59,7 +62,7 @@ export class MovingCluster {
     this.target = cluster.node(PLACE);
   }
 
-  /** Lends one that is complete but for the target, and ends it afterwards. */
+  /** Starts the three managers, but not the target. Runs `use`, then kills all nodes. */
   static async with<T>(env: Readonly<Record<string, string>>, use: (moving: MovingCluster) => Promise<T>): Promise<T> {
     const group = { REPRAM_GROUP: GROUP, REPRAM_GROUP_SIZE: String(PLACE) };
     const moving = new MovingCluster(new Cluster(await loopbackPlaces(PLACE + 1), { ...group, ...env }));
@@ -67,7 +70,11 @@ export class MovingCluster {
       const managers = moving.nodes.filter((node) => node !== moving.target);
       await Promise.all(managers.map((node) => node.start(moving.#optionsOf(node))));
       await untilComplete(managers, START_MS);
-      await eventually(async () => (await moving.#holderBy(moving.asked)) === moving.source.id, 'the group', START_MS);
+      await eventually(
+        async () => (await moving.#holderBy(moving.asked)) === moving.source.id,
+        'the group to form',
+        START_MS,
+      );
       return await use(moving);
     } finally {
       await moving.#cluster.end();
@@ -81,12 +88,12 @@ export class MovingCluster {
     await this.target.start(this.#optionsOf(this.target));
   }
 
-  /** Waits until all know each other. */
+  /** Waits until all nodes list each other. */
   async complete(): Promise<void> {
     await untilComplete(this.nodes, START_MS);
   }
 
-  /** Starts a node again, with all that it has on its disk. It may end soon: its place may be taken. */
+  /** Restarts a node with its data directory. Doesn't wait for it: the node exits if it has been replaced. */
   restart(node: DrillNode): Promise<void> {
     return node.spawn(this.#optionsOf(node));
   }
@@ -102,14 +109,17 @@ export class MovingCluster {
     return new Failpoint(join(this.#directory, `${node.id}.failpoint`));
   }
 
-  /** Asks for the move. The status of the answer; 0 where none came. */
+  /** Requests the migration. Returns the response status, or 0 if there was no response. */
   async begin(): Promise<number> {
     const body = JSON.stringify({ source: this.source.id, target: this.target.id });
     const answer = await this.asked.request('/v1/cluster/migrations', { method: 'POST', body }).catch(() => undefined);
     return answer?.status ?? 0;
   }
 
-  /** Asks for the move, unless it has begun: the answer may have been lost. */
+  /**
+   * Requests the migration and returns whether it has started. Also checks the migration list, because an earlier
+   * response may have been lost.
+   */
   async hasBegun(): Promise<boolean> {
     return (await this.begin()) === 202 || (await this.#move()) !== undefined;
   }
@@ -128,14 +138,14 @@ export class MovingCluster {
     const stay = this.nodes.filter((node) => node !== gone);
     const views = await Promise.all(stay.map((node) => this.#objectionsOf(node, stay, holder)));
     const leftOver = [
-      ...(move?.state === 'running' ? [`the move is in ${move.phase}`] : []),
-      ...(gone === undefined || gone.hasExited ? [] : [`${gone.id} still runs`]),
+      ...(move?.state === 'running' ? [`the migration is in phase ${move.phase}`] : []),
+      ...(gone === undefined || gone.hasExited ? [] : [`${gone.id} is still running`]),
       ...views.flat(),
     ];
     return { move, leftOver };
   }
 
-  /** What a node sees otherwise than it should. */
+  /** Lists the ways in which a node's view differs from the expected one. */
   async #objectionsOf(node: DrillNode, stay: readonly DrillNode[], holder: DrillNode): Promise<readonly string[]> {
     const others = stay.filter((other) => other !== node);
     try {
@@ -146,46 +156,48 @@ export class MovingCluster {
         ...others
           .filter(({ id }) => members.get(id)?.state !== 'alive')
           .map(({ id }) => `${node.id} does not see ${id}`),
-        ...[...members.values()].filter(({ learner }) => learner).map(({ id }) => `${node.id} sees the learner ${id}`),
-        ...(members.size > others.length ? [`${node.id} sees ${members.size} others`] : []),
+        ...[...members.values()]
+          .filter(({ learner }) => learner)
+          .map(({ id }) => `${node.id} still lists ${id} as a learner`),
+        ...(members.size > others.length ? [`${node.id} lists ${members.size} other nodes`] : []),
         ...(status === 200 ? [] : [`${node.id} answers clients with ${status}`]),
-        ...(held === holder.id ? [] : [`${node.id} takes ${held} for L${PLACE}`]),
+        ...(held === holder.id ? [] : [`${node.id} lists ${held} in slot L${PLACE}`]),
       ];
     } catch {
       return [`${node.id} does not answer`];
     }
   }
 
-  /** Who holds the place, as a node sees it; where several do, all of them. */
+  /** Returns the ids of all nodes that `node` lists as alive in the slot. */
   async #holderBy(node: DrillNode): Promise<string> {
     const { members } = await node.json<Group>(`/v1/cluster/groups/${GROUP}`);
     const holders = members.filter(({ logical_id: id, state }) => id === `L${PLACE}` && state === 'alive');
-    return holders.map((holder) => holder.node_id).join(' and ') || 'nobody';
+    return holders.map((holder) => holder.node_id).join(' and ') || 'no node';
   }
 }
 
 const SETTLED_WITHIN_MS = 30_000;
 const TIMEOUT_MS = 90_000;
 const REACHED_WITHIN_MS = 60_000;
-/** By then the others have noticed that the victim is dead. */
+/** Long enough for the other nodes to notice that the victim is dead. */
 const AWAY_MS = 5000;
 const SHOWN_WITHIN_MS = 10_000;
 const LOOK_MS = 200;
 const WRITES_PER_SECOND = 20;
 const LOG_LINES = 60;
-/** How many clusters there are at a time. */
+/** How many clusters run in parallel. */
 const WIDTH = 4;
 
 const VICTIMS = ['asked', 'source', 'target'] as const;
 
 interface Case {
   readonly victim: (typeof VICTIMS)[number];
-  /** Who comes to the point. */
+  /** The node whose failpoint triggers the kill. */
   readonly at: 'source' | 'target';
   readonly point: string;
 }
 
-/** Before and after each checkpoint, and after each effect, which is before the next checkpoint. */
+/** Returns cases that crash before and after each checkpoint, and after each phase has taken effect. */
 function casesAt(at: Case['at'], phases: readonly Phase[]): readonly Case[] {
   const prefix = at === 'source' ? 'source ' : '';
   const points = phases.flatMap((phase) =>
@@ -198,18 +210,18 @@ const CASES = [...casesAt('target', PHASES), ...casesAt('source', ['LeadershipTr
 
 interface Outcome {
   readonly end: string;
-  /** Since the victim was started again. */
+  /** Measured from the victim's restart. */
   readonly settledMs: number | undefined;
   readonly leftOver: readonly string[];
-  /** Acknowledged writes that a node does not show. */
+  /** Acknowledged writes that are missing on the worst node. */
   readonly missing: number;
-  /** What the target said last, where something is left over. */
+  /** The target's last log lines, if the cluster didn't settle. */
   readonly log?: string;
 }
 
 export const moveCrashes: Drill = {
   name: 'move-crashes',
-  title: 'A node is killed at each point of a move, and started again',
+  title: 'A node is killed and restarted at each point of a migration',
   isolated: false,
   async run({ runs, environment }, progress) {
     const outcomes = CASES.map((): Outcome[] => []);
@@ -220,7 +232,7 @@ export const moveCrashes: Drill = {
       const outcome = await crash(found, environment).catch(failed);
       outcomes[at]?.push(outcome);
       const { end, settledMs, leftOver, missing } = outcome;
-      const left = leftOver.length === 0 ? 'nothing left over' : leftOver.join(', ');
+      const left = leftOver.length === 0 ? 'no problems left' : leftOver.join(', ');
       progress(`${nameOf(found)}: ${end}, ${showMs(settledMs)} after the restart, ${left}, ${missing} writes missing`);
       if (outcome.log !== undefined) progress(outcome.log);
     });
@@ -235,8 +247,8 @@ export const moveCrashes: Drill = {
     const missing = all.map((outcome) => outcome.missing);
     return [
       ...times,
-      figureOf('things left over', '', left, NONE),
-      figureOf('acknowledged writes that a node lacks', '', missing, NONE),
+      figureOf('problems left at the end', '', left, NONE),
+      figureOf('acknowledged writes missing on a node', '', missing, NONE),
     ];
   },
 };
@@ -267,7 +279,7 @@ function crash({ victim: role, at, point }: Case, environment: Readonly<Record<s
       });
       await ledger.end();
       const { move, leftOver } = standing;
-      const end = { done: 'finished', failed: 'undone' }[move?.state ?? ''] ?? 'not begun';
+      const end = { done: 'finished', failed: 'undone' }[move?.state ?? ''] ?? 'not started';
       const log = leftOver.length > 0 && { log: moving.target.lastLines(LOG_LINES) };
       return { end, settledMs, leftOver, missing: await missingOn(moving, ledger), ...log };
     } finally {
@@ -276,7 +288,7 @@ function crash({ victim: role, at, point }: Case, environment: Readonly<Record<s
   });
 }
 
-/** The other cases go on. */
+/** Records an error as an outcome, so that the other cases keep running. */
 function failed(error: unknown): Outcome {
   return { end: errorText(error), settledMs: undefined, leftOver: [], missing: 0 };
 }
@@ -292,17 +304,17 @@ async function missingOn({ running }: MovingCluster, ledger: Ledger): Promise<nu
 const PREFIX = 'fill-';
 const BEFORE_MS = 5000;
 const MOVED_WITHIN_MS = 5 * 60_000;
-/** As long as any message of a write is tried for. */
+/** Long enough for all retries of a write to finish. */
 const SETTLE_MS = 10_000;
 const KIB = 1024;
 
 interface Run {
-  /** Since the start of the target, which is asked to take the place at once. */
+  /** Measured from the target's start. The migration is requested right after that. */
   readonly copiedMs: number | undefined;
   readonly doneMs: number | undefined;
   readonly copiedKib: number;
   readonly pending: number;
-  /** Writes that a node did not answer, and another one then took. */
+  /** Writes that got no response from one node and were retried on another. */
   readonly unanswered: number;
   readonly missing: number;
   readonly wrong: number;
@@ -310,7 +322,7 @@ interface Run {
 
 export const moveLoad: Drill = {
   name: 'move-load',
-  title: 'A node takes the place of another that holds data, under a load of writes and reads',
+  title: 'A new node replaces one that has data, under read and write load',
   isolated: false,
   async run(options, progress) {
     const runs: Run[] = [];
@@ -318,13 +330,13 @@ export const moveLoad: Drill = {
     const of = fieldsOf(runs);
     const rates = runs.map(({ copiedKib, copiedMs }) => copiedMs && (copiedKib * 1000) / copiedMs);
     return [
-      figureOf('process start to counting for the quorum', 'ms', of('copiedMs')),
-      figureOf('process start to the end of the old node', 'ms', of('doneMs')),
+      figureOf('process start until it counts for the quorum', 'ms', of('copiedMs')),
+      figureOf('process start until the old node exits', 'ms', of('doneMs')),
       figureOf('copied', 'KiB', of('copiedKib')),
-      figureOf('KiB copied a second', '/s', rates),
+      figureOf('KiB copied per second', '/s', rates),
       figureOf('writes answered with 202', '', of('pending'), NONE),
-      figureOf('writes that the old node did not answer, and another one took', '', of('unanswered')),
-      figureOf('keys that the new node lacks', '', of('missing'), NONE),
+      figureOf('writes unanswered by the old node and retried on another', '', of('unanswered')),
+      figureOf('keys missing on the new node', '', of('missing'), NONE),
       figureOf('runs with a wrong read', '', of('wrong'), NONE),
     ];
   },
@@ -339,22 +351,22 @@ function moveOnce({ keys, rate, environment }: Options, progress: Progress): Pro
     const traffic = new CheckedTraffic(moving.nodes, rate);
     try {
       await delay(BEFORE_MS);
-      progress(`answers to writes before: ${answersOf(traffic)}`);
+      progress(`write responses before the migration: ${answersOf(traffic)}`);
       const sinceMs = performance.now();
       await moving.join();
       const begun = await msUntil({ sinceMs, timeoutMs: MOVED_WITHIN_MS, everyMs: LOOK_MS }, () => moving.hasBegun());
-      progress(`begun after ${showMs(begun)}`);
+      progress(`migration started after ${showMs(begun)}`);
       const phaseMs = (phases: readonly string[]): Promise<number | undefined> =>
         msUntil({ sinceMs, timeoutMs: MOVED_WITHIN_MS, everyMs: LOOK_MS }, async () =>
           phases.includes((await moving.standing()).move?.phase ?? ''),
         );
       const copiedMs = await phaseMs(['LeadershipTransfer', 'Cutover', 'Complete']);
       const copiedKib = (await bytesOn(target)) / KIB;
-      progress(`it counts for the quorum after ${showMs(copiedMs)}, and holds ${Math.round(copiedKib)} KiB`);
+      progress(`the new node counts for the quorum after ${showMs(copiedMs)}, and stores ${Math.round(copiedKib)} KiB`);
       const doneMs = await phaseMs(['Complete']);
-      progress(`the old node has gone after ${showMs(doneMs)}`);
+      progress(`the old node left after ${showMs(doneMs)}`);
       await traffic.end();
-      progress(`answers to writes in all: ${answersOf(traffic)}`);
+      progress(`write responses in total: ${answersOf(traffic)}`);
       await delay(SETTLE_MS);
       const wrong = await traffic.verdict([asked, other, target]);
       if (wrong !== '') progress(wrong);

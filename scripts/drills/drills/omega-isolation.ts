@@ -7,7 +7,7 @@ import { ListPublisher, RootedCluster } from '../omega.js';
 import { type Drill, repeat } from '../options.js';
 
 const NODES = 5;
-/** Of the nodes that take the place of others, on the machines of those. */
+/** The port of the replacement nodes, which run on the same hosts as the nodes they replace. */
 const NEW_PORT = 8081;
 /** The default of `--recovery-interval`. */
 const TICK_MS = 30_000;
@@ -16,22 +16,28 @@ const AFTER_PATH_MS = 1000;
 const TIMEOUT_MS = 90_000;
 
 /**
- * When the path of the lost node returns, in the cycle that the last eviction has begun. `eviction`: at a random moment of
- * its first interval. `tick`: at a random moment of the second, in which it has slowed down and a tick hurries it.
+ * When the isolated node's network comes back, relative to the recovery cycle that its last eviction started.
+ *
+ * - `eviction`: at a random time in the first interval.
+ * - `tick`: at a random time in the second interval. By then the node has backed off, and the next tick triggers a
+ *   retry.
  */
 type Return = 'tick' | 'eviction';
 
 interface Run {
-  /** From the next tick, and from the return of the path, until the lost node and the new ones list each other. */
+  /**
+   * Time until the isolated node and the new nodes list each other, measured from the next tick and from the network's
+   * return.
+   */
   readonly sinceTickMs: number | undefined;
   readonly sincePathMs: number | undefined;
-  /** Recovery cycles of the lost node since it was cut off. */
+  /** Recovery cycles that the isolated node started after the cut. */
   readonly cycles: number;
-  /** Joins of the lost node that the new ones have seen, and of theirs that it has, beyond one of each. */
+  /** Repeated join events between the isolated node and the new nodes, in either direction. */
   readonly duplicates: number;
 }
 
-/** The lost node, and what happened to it and to the new ones. */
+/** The isolated node, the new nodes, and their event feeds. */
 interface Scene {
   readonly network: NamespaceNetwork;
   readonly lost: DrillNode;
@@ -42,10 +48,10 @@ interface Scene {
 function isolation(when: Return): Drill {
   return {
     name: `omega-${when}`,
-    title: `One of ${NODES} loses everybody, who are replaced on new ports, and a new list is published`,
+    title: `One of ${NODES} nodes is isolated while the others are replaced on new ports and a new root list is published`,
     isolated: true,
     async run({ runs, environment }, progress) {
-      // One more for whoever publishes the list.
+      // One extra address for the root list publisher.
       const network = new NamespaceNetwork(NODES + 1);
       const done = await repeat(runs, progress, () => runOnce(network, environment, when), describe);
       return figuresOf(done, when);
@@ -62,19 +68,20 @@ async function runOnce(
 ): Promise<Run> {
   const places = [...network.places];
   const publishing = places.pop();
-  if (publishing === undefined) throw new Error('no place to publish from');
+  if (publishing === undefined) throw new Error('no address for the publisher');
   const publisher = await ListPublisher.open(publishing);
   const cluster = new RootedCluster(publisher, environment);
   const feeds = new Map<DrillNode, EventFeed>();
   try {
     const old = places.map((place) => cluster.add(place));
     const [lost, ...others] = old;
-    if (lost === undefined) throw new Error('no node to be lost');
+    if (lost === undefined) throw new Error('no node to isolate');
     await cluster.found(old);
     feeds.set(lost, new EventFeed(`http://${lost.endpoint}`));
 
     const cutMs = performance.now();
-    // Where the packets of the lost node arrive: it would be told of those that do not leave.
+    // Drop the isolated node's packets at the receivers. If they were dropped on the way out, the node would get an
+    // error.
     network.cut(
       network.places.filter((place) => place !== lost.place),
       [lost.place],
@@ -99,7 +106,7 @@ function newPlace(place: Place): Place {
 async function returnPath(scene: Scene, cutMs: number, when: Return): Promise<Run> {
   const { network, lost, fresh, feeds } = scene;
   const begun = await feeds.get(lost)?.next(isCycleStart, { sinceMs: cutMs, timeoutMs: TIMEOUT_MS });
-  if (begun === undefined) throw new Error('the lost node does not notice that it is alone');
+  if (begun === undefined) throw new Error('the isolated node did not start a recovery cycle');
   const phaseMs = Math.random() * TICK_MS + (when === 'tick' ? TICK_MS : 0);
   await delay(Math.max(0, begun.atMs + phaseMs - performance.now()));
   network.heal();
@@ -114,7 +121,7 @@ async function returnPath(scene: Scene, cutMs: number, when: Return): Promise<Ru
   ]);
   const sincePathMs = longest([...seen, sees]);
   const toTickMs = TICK_MS - ((pathMs - lost.upMs) % TICK_MS);
-  // Time for a second cycle or a second join to show.
+  // Wait for a second cycle or a duplicate join to show up.
   await delay(TICK_MS / 10);
   return {
     sinceTickMs: sincePathMs === undefined ? undefined : Math.max(0, sincePathMs - toTickMs),
@@ -140,26 +147,26 @@ function isCycleStart({ kind }: FeedEvent): boolean {
 function figuresOf(runs: readonly Run[], when: Return): readonly Figure[] {
   const of = fieldsOf(runs);
   const offOne = runs.map((run) => Math.abs(run.cycles - 1));
-  const found = 'to listed by all the new ones, and listing them';
+  const found = 'until it has rejoined the new nodes';
   const times =
     when === 'tick'
       ? [
-          figureOf(`next tick after the path is back ${found}`, 'ms', of('sinceTickMs'), {
+          figureOf(`first tick after reconnecting ${found}`, 'ms', of('sinceTickMs'), {
             of: 'max',
             most: AFTER_TICK_MS,
           }),
-          figureOf('path back to the same', 'ms', of('sincePathMs')),
+          figureOf('  measured from reconnecting', 'ms', of('sincePathMs')),
         ]
-      : [figureOf(`path back ${found}`, 'ms', of('sincePathMs'), { of: 'max', most: AFTER_PATH_MS })];
+      : [figureOf(`reconnected ${found}`, 'ms', of('sincePathMs'), { of: 'max', most: AFTER_PATH_MS })];
   return [
     ...times,
-    figureOf('recovery cycles since the loss, more or fewer than one', '', offOne, NONE),
-    figureOf('joins seen more than once', '', of('duplicates'), NONE),
+    figureOf('missing or extra recovery cycles (expected one)', '', offOne, NONE),
+    figureOf('duplicate joins', '', of('duplicates'), NONE),
   ];
 }
 
 function describe({ sinceTickMs, sincePathMs, cycles, duplicates }: Run): string {
-  if (sinceTickMs === undefined || sincePathMs === undefined) return 'NOT found';
+  if (sinceTickMs === undefined || sincePathMs === undefined) return 'did NOT rejoin';
   const rest = `${cycles} cycles${duplicates === 0 ? '' : `, ${duplicates} duplicate joins`}`;
-  return `${Math.round(sincePathMs)} ms after the path, ${Math.round(sinceTickMs)} ms after the tick, ${rest}`;
+  return `rejoined ${Math.round(sincePathMs)} ms after reconnecting, ${Math.round(sinceTickMs)} ms after the tick, ${rest}`;
 }

@@ -13,9 +13,12 @@ const ATTACHED_WITHIN_MS = 1000;
 const TIMEOUT_MS = 30_000;
 const POLL_MS = 5;
 const REFUSED = 69;
-/** The list comes when a node that tries again ever more rarely pauses for seconds. */
+/** Delays the root list until the node's retry backoff has grown to seconds. */
 const LATE_MS = 4000;
-/** Records with a bit turned that a node is offered in a run: fewer than it reads of one source. */
+/**
+ * Corrupted records offered to a node per run, each with one bit flipped. Must be below the number of records that a
+ * node reads from one source.
+ */
 const TURNED = 12;
 const LIFETIME_S = 3600;
 
@@ -23,14 +26,14 @@ interface Run {
   readonly freshMs: number | undefined;
   readonly cachedMs: number | undefined;
   readonly silentMs: number | undefined;
-  /** From the answer with the list to the attachment of a node that nobody can dial. */
+  /** Time from the response with the root list until the transient is attached. */
   readonly attachedMs: number | undefined;
-  /** Starts with an expired cache that did not end as they should. */
+  /** Starts with an expired cache that didn't fail as expected. */
   readonly notRefused: number;
   readonly turnedTaken: number;
 }
 
-/** What one run has at hand. */
+/** The fixtures of one run. */
 interface Stage {
   readonly publisher: ListPublisher;
   readonly cluster: RootedCluster;
@@ -40,7 +43,7 @@ interface Stage {
 
 export const omegaStart: Drill = {
   name: 'omega-start',
-  title: 'A node of a public network starts with a key and a domain, and nothing else',
+  title: 'A node joins a public network with only a key and a domain',
   isolated: false,
   async run({ runs, environment }, progress) {
     return figuresOf(await repeat(runs, progress, () => runOnce(environment), describe));
@@ -74,7 +77,10 @@ async function runOnce(environment: Readonly<Record<string, string>>): Promise<R
   }
 }
 
-/** From the start of the process until a write on it is answered 201 and can be read on the root; it is killed then. */
+/**
+ * Starts the node, and measures the time until a write to it returns 201 and is readable on the root. Then kills the
+ * node.
+ */
 async function msUntilReplicated(node: DrillNode, root: DrillNode): Promise<number | undefined> {
   const sinceMs = performance.now();
   await node.spawn();
@@ -87,7 +93,7 @@ async function msUntilReplicated(node: DrillNode, root: DrillNode): Promise<numb
   return ms;
 }
 
-/** Its resolver takes questions and never answers. */
+/** Starts the node with a resolver that accepts queries but never answers. */
 async function startSilent({ publisher, root }: Stage, node: DrillNode): Promise<number | undefined> {
   const { REPRAM_OMEGA_RESOLVER: resolver = '' } = publisher.environmentOf(node.id);
   const [host, port] = resolver.split(':');
@@ -111,7 +117,7 @@ async function startExpired({ publisher, cluster, root, place }: Stage): Promise
   return (await msUntil({ timeoutMs: TIMEOUT_MS }, isRefused)) === undefined ? 1 : 0;
 }
 
-/** How many nodes take a list of which a bit was turned. */
+/** Offers corrupted root lists to a new node. Returns 1 if it accepts one or never reads them, otherwise 0. */
 async function offerTurned({ publisher, cluster, root, place }: Stage): Promise<number> {
   const line = lineOf(publisher, root);
   const bits = Array.from({ length: TURNED }, () => Math.floor(Math.random() * 8 * line.length));
@@ -157,20 +163,23 @@ function figuresOf(runs: readonly Run[]): readonly Figure[] {
   const soon: Target = { of: 'max', most: REPLICATED_WITHIN_MS };
   const of = fieldsOf(runs);
   return [
-    figureOf('process start by DNS to a replicated write', 'ms', of('freshMs'), soon),
-    figureOf('the same with a cache, DNS refusing', 'ms', of('cachedMs'), soon),
-    figureOf('the same with a cache, DNS silent', 'ms', of('silentMs'), soon),
-    figureOf('list given late to a transient attached', 'ms', of('attachedMs'), {
+    figureOf('process start to replicated write, using DNS', 'ms', of('freshMs'), soon),
+    figureOf('the same from the cache, DNS refusing connections', 'ms', of('cachedMs'), soon),
+    figureOf('the same from the cache, DNS timing out', 'ms', of('silentMs'), soon),
+    figureOf('delayed root list to transient attached', 'ms', of('attachedMs'), {
       of: 'max',
       most: ATTACHED_WITHIN_MS,
     }),
-    figureOf('starts with an expired cache not refused by 69 and EXPIRED', '', of('notRefused'), NONE),
-    figureOf(`nodes that took one of ${TURNED} records with a bit turned`, '', of('turnedTaken'), NONE),
+    figureOf('starts with an expired cache that did not exit with 69 and EXPIRED', '', of('notRefused'), NONE),
+    figureOf(`nodes that accepted one of ${TURNED} records with a flipped bit`, '', of('turnedTaken'), NONE),
   ];
 }
 
 function describe({ freshMs, cachedMs, silentMs, attachedMs, notRefused, turnedTaken }: Run): string {
   const times = [freshMs, cachedMs, silentMs, attachedMs].map((ms) => (ms === undefined ? 'NEVER' : Math.round(ms)));
-  const wrong = notRefused + turnedTaken === 0 ? '' : `, ${notRefused} not refused, ${turnedTaken} turned taken`;
-  return `fresh ${times[0]}, cached ${times[1]}, DNS silent ${times[2]}, transient ${times[3]} ms${wrong}`;
+  const wrong =
+    notRefused + turnedTaken === 0
+      ? ''
+      : `, ${notRefused} expired caches not rejected, ${turnedTaken} corrupted lists accepted`;
+  return `fresh ${times[0]}, cached ${times[1]}, DNS timeout ${times[2]}, transient ${times[3]} ms${wrong}`;
 }

@@ -7,19 +7,19 @@ import type { Drill, Options, Progress } from '../options.js';
 const READINGS = 10;
 const READING_EVERY_MS = 500;
 
-/** What nodes run with that are asked what they hold: they can be told to collect their garbage. */
+/** Lets the drill trigger garbage collection in a node before measuring its memory. */
 const COLLECTING: Readonly<Record<string, string>> = {
   NODE_OPTIONS: `--import=${new URL('../collector.js', import.meta.url).href}`,
 };
 
-/** What is resident of all of them, in KiB, garbage included. */
+/** Total resident memory of the nodes, including garbage. */
 function residentKiB(nodes: readonly DrillNode[]): Promise<number> {
   return least(nodes, ({ rss }) => rss);
 }
 
 /**
- * What they hold, in KiB: what is resident after a collection, less what their heaps keep free. The free part could hide
- * what is put there later.
+ * Total memory in use: resident memory after a garbage collection, minus free heap space. Counting the free space could
+ * hide later allocations.
  */
 function heldKiB(nodes: readonly DrillNode[]): Promise<number> {
   const collect = (): void => {
@@ -28,7 +28,7 @@ function heldKiB(nodes: readonly DrillNode[]): Promise<number> {
   return least(nodes, ({ rss, heap_total, heap_used }) => rss - heap_total + heap_used, collect);
 }
 
-/** Of several readings the least of each node: whatever it does meanwhile takes memory for a moment. */
+/** Sums each node's lowest of several readings, in KiB. The minimum filters out short-lived allocations. */
 async function least(
   nodes: readonly DrillNode[],
   sizeOf: (memory: ProcessMemory) => number,
@@ -46,30 +46,30 @@ async function least(
 
 const SUBSTRATES = 3;
 const TIMEOUT_MS = 60_000;
-/** For sockets that close, and for the first anti-entropy session of each. */
+/** Time for sockets to close, and for each child's first anti-entropy session. */
 const SETTLE_MS = 15_000;
-/** How long nobody may move once all are attached again. */
+/** After all children have reattached, none may switch parents for this long. */
 const CALM_MS = 10_000;
 
-/** What the memory of all substrates grew by, divided by the children that came. */
+/** Memory growth of all substrates, per added child. */
 interface Memory {
-  /** From some children to twice as many, by what is held. */
+  /** Growth of the memory in use when the number of children doubles. */
   readonly heldKiB: number;
-  /** From none to the first, by what is resident. */
+  /** Growth of the resident memory when the first batch of children attaches. */
   readonly grownKiB: number;
 }
 
 interface Run extends Memory {
   readonly backMs: number | undefined;
-  /** Children of the fuller survivor, divided by an even share. */
+  /** Children of the busier survivor, divided by an even share. */
   readonly crowding: number;
-  /** Attachments beyond one for each child that lost its parent. */
+  /** Extra attachments, beyond one for each child that lost its parent. */
   readonly needless: number;
 }
 
 export const reattachMany: Drill = {
   name: 'reattach-many',
-  title: 'kill -9 of one of three substrates that carry many transients',
+  title: 'One of three substrates with many transients is killed with SIGKILL',
   isolated: false,
   async run(options, progress) {
     const runs: Run[] = [];
@@ -80,7 +80,7 @@ export const reattachMany: Drill = {
 
 async function once({ children, environment }: Options, progress: Progress): Promise<Run> {
   const places = await loopbackPlaces(SUBSTRATES);
-  // Two of the three have to carry all of them.
+  // The two survivors must have room for all children.
   const room = { REPRAM_INBOUND: 'true', REPRAM_MAX_CHILDREN: String(children), ...COLLECTING, ...environment };
   return withCluster(places, room, async ({ nodes }) => {
     const crowd = new Crowd();
@@ -92,7 +92,7 @@ async function once({ children, environment }: Options, progress: Progress): Pro
       const heldByOne = await heldByAnother(nodes, children);
       progress(`${children} attached: ${JSON.stringify(countsOf(crowd))}, ${heldByOne.toFixed(1)} KiB each`);
       const run = await loseOne(nodes, crowd, children);
-      progress(`back ${run.backMs?.toFixed(0) ?? 'NEVER'} ms: ${JSON.stringify(countsOf(crowd))}`);
+      progress(`reattached after ${run.backMs?.toFixed(0) ?? 'NEVER'} ms: ${JSON.stringify(countsOf(crowd))}`);
       return { ...run, heldKiB: heldByOne, grownKiB };
     } finally {
       crowd.end();
@@ -102,11 +102,12 @@ async function once({ children, environment }: Options, progress: Progress): Pro
 
 async function attach(crowd: Crowd, children: number, seeds: readonly Place[]): Promise<void> {
   crowd.start(children, seeds);
-  if (!(await crowd.until(() => crowd.parents.size === children, TIMEOUT_MS))) throw new Error('not all attached');
+  if (!(await crowd.until(() => crowd.parents.size === children, TIMEOUT_MS)))
+    throw new Error('some children did not attach in time');
   await delay(SETTLE_MS);
 }
 
-/** As many children again come, and go: the KiB that each of them takes. */
+/** Temporarily doubles the number of children, and returns the KiB that each extra child uses. */
 async function heldByAnother(nodes: readonly DrillNode[], children: number): Promise<number> {
   const before = await heldKiB(nodes);
   const more = new Crowd('more');
@@ -156,10 +157,10 @@ function countsOf({ parents }: Crowd): Readonly<Record<string, number>> {
 function figuresOf(runs: readonly Run[]): readonly Figure[] {
   const of = fieldsOf(runs);
   return [
-    figureOf('killed to all attached again', 'ms', of('backMs'), { of: 'max', most: 3000 }),
-    figureOf('children of the fuller survivor, divided by its share', '×', of('crowding'), { of: 'max', most: 1.2 }),
-    figureOf('attachments beyond one for each that lost its parent', '', of('needless'), NONE),
-    figureOf('memory that the substrates hold for each child', 'KiB', of('heldKiB'), { of: 'max', most: 60 }),
-    figureOf('  garbage included, from young processes', 'KiB', of('grownKiB')),
+    figureOf('killed until all children reattach', 'ms', of('backMs'), { of: 'max', most: 3000 }),
+    figureOf('children of the busier survivor ÷ an even share', '×', of('crowding'), { of: 'max', most: 1.2 }),
+    figureOf('unnecessary reattachments', '', of('needless'), NONE),
+    figureOf('substrate memory per child', 'KiB', of('heldKiB'), { of: 'max', most: 60 }),
+    figureOf('  including garbage, in fresh processes', 'KiB', of('grownKiB')),
   ];
 }

@@ -20,7 +20,7 @@ interface Loss {
   readonly verb: string;
   readonly target: Figure['target'];
   readonly isolated: boolean;
-  /** Whom it takes: the parent, or every substrate. */
+  /** Which nodes fail: the parent, or every substrate. */
   readonly takes: 'parent' | 'all';
   begin(victim: DrillNode, scene: Scene): Promise<void> | void;
   end(victim: DrillNode, scene: Scene): unknown;
@@ -31,32 +31,34 @@ interface Scene {
   readonly transient: DrillNode;
   readonly feed: EventFeed;
   readonly network: NamespaceNetwork | undefined;
-  /** The substrates that clients write to at the moment. */
+  /** The substrates that currently receive client writes. */
   readonly standing: Set<DrillNode>;
-  /** Of what is written on the transient, and on the substrates. */
+  /** `up` records writes to the transient, and `down` records writes to the substrates. */
   readonly up: Ledger;
   readonly down: Ledger;
 }
 
-/** How many acknowledged writes each node lacks at the end. */
+/** Acknowledged writes that are missing at the end, per node. */
 interface Lost {
   readonly own: readonly number[];
   readonly others: readonly number[];
 }
 
 interface Run {
-  /** From the loss, or from the first return where all were lost, until the transient is attached again. */
+  /**
+   * Time until the transient reattaches. Measured from the failure, or from the first restart if all substrates failed.
+   */
   readonly backMs: number | undefined;
-  /** How long it had no parent, as it says itself. */
+  /** How long the transient had no parent, by its own report. */
   readonly gapMs: number | undefined;
-  /** From then until it shows all that was acknowledged meanwhile. */
+  /** Time from reattaching until the transient has every write acknowledged since the failure. */
   readonly shownMs: number | undefined;
 }
 
 const terminate: Loss = {
   name: 'reattach-term',
-  title: 'SIGTERM of the substrate that a transient is attached to',
-  verb: 'told to stop',
+  title: "A transient's parent is stopped with SIGTERM",
+  verb: 'SIGTERM',
   target: { of: 'p99', most: 250 },
   isolated: false,
   takes: 'parent',
@@ -70,7 +72,7 @@ const terminate: Loss = {
 const kill: Loss = {
   ...terminate,
   name: 'reattach-kill',
-  title: 'kill -9 of the substrate that a transient is attached to',
+  title: "A transient's parent is killed with SIGKILL",
   verb: 'killed',
   target: { of: 'p99', most: 300 },
   begin: (victim) => victim.kill(),
@@ -80,7 +82,7 @@ const kill: Loss = {
 const silent: Loss = {
   ...terminate,
   name: 'reattach-silent',
-  title: 'Every packet between a transient and its substrate dropped without a word',
+  title: 'All packets between a transient and its parent are silently dropped',
   verb: 'cut off',
   target: { of: 'max', most: 12_000 },
   isolated: true,
@@ -91,13 +93,13 @@ const silent: Loss = {
 const all: Loss = {
   ...kill,
   name: 'reattach-all',
-  title: 'kill -9 of every substrate, and their return',
+  title: 'All substrates are killed with SIGKILL and restarted',
   verb: 'first substrate back',
   target: { of: 'max', most: 2000 },
   takes: 'all',
 };
 
-/** A transient under load loses its parent in one way, again and again. */
+/** In each of these drills, a transient under load repeatedly loses its parent. */
 export const REATTACH_DRILLS: readonly Drill[] = [terminate, kill, silent, all].map((loss) => ({
   name: loss.name,
   title: loss.title,
@@ -114,7 +116,7 @@ async function measure(loss: Loss, options: Options, progress: Progress): Promis
       return loss.takes === 'all' ? loseAll(loss, scene) : loseParent(loss, scene);
     };
     const runs = await repeat(options.runs, progress, once, ({ backMs, shownMs }) => {
-      return `back ${showMs(backMs)}, all shown ${showMs(shownMs)}`;
+      return `reattached after ${showMs(backMs)}, caught up after ${showMs(shownMs)}`;
     });
     return figuresOf(loss, runs, await settle(scene, progress));
   });
@@ -127,7 +129,7 @@ async function withScene<T>(
   use: (scene: Scene) => Promise<T>,
 ): Promise<T> {
   const [first, ...others] = places;
-  if (first === undefined) throw new Error('no place for a node');
+  if (first === undefined) throw new Error('no address for a node');
   const cluster = new Cluster(others, environment);
   try {
     await cluster.start();
@@ -163,7 +165,7 @@ async function loseParent(loss: Loss, scene: Scene): Promise<Run> {
   return { backMs: back && back.atMs - sinceMs, gapMs: back?.duration_ms, shownMs };
 }
 
-/** All of them at once; what counts is the time from the first that answers again. */
+/** Kills all substrates at once. The clock starts when the first one answers again. */
 async function loseAll(loss: Loss, scene: Scene): Promise<Run> {
   scene.standing.clear();
   await Promise.all(scene.substrates.map((substrate) => loss.begin(substrate, scene)));
@@ -184,7 +186,7 @@ function isAttached(notTo: string | undefined): (event: FeedEvent) => boolean {
   return ({ kind, parent }) => kind === 'attached' && parent?.id !== notTo;
 }
 
-/** What was acknowledged by anybody since the loss. */
+/** Measures how long the transient takes to get every write that any node has acknowledged since the failure. */
 async function shown(
   { up, down, transient }: Scene,
   sinceMs: number,
@@ -203,10 +205,10 @@ async function parentOf({ transient, substrates }: Pick<Scene, 'transient' | 'su
     if (parent !== undefined) return parent;
     await delay(10);
   }
-  throw new Error(`${transient.id} is attached to nobody`);
+  throw new Error(`${transient.id} did not attach in time`);
 }
 
-/** Ends the load, and counts what was acknowledged and is not there, node by node. */
+/** Stops the load, and counts the acknowledged writes that are missing on each node. */
 async function settle({ up, down, substrates, transient }: Scene, progress: Progress): Promise<Lost> {
   await Promise.all([up.end(), down.end()]);
   const nodes = [...substrates, transient];
@@ -222,16 +224,16 @@ function figuresOf({ verb, target, takes }: Loss, runs: readonly Run[], lost: Lo
   const of = fieldsOf(runs);
   const gaps = runs.map(({ gapMs, backMs }) => (backMs === undefined ? undefined : (gapMs ?? 0)));
   return [
-    figureOf(`${verb} to attached again`, 'ms', of('backMs'), target),
-    ...(takes === 'all' ? [] : [figureOf('  of which without a parent', 'ms', gaps)]),
-    figureOf('attached to showing all acknowledged meanwhile', 'ms', of('shownMs'), {
+    figureOf(`${verb} until reattached`, 'ms', of('backMs'), target),
+    ...(takes === 'all' ? [] : [figureOf('  time without a parent', 'ms', gaps)]),
+    figureOf('reattached until caught up', 'ms', of('shownMs'), {
       of: 'max',
       most: SHOWN_WITHIN_MS,
     }),
-    figureOf('acknowledged writes of the transient that a node lacks at the end', '', lost.own, NONE),
-    // Losing all substrates in one moment may lose what others wrote last.
+    figureOf('acknowledged writes to the transient missing on a node at the end', '', lost.own, NONE),
+    // Losing all substrates at once may lose their most recent writes, so there is no target in that case.
     figureOf(
-      'acknowledged writes of others that a node lacks at the end',
+      'acknowledged writes to substrates missing on a node at the end',
       '',
       lost.others,
       takes === 'all' ? undefined : NONE,

@@ -17,7 +17,7 @@ interface Run {
 
 export const restart: Drill = {
   name: 'restart',
-  title: 'kill -9, and a new start at once under the same id and port',
+  title: 'A node is killed with SIGKILL and restarted immediately with the same id and port',
   isolated: false,
   async run({ nodes, runs, keys, environment }, progress) {
     return withCluster(await loopbackPlaces(nodes), environment, async (cluster) => {
@@ -27,7 +27,7 @@ export const restart: Drill = {
         return restartOnce(cluster, cluster.node(index % nodes), keys);
       };
       const done = await repeat(runs, progress, once, ({ noticedMs, dataMs }) => {
-        return `noticed after ${showMs(noticedMs)}, data after ${showMs(dataMs)}`;
+        return `noticed after ${showMs(noticedMs)}, data restored after ${showMs(dataMs)}`;
       });
       return figuresOf(done, keys);
     });
@@ -39,7 +39,7 @@ async function restartOnce(cluster: Cluster, victim: DrillNode, keys: number): P
   const sinceMs = performance.now();
   const startedAtMs = Date.now();
   await victim.start();
-  // An incarnation begins at the wall clock of its start.
+  // A node's first incarnation number is the wall-clock time at which it started.
   const noticing = untilEach(cluster.without(victim), { timeoutMs: TIMEOUT_MS, sinceMs }, (_, listed) => {
     const member = listed.get(victim.id);
     return member?.state === 'alive' && (member.incarnation ?? 0) >= startedAtMs;
@@ -54,7 +54,7 @@ async function restartOnce(cluster: Cluster, victim: DrillNode, keys: number): P
 function figuresOf(runs: readonly Run[], keys: number): readonly Figure[] {
   const of = fieldsOf(runs);
   return [
-    figureOf('start to noticed by all others', 'ms', of('noticedMs'), { of: 'p99', most: NOTICED_WITHIN_MS }),
-    figureOf(`start to having all ${keys} keys again`, 'ms', of('dataMs'), { of: 'p99', most: DATA_WITHIN_MS }),
+    figureOf('start until all other nodes notice', 'ms', of('noticedMs'), { of: 'p99', most: NOTICED_WITHIN_MS }),
+    figureOf(`start until all ${keys} keys are restored`, 'ms', of('dataMs'), { of: 'p99', most: DATA_WITHIN_MS }),
   ];
 }

@@ -6,17 +6,17 @@ import { type Drill, repeat } from '../options.js';
 const SEEDS = 2;
 const BACK_WITHIN_MS = 5000;
 const TIMEOUT_MS = 60_000;
-/** How long the seeds stay away once everybody has given them up: up to that, in milliseconds. */
+/** The maximum time that the seeds stay down after all nodes have evicted them. */
 const AWAY_MS = 20_000;
 
-/** Who comes up where the seeds were: they themselves, or nodes with ids of their own, as where no id is configured. */
+/** Whether the seeds return with the same ids, or with new ones, as happens if no id is configured. */
 type Return = 'same' | 'new';
 
-/** A private cluster whose nodes are configured with two seeds and nobody else: both are killed, and come back. */
+/** In a private cluster whose nodes are configured with only two seeds, kills both seeds and restarts them. */
 function seedsReturn(ids: Return): Drill {
   return {
     name: ids === 'same' ? 'seeds' : 'seeds-replaced',
-    title: `All seeds of a private cluster killed, and started again under the ${ids} ids once they were given up`,
+    title: `All seeds of a private cluster are killed, evicted, and restarted with ${ids === 'same' ? 'the same' : 'new'} ids`,
     isolated: false,
     async run({ nodes, runs, environment }, progress) {
       const cluster = await seededCluster(nodes, SEEDS, environment);
@@ -32,7 +32,7 @@ function seedsReturn(ids: Return): Drill {
         await cluster.start();
         const backMs = await repeat(runs, progress, once, (ms) => `back after ${showMs(ms)}`);
         const target = { of: 'max', most: BACK_WITHIN_MS } as const;
-        return [figureOf('seeds listen again to every node listing every other', 'ms', backMs, target)];
+        return [figureOf('seeds back until all nodes list each other', 'ms', backMs, target)];
       } finally {
         await cluster.end();
       }

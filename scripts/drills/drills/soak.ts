@@ -14,8 +14,8 @@ interface Reading {
 }
 
 /**
- * The memory in the last quarter of a run, divided by that in the second, when all had been there once: medians, as garbage comes
- * and goes. NaN where one of them has no reading.
+ * Divides the median memory in the last quarter of a run by the median in the second quarter, when the load has reached
+ * a steady state. Medians smooth out garbage collection. Returns NaN if either quarter has no reading.
  */
 function growthOf(readings: readonly Reading[]): number {
   const between = (from: number, to: number): number =>
@@ -24,28 +24,34 @@ function growthOf(readings: readonly Reading[]): number {
 }
 
 const NODES = 3;
-/** As long as it takes until about as many values expire as come. Before that, a node takes more than it can for long. */
+/**
+ * Time until values expire about as fast as they are written. Before that, a node accepts more writes than it can
+ * sustain.
+ */
 const PEAK_WARM_UP_MS = 60_000;
 const PEAK_MS = 15_000;
-/** Of the peak. */
+/** The steady load, as a share of the peak rate. */
 const LOAD = 0.7;
-/** How long an acknowledged write may take to be on every node that runs, and one that has returned to have all again. */
+/**
+ * The time allowed for an acknowledged write to reach every running node. A restarted node gets the same time after it
+ * is ready.
+ */
 const SETTLE_MS = 10_000;
-/** The longest that a node that was away may take to have all again. */
+/** The time allowed for a restarted node to catch up. */
 const CATCH_UP_MS = 120_000;
 const LOOK_EVERY_MS = 1000;
-/** Keys that are read on each node each time. */
+/** Keys read from each node per check. */
 const SAMPLE = 100;
-/** Of the writes before a node was killed, those of this time are all read on the others. */
+/** After a kill, all writes from this period before it are verified on the other nodes. */
 const LAST_WORDS_MS = 500;
 const GROWTH = 1.15;
 const NAMED_FAULTS = 10;
 const MIB = 2 ** 20;
 const MINUTE_MS = 60_000;
-/** So many that no two writes of the same key meet. */
+/** Large enough that writes to the same key never overlap. */
 const PEAK_KEYS_A_SECOND = 10_000;
 
-/** Who is killed when, and started again when, as shares of the run. The first node stays. */
+/** When nodes are killed and restarted, as fractions of the run. The first node stays up. */
 const ABSENCES = [
   { index: 2, from: 0.5, to: 0.54 },
   { index: 1, from: 0.6, to: 0.7 },
@@ -53,21 +59,21 @@ const ABSENCES = [
 
 export const soak: Drill = {
   name: 'soak',
-  title: 'A steady load, a node that is killed twice, and what is left of the values and of the memory',
+  title: 'Steady load with two node crashes, checking for lost values and memory growth',
   isolated: false,
   async run({ minutes, environment }, progress) {
     const variables = { REPRAM_MIN_TTL: String(MIN_TTL_SECONDS), ...environment };
     return withCluster(await loopbackPlaces(NODES), variables, async (cluster) => {
       const peak = await peakOf(cluster.nodes);
       const rate = Math.round(peak * LOAD);
-      progress(`at most ${Math.round(peak)} writes a second, so ${rate} from now on`);
+      progress(`peak: ${Math.round(peak)} writes per second; continuing at ${rate}`);
       const figures = await new Soak(cluster, rate, minutes, progress).run();
-      return [figureOf('writes at the peak', '/s', [peak]), figureOf('  from then on', '/s', [rate]), ...figures];
+      return [figureOf('peak write rate', '/s', [peak]), figureOf('  steady write rate', '/s', [rate]), ...figures];
     });
   },
 };
 
-/** How many writes a second the nodes answer with 201 where each answer is followed by another write. */
+/** Measures the rate of 201 responses per second when writes are sent as fast as the nodes answer. */
 async function peakOf(nodes: readonly DrillNode[]): Promise<number> {
   let count = 0;
   const writer = new Writer(
@@ -86,7 +92,7 @@ async function peakOf(nodes: readonly DrillNode[]): Promise<number> {
   return perSecond;
 }
 
-const PHASES = ['before a node was killed', 'while one was away', 'after it was back'] as const;
+const PHASES = ['before a node was killed', 'while a node was down', 'after it restarted'] as const;
 type Phase = 0 | 1 | 2;
 
 class Soak {
@@ -100,13 +106,13 @@ class Soak {
   #phase: Phase = 0;
   #minute = new Tally();
   #minutesTold = 0;
-  /** The one that was killed. */
+  /** The node that is currently down. */
   #away: DrillNode | undefined;
-  /** When each node was back, with the time to get what it had missed. */
+  /** The time from which each restarted node is expected to have all values. */
   readonly #settledMs = new Map<DrillNode, number>();
-  /** How long each took to get what it had missed, in milliseconds. */
+  /** How long each restarted node took to catch up, in milliseconds. */
   readonly #caughtUp: Promise<number>[] = [];
-  /** Of each node, a reading each time that we look. */
+  /** Memory readings per node, one per check. */
   readonly #memory: ReadonlyMap<DrillNode, Reading[]>;
   #reads = 0;
   #faults = 0;
@@ -123,12 +129,12 @@ class Soak {
     });
   }
 
-  /** A node that comes back says so itself once it has all again. Until then it may lack values. */
+  /** A restarted node reports ready once it has caught up. Until then it may be missing values. */
   async #untilCaughtUp(node: DrillNode): Promise<number> {
     const isReady = async (): Promise<boolean> => (await node.request('/readyz')).status === 200;
-    const elapsedMs = await eventually(isReady, `${node.id} to have caught up`, CATCH_UP_MS);
+    const elapsedMs = await eventually(isReady, `${node.id} to catch up`, CATCH_UP_MS);
     this.#settledMs.set(node, performance.now() + SETTLE_MS);
-    this.#progress(`${node.id} has caught up after ${(elapsedMs / 1000).toFixed(0)} s`);
+    this.#progress(`${node.id} caught up after ${(elapsedMs / 1000).toFixed(0)} s`);
     return elapsedMs;
   }
 
@@ -144,7 +150,7 @@ class Soak {
       this.#phase = 2;
       this.#progress(`${node.id} is back`);
       const caughtUp = this.#untilCaughtUp(node);
-      // Whether it failed is asked at the end.
+      // Avoid an unhandled rejection. The promise is awaited at the end.
       caughtUp.catch(() => undefined);
       this.#caughtUp.push(caughtUp);
     }
@@ -153,14 +159,14 @@ class Soak {
     await this.#writer.end();
     const caughtUpMs = await Promise.all(this.#caughtUp);
     await this.#check(this.#cluster.nodes, this.#writes.since(0));
-    return [figureOf('a node that is back, until it has all again', 'ms', caughtUpMs), ...this.#figures()];
+    return [figureOf('restart until caught up', 'ms', caughtUpMs), ...this.#figures()];
   }
 
   get #share(): number {
     return (performance.now() - this.#startedMs) / (this.#minutes * MINUTE_MS);
   }
 
-  /** Looks at the nodes once a second until so much of the run has passed. */
+  /** Checks the nodes once a second until this fraction of the run has passed. */
   async #watchUntil(share: number): Promise<void> {
     while (this.#share < share) {
       const dueMs = performance.now() + LOOK_EVERY_MS;
@@ -171,15 +177,15 @@ class Soak {
   }
 
   /**
-   * Reads some values back, and how much memory each node has.
+   * Reads back a sample of the values, and records each node's memory.
    *
-   * @throws where a node has ended that was not killed
+   * @throws if a node exited without being killed
    */
   async #look(): Promise<void> {
     const running = this.#cluster.nodes.filter((node) => node !== this.#away);
     for (const node of running) {
-      if (node.hasExited) throw new Error(`${node.id} ended with ${await node.exited()}:\n${node.lastLines(12)}`);
-      // One that is too busy to say it is asked again soon.
+      if (node.hasExited) throw new Error(`${node.id} exited with ${await node.exited()}:\n${node.lastLines(12)}`);
+      // If a node is too busy to answer, skip this reading.
       const memory = await node.memory().catch(() => undefined);
       if (memory !== undefined) this.#memory.get(node)?.push({ share: this.#share, mib: memory.rss / MIB });
     }
@@ -189,13 +195,13 @@ class Soak {
     await this.#check(settled, sample);
   }
 
-  /** What it acknowledged last must be on the others. */
+  /** Kills a node, and checks that the other nodes have the most recent acknowledged writes. */
   async #kill(node: DrillNode): Promise<void> {
     const killedMs = performance.now();
     this.#phase = 1;
     this.#away = node;
     await node.kill();
-    this.#progress(`${node.id} is killed`);
+    this.#progress(`killed ${node.id}`);
     await this.#check(this.#cluster.without(node), this.#writes.since(killedMs - LAST_WORDS_MS));
   }
 
@@ -220,16 +226,21 @@ class Soak {
     return [
       ...PHASES.flatMap((phase, index) =>
         [50, 99].map((percent) => {
-          return figureOf(`p${percent} of writes ${phase}`, 'ms', [this.#phases[index]?.percentile(percent)]);
+          return figureOf(`write p${percent} ${phase}`, 'ms', [this.#phases[index]?.percentile(percent)]);
         }),
       ),
       figureOf(`writes not answered with 201 ${PHASES[0]}`, '', [refused], NONE),
       figureOf('values read', '', [this.#reads]),
-      figureOf('  lost, older than acknowledged, or there after they had expired', '', [this.#faults], NONE),
-      figureOf('resident memory of each node, last quarter ÷ second', '×', [...this.#memory.values()].map(growthOf), {
-        of: 'max',
-        most: GROWTH,
-      }),
+      figureOf('  lost, stale, or readable after expiry', '', [this.#faults], NONE),
+      figureOf(
+        'resident memory per node, last quarter ÷ second quarter',
+        '×',
+        [...this.#memory.values()].map(growthOf),
+        {
+          of: 'max',
+          most: GROWTH,
+        },
+      ),
     ];
   }
 }

@@ -20,15 +20,16 @@ const DISTURBED_EVERY_MS = 2000;
 const KILLED_MS = 500;
 const STOPPED_MS = 1500;
 /**
- * In each round of so many disturbances, the last node is cut off with the one, and back with the other, with which nothing else happens:
- * a node was killed meanwhile, and two that are away for good at a time may be a majority of the voters.
+ * In each round of ROUND disturbances, the last node is cut off at CUT_AT and reconnected at BACK_AT. Nothing else
+ * happens at BACK_AT: a node has just been killed, and losing two nodes for good at the same time could mean losing a
+ * majority of the voters.
  */
 const ROUND = 6;
 const CUT_AT = 3;
 const BACK_AT = 5;
-/** With one in so many disturbances, a worker is killed, and another one begins. */
+/** At every nth disturbance, a worker is killed and replaced. */
 const WORKER_KILLED_EVERY = 5;
-/** After so many disturbances without a task that is done, the workers give up. */
+/** The workers give up after this many disturbances in a row without a finished task. */
 const MOST_IN_VAIN = 20;
 const COMPLETE_MS = 60_000;
 const READERS = 16;
@@ -36,7 +37,7 @@ const NAMED_FAULTS = 10;
 
 export const tasks: Drill = {
   name: 'tasks',
-  title: 'Workers share a list of tasks by conditional writes, while nodes and workers come and go',
+  title: 'Workers share a task list using conditional writes, while nodes and workers fail',
   isolated: 'where-possible',
   async run({ nodes, keys, environment }, progress, print) {
     const network = isInside() ? new NamespaceNetwork(nodes) : undefined;
@@ -49,15 +50,15 @@ export const tasks: Drill = {
       await untilComplete(cluster.nodes, COMPLETE_MS);
       const figures = await verdict(cluster.nodes, keys, beliefs, print);
       return [
-        figureOf('complete to all voters chosen', 'ms', [votersMs]),
-        figureOf('until no task is left', 'ms', [tookMs]),
+        figureOf('cluster formed until all voters are chosen', 'ms', [votersMs]),
+        figureOf('time to finish all tasks', 'ms', [tookMs]),
         ...figures,
       ];
     });
   },
 };
 
-/** Resolves with the milliseconds until no worker finds a task that is left; `undefined` where they do not get on. */
+/** Resolves with the milliseconds until the workers run out of tasks, or `undefined` if they stop making progress. */
 async function work(
   cluster: Cluster,
   network: NamespaceNetwork | undefined,
@@ -78,11 +79,11 @@ async function work(
     before = size;
     if (inVain === MOST_IN_VAIN) for (const worker of workers) worker.kill();
     if (inVain >= MOST_IN_VAIN || number % WORKER_KILLED_EVERY !== 0) return;
-    // Whoever has worked for longest.
+    // Kill the oldest worker.
     workers[number / WORKER_KILLED_EVERY - 1]?.kill();
     hire();
   });
-  // Those that are hired meanwhile come last.
+  // New workers are appended to the array, so this loop waits for them too.
   for (const { ended } of workers) await ended;
   const tookMs = performance.now() - startedMs;
   over.abort();
@@ -90,7 +91,10 @@ async function work(
   return inVain < MOST_IN_VAIN ? tookMs : undefined;
 }
 
-/** Kills or stops a node every two seconds, and cuts off the last one now and then, until it is over. Then all are back. */
+/**
+ * Kills or pauses a node every two seconds, and periodically cuts off the last node, until `over` aborts. All nodes are
+ * back when it returns.
+ */
 async function disturb(
   { nodes }: Cluster,
   network: NamespaceNetwork | undefined,
@@ -123,7 +127,7 @@ async function stop(victim: DrillNode | undefined): Promise<void> {
   victim?.signal('SIGCONT');
 }
 
-/** Compares what workers believe with each other, and with the marks that are there. */
+/** Compares the workers' records with each other and with the stored marks. */
 async function verdict(
   nodes: readonly DrillNode[],
   count: number,
@@ -136,19 +140,19 @@ async function verdict(
   await concurrently(count, READERS, async (task) => {
     const mark = await markOf(nodes[task % nodes.length] as DrillNode, task);
     if (mark === undefined) left.push(task);
-    // A worker that was killed may have written a mark without getting to know it.
+    // A killed worker may have written a mark without seeing the response.
     else if (tooLate.has(mark) || (done.has(task) && !done.get(task)?.includes(mark))) foreign.push(task);
   });
   const wrong = [
     ...twice.map(([task, attempts]) => `task ${task} was done by ${attempts.join(' and ')}`),
     ...left.map((task) => `task ${task} has no mark`),
-    ...foreign.map((task) => `the mark of task ${task} names a worker that was told otherwise`),
+    ...foreign.map((task) => `the mark of task ${task} names a worker that did not win it`),
     ...faults,
   ];
   for (const fault of wrong.slice(0, NAMED_FAULTS)) print(fault);
   return [
     figureOf('tasks done twice', '', [twice.length + foreign.length], NONE),
     figureOf('tasks left', '', [left.length], NONE),
-    figureOf('claims that overlap, or whose number has not risen', '', [faults.length], NONE),
+    figureOf('claims that overlap, or whose number did not increase', '', [faults.length], NONE),
   ];
 }

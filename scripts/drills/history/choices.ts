@@ -1,7 +1,7 @@
 import { randomInt, shuffled } from '../../../src/gossip/ports/ports.js';
 import { SeededRng } from '../../../test/support/ports.js';
 
-/** Random choices that follow from a seed. */
+/** Reproducible random choices, derived from a seed. */
 export class Choices {
   readonly #rng: SeededRng;
 
@@ -14,7 +14,7 @@ export class Choices {
     return new Choices(randomInt(this.#rng, 2 ** 32));
   }
 
-  /** A whole number from `min` to `max`, both included. */
+  /** Returns an integer from `min` to `max`, inclusive. */
   between(min: number, max: number): number {
     return min + randomInt(this.#rng, max - min + 1);
   }

@@ -6,12 +6,12 @@ import type { Recorder } from './recorder.js';
 const CLIENTS = 4;
 /** A client starts a step every 35 ms on average, without waiting for the previous step. */
 const MAX_PAUSE_MS = 70;
-/** Limits the requests that pile up at a paused node: each write without an answer widens the checker's search. */
+/** Limits how many requests pile up at a paused node, because each unanswered write widens the checker's search. */
 const MAX_STEPS_PER_NODE = 4;
 /** Clients move on to fresh keys this often, to keep the checker's search small. */
 const ROTATE_MS = 3000;
 const KEYS_PER_FAMILY = 2;
-/** How many rotations a `reread` may look back. It shows whether a value has survived the last fault. */
+/** How many rotations a `reread` may go back. Rereads show whether a value survived the last fault. */
 const MAX_LOOK_BACK = 4;
 const TTL_SECONDS = 60;
 /** One conditional write in ten expires while its key is still in use. */
@@ -31,13 +31,13 @@ const ACTIONS = {
   mixed: [...CONDITIONAL, 'put', 'put', 'race', 'race', 'race'],
 } as const satisfies Readonly<Record<string, readonly Action[]>>;
 
-/** Everything is drawn before the step starts, so answers and timing don't affect later choices. */
+/** All choices are drawn before the step starts, so responses and timing don't affect later choices. */
 interface Step {
   readonly action: Action;
   readonly key: string;
   readonly node: DrillNode;
   readonly ttlSeconds: number;
-  /** The node that gets the plain write of a race. */
+  /** The node that receives the plain write in a race. */
   readonly rival: DrillNode;
   /** How much later the plain write of a race starts than the conditional write. May be negative. */
   readonly offsetMs: number;
@@ -55,7 +55,7 @@ export class Clients {
     this.#recorder = recorder;
   }
 
-  /** Resolves when `stop` has aborted and every request has ended. */
+  /** Resolves once `stop` has aborted and every request has finished. */
   async run(choices: Choices, stop: AbortSignal): Promise<void> {
     await Promise.all(Array.from({ length: CLIENTS }, () => this.#runClient(choices.fork(), stop)));
     await Promise.all(this.#running.values());

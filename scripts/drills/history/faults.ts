@@ -4,14 +4,14 @@ import { type Cluster, type DrillNode, msUntil } from '../nodes.js';
 import type { Choices } from './choices.js';
 import type { Recorder } from './recorder.js';
 
-/** What a fault works with. */
+/** The context in which a fault is applied. */
 export interface Scene {
   readonly cluster: Cluster;
   readonly network: NamespaceNetwork | undefined;
   readonly recorder: Recorder;
   readonly choices: Choices;
   readonly victim: DrillNode;
-  /** Counts the faults of a run, so that each has its own keys. */
+  /** The fault's sequence number in the run, used to give each fault its own keys. */
   readonly number: number;
   /** Waits until `next` says yes on all nodes. Returns false if that times out. */
   untilNext(): Promise<boolean>;
@@ -21,7 +21,7 @@ export interface Scene {
 
 export interface Fault {
   readonly name: string;
-  /** Resolves when all nodes run and can reach each other again. */
+  /** Resolves once all nodes are running and can reach each other again. */
   apply(scene: Scene): Promise<void>;
 }
 
@@ -54,12 +54,12 @@ async function restart({ victim }: Scene): Promise<void> {
   await victim.start();
 }
 
-/** Kills a node as soon as it has acknowledged a write, and reads the key there from the moment it listens again. */
+/** Kills a node right after it acknowledges a write, then reads the key from that node as soon as it listens again. */
 async function crashAfterWrite({ recorder, victim, number }: Scene): Promise<void> {
   const key = `crash/${number}`;
   await recorder.create(victim, key, TTL_SECONDS);
   await victim.kill();
-  // The reads overlap: a starting node answers slowly, and one read at a time would miss most of its start.
+  // The reads overlap because a starting node answers slowly. Sequential reads would miss most of its startup.
   const reads: Promise<void>[] = [];
   const timer = setInterval(() => reads.push(recorder.read(victim, key)), EARLY_READ_EVERY_MS);
   try {
@@ -71,7 +71,7 @@ async function crashAfterWrite({ recorder, victim, number }: Scene): Promise<voi
   }
 }
 
-/** Takes `next` at its word: kills a second node as soon as `next` says yes after a crash. */
+/** Tests the promise of `next`: after a crash, kills a second node as soon as `next` says yes. */
 async function crashAfterNext(scene: Scene): Promise<void> {
   const { cluster, choices, victim } = scene;
   const second = choices.oneOf(cluster.without(victim));
@@ -83,7 +83,7 @@ async function crashAfterNext(scene: Scene): Promise<void> {
   await second.start();
 }
 
-/** Whether one of the nodes accepts a conditional write in time. Each attempt has its own key. */
+/** Returns whether any of the nodes accepts a conditional write in time. Each attempt uses a new key. */
 async function canDecide({ recorder, number }: Scene, nodes: readonly DrillNode[]): Promise<boolean> {
   let attempt = 0;
   const tookMs = await msUntil({ timeoutMs: BLOCKED_MS, everyMs: 100 }, async () => {
@@ -113,7 +113,10 @@ function briefly(outage: Outage): Fault['apply'] {
   return (scene) => outage(scene, () => delay(scene.choices.oneOf(OUTAGES_MS)));
 }
 
-/** The victim returns with long-lived values that were overwritten, and whose successors expired long ago. */
+/**
+ * The victim returns with long-lived values that were overwritten while it was away, by values that have long since
+ * expired.
+ */
 async function longAbsence(scene: Scene): Promise<void> {
   const { cluster, network, recorder, choices, victim, number } = scene;
   const keys = Array.from({ length: ABSENCE_KEYS }, (_, index) => `absence/${number}-${index}`);
@@ -132,7 +135,10 @@ async function allHold(nodes: readonly DrillNode[], keys: readonly string[]): Pr
   return !values.includes(undefined);
 }
 
-/** Gives each key a short-lived value, in turn by a plain write, a plain write and a deletion, or a conditional write. */
+/**
+ * Overwrites each key with a short-lived value. Cycles through a plain write, a plain write followed by a delete, and a
+ * conditional write.
+ */
 async function overwrite({ cluster, recorder, choices, victim }: Scene, keys: readonly string[]): Promise<void> {
   for (const [index, key] of keys.entries()) {
     const node = choices.oneOf(cluster.without(victim));
@@ -147,7 +153,7 @@ export const PROCESS_FAULTS: readonly Fault[] = [
   { name: 'crash', apply: crash },
   { name: 'crash after a write', apply: crashAfterWrite },
   { name: 'second crash after next', apply: crashAfterNext },
-  { name: 'orderly restart', apply: restart },
+  { name: 'graceful restart', apply: restart },
   { name: 'pause', apply: briefly(paused) },
 ];
 export const PARTITION: Fault = { name: 'partition', apply: briefly(cutOff) };

@@ -6,7 +6,7 @@ import {
 import type { Answer } from '../../lib/node-process.js';
 import type { DrillNode } from '../nodes.js';
 
-/** A value and the entity tag that names it in `If-Match`. */
+/** A value and its entity tag, for use in `If-Match`. */
 export interface Tagged {
   readonly value: string;
   readonly tag: string;
@@ -19,31 +19,34 @@ type Reply = Answer | 'refused' | 'lost';
 
 type Change = Pick<RegisterChange, 'needs' | 'isPlain'> & {
   readonly headers?: Readonly<Record<string, string>>;
-  /** Left out for a deletion. */
+  /** Omitted for a delete. */
   readonly ttlSeconds?: number;
 };
 
 const TIMEOUT_MS = 5000;
 
-/** Statuses that promise that nothing has changed. */
+/** Statuses that guarantee that nothing was changed. */
 const REJECTIONS: readonly number[] = [429, 503, 507];
 
-/** Sends each request exactly once, and records it for `checkRegisters`. All collections are bounded by the run. */
+/**
+ * Sends each request exactly once, and records it for `checkRegisters`. The collections are never trimmed, because a
+ * run is finite.
+ */
 export class Recorder {
   readonly #startedMs = performance.now();
   readonly #operations: RegisterOperation[] = [];
   readonly #valuesByTag = new Map<string, string>();
   readonly #lastSeen = new Map<string, Tagged>();
-  /** A 412 gives only a tag. Its value is looked up at the end, because a later answer may reveal it. */
+  /** A 412 response contains only a tag. The value is looked up at the end, because a later response may reveal it. */
   readonly #foundTags = new Map<RegisterOperation, string>();
   #valuesWritten = 0;
 
-  /** The clock of the history. */
+  /** The time base for all recorded operations. */
   get nowMs(): number {
     return performance.now() - this.#startedMs;
   }
 
-  /** In the order in which they were sent. */
+  /** Sorted by the time they were sent. */
   get operations(): readonly RegisterOperation[] {
     const resolved = this.#operations.map((operation) => {
       const tag = this.#foundTags.get(operation);
@@ -57,7 +60,7 @@ export class Recorder {
     return this.#lastSeen.get(key);
   }
 
-  /** A quorum read. Only 200 and 404 say something about the key, so other answers aren't recorded. */
+  /** Does a quorum read. Only 200 and 404 reveal the key's state, so other responses aren't recorded. */
   async read(node: DrillNode, key: string): Promise<void> {
     const invokedMs = this.nowMs;
     const reply = await send(node, `/v1/data/${key}?consistency=quorum`, {});
@@ -75,12 +78,12 @@ export class Recorder {
     return this.#change(node, key, { needs: 'nothing', headers: { 'If-None-Match': '*' }, ttlSeconds });
   }
 
-  /** @param former left out: replaces any value */
+  /** @param former the expected value. If omitted, any value is replaced */
   replace(node: DrillNode, key: string, ttlSeconds: number, former?: Tagged): Promise<Outcome> {
     return this.#change(node, key, { ...ifMatch(former), ttlSeconds });
   }
 
-  /** @param former left out: deletes any value */
+  /** @param former the expected value. If omitted, any value is deleted */
   delete(node: DrillNode, key: string, former?: Tagged): Promise<Outcome> {
     return this.#change(node, key, former === undefined ? { needs: 'anything' } : ifMatch(former));
   }
@@ -120,7 +123,7 @@ function ifMatch(former: Tagged | undefined): Change {
 
 function outcomeOf(status: number): Outcome {
   if (status === 200 || status === 201) return 'done';
-  // 404: there was nothing to delete.
+  // 404 means that there was nothing to delete.
   if (status === 412 || status === 404) return 'unmet';
   return REJECTIONS.includes(status) ? 'undone' : 'unknown';
 }

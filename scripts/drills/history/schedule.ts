@@ -23,7 +23,7 @@ interface Setup extends Pick<Scene, 'cluster' | 'network' | 'recorder'> {
 /** Applies one fault at a time, and waits after each until `next` says yes on all nodes. */
 export class Schedule {
   readonly #setup: Setup;
-  /** Bounded by the run, like `#waitsMs`. */
+  /** Never trimmed, because a run is finite. The same goes for `#waitsMs`. */
   readonly #applied: Fault[] = [];
   readonly #waitsMs: (number | undefined)[] = [];
   #blocked = 0;
@@ -32,7 +32,7 @@ export class Schedule {
     this.#setup = setup;
   }
 
-  /** Ends early if the cluster is stuck, because another fault could then take away its majority. */
+  /** Stops early if the cluster is stuck, because another fault could then take away its majority. */
   async run(choices: Choices): Promise<void> {
     const { recorder, durationMs } = this.#setup;
     // This can take 30 s if the nodes started as two clusters and merged, so it doesn't count towards the duration.
@@ -61,7 +61,7 @@ export class Schedule {
     return this.#blocked > 0 || this.#waitsMs.includes(undefined);
   }
 
-  /** Each round has every kind once, so that short runs see them all too. */
+  /** Each round includes every kind of fault once, so that even short runs cover them all. */
   *#faults(choices: Choices): Generator<Fault> {
     const { network, durationMs } = this.#setup;
     if (durationMs >= LONG_RUN_MS) yield LONG_ABSENCE;
@@ -78,7 +78,7 @@ export class Schedule {
       this.#blocked += 1;
       print(
         `next said yes after ${victim.id} crashed, but without ${stopped.id} no conditional write succeeded ` +
-          `for ${BLOCKED_MS} ms. The run ends here.`,
+          `for ${BLOCKED_MS} ms. Stopping the run.`,
       );
     };
     const untilNext = (): Promise<boolean> => this.#untilNext();
@@ -92,11 +92,11 @@ export class Schedule {
       return objections.length === 0;
     });
     this.#waitsMs.push(tookMs);
-    if (tookMs === undefined) this.#setup.print(`next keeps saying no. The run ends here.\n${objections.join('\n')}`);
+    if (tookMs === undefined) this.#setup.print(`next keeps saying no. Stopping the run.\n${objections.join('\n')}`);
     return tookMs !== undefined;
   }
 
-  /** One line for each node whose `next` doesn't say yes. */
+  /** Returns one line for each node whose `next` doesn't say yes. */
   async #objections(): Promise<readonly string[]> {
     const { cluster, adminToken } = this.#setup;
     const headers = { Authorization: `Bearer ${adminToken}` };

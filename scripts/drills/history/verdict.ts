@@ -6,7 +6,7 @@ import type { Progress } from '../options.js';
 /** A value may expire this much early, because a restarted node's clock differs slightly from the cluster's. */
 const EARLY_MS = 100;
 const MAX_GIVEN_UP_SHARE = 0.1;
-/** Applies to reads and to successful conditional writes. A healthy run has over ten times as many of each. */
+/** Applies separately to reads and to successful conditional writes. A healthy run has over ten times this rate. */
 const MIN_JUDGED_PER_SECOND = 1;
 const SHOWN_PER_FAMILY = 2;
 
@@ -25,11 +25,11 @@ export function judge(operations: readonly RegisterOperation[], seconds: number,
   const maxGivenUp = Math.ceil((keys + givenUp.size) * MAX_GIVEN_UP_SHARE);
   printFirst(wrong, print);
   return [
-    figureOf('operations judged', '', [judged.length]),
-    figureOf('quorum reads judged', '', [reads]),
-    figureOf('successful conditional writes judged', '', [decided]),
-    figureOf('too little was judged (1 = yes)', '', [Number(isTooLittle)], NONE),
-    figureOf('keys judged', '', [keys]),
+    figureOf('operations checked', '', [judged.length]),
+    figureOf('quorum reads checked', '', [reads]),
+    figureOf('successful conditional writes checked', '', [decided]),
+    figureOf('too few operations checked (1 = yes)', '', [Number(isTooLittle)], NONE),
+    figureOf('keys checked', '', [keys]),
     figureOf('keys the checker gave up on', '', [givenUp.size], { of: 'max', most: maxGivenUp }),
     figureOf('wrong answers (at most one per key)', '', [wrong.length], NONE),
   ];

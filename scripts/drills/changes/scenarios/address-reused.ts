@@ -26,7 +26,7 @@ export const addressReused: Scenario = {
     const dead = cluster.node(terms.nodes - 1);
     await cluster.stop(dead, 'kill');
     const ours = cluster.serving;
-    await expectSoon(`${dead.id} is declared dead`, async () => !(await cluster.node(0).members()).has(dead.id));
+    await expectSoon(`${dead.id} to be declared dead`, async () => !(await cluster.node(0).members()).has(dead.id));
     const stranger = await cluster.add('other-2', dead.place, { REPRAM_PEERS: other.endpoint });
     await expectReady(stranger);
     const theirs = [other, stranger];
@@ -46,18 +46,18 @@ export const addressReused: Scenario = {
 async function expectNoLeak(ours: readonly DrillNode[], theirs: readonly DrillNode[]): Promise<void> {
   for (const node of ours) {
     const leaked = await node.countKeys(KEPT + OTHER_LABEL);
-    expect(leaked === 0, `${node.id} holds ${leaked} values of the other cluster`);
+    expect(leaked === 0, `${node.id} has ${leaked} values from the other cluster`);
   }
   for (const node of theirs) {
     const held = await node.countKeys('');
-    expect(held === OTHER_VALUES, `${node.id} holds ${held} values, but its cluster wrote ${OTHER_VALUES}`);
+    expect(held === OTHER_VALUES, `${node.id} has ${held} values, but its cluster wrote ${OTHER_VALUES}`);
   }
 }
 
-/** The node reports the other cluster and stays ready. */
+/** Checks that the node reports the other cluster and stays ready. */
 async function expectReport(node: DrillNode, report: string): Promise<void> {
   const { status, text } = await node.request('/readyz?verbose');
   const lines = text.trim().replaceAll('\n', ' / ');
-  expect(status === 200 && text.includes(report), `${node.id} should be ready and say "${report}": ${lines}`);
-  expect(node.log.includes('met another cluster'), `${node.id} has not logged the other cluster`);
+  expect(status === 200 && text.includes(report), `${node.id} should be ready and report "${report}": ${lines}`);
+  expect(node.log.includes('found another cluster'), `${node.id} has not logged the other cluster`);
 }

@@ -1,4 +1,4 @@
-// A node with a data directory returns to its cluster.
+// Scenarios in which a node with a data directory rejoins its cluster.
 import { setTimeout as delay } from 'node:timers/promises';
 import { fill } from '../../load.js';
 import { type DrillNode, endpoints, type Place } from '../../nodes.js';
@@ -7,7 +7,7 @@ import { expect, expectClusterId, expectOneCluster, order, sharedClusterId } fro
 import { expectReady, expectWaiting, idOf } from '../rolled-cluster.js';
 import type { Scenario } from '../scenario.js';
 
-/** Longer than the minute in which members keep calling a node that has stopped. */
+/** Members keep retrying a stopped node for one minute, so this must be longer. */
 const AWAY_MS = 75_000;
 const SOLO_VALUES = 20;
 
@@ -76,7 +76,7 @@ export const enclaveOfOne: Scenario = {
       await fill([solo], SOLO_VALUES, 'solo-');
       await expectOneCluster(cluster.nodes, id);
       const held = await solo.countKeys('');
-      expect(held === SOLO_VALUES, `solo holds ${held} values, but its enclave wrote ${SOLO_VALUES}`);
+      expect(held === SOLO_VALUES, `solo has ${held} values, but its enclave wrote ${SOLO_VALUES}`);
     }
   },
 };

@@ -1,4 +1,4 @@
-// One DNS name stands for all nodes, as with a headless Service.
+// Scenarios in which one DNS name resolves to all nodes, as with a headless Service.
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -9,10 +9,10 @@ import { expectOneCluster, sharedClusterId } from '../operator.js';
 import type { Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 
-/** Longer than the 10 s after which a node looks a name up again. */
+/** A node resolves names again every 10 s, so this must be longer. */
 const LOAD_MS = 12_000;
 
-/** One port on 127.0.0.1, 127.0.0.2 and so on. */
+/** Uses the same port on 127.0.0.1, 127.0.0.2 and so on. */
 async function places(nodes: number): Promise<readonly Place[]> {
   const port = await freePort();
   return Array.from({ length: nodes }, (_, number) => ({ host: `127.0.0.${number + 1}`, port, enter: [] }));

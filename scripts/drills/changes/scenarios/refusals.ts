@@ -1,4 +1,4 @@
-// A refusal must end when the node that sent it is gone.
+// Scenarios that check that a rejection stops applying once the node that sent it is gone.
 import { endpoints, type Place } from '../../nodes.js';
 import { expect, expectClusterId, expectOneCluster, expectSoon, sharedClusterId } from '../operator.js';
 import { expectReady, expectWaiting, idOf } from '../rolled-cluster.js';
@@ -17,8 +17,8 @@ export const startFirst: Scenario = {
     for (const [number, place] of stage.vacant.entries()) {
       const old = cluster.node(number);
       const successor = await cluster.add(old.id, place, peers);
-      // The successor may also get ready first, if another seed answers before the old process does.
-      await expectSoon(`the old ${old.id} rejects its successor`, () => successor.log.includes('same node id'));
+      // The successor may already be ready at this point, if another seed answered before the old process did.
+      await expectSoon(`the old ${old.id} to reject its successor`, () => successor.log.includes('same node id'));
       await cluster.stop(old);
       await cluster.admit(successor);
       await expectClusterId([successor], id);
@@ -39,11 +39,11 @@ export const staleRefusal: Scenario = {
     await expectWaiting(first, /another cluster/);
     await cluster.stop(seed);
 
-    // A stale refusal shows only while the node is alone: it would answer 202 and fail quorum reads.
+    // A stale rejection is only visible while the node is alone: it would answer 202 and fail quorum reads.
     await cluster.admit(first);
     await trial.load();
     const { status } = await first.request(`/v1/data/${KEPT}0?consistency=quorum`);
-    expect(status === 200, `${first.id} answers a quorum read with ${status}`);
+    expect(status === 200, `${first.id} answered a quorum read with ${status}`);
 
     const id = await sharedClusterId([first]);
     for (const [number, place] of [...stage.places.entries()].slice(1)) {

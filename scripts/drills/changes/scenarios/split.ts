@@ -53,7 +53,7 @@ function placesOf(nodes: readonly DrillNode[]): readonly Place[] {
 }
 
 function untilLost(half: readonly DrillNode[], others: readonly DrillNode[]): Promise<void> {
-  return expectSoon('each half declares the other dead', async () => {
+  return expectSoon('each half to declare the other dead', async () => {
     const lists = await Promise.all(half.map((node) => node.members()));
     return lists.every((listed) => others.every(({ id }) => !listed.has(id)));
   });
@@ -63,7 +63,7 @@ async function expectRefusals(minority: readonly DrillNode[], majority: readonly
   for (const { id } of majority) {
     const { code, text } = await command(minority.slice(0, 1), 'nodes', 'rm', id, '--yes');
     const isRefused = code === EXIT.refused && text.includes('majority');
-    expect(isRefused, `the minority should be refused "nodes rm ${id}", but it exits with ${code}: ${text}`);
+    expect(isRefused, `"nodes rm ${id}" should be rejected in the minority, but exited with ${code}: ${text}`);
   }
 }
 
@@ -71,9 +71,9 @@ async function remove(half: readonly DrillNode[], others: readonly DrillNode[]):
   for (const { id } of others) await order(half.slice(0, 1), 'nodes', 'rm', id, '--yes', '--force');
 }
 
-/** The node counts the split, logs a warning, and holds back a rollout. */
+/** Checks that the node counts the split, logs a warning and blocks a rollout. */
 async function expectAlarm(node: DrillNode): Promise<void> {
-  await expectSoon(`${node.id} counts the split`, async () => (await node.metric('repram_cluster_splits_total')) > 0);
+  await expectSoon(`${node.id} to count the split`, async () => (await node.metric('repram_cluster_splits_total')) > 0);
   const { code, text } = await command([node], 'next');
   expect(code === EXIT.failure && text.startsWith('no:'), `"next" on ${node.id} should say no at first: ${text}`);
   expect(node.log.includes('had removed each other'), `${node.id} has not logged the split`);

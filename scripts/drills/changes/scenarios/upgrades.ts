@@ -7,12 +7,13 @@ import type { Trial } from '../trial.js';
 
 const LOOKS_PER_SECOND = 10;
 
-/** @param former the program of an earlier release */
+/** @param former the path to an earlier release's executable */
 export function upgrades(former: string | undefined): readonly Scenario[] {
   const row = (name: string, how: string, variablesOf: VariablesOf): Scenario => ({
     name,
     title: `an upgrade from an earlier release and back, ${how}`,
-    whyLeftOut: () => (former === undefined ? 'it needs --former PATH, the program of an earlier release' : undefined),
+    whyLeftOut: () =>
+      former === undefined ? 'it needs --former PATH, the executable of an earlier release' : undefined,
     play: (trial) => upAndDown(trial, former ?? CLI, variablesOf),
   });
   return [row('upgrade', 'without --data-dir', () => ({})), row('upgrade-data-dir', 'with --data-dir', withDataDir)];
@@ -34,7 +35,7 @@ async function upAndDown(trial: Trial, former: string, variablesOf: VariablesOf)
     cluster.program = CLI;
     await cluster.roll(variablesOf);
     await expectOneCluster(cluster.nodes, await sharedClusterId(cluster.nodes));
-    // The counter also catches an identity that lasted only between two looks.
+    // The counter also catches an identity that came and went between two polls.
     for (const node of cluster.nodes) {
       const merges = await node.metric('repram_cluster_merges_total');
       expect(merges === 0, `${node.id} has changed its cluster_id ${merges} times`);
