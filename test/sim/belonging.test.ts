@@ -31,14 +31,14 @@ const publish = (...machines) =>
 const parentOf = (node) => node.core.tree.transient.status.parent?.id;
 const merge = (node, machine) => site.result(mergeWith(node.core, at(machine)));
 
-describe('a first start needs no operator', () => {
+describe('a new cluster forms without an operator', () => {
   test.each([
     ['every node is a seed', () => ALL],
     ['the first node is the only seed', (machine) => (machine === 1 ? [] : [1])],
-    ['each node names the others', (machine) => ALL.filter((other) => other !== machine)],
-    ['each node names the one before', (machine) => (machine === 1 ? [] : [machine - 1])],
-    ['the last node names the two others', (machine) => (machine === 3 ? [1, 2] : [])],
-  ])('if %s, in any order and at any pace', async (_, seedsOf) => {
+    ['each node has the others as seeds', (machine) => ALL.filter((other) => other !== machine)],
+    ['each node has the previous node as its seed', (machine) => (machine === 1 ? [] : [machine - 1])],
+    ['the last node has the other two as seeds', (machine) => (machine === 3 ? [1, 2] : [])],
+  ])('if %s, regardless of start order and timing', async (_, seedsOf) => {
     for (const order of [ALL, [3, 2, 1], [2, 3, 1]]) {
       for (const pause of [0, 5]) {
         site = new Site();
@@ -57,7 +57,7 @@ describe('a first start needs no operator', () => {
     }
   });
 
-  test('if each node starts once the one before is ready, and DNS names only those that have started', async () => {
+  test('if each node starts once the previous one is ready, and DNS lists only the started nodes', async () => {
     for (const machine of ALL) {
       resolve(...ipsOf(ALL.slice(0, machine)));
       const node = site.start(`n${machine}`, machine, { seeds: [NAME], disk: disk(machine) });
@@ -68,14 +68,14 @@ describe('a first start needs no operator', () => {
   });
 });
 
-describe('a name with several addresses', () => {
-  test('makes one cluster of nodes that start together', async () => {
+describe('a seed name with several addresses', () => {
+  test('forms one cluster from nodes that start together', async () => {
     resolve(...ipsOf(ALL));
     await site.startAll('n', ALL, () => ({ seeds: [NAME] }));
     expect(site.clusters).toEqual(['n1 n2 n3']);
   });
 
-  test('leads a node to the running cluster although its own address comes first', async () => {
+  test("leads a node to the running cluster even if the node's own address comes first", async () => {
     const [second] = await site.startAll('n', [2, 3], () => ({ seeds: [2, 3] }));
     await site.put(second, 'k');
     resolve(...ipsOf(ALL));
@@ -83,7 +83,7 @@ describe('a name with several addresses', () => {
     expect([site.clusters, site.holders('k')]).toEqual([['n1 n2 n3'], 'n1 n2 n3']);
   });
 
-  test('keeps a node waiting while another of its addresses is silent', async () => {
+  test('keeps a node waiting while one of the other addresses is unresponsive', async () => {
     resolve(...ipsOf([1, 2]));
     site.cut([2]);
     const [node] = await site.startAll('n', [1], () => ({ seeds: [NAME] }));
@@ -99,14 +99,14 @@ describe('a name with several addresses', () => {
     expect(site.clusters).toEqual(['n1 n2 n3']);
   });
 
-  test('starts a cluster although the IPv6 addresses of its machines are silent', async () => {
+  test("starts a cluster even if the machines' IPv6 addresses are unresponsive", async () => {
     resolve(...ipsOf(ALL), 'fd00::1', 'fd00::2', 'fd00::3');
     for (const machine of ALL) site.world.network.machineAt({ host: `fd00::${machine}`, port: 8080 }).hasPower = false;
     const nodes = await site.startAll('n', ALL, () => ({ seeds: [NAME] }));
     expect([site.clusters, nodes.every(isReady)]).toEqual([['n1 n2 n3'], true]);
   });
 
-  test('joins the nodes that started alone once the name lists them all', async () => {
+  test('merges nodes that started alone once the name lists them all', async () => {
     const nodes = [];
     for (const machine of ALL) {
       resolve(at(machine).host);
@@ -118,7 +118,7 @@ describe('a name with several addresses', () => {
     expect(site.clusters).toEqual(['n1 n2 n3']);
   });
 
-  test('does not merge a working cluster into another one when the name is pointed there', async () => {
+  test('does not merge a working cluster into another when the name is repointed', async () => {
     resolve(...ipsOf(ALL));
     const [a1] = await site.startAll('a', ALL, () => ({ seeds: [NAME] }));
     await site.startAll('b', [4, 5], () => ({ seeds: [4, 5] }));
@@ -128,7 +128,7 @@ describe('a name with several addresses', () => {
     expect(checks(a1)).toMatch(/\[\+\] cluster: \w+; 10.0.0.\d:8080 belongs to another cluster/);
   });
 
-  test('counts a machine with two names once', async () => {
+  test('counts a machine with two names only once', async () => {
     resolve(at(2).host);
     site.cut([3, 4]);
     const nodes = await site.startAll('n', [1, 2], () => ({ seeds: [1, 2, NAME, 3, 4] }));
@@ -137,7 +137,7 @@ describe('a name with several addresses', () => {
   });
 });
 
-describe('an address that passes to another cluster', () => {
+describe('an address that is reused by another cluster', () => {
   async function twoClusters(seeds, { prefix = 'b', options = () => ({}) } = {}) {
     const a = await site.startAll('a', ALL, (machine) => ({ seeds, ...options(machine) }));
     const b = site.start(`${prefix}1`, 11);
@@ -148,12 +148,12 @@ describe('an address that passes to another cluster', () => {
   }
 
   test.each([
-    ['was no seed', [1, 2], 'kill', 8],
+    ['was not a seed', [1, 2], 'kill', 8],
     ['was a seed', ALL, 'kill', 8],
-    ['was a seed, and is reused at once', ALL, 'kill', 0],
-    ['was a seed, and its machine vanished', ALL, 'cutPower', 2],
-    ['was a seed, and its node shut down', ALL, 'leave', 2],
-  ])('merges nothing if it %s', async (_, seeds, end, pause) => {
+    ['was a seed and is reused immediately', ALL, 'kill', 0],
+    ['was a seed whose machine lost power', ALL, 'cutPower', 2],
+    ['was a seed whose node shut down', ALL, 'leave', 2],
+  ])('causes no merge if it %s', async (_, seeds, end, pause) => {
     const [a1, , a3, b1] = await twoClusters(seeds);
     void site.world[end](a3);
     await site.run(pause);
@@ -166,7 +166,7 @@ describe('an address that passes to another cluster', () => {
     expect(isReady(a1)).toBe(true);
   });
 
-  test('merges nothing if both clusters use the same node ids', async () => {
+  test('causes no merge if both clusters use the same node ids', async () => {
     const [a1, , a3, b1] = await twoClusters(ALL, { prefix: 'a' });
     site.world.kill(a3);
     const twin = site.start('a3', 3, { seeds: [11] });
@@ -178,15 +178,15 @@ describe('an address that passes to another cluster', () => {
   });
 
   test.each([
-    ['its first node starts there', [1, 2], () => site.start('b3', 3), ['a1 a2', 'b1', 'b3']],
-    ['its first node starts at a seed', ALL, () => site.start('b3', 3), ['a1 a2', 'b1', 'b3']],
+    ["that cluster's first node starts at the address", [1, 2], () => site.start('b3', 3), ['a1 a2', 'b1', 'b3']],
+    ["that cluster's first node starts at a seed address", ALL, () => site.start('b3', 3), ['a1 a2', 'b1', 'b3']],
     [
-      'all its nodes start at once',
+      "all of that cluster's nodes start at once",
       ALL,
       () => [3, 4, 5].map((machine) => site.start(`b${machine}`, machine, { seeds: [3, 4, 5] })),
       ['a1 a2', 'b1', 'b3 b4 b5'],
     ],
-  ])('does not swallow a new cluster if %s', async (_, seeds, startOthers, clusters) => {
+  ])('does not pull a new cluster into the old one if %s', async (_, seeds, startOthers, clusters) => {
     const [, , a3] = await twoClusters(seeds);
     await site.stop(a3);
     startOthers();
@@ -214,8 +214,8 @@ describe('an address that passes to another cluster', () => {
 
   test.each([
     ['a seed', 1],
-    ['no seed', 4],
-  ])('does not attract %s that loses its majority later', async (_, machine) => {
+    ['a non-seed node', 4],
+  ])('does not attract %s that is later cut off from the majority', async (_, machine) => {
     const [, , a3] = await twoClusters(ALL);
     await site.startAll('a', [4], () => ({ seeds: ALL }));
     site.world.kill(a3);
@@ -228,7 +228,7 @@ describe('an address that passes to another cluster', () => {
     expect([site.clusters, site.holders('of b')]).toEqual([['a1 a2 a4', 'b1 b2'], 'b1 b2']);
   });
 
-  test('does not attract a node that is cut off together with that address', async () => {
+  test('does not attract a node on the same side of a partition', async () => {
     const [, , a3] = await twoClusters(ALL);
     await site.startAll('a', [4, 5], () => ({ seeds: ALL }));
     site.cut([3, 5, 11]);
@@ -241,22 +241,25 @@ describe('an address that passes to another cluster', () => {
     expect([site.clusters, site.holders('of b')]).toEqual([['a1 a2 a4 a5', 'b1 b2'], 'b1 b2']);
   });
 
-  test.each([0, 5])('does not attract a cluster that restarts, %i s apart, with it as the only seed', async (pause) => {
-    const options = (machine) => ({ seeds: [3], disk: disk(machine) });
-    const [a1, a2, a3] = await twoClusters([3], { options });
-    await site.stop(a3);
-    site.start('b2', 3, { seeds: [11] });
-    await site.run(10);
-    for (const node of [a1, a2]) site.world.kill(node);
-    for (const machine of [1, 2]) {
-      site.start(`a${machine}`, machine, options(machine));
-      await site.run(pause);
-    }
-    await site.run(30);
-    expect([site.clusters, site.holders('of b')]).toEqual([['a1 a2', 'b1 b2'], 'b1 b2']);
-  });
+  test.each([0, 5])(
+    'does not attract nodes that restart %i s apart with that address as their only seed',
+    async (pause) => {
+      const options = (machine) => ({ seeds: [3], disk: disk(machine) });
+      const [a1, a2, a3] = await twoClusters([3], { options });
+      await site.stop(a3);
+      site.start('b2', 3, { seeds: [11] });
+      await site.run(10);
+      for (const node of [a1, a2]) site.world.kill(node);
+      for (const machine of [1, 2]) {
+        site.start(`a${machine}`, machine, options(machine));
+        await site.run(pause);
+      }
+      await site.run(30);
+      expect([site.clusters, site.holders('of b')]).toEqual([['a1 a2', 'b1 b2'], 'b1 b2']);
+    },
+  );
 
-  test('does not attract a laptop while its own cluster restarts', async () => {
+  test("does not attract a laptop while the laptop's own cluster restarts", async () => {
     const options = (machine) => ({ seeds: ALL, disk: disk(machine) });
     const [a1, a2, a3] = await twoClusters(ALL, { options });
     site.start('laptop', 20, { seeds: ALL, config: LAPTOP });
@@ -271,7 +274,7 @@ describe('an address that passes to another cluster', () => {
     expect(site.holders('of a')).toBe('a1 a2 laptop');
   });
 
-  test('makes a new node wait if its seeds lead to both clusters, until an operator picks one', async () => {
+  test('makes a new node with seeds in both clusters wait until an operator picks one', async () => {
     await twoClusters(ALL);
     const [node] = await site.startAll('n', [7], () => ({ seeds: [1, 12] }));
     expect(site.clusters).toEqual(['a1 a2 a3 n7', 'b1']);
@@ -301,8 +304,8 @@ describe('an address that passes to another cluster', () => {
   });
 });
 
-describe('merging on purpose', () => {
-  test('takes one command, and brings all members and values along', async () => {
+describe('a manual merge', () => {
+  test('needs one command and includes all members and values', async () => {
     const [a1] = await site.startAll('a', ALL, () => ({ seeds: ALL }));
     const [b4] = await site.startAll('b', [4, 5, 6], () => ({ seeds: [4] }));
     const { id } = b4.self.identity;
@@ -327,10 +330,10 @@ describe('merging on purpose', () => {
   });
 
   test.each([
-    ['nobody listens', 9, 'no-answer', /No node/],
-    ['the node names itself', 1, 'cannot-merge', /is this node/],
-    ['the cluster has another name', 4, 'refused', /another cluster \(--cluster\)/],
-    ['both clusters have a node with one id', 6, 'refused', /both clusters have a node with the id a2/],
+    ['nothing listens at the address', 9, 'no-answer', /No node/],
+    ["the address is the node's own", 1, 'cannot-merge', /is this node/],
+    ['the other cluster has a different name', 4, 'refused', /another cluster \(--cluster\)/],
+    ['the same node id exists in both clusters', 6, 'refused', /both clusters have a node with the id a2/],
   ])('changes nothing if %s', async (_, machine, kind, detail) => {
     const [a1] = await site.startAll('a', [1, 2], () => ({ seeds: [1], config: { cluster: 'a' } }));
     site.start('b4', 4, { config: { cluster: 'b' } });
@@ -372,7 +375,7 @@ describe('a node with a data directory', () => {
     expect([site.clusters, site.holders('k')]).toEqual([['n4 n5 n6'], 'n4 n5 n6']);
   });
 
-  test('waits for its members after a power cut, says so, and resumes with a majority of them', async () => {
+  test('reports that it is waiting for its members after a power cut, and resumes once a majority is back', async () => {
     const before = await site.startAll('n', ALL, withDisks(ALL));
     for (const node of before) site.world.kill(node);
     const [first] = await site.startAll('n', [1], withDisks(ALL));
@@ -385,7 +388,7 @@ describe('a node with a data directory', () => {
     expect([isReady(first), isReady(second), second.self.identity]).toEqual([true, true, before[0].self.identity]);
   });
 
-  test('does not start over with the help of new nodes, until an operator says so', async () => {
+  test('does not start over with new nodes until an operator runs `begin`', async () => {
     for (const node of await site.startAll('n', ALL, withDisks(ALL))) site.world.kill(node);
     const [first] = await site.startAll('n', [1], withDisks([1]));
     const fresh = await site.startAll('n', [4, 5], () => ({ seeds: [1] }));
@@ -396,7 +399,7 @@ describe('a node with a data directory', () => {
     expect([first, ...fresh].map(isReady)).toEqual([true, true, true]);
   });
 
-  test('waits rather than join a stranger at one of its seeds', async () => {
+  test('waits instead of joining another cluster at one of its seed addresses', async () => {
     for (const node of await site.startAll('a', ALL, withDisks(ALL))) site.world.kill(node);
     await site.startAll('b', [11, 3], () => ({ seeds: [11] }));
     const [first] = await site.startAll('a', [1], withDisks(ALL));
@@ -408,14 +411,14 @@ describe('a node with a data directory', () => {
   test.each([
     ['alone', [], [1]],
     ['last', ALL, ALL],
-  ])('restarts by itself if it was %s in its cluster', async (_, seeds, machines) => {
+  ])('restarts unattended if it was %s in its cluster', async (_, seeds, machines) => {
     const nodes = await site.startAll('n', machines, withDisks(seeds));
     for (const node of nodes.toReversed()) await site.stop(node);
     const [again] = await site.startAll('n', [1], withDisks(seeds));
     expect([isReady(again), again.self.identity]).toEqual([true, nodes[0].self.identity]);
   });
 
-  test('restarts its enclave of one by itself, but not a misspelt one', async () => {
+  test('restarts its single-node enclave unattended, unless the enclave name is misspelled', async () => {
     await site.startAll('n', ALL, () => ({ seeds: ALL }));
     const start = async (enclave) => (await site.startAll('solo', [4], () => ({ ...withDisks(ALL)(4), enclave })))[0];
     const first = await start('mine');
@@ -431,7 +434,7 @@ describe('a node with a data directory', () => {
 
   test.each([
     [
-      'its members have been replaced',
+      'the other members were replaced',
       async (nodes) => {
         await site.startAll('n', [4, 5], () => ({ seeds: [2] }));
         for (const node of nodes) await site.stop(node);
@@ -439,7 +442,7 @@ describe('a node with a data directory', () => {
       },
     ],
     [
-      'the cluster has merged into another one, and its seeds are gone',
+      'the cluster merged into another and its seeds are gone',
       async (nodes) => {
         await site.startAll('n', [4], () => ({}));
         await merge(nodes[1], 4);
@@ -449,7 +452,7 @@ describe('a node with a data directory', () => {
       },
     ],
     [
-      'the others have restarted without their directories',
+      'the other nodes restarted without their data directories',
       async (nodes) => {
         for (const node of nodes) site.world.kill(node);
         await site.startAll('n', [2, 3], () => ({ seeds: [2, 3] }));
@@ -466,7 +469,7 @@ describe('a node with a data directory', () => {
     expect([site.clusters, isReady(restored)]).toEqual([[cluster], true]);
   });
 
-  test('resumes its enclave after a power cut, although a larger enclave stays down', async () => {
+  test('resumes its enclave after a power cut even if a larger enclave stays down', async () => {
     const options = (machine) => ({ seeds: ALL, disk: disk(machine), enclave: machine > 3 ? 'edge' : 'default' });
     for (const node of await site.startAll('n', [1, 2, 3, 4, 5, 6, 7], options)) site.world.kill(node);
     expect((await site.startAll('n', ALL, options)).map(isReady)).toEqual([true, true, true]);
@@ -495,7 +498,7 @@ describe('a node with a data directory', () => {
     expect([site.clusters, site.world.nodes.every(isReady)]).toEqual([['n1 new2 new3'], true]);
   });
 
-  test('follows new seeds to another cluster, and does not merge the two', async () => {
+  test('follows new seeds to another cluster without merging the two clusters', async () => {
     const a = await site.startAll('a', [1, 2, 3, 4], (machine) => ({ seeds: ALL, disk: disk(machine) }));
     await site.put(a[0], 'of a');
     await site.stop(a[3]);
@@ -515,7 +518,7 @@ describe('a node with a data directory', () => {
     expect(site.clusters).toEqual(['n1 n2', 'n3']);
   });
 
-  test('parts from its cluster when it gets another --cluster name', async () => {
+  test('leaves its cluster when given a different --cluster name', async () => {
     const nodes = await site.startAll('n', [1, 2, 3, 4], (machine) => ({ seeds: [1], disk: disk(machine) }));
     for (const [index, node] of nodes.entries()) {
       const [seeds, cluster] = index < 3 ? [ALL, 'a'] : [[4], 'b'];
@@ -528,7 +531,7 @@ describe('a node with a data directory', () => {
     );
   });
 
-  test('attaches as a laptop although its seeds are gone', async () => {
+  test('attaches as a laptop even if its seeds are gone', async () => {
     const [seed] = await site.startAll('n', ALL, () => ({ seeds: [1] }));
     const start = async () =>
       (await site.startAll('laptop', [20], () => ({ ...withDisks([1])(20), config: LAPTOP })))[0];
@@ -551,7 +554,7 @@ describe('a node without a data directory', () => {
     expect(again.get('k')).toBeDefined();
   });
 
-  test('starts a second cluster if nobody knows its new address, and `next` says no', async () => {
+  test('starts a second cluster if no member knows its new address, and `next` reports that it is not safe to stop', async () => {
     const [first] = await site.startAll('n', ALL, () => ({ seeds: ALL }));
     await site.stop(first);
     const [moved] = await site.startAll('n', [1], () => ({ port: 9000, seeds: ALL.map((seed) => at(seed, 9000)) }));
@@ -559,18 +562,21 @@ describe('a node without a data directory', () => {
   });
 });
 
-describe('a refusal ends with the node that sent it', () => {
-  test.each(['leave', 'kill', 'cutPower'])('after a start-first update (%s)', async (end) => {
-    const [old] = await site.startAll('n', ALL, () => ({ seeds: ALL }));
-    const fresh = site.start('n1', 4, { seeds: ALL });
-    await site.run(5);
-    expect(checks(fresh)).toContain('it bears the same node id');
-    void site.world[end](old);
-    await site.run(45);
-    expect([isReady(fresh), site.clusters]).toEqual([true, ['n1 n2 n3']]);
-  });
+describe('a join refusal lasts only while the refusing node runs', () => {
+  test.each(['leave', 'kill', 'cutPower'])(
+    'a replacement that started first joins once the old process is gone (%s)',
+    async (end) => {
+      const [old] = await site.startAll('n', ALL, () => ({ seeds: ALL }));
+      const fresh = site.start('n1', 4, { seeds: ALL });
+      await site.run(5);
+      expect(checks(fresh)).toContain('it bears the same node id');
+      void site.world[end](old);
+      await site.run(45);
+      expect([isReady(fresh), site.clusters]).toEqual([true, ['n1 n2 n3']]);
+    },
+  );
 
-  test('and the old process answers 201 while both run', async () => {
+  test('the old process keeps returning 201 while both run', async () => {
     const [old] = await site.startAll('n', ALL, () => ({ seeds: ALL }));
     site.start('n1', 4, { seeds: ALL });
     const statuses = new Set();
@@ -581,7 +587,7 @@ describe('a refusal ends with the node that sent it', () => {
     expect([...statuses]).toEqual([201]);
   });
 
-  test('so that a node answers 201 once the seed that rejected it is gone', async () => {
+  test('a node returns 201 once the seed that rejected it is gone', async () => {
     const [wrong] = await site.startAll('old', [2], () => ({ config: { cluster: 'old' } }));
     const [node] = await site.startAll('new', [1], () => ({ seeds: [2], config: { cluster: 'new' } }));
     expect(await site.put(node, 'k')).toBe(202);
@@ -594,11 +600,11 @@ describe('a refusal ends with the node that sent it', () => {
 describe('recovery from isolation needs no operator', () => {
   test.each([
     ['every node is a seed', () => ALL],
-    ['the third is no seed', () => [1, 2]],
-    ['the third names itself and the first', (machine) => (machine === 3 ? [1, 3] : [1, 2])],
+    ['the third is not a seed', () => [1, 2]],
+    ['the third has itself and the first as seeds', (machine) => (machine === 3 ? [1, 3] : [1, 2])],
     ['only the first is a seed', (machine) => (machine === 1 ? [] : [1])],
     ['the third has no seeds', (machine) => (machine === 3 ? [] : ALL)],
-    ['each node names the one before', (machine) => (machine === 1 ? [] : [machine - 1])],
+    ['each node has the previous node as its seed', (machine) => (machine === 1 ? [] : [machine - 1])],
   ])('when two of three restart while the third is cut off, and %s', async (_, seedsOf) => {
     for (const prefix of ['n', 'new']) {
       site = new Site();
@@ -628,10 +634,10 @@ describe('recovery from isolation needs no operator', () => {
   });
 
   test.each([
-    ['with its id', [1], {}],
+    ['keeping its id', [1], {}],
     ['with a generated id', [1], GENERATED_ID],
-    ['with a generated id, and is known by a name', [NAME], GENERATED_ID],
-  ])('when the only seed restarts while it is cut off, %s', async (_, seeds, config) => {
+    ['with a generated id and a DNS name', [NAME], GENERATED_ID],
+  ])('when the only seed restarts while cut off, %s', async (_, seeds, config) => {
     resolve(...ipsOf([1]));
     const [seed] = await site.startAll('n', ALL, (machine) => (machine === 1 ? { config } : { seeds }));
     site.cut([1]);
@@ -645,8 +651,8 @@ describe('recovery from isolation needs no operator', () => {
   });
 
   test.each([
-    ['the others name one of them', (machine) => (machine <= 2 ? [1, 2] : [1])],
-    ['the others name them and themselves', (machine) => (machine <= 2 ? [1, 2] : [1, 2, machine])],
+    ['the others list only one seed', (machine) => (machine <= 2 ? [1, 2] : [1])],
+    ['the others list both seeds and themselves', (machine) => (machine <= 2 ? [1, 2] : [1, 2, machine])],
   ])('when both seeds of five nodes restart together, and %s', async (_, seedsOf) => {
     const options = (machine) => ({ seeds: seedsOf(machine) });
     const [first, second] = await site.startAll('n', [1, 2, 3, 4, 5], options);
@@ -658,7 +664,7 @@ describe('recovery from isolation needs no operator', () => {
     expect([site.clusters, site.holders('k')]).toEqual([['n1 n2 n3 n4 n5'], 'n1 n2 n3 n4 n5']);
   });
 
-  test('when the nodes that made the join tokens restart together', async () => {
+  test('when the nodes that issued the join tokens restart together', async () => {
     site = new Site('a secret that is long enough');
     const first = await site.startAll('n', [1, 2], () => ({ seeds: [1, 2] }));
     for (const node of await site.startAll('n', [3, 4, 5], () => ({}))) {
@@ -673,8 +679,8 @@ describe('recovery from isolation needs no operator', () => {
   });
 
   test.each([
-    ['while it runs', false],
-    ['and it restarts with a data directory', true],
+    ['while the node is running', false],
+    ['and the node restarts with a data directory', true],
   ])('when every root is replaced %s', async (_, restarts) => {
     publish(1, 2);
     const options = (machine) => ({ config: ROOT_LIST, disk: disk(machine) });
@@ -710,17 +716,17 @@ describe('recovery from isolation needs no operator', () => {
   });
 
   test.each([
-    ['name each other as seeds', (machine) => ({ seeds: machine <= 3 ? [1, 4] : [4, 2] })],
+    ['list each other as seeds', (machine) => ({ seeds: machine <= 3 ? [1, 4] : [4, 2] })],
     [
-      'each have one node that names the other',
+      'each have one node with a seed in the other group',
       (machine) => ({ seeds: { 2: [1, 4], 6: [4, 3] }[machine] ?? [machine <= 3 ? 1 : 4] }),
     ],
     ['trust the same root list', () => ({ config: ROOT_LIST })],
     [
-      'trust the same root list besides their own seeds',
+      'trust the same root list in addition to their own seeds',
       (machine) => ({ seeds: [machine <= 3 ? 1 : 4], config: { ...ROOT_LIST, network: 'private' } }),
     ],
-  ])('when two groups start apart that %s', async (_, optionsOf) => {
+  ])('when two groups start separately and %s', async (_, optionsOf) => {
     publish(1);
     site.cut(ALL);
     const nodes = await site.startAll('n', [1, 2, 3, 4, 5, 6], optionsOf);
@@ -735,7 +741,7 @@ describe('recovery from isolation needs no operator', () => {
   });
 });
 
-test('nodes that join through an older node, at once or later, agree on one identity', async () => {
+test('nodes that join through an older node, together or later, agree on one cluster identity', async () => {
   const older = startLegacy(site.world, { id: 'old', address: at(9), flavour: 'go', seeds: [] });
   const nodes = await site.startAll('n', [1, 2], () => ({ seeds: [older.address] }));
   nodes.push(...(await site.startAll('n', [3], () => ({ seeds: [older.address] }))));

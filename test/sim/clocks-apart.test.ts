@@ -6,7 +6,7 @@ const HOUR_MS = 3_600_000;
 const YEAR_MS = 365 * 24 * HOUR_MS;
 const STALE = 'repram_stale_messages_total';
 
-/** Nodes that sign what they say, on machines that are so far off. */
+/** Starts a cluster that signs its messages, with one node per clock offset. */
 async function signing(offMs: readonly number[], lines: string[] = []): Promise<Cluster> {
   const onEvent = ({ text }: { readonly text: string }): void => void lines.push(text);
   const world = new World(7, { secret: 'of five nodes', onEvent });
@@ -18,7 +18,7 @@ async function signing(offMs: readonly number[], lines: string[] = []): Promise<
 }
 
 describe.each([HOUR_MS, -YEAR_MS])('a node whose clock is off by %i ms', (offMs) => {
-  test('takes part like any other where messages are signed', async () => {
+  test('works normally in a cluster that signs its messages', async () => {
     const cluster = await signing([0, 0, offMs]);
     const { world } = cluster;
     await world.run(20_000);
@@ -36,7 +36,7 @@ describe.each([HOUR_MS, -YEAR_MS])('a node whose clock is off by %i ms', (offMs)
     expect(cluster.nodes.map(({ metrics }) => metrics.value(STALE))).toEqual(before);
   });
 
-  test('catches up, and is named in a warning', async () => {
+  test('catches up and triggers a clock warning that names it', async () => {
     const lines: string[] = [];
     const cluster = await signing([0, 0], lines);
     const { world } = cluster;

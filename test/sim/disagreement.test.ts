@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest';
 import type { SimConfig, SimNode } from './world/node.js';
 import { World } from './world/world.js';
 
-/** Nodes that cannot become equal, since one has less room, keeps values for another time or reads another clock. */
+/** Tests replicas that can never be identical because they differ in storage limit, TTL limits or clock. */
 
 const VALUES = 20;
 const VALUE_BYTES = 100_000;
-/** What an anti-entropy session every ten seconds comes to in ten minutes, and a bit. */
+/** One anti-entropy session every ten seconds for ten minutes, plus some slack. */
 const MOST_SESSIONS = 70;
 
 async function threeNodes(world: World, config: Partial<SimConfig>): Promise<readonly [SimNode, SimNode, SimNode]> {
@@ -24,7 +24,7 @@ async function write(world: World, node: SimNode, ttlSeconds: number, bytes: num
   }
 }
 
-/** What repair has moved so far, both ways and at all nodes, in bytes. */
+/** Total bytes that repair has sent and received on all nodes. */
 function moved(nodes: readonly SimNode[]): number {
   const directions = ['received', 'given'].map((direction) => ({ direction }));
   return nodes
@@ -38,11 +38,11 @@ function sessions({ metrics }: SimNode): number {
     .reduce((sum, count) => sum + count, 0);
 }
 
-describe('repair comes to rest', () => {
+describe('repair settles', () => {
   it.each<[string, Partial<SimConfig>, number]>([
-    ['lets values live for a shorter time', { maxTtlSeconds: 300 }, VALUE_BYTES],
-    ['has room for some of the values', { maxStorageBytes: 1_000_000 }, VALUE_BYTES],
-  ])('where one node %s', async (_which, config, bytes) => {
+    ['has a lower maximum TTL', { maxTtlSeconds: 300 }, VALUE_BYTES],
+    ['has room for only some of the values', { maxStorageBytes: 1_000_000 }, VALUE_BYTES],
+  ])('if one node %s', async (_which, config, bytes) => {
     const world = new World(14);
     const nodes = await threeNodes(world, config);
     await write(world, nodes[0], 7200, bytes);
@@ -56,7 +56,7 @@ describe('repair comes to rest', () => {
 });
 
 describe('an overwrite', () => {
-  it('right after another is acknowledged', async () => {
+  it('is acknowledged even if it closely follows another', async () => {
     const world = new World(8);
     world.network.setBase({ delay: { kind: 'uniform', minMs: 0, maxMs: 30 } });
     const writer = world.startNode({ id: 'n1' });
@@ -71,7 +71,7 @@ describe('an overwrite', () => {
     expect(writes.filter(({ status }) => status !== 201)).toEqual([]);
   });
 
-  it('through a node that was just started is not lost, though its clock is behind', async () => {
+  it('is not lost if it goes through a newly started node whose clock is behind', async () => {
     const world = new World(17);
     const nodes = await threeNodes(world, {});
     world.kill(nodes[2]);
@@ -89,7 +89,7 @@ describe('an overwrite', () => {
 });
 
 describe('a value', () => {
-  it('lives nowhere for longer than its writer was told, whatever the shortest TTL of others', async () => {
+  it('expires everywhere at the TTL returned to its writer, even if other nodes have a higher minimum TTL', async () => {
     const world = new World(11);
     const nodes = await threeNodes(world, { minTtlSeconds: 300 });
     const brief = world.startNode({ id: 'n4', seeds: [nodes[0].address], config: { minTtlSeconds: 1 } });
@@ -103,7 +103,7 @@ describe('a value', () => {
     }
   });
 
-  it('of the largest size gets to a node behind a line of 1.5 MB a second', async () => {
+  it('of the maximum size reaches a node over a 1.5 MB/s link', async () => {
     const world = new World(21, { logs: false });
     const [first, second, other] = await threeNodes(world, {});
     for (const one of [first, second]) {

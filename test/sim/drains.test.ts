@@ -17,7 +17,7 @@ async function write(node: SimNode, prefix = 'k'): Promise<void> {
   await world.run(6 * SECOND_MS);
 }
 
-/** Drains a node, and returns the task as it told it last. */
+/** Drains a node and returns the last state of its drain task. */
 async function drain(node: SimNode): Promise<Task> {
   node.process.input(() => void node.core.operations.drain());
   expect(await world.runUntil(() => node.process.hasEnded, 12 * SECOND_MS)).toBe(true);
@@ -28,8 +28,8 @@ const held = (node: SimNode, prefix = 'k'): number => node.core.store.keys({ pre
 const stateOf = ({ state, steps }: Task) => [state, steps.find(({ name }) => name === 'data')?.state];
 const dataOf = ({ steps }: Task) => steps.find(({ name }) => name === 'data')?.detail;
 
-describe('the task of a drain', () => {
-  test('is done where the others hold everything, also what was written meanwhile', async () => {
+describe('a drain task', () => {
+  test('succeeds if the other nodes have every value, including those written during the drain', async () => {
     const [a, b, c] = (await startMany(world, 3)) as [SimNode, SimNode, SimNode];
     await write(a);
     for (let i = 0; i < VALUES; i++) world.clients.put(a, `late/${i}`, 600);
@@ -43,7 +43,7 @@ describe('the task of a drain', () => {
     expect(a.leftBehind).toBe(0);
   });
 
-  /** Two nodes, the other one as the test wants it. */
+  /** Starts two nodes. `config` applies to the second. */
   async function two(config: Partial<NodeConfig> = {}): Promise<[SimNode, SimNode]> {
     const a = world.startNode({ id: 'a' });
     const b = world.startNode({ id: 'b', seeds: [a.address], config });
@@ -51,7 +51,7 @@ describe('the task of a drain', () => {
     return [a, b];
   }
 
-  test('has failed where the only other node is full, and that one knows it too', async () => {
+  test('fails if the only other node is full, and both nodes report the failure', async () => {
     const [a, b] = await two({ maxStorageBytes: 1 });
     await write(a);
     const task = await drain(a);
@@ -65,7 +65,7 @@ describe('the task of a drain', () => {
     expect(a.leftBehind).toBe(VALUES);
   });
 
-  test.each(['kill', 'cutPower'] as const)('has failed where the only other node is dead (%s)', async (end) => {
+  test.each(['kill', 'cutPower'] as const)('fails if the only other node is dead (%s)', async (end) => {
     const [a, b] = await two();
     world[end](b);
     await world.run(20 * SECOND_MS);
@@ -74,14 +74,14 @@ describe('the task of a drain', () => {
     expect(a.leftBehind).toBe(VALUES);
   });
 
-  test('has failed where there is no other node, though that is no loss to whoever ends the only one', async () => {
+  test('fails on a single node, but counts no values as left behind', async () => {
     const a = world.startNode({ id: 'a' });
     await write(a);
     expect(stateOf(await drain(a))).toEqual(['failed', 'failed']);
     expect(a.leftBehind).toBe(0);
   });
 
-  test('is done where the other node was taken for dead, and can be reached again', async () => {
+  test('succeeds if the other node was declared dead but is reachable again', async () => {
     const [a, b] = await two();
     world.network.partition([[a.machine], [b.machine]]);
     await world.run(20 * SECOND_MS);
@@ -92,7 +92,7 @@ describe('the task of a drain', () => {
     expect(held(b)).toBe(VALUES);
   });
 
-  test('has failed where the time was too short, and counts all that may be lost', async () => {
+  test('fails on timeout and counts every value that may be lost', async () => {
     const a = world.startNode({ id: 'a', config: { repairBandwidth: 2000, drainTimeoutMs: 2000 } });
     for (let i = 0; i < VALUES; i++) world.clients.put(a, `k/${i}`, 600, 50_000);
     const b = world.startNode({ id: 'b', seeds: [a.address], config: { repairBandwidth: 2000 } });
@@ -104,7 +104,7 @@ describe('the task of a drain', () => {
     expect(a.leftBehind).toBeGreaterThanOrEqual(lost);
   });
 
-  test('is done where the other node has just come', async () => {
+  test('succeeds if the other node has just joined', async () => {
     const a = world.startNode({ id: 'a' });
     await write(a);
     const b = world.startNode({ id: 'b', seeds: [a.address] });
@@ -113,14 +113,14 @@ describe('the task of a drain', () => {
     expect(held(b)).toBe(VALUES);
   });
 
-  test('has failed where two nodes stop at a time: of the later one, nobody takes anything', async () => {
+  test('fails on at least one node if both nodes drain at the same time', async () => {
     const [a, b] = await two();
     await write(a);
     const tasks = await Promise.all([drain(a), drain(b)]);
     expect(tasks.map(stateOf)).toContainEqual(['failed', 'failed']);
   });
 
-  test('is done though a node that is attached goes on writing: each value that it was told of is there', async () => {
+  test('succeeds while an attached node keeps writing, and loses no acknowledged value', async () => {
     const [a, b] = await two();
     const child = world.startNode({ id: 'child', seeds: [a.address], config: { inbound: 'false' } });
     await world.run(5 * SECOND_MS);

@@ -12,7 +12,7 @@ beforeEach(() => {
   world = new World(11);
 });
 
-/** A group that is complete. */
+/** Starts a complete group of managers. */
 const started = async (size, config = {}) => {
   const managers = new SimManagers(world, { size, config });
   const nodes = await managers.start();
@@ -27,7 +27,7 @@ const killAllBut = (nodes, places) => {
 const completeWithin = (managers, ms) => world.runUntil(() => managers.isComplete, ms);
 const startedPlaces = ({ starts }) => starts.map(({ place }) => place).sort();
 
-/** Every set of places but the full one. */
+/** Every non-empty proper subset of the slots. */
 const survivorsOf = (size) =>
   Array.from({ length: 2 ** size - 2 }, (_, i) =>
     Array.from({ length: size }, (_, at) => at + 1).filter((place) => (i + 1) & (1 << (place - 1))),
@@ -41,7 +41,7 @@ const SURVIVORS = [
 
 describe('a group that has lost managers', () => {
   test.each(SURVIVORS.map(([size, places]) => [places.join(' and '), size, places]))(
-    'is complete again where L%s of %i live, and each missing one was started once',
+    'recovers with survivors L%s out of %i, starting each missing manager once',
     async (_, size, places) => {
       const { managers, nodes } = await started(size);
       killAllBut(nodes, places);
@@ -53,7 +53,7 @@ describe('a group that has lost managers', () => {
     },
   );
 
-  test('does nothing about managers that are back soon', async () => {
+  test('does not replace a manager that returns quickly', async () => {
     const { managers, nodes } = await started(3);
     world.kill(nodes[2]);
     await world.run(15 * SECOND_MS);
@@ -63,7 +63,7 @@ describe('a group that has lost managers', () => {
     expect(managers.starts).toEqual([]);
   });
 
-  test('is restored by the next manager where the provisioner of the leader is broken', async () => {
+  test("is restored by the next manager if the leader's provisioner is broken", async () => {
     const { managers, nodes } = await started(3);
     managers.provisioning = (ask, _, by) =>
       by === nodes[0] ? Promise.resolve({ kind: 'failed', detail: 'no machine is free' }) : ask();
@@ -72,7 +72,7 @@ describe('a group that has lost managers', () => {
     expect(managers.starts.map(({ by }) => by)).toEqual([nodes[1]]);
   });
 
-  test('asks a provisioner that fails ever more rarely, and says what failed', async () => {
+  test('backs off from a failing provisioner and reports its error', async () => {
     const { managers, nodes } = await started(3);
     const asked = [];
     managers.provisioning = (_, verb) => {
@@ -88,7 +88,7 @@ describe('a group that has lost managers', () => {
     expect(nodes[1].core.groups.plan('managers').detail).toContain('no machine is free');
   });
 
-  test('has a bounded number started within an hour where they end at once', async () => {
+  test('limits starts per hour if new managers die right away', async () => {
     const { managers, nodes } = await started(3);
     world.observe({ started: (host) => world.after(5 * SECOND_MS, () => world.kill(host)) });
     world.kill(nodes[2]);
@@ -97,7 +97,7 @@ describe('a group that has lost managers', () => {
     expect(nodes[0].core.groups.plan('managers').detail).toContain('12 were started within an hour');
   });
 
-  test('is not multiplied by managers that find nobody', async () => {
+  test('does not let new managers that find no peers start more managers', async () => {
     const { managers, nodes } = await started(3);
     managers.passesSeeds = false;
     killAllBut(nodes, [2]);
@@ -106,7 +106,7 @@ describe('a group that has lost managers', () => {
     expect(managers.starts.every(({ by }) => by === nodes[1])).toBe(true);
   });
 
-  test('is begun by a single manager only when healing is resumed', async () => {
+  test('grows from a single manager only after healing is resumed', async () => {
     const managers = new SimManagers(world, { size: 3 });
     const first = managers.startOne(1);
     await world.run(5 * MINUTE_MS);
@@ -116,7 +116,7 @@ describe('a group that has lost managers', () => {
     expect(await completeWithin(managers, 2 * MINUTE_MS)).toBe(true);
   });
 
-  test('does nothing while healing is paused, and begins anew when it is resumed', async () => {
+  test('does nothing while healing is paused, and recovers when it is resumed', async () => {
     const { managers, nodes } = await started(3);
     expect(await Promise.race([nodes[1].core.groups.pause('managers'), world.run(5000)])).toBe(true);
     world.kill(nodes[2]);
@@ -130,7 +130,7 @@ describe('a group that has lost managers', () => {
     expect(await completeWithin(managers, 10 * SECOND_MS)).toBe(true);
   });
 
-  test('has each started once where the clock of one member is days ahead', async () => {
+  test("starts each missing manager once even if one member's clock is days ahead", async () => {
     const address = world.freeAddress();
     world.network.machineAt(address).wall.offsetMs = 48 * HOUR_MS;
     const root = world.startNode({ address });
@@ -142,7 +142,7 @@ describe('a group that has lost managers', () => {
     expect(startedPlaces(managers)).toEqual([2, 3]);
   });
 
-  test('is complete again where a server that is no node has taken the address of a dead manager', async () => {
+  test("recovers if an unrelated server has taken a dead manager's address", async () => {
     const { managers, nodes } = await started(3);
     world.kill(nodes[2]);
     const server = world.startNode({ address: nodes[2].address });
@@ -150,7 +150,7 @@ describe('a group that has lost managers', () => {
     expect(await completeWithin(managers, 2 * MINUTE_MS)).toBe(true);
   });
 
-  test('is complete again where a node of the old protocol was started in the place of a manager', async () => {
+  test("recovers if an older node was started with a dead manager's id and address", async () => {
     const { managers, nodes } = await started(3);
     const { id, address } = nodes[2];
     world.kill(nodes[2]);
@@ -160,7 +160,7 @@ describe('a group that has lost managers', () => {
     expect(await completeWithin(managers, 2 * MINUTE_MS)).toBe(true);
   });
 
-  test('has a new manager destroyed whose place was taken while it started', async () => {
+  test('destroys a new manager whose slot was taken while it was starting', async () => {
     const { managers, nodes } = await started(3);
     managers.startMs = 20 * SECOND_MS;
     world.kill(nodes[2]);
@@ -171,7 +171,7 @@ describe('a group that has lost managers', () => {
     expect(managers.destroyed).toEqual(managers.starts.map(({ id }) => id));
   });
 
-  test('starts nobody while its managers name different sizes', async () => {
+  test('starts no managers while they disagree about the group size', async () => {
     const { managers, nodes } = await started(3);
     managers.size = 5;
     world.kill(nodes[2]);
@@ -183,7 +183,7 @@ describe('a group that has lost managers', () => {
   });
 });
 
-describe('managers that were replaced', () => {
+describe('replaced managers', () => {
   const replicasOf = ({ live }) => live.map(({ core }) => core.gossip.members.replicaCount());
   const readOnQuorum = async (node, key) => {
     const read = node.core.gossip.reader.read(key);
@@ -191,7 +191,7 @@ describe('managers that were replaced', () => {
     return (await read).kind;
   };
 
-  test('count for no quorum any more, and their removal is a task', async () => {
+  test('stop counting toward the quorum, and their removal is recorded as a task', async () => {
     const { managers, nodes } = await started(3);
     const [first, ...others] = nodes;
     const write = world.clients.put(first, 'default/key', 3600);
@@ -205,7 +205,7 @@ describe('managers that were replaced', () => {
     expect(tasks.map(({ target, state }) => [target, state]).sort()).toEqual(others.map(({ id }) => [id, 'done']));
   });
 
-  test('count until the new ones hold the data', async () => {
+  test('count toward the quorum until their replacements have the data', async () => {
     const { managers, nodes } = await started(3, { repairBandwidth: 2 ** 16 });
     const writes = Array.from({ length: 100 }, (_, i) => world.clients.put(nodes[0], `default/${i}`, 3600, 50_000));
     await world.runUntil(() => writes.every(({ status }) => status === 201), MINUTE_MS);
@@ -220,7 +220,7 @@ describe('managers that were replaced', () => {
     expect(removed).toEqual([[100, 100, 100]]);
   });
 
-  test('count for no quorum any more where they vanished one after the other', async () => {
+  test('stop counting toward the quorum if they vanished one at a time', async () => {
     const { managers } = await started(3);
     for (let i = 0; i < 4; i++) {
       world.cutPower(managers.live[0]);
@@ -230,7 +230,7 @@ describe('managers that were replaced', () => {
     expect(replicasOf(managers)).toEqual([3, 3, 3]);
   });
 
-  test('count until an operator removes them where most vanished at once: they may be cut off', async () => {
+  test('count until an operator removes them if a majority vanished at once, since they may only be cut off', async () => {
     const { managers, nodes } = await started(3);
     for (const node of nodes.slice(1)) world.cutPower(node);
     expect(await completeWithin(managers, 2 * MINUTE_MS)).toBe(true);
@@ -247,11 +247,11 @@ describe('managers that were replaced', () => {
   });
 });
 
-describe('two halves that have each restored the group', () => {
+describe('two sides of a partition that have each restored the group', () => {
   const machines = (nodes) => nodes.map(({ machine }) => machine);
 
   test.each([1, 2, 3, 4, 5, 6, 7, 8])(
-    'become one again: who took a place first keeps it, and what was started beside it is destroyed (seed %i)',
+    'reunite: the first manager in each slot keeps it, and duplicates are destroyed (seed %i)',
     async (seed) => {
       world = new World(seed);
       const { managers, nodes } = await started(4);
@@ -261,7 +261,7 @@ describe('two halves that have each restored the group', () => {
       expect(await completeWithin(managers, 2 * MINUTE_MS)).toBe(true);
       expect(new Set(managers.live)).toEqual(new Set(nodes));
       await world.run(MINUTE_MS);
-      // Both who had it started and who keeps its place may ask for it.
+      // Compare as sets: both the manager that started a duplicate and the slot's holder may ask to destroy it.
       expect(new Set(managers.destroyed)).toEqual(new Set(managers.starts.map(({ id }) => id)));
     },
   );
@@ -273,7 +273,7 @@ describe('two halves that have each restored the group', () => {
     return write.status;
   };
 
-  test('become one again where the majority has replaced the one that was cut off: that one goes', async () => {
+  test('reunite without the isolated manager if the majority has replaced it', async () => {
     const { managers, nodes } = await started(3);
     world.network.partition([machines(nodes.slice(0, 2)), machines(nodes.slice(2))]);
     await world.run(5 * MINUTE_MS);
@@ -288,7 +288,7 @@ describe('two halves that have each restored the group', () => {
     }
   });
 
-  test('have what only a manager holds that was cut off alone, and replaced', async () => {
+  test('keep values that existed only on an isolated manager that was replaced', async () => {
     const { managers, nodes } = await started(3);
     const [first, , alone] = nodes;
     managers.provisioning = (ask, _, by) =>
@@ -304,7 +304,7 @@ describe('two halves that have each restored the group', () => {
     for (const node of managers.live) expect(node.get('default/alone')).toBeDefined();
   });
 
-  test('become one again where each took the other for ended, and has replaced it', async () => {
+  test('reunite if each side concluded that the other had exited and replaced it', async () => {
     const { managers, nodes } = await started(3);
     world.network.partition([machines(nodes.slice(0, 2)), machines(nodes.slice(2))], 'refused');
     await world.run(5 * MINUTE_MS);
@@ -318,7 +318,7 @@ describe('two halves that have each restored the group', () => {
     }
   });
 
-  test('have destroyed what a manager had started that died since, whoever noted its end', async () => {
+  test('destroy a duplicate even if the manager that started it has since died', async () => {
     const root = world.startNode({ id: 'A' });
     const managers = new SimManagers(world, { size: 3, seeds: [root.address] });
     const nodes = await managers.start();
@@ -332,7 +332,7 @@ describe('two halves that have each restored the group', () => {
     expect(managers.destroyed).toContain(surplus?.id);
   });
 
-  test('find each other even where whoever knew both has died', async () => {
+  test('find each other even if the node that knew both sides has died', async () => {
     const { managers, nodes } = await started(2);
     world.network.partition([machines(nodes.slice(0, 1)), machines(nodes.slice(1))]);
     await world.run(2 * MINUTE_MS);

@@ -16,7 +16,7 @@ function tokenOf(node: SimNode, options?: TokenOptions): string {
   return answer.token;
 }
 
-/** Has a node take a token, and lets time pass until it has answered. */
+/** Gives a node a token and runs the simulation until the node answers. */
 async function accept(node: SimNode, token: string): Promise<JoinAnswer> {
   let answer: JoinAnswer | undefined;
   node.process.input(() => {
@@ -36,8 +36,8 @@ beforeEach(async () => {
   await world.run(10 * SECOND_MS);
 });
 
-describe('a node that is given a token while it runs', () => {
-  test('joins, is listed by all, and keeps what it holds', async () => {
+describe('a running node that is given a token', () => {
+  test('joins, is listed by every member, and keeps its values', async () => {
     const alone = world.startNode({ id: 'alone', config: CONFIG });
     await world.run(10 * SECOND_MS);
     const written = world.clients.put(alone, 'default/key', 600);
@@ -52,7 +52,7 @@ describe('a node that is given a token while it runs', () => {
     expect([a, b].map(({ core }) => core.store.get('default/key') !== undefined)).toEqual([true, true]);
   });
 
-  test('is told what is wrong, and goes on as before', async () => {
+  test('reports why the join failed and keeps running unchanged', async () => {
     const alone = world.startNode({ id: 'alone', config: CONFIG });
     const used = tokenOf(a, { once: true });
     const guest = world.startNode({ id: 'guest', config: CONFIG });
@@ -68,7 +68,7 @@ describe('a node that is given a token while it runs', () => {
     expect([alone.core.gossip.joiner.token, alone.core.seeds.current()]).toEqual([undefined, []]);
   });
 
-  test('is turned away by every member where another node has used its token', async () => {
+  test('is rejected by every member if another node has already used the token', async () => {
     const used = tokenOf(a, { once: true });
     const [guest, late] = ['guest', 'late'].map((id) => world.startNode({ id, config: CONFIG })) as [SimNode, SimNode];
     await accept(guest, used);
@@ -80,12 +80,12 @@ describe('a node that is given a token while it runs', () => {
   });
 });
 
-describe('a token is not made', () => {
-  test.each([0, 999, 1500.5, 8 * 24 * 3_600_000, Number.NaN])('for %f ms', (ttlMs) => {
+describe('token creation fails', () => {
+  test.each([0, 999, 1500.5, 8 * 24 * 3_600_000, Number.NaN])('for a TTL of %f ms', (ttlMs) => {
     expect(a.core.invitations.create({ ttlMs })).toMatchObject({ kind: 'bad-ttl', detail: expect.any(String) });
   });
 
-  test('without a cluster secret, which the answer says', () => {
+  test('without a cluster secret, and the error says so', () => {
     const open = world.startNode({ id: 'open' });
     expect(open.core.invitations.create()).toMatchObject({
       kind: 'no-secret',
@@ -93,7 +93,7 @@ describe('a token is not made', () => {
     });
   });
 
-  test('by a node that was removed', async () => {
+  test('on a node that was removed', async () => {
     world.remove(a, b.id);
     await world.run(SECOND_MS);
     expect(b.core.invitations.create()).toMatchObject({ kind: 'no-member' });

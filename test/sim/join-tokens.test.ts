@@ -15,10 +15,10 @@ let c: SimNode;
 
 const peersOf = (some: readonly SimNode[]) => some.map(({ peers }) => peers);
 
-/** A token of the first node, which names it alone. */
+/** Creates a token on the first node that lists only that node's address. */
 function token(once = false): string {
   const made = a.core.tokens.create([a.address], { ttlMs: HOUR_MS, once });
-  if (made === undefined) throw new Error('there is no secret');
+  if (made === undefined) throw new Error('no cluster secret is set');
   return made.text;
 }
 
@@ -28,7 +28,7 @@ function start(id: string, text: string | undefined, options: Parameters<World['
   return node;
 }
 
-/** Each knows the addresses of all as seeds. */
+/** Every node has all three addresses as seeds. */
 beforeEach(async () => {
   world = new World(5);
   const addresses = [1, 2, 3].map((i) => ({ host: `10.0.0.${i}`, port: 8080 }));
@@ -39,7 +39,7 @@ beforeEach(async () => {
   [a, , c] = nodes as [SimNode, SimNode, SimNode];
 });
 
-test('nodes that have each other as seeds need no token, also where all start anew', async () => {
+test('nodes that have each other as seeds need no token, even if they all restart', async () => {
   const together = [
     ['n2', 'n3'],
     ['n1', 'n3'],
@@ -53,7 +53,7 @@ test('nodes that have each other as seeds need no token, also where all start an
   expect(peersOf(again)).toEqual(together);
 });
 
-test('a stranger is listed by nobody, a node with a token by all, within a second', async () => {
+test('all members list a node with a token within a second, and never list a node without one', async () => {
   const stranger = start('stranger', undefined);
   const guest = start('guest', token());
   await world.run(SECOND_MS);
@@ -69,12 +69,12 @@ test('a stranger is listed by nobody, a node with a token by all, within a secon
   expect(nodes.map(({ core }) => core.gossip.members.replicaCount())).toEqual([4, 4, 4]);
 });
 
-describe('a removed node that is started again', () => {
+describe('a removed node that restarts', () => {
   test.each([
     [0, 'n3'],
     [-2 * HOUR_MS, 'n3'],
     [2 * HOUR_MS, 'n3'],
-  ])('with its clock set by %i ms needs a token that can be used once', async (ms) => {
+  ])('with its clock shifted by %i ms needs a single-use token', async (ms) => {
     const text = token(true);
     world.remove(a, c.id);
     await world.run(MINUTE_MS);

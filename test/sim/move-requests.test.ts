@@ -7,7 +7,7 @@ const MINUTE_MS = 60 * SECOND_MS;
 
 let world = new World(7);
 let nodes = new Map();
-/** What happens when the target of a move comes to a point. */
+/** Callbacks to run when the migration target reaches a named point. */
 let points = new Map();
 
 beforeEach(async () => {
@@ -24,7 +24,7 @@ beforeEach(async () => {
 
 const movesAt = (id) => nodes.get(id).core.moves;
 
-/** What a node answers within a few seconds. */
+/** Waits up to five simulated seconds for a node's answer. */
 const answered = async (question) => {
   const answers = [];
   void question.then((answer) => answers.push(answer));
@@ -35,7 +35,7 @@ const answered = async (question) => {
 const hasEnded = () => ['done', 'failed'].includes(movesAt('b').all()[0]?.state);
 
 test.each(['before checkpoint PromoteLearner', 'after checkpoint LeadershipTransfer', 'before checkpoint Cutover'])(
-  'a move that is cancelled %s is given up',
+  'aborts a migration that is cancelled %s',
   async (point) => {
     const answers = [];
     points.set(point, async () => {
@@ -51,7 +51,7 @@ test.each(['before checkpoint PromoteLearner', 'after checkpoint LeadershipTrans
   },
 );
 
-test('a move that has come to its cutover cannot be cancelled', async () => {
+test('refuses to cancel a migration that has reached its cutover', async () => {
   const answers = [];
   points.set('after checkpoint Cutover', async () => {
     answers.push(await movesAt('d').cancel(movesAt('d').all()[0].id));
@@ -64,7 +64,7 @@ test('a move that has come to its cutover cannot be cancelled', async () => {
 
 const begin = (source, target, options = {}) => answered(movesAt('a').begin({ source, target }, options));
 
-test('the node that is asked knows the move at once, and all others soon', async () => {
+test('the requested node knows of the migration immediately, and all others within a second', async () => {
   const { kind, task } = await begin('c', 'd');
   expect([kind, task]).toMatchObject(['accepted', { kind: 'move', target: 'c', by: 'd', state: 'running' }]);
   expect(movesAt('a').get(task.id)).toMatchObject({ target: 'c', by: 'd' });
@@ -72,13 +72,13 @@ test('the node that is asked knows the move at once, and all others soon', async
   for (const id of ['a', 'b', 'c', 'd']) expect(movesAt(id).get(task.id)).toBeDefined();
 });
 
-test('a dry run begins nothing', async () => {
+test('a dry run starts nothing', async () => {
   expect(await begin('c', 'd', { dryRun: true })).toEqual({ kind: 'possible' });
   await world.run(SECOND_MS);
   expect(movesAt('d').all()).toEqual([]);
 });
 
-test('all nodes hear how far the target has caught up', async () => {
+test("other nodes see the target's catch-up progress", async () => {
   const writes = Array.from({ length: 300 }, (_, i) =>
     world.clients.put(nodes.get('a'), `default/k${i}`, 3600, 50_000),
   );
@@ -100,7 +100,7 @@ test('all nodes hear how far the target has caught up', async () => {
   );
 });
 
-test('a target that may hold less than the source does is refused', async () => {
+test("rejects a target whose storage limit is too small for the source's data", async () => {
   const writes = Array.from({ length: 30 }, (_, i) => world.clients.put(nodes.get('a'), `default/k${i}`, 3600, 50_000));
   await world.runUntil(() => writes.every(({ status }) => status === 201), MINUTE_MS);
   const disk = new SimDisk();
@@ -115,7 +115,7 @@ test('a target that may hold less than the source does is refused', async () => 
   });
 });
 
-test('the move ends where its target is removed', async () => {
+test('fails the migration if its target is removed', async () => {
   points.set('after checkpoint CatchUp', async () => {
     world.after(SECOND_MS, () => world.kill(nodes.get('d')));
     return new Promise(() => undefined);

@@ -9,7 +9,7 @@ const MINUTE_MS = 60 * SECOND_MS;
 let world = new World(7);
 let seats = new Map();
 
-/** Starts a node with a disk of its own, or starts it again with the same. */
+/** Starts a node with its own disk, or restarts it with the same disk. */
 const start = (id, seeds = []) => {
   const seat = seats.get(id) ?? { disk: new SimDisk(), seeds };
   const address = seat.node?.address;
@@ -39,14 +39,14 @@ beforeEach(async () => {
 const begin = async (source, target, at = 'a') => {
   const answer = nodeOf(at).core.moves.begin({ source, target });
   await world.run(SECOND_MS);
-  // Whoever is asked may have ended before it answers.
+  // The node may have exited before it could answer.
   return Promise.race([answer, { kind: 'no answer' }]);
 };
 
 const isOver = () => taskAt('a')?.state !== 'running';
 
-describe('taking the place of a node', () => {
-  test('moves all it holds, and ends it', async () => {
+describe('replacing a node', () => {
+  test('migrates all its values and stops it', async () => {
     const writes = Array.from({ length: 200 }, (_, i) =>
       world.clients.put(nodeOf('abc'[i % 3]), `default/k${i}`, 3600, 100),
     );
@@ -70,20 +70,23 @@ const pointsOf = (phases, prefix = '') =>
     .flatMap((phase) => [`before checkpoint ${phase}`, `after checkpoint ${phase}`, `after effect ${phase}`])
     .map((point) => prefix + point);
 
-/** Whoever comes to a point ends there. `npm run drill -- move-crashes` has the others end, too. */
+/** Each case kills the node that reaches the point. `npm run drill -- move-crashes` also kills the other nodes. */
 const CASES = [
   ...pointsOf(PHASES).map((point) => ['d', 'd', point]),
   ...pointsOf(['LeadershipTransfer', 'Cutover'], 'source ').map((point) => ['c', 'c', point]),
 ];
 
-/** What is left over once a move has ended, however. */
+/** Lists migration state that should be gone once a migration has finished, whatever the outcome. */
 const leftOver = () =>
   world.nodes.flatMap(({ id, self, core }) => [
     ...(self.learner ? [`${id} is a learner`] : []),
-    ...(core.serving.successor ? [`${id} sends clients elsewhere`] : []),
+    ...(core.serving.successor ? [`${id} redirects clients`] : []),
   ]);
 
-/** Who should be there once the move is done. A source that is started again after it was done without it is one more node. */
+/**
+ * The nodes that should be running after the migration. If the migration finished without the source, the restarted
+ * source remains as an extra node.
+ */
 const expected = (victim) =>
   victim === 'c' && taskAt('b').steps.some(({ name, state }) => name === 'cutover' && state === 'skipped')
     ? 'a,b,c,d'
@@ -94,7 +97,7 @@ const live = () =>
     .sort()
     .join();
 
-test.each(CASES)('%s is killed when %s comes to "%s"', async (victim, at, point) => {
+test.each(CASES)('recovers if %s is killed when %s reaches "%s"', async (victim, at, point) => {
   const writes = Array.from({ length: 50 }, (_, i) =>
     world.clients.put(nodeOf('abc'[i % 3]), `default/k${i}`, 3600, 100),
   );
@@ -106,7 +109,7 @@ test.each(CASES)('%s is killed when %s comes to "%s"', async (victim, at, point)
     if (reached !== point || killed > 0) return undefined;
     killed = world.elapsedMs;
     world.after(0, () => world.kill(nodeOf(victim)));
-    // Nothing goes on where the process ends.
+    // A killed process must not continue past this point.
     return victim === at ? new Promise(() => undefined) : undefined;
   };
   const { kind } = await begin('c', 'd', 'a');
@@ -120,7 +123,7 @@ test.each(CASES)('%s is killed when %s comes to "%s"', async (victim, at, point)
     (taskAt('b')?.state !== 'done' || live() === expected(victim));
   const isSettled = await world.runUntil(hasSettled, 30 * SECOND_MS);
   await world.run(20 * SECOND_MS);
-  // A target that ends before it has written anything down knows of no move.
+  // If the target dies before it has saved anything, it doesn't remember the migration.
   if (taskAt('b') === undefined) return expect(kind).toBe('no-answer');
   const outcome = taskAt('b');
   expect(leftOver()).toEqual([]);
@@ -131,7 +134,7 @@ test.each(CASES)('%s is killed when %s comes to "%s"', async (victim, at, point)
   if (outcome.state === 'done') expect(live()).toBe(expected(victim));
 });
 
-test('a manager gives its place to a spare one, and nobody is started for it', async () => {
+test('a manager hands its slot to a spare, and no replacement is started', async () => {
   const managers = new SimManagers(world, { size: 3, seeds: [nodeOf('a').address] });
   const config = { group: managers.name, groupSize: 3 };
   for (const place of [1, 2, 3]) managers.startOne(place, [], undefined, new SimDisk());
@@ -160,7 +163,7 @@ test('a manager gives its place to a spare one, and nobody is started for it', a
   expect(managers.starts).toEqual([]);
 });
 
-test('a manager that is killed after the cutover holds its new place again', async () => {
+test('a manager that is killed after the cutover gets its new slot back on restart', async () => {
   const seeds = [nodeOf('a').address];
   const managers = new SimManagers(world, { size: 3, seeds });
   for (const place of [1, 2, 3]) managers.startOne(place, [], undefined, new SimDisk());
@@ -178,7 +181,7 @@ test('a manager that is killed after the cutover holds its new place again', asy
   expect(managers.starts).toEqual([]);
 });
 
-test('the source has its place again where the target never comes back', async () => {
+test('the source takes its role back if the target never returns', async () => {
   const point = 'after effect LeadershipTransfer';
   seats.get('d').reached = (reached) => {
     if (reached !== point) return undefined;
@@ -194,7 +197,7 @@ test('the source has its place again where the target never comes back', async (
   expect(leftOver()).toEqual([]);
 });
 
-test('a move can be cancelled while its target is away, which gives it up when it is back', async () => {
+test('a migration can be cancelled while its target is down, and the target aborts it on restart', async () => {
   seats.get('d').reached = (point) => {
     if (point !== 'after effect CatchUp') return undefined;
     world.after(0, () => world.kill(nodeOf('d')));
@@ -213,8 +216,8 @@ test('a move can be cancelled while its target is away, which gives it up when i
   expect([leftOver(), seats.get('d').disk.text]).toEqual([[], '']);
 });
 
-describe('a move whose new node never comes back', () => {
-  /** Ends the node for good when it comes to a point. */
+describe('a migration whose new node stays down', () => {
+  /** Kills the node when it reaches `point`. */
   const endsAt = (id, point) => {
     seats.get(id).reached = (reached) => {
       if (reached !== point) return undefined;
@@ -226,7 +229,7 @@ describe('a move whose new node never comes back', () => {
   const lastDetails = (ids) => tasksAt(ids).map(({ steps }) => steps.at(-1).detail);
 
   test.each(['before checkpoint PromoteLearner', 'after effect LeadershipTransfer'])(
-    'ends on all nodes, killed at "%s", and its source can be moved again',
+    'fails on all nodes if the new node is killed at "%s", and the source can be migrated again',
     async (point) => {
       start('e', [nodeOf('a').address]);
       endsAt('d', point);
@@ -244,7 +247,7 @@ describe('a move whose new node never comes back', () => {
     },
   );
 
-  test('ends where the source and the node that was asked are gone, too', async () => {
+  test('fails even if the source and the node that received the request are also gone', async () => {
     endsAt('d', 'before checkpoint PromoteLearner');
     await begin('c', 'd');
     await world.run(MINUTE_MS);
@@ -253,7 +256,7 @@ describe('a move whose new node never comes back', () => {
     expect(taskAt('b')).toMatchObject({ state: 'failed' });
   });
 
-  test('ends after its cutover as well, when the source has left', async () => {
+  test('also fails after the cutover, when the source has already left', async () => {
     endsAt('d', 'before checkpoint Complete');
     await begin('c', 'd');
     await world.run(MINUTE_MS);
@@ -262,7 +265,7 @@ describe('a move whose new node never comes back', () => {
     expect(tasksAt('ab')).toMatchObject(Array(2).fill({ state: 'failed' }));
   });
 
-  test('leaves its source alone where the new node comes back much later, and was about to cut over', async () => {
+  test('keeps the source if the new node died just before cutting over and returns much later', async () => {
     endsAt('d', 'after checkpoint Cutover');
     await begin('c', 'd');
     await world.run(12 * MINUTE_MS);
@@ -276,11 +279,11 @@ describe('a move whose new node never comes back', () => {
   });
 });
 
-describe('a node whose place was taken', () => {
+describe('a node that was replaced', () => {
   test.each([
-    ['its data directory', () => undefined],
-    ['another data directory', () => (seats.get('c').disk = new SimDisk())],
-  ])('is a member like any other when it is started again, with %s', async (_, prepare) => {
+    ['the same data directory', () => undefined],
+    ['a different data directory', () => (seats.get('c').disk = new SimDisk())],
+  ])('becomes an ordinary member when restarted with %s', async (_, prepare) => {
     await begin('c', 'd');
     expect(await world.runUntil(() => isOver() && nodeOf('c').process.hasEnded, MINUTE_MS)).toBe(true);
     prepare();
@@ -292,7 +295,7 @@ describe('a node whose place was taken', () => {
     expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);
   });
 
-  test('leaves once where it was gone in the middle of the move, and is a member the next time', async () => {
+  test('leaves on its first restart if it died mid-migration, and stays on the second', async () => {
     seats.get('c').reached = (point) => {
       if (point !== 'source after checkpoint LeadershipTransfer') return undefined;
       world.after(0, () => world.kill(nodeOf('c')));
@@ -310,7 +313,7 @@ describe('a node whose place was taken', () => {
   });
 });
 
-describe('on a disk that is full', () => {
+describe('with a full disk', () => {
   const FULL = 'the disk is full';
   const fillsAt = (id, point, at = id) => {
     seats.get(at).reached = (reached) => {
@@ -319,7 +322,7 @@ describe('on a disk that is full', () => {
     };
   };
 
-  test.each(PHASES.slice(0, -1))('of the new node, a move fails before %s, and says why', async (phase) => {
+  test.each(PHASES.slice(0, -1))('on the new node, a migration fails before %s and reports why', async (phase) => {
     fillsAt('d', `before checkpoint ${phase}`);
     await begin('c', 'd');
     expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);
@@ -330,7 +333,7 @@ describe('on a disk that is full', () => {
     expect([leftOver(), seats.get('c').disk.text, seats.get('d').disk.text]).toEqual([[], '', '']);
   });
 
-  test('of the new node, a move that is done is done, and leaves nothing to go on with', async () => {
+  test('on the new node, a migration at its last step still completes and leaves no record to resume', async () => {
     fillsAt('d', 'before checkpoint Complete');
     await begin('c', 'd');
     expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);
@@ -338,7 +341,7 @@ describe('on a disk that is full', () => {
     expect([taskAt('a').state, seats.get('d').disk.text]).toEqual(['done', '']);
   });
 
-  test('of the old node, that one keeps its place', async () => {
+  test('on the old node, the migration fails and the old node keeps running', async () => {
     seats.get('c').disk.fault = FULL;
     await begin('c', 'd');
     expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);
@@ -347,7 +350,7 @@ describe('on a disk that is full', () => {
     expect([nodeOf('c').process.hasEnded, leftOver()]).toEqual([false, []]);
   });
 
-  test('of the old node, the cutover waits until there is room', async () => {
+  test('on the old node, the cutover waits until there is free space', async () => {
     fillsAt('c', 'before checkpoint Cutover', 'd');
     await begin('c', 'd');
     await world.run(2 * MINUTE_MS);

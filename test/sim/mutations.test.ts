@@ -3,20 +3,20 @@ import { MUTATIONS } from './mutations/mutations.js';
 import { fateOf } from './mutations/patch.js';
 import { INVARIANTS } from './oracle/invariant.js';
 
-/** `root-lists.test.ts` breaks it: no scenario comes across it often enough. */
+/** Covered by `root-lists.test.ts` instead, because no scenario triggers it often enough. */
 const ELSEWHERE: ReadonlySet<string> = new Set([INVARIANTS.noRollback]);
 
-test('every invariant has a defect that it catches', () => {
+test('every invariant has a mutation that it catches', () => {
   const caught = new Set(MUTATIONS.map(({ caughtBy }) => caughtBy));
   expect(Object.values(INVARIANTS).filter((name) => !caught.has(name) && !ELSEWHERE.has(name))).toEqual([]);
 });
 
-test.each(MUTATIONS)('$name can be planted, and taken out again', ({ plant }) => {
+test.each(MUTATIONS)('$name can be applied and reverted', ({ plant }) => {
   const remedy = plant();
   expect(remedy).not.toThrow();
 });
 
-/** A sample that takes a moment each; `npm run sim:mutants` tries all of them. */
+/** A few fast mutations. `npm run sim:mutants` runs them all. */
 test.each(['expired-is-served', 'hearsay-revives-the-dead', 'every-hint-leads-to-a-probe'])(
   '%s is caught',
   async (name) => {

@@ -15,14 +15,14 @@ interface Slot {
   node: SimNode;
 }
 
-/** Three nodes that find each other through a DNS name, as the pods of a headless Service do. */
+/** Three nodes that find each other through a DNS name, like the pods of a headless Service. */
 class Pods {
   readonly name: string;
   readonly slots: Slot[] = [];
   readonly #world: World;
   readonly #free: HostPort[];
 
-  /** @param free the addresses that nobody uses, shared with the other cluster */
+  /** @param free the pool of unused addresses, shared with the other cluster */
   constructor(world: World, name: string, free: HostPort[], haveDisks: boolean) {
     this.#world = world;
     this.name = name;
@@ -41,7 +41,7 @@ class Pods {
     });
   }
 
-  /** Ends a pod, and frees its address. DNS goes on naming it until the pod has started again. */
+  /** Stops a pod and frees its address. DNS keeps returning the address until the pod restarts. */
   async end({ node }: Slot, isOrderly: boolean): Promise<void> {
     if (isOrderly) void this.#world.leave(node);
     else this.#world.kill(node);
@@ -58,7 +58,7 @@ class Pods {
     slot.node = this.#start(slot.id, slot.disk, slot);
   }
 
-  /** Takes the address that has been free for longest. */
+  /** Uses the address that has been free the longest. */
   #start(id: string, disk: SimDisk | undefined, replaced?: Slot): SimNode {
     const address = this.#free.shift() as HostPort;
     const others = this.slots.filter((slot) => slot !== replaced).map(({ node }) => node.address.host);
@@ -84,7 +84,7 @@ test.each(SEEDS)(
     const free = Array.from({ length: 6 }, (_, index) => ({ host: `10.2.0.${index + 1}`, port: 8080 }));
     const clusters = ['blue.test', 'green.test'].map((name) => new Pods(world, name, free, rng.next() < 0.5));
     for (let round = 0; round < ROUNDS; round++) {
-      await reached(world, 'both clusters are whole', () => clusters.every(({ isWhole }) => isWhole), 60_000);
+      await reached(world, 'both clusters are complete', () => clusters.every(({ isWhole }) => isWhole), 60_000);
       const ended = clusters.map((pods) => ({ pods, slot: oneOf(rng, pods) }));
       for (const { pods, slot } of ended) await pods.end(slot, rng.next() < 0.5);
       for (const { pods, slot } of ended.toReversed()) {

@@ -22,9 +22,9 @@ const remove = (at: SimNode, target: SimNode, force = false) => {
 
 const tasksOf = (node: SimNode) => node.core.operations.tasks().map(({ kind, target, state }) => [kind, target, state]);
 
-describe('removing a node that is gone for good', () => {
+describe('removing a permanently dead node', () => {
   test.each([0, 1, 2, 20])(
-    'takes at most 5 s, %i s after its death, and every survivor knows how it went',
+    'takes at most 5 s if requested %i s after the node died, and every survivor sees the result',
     async (s) => {
       world.kill(e);
       await world.run(s * SECOND_MS);
@@ -48,7 +48,7 @@ describe('removing a node that is gone for good', () => {
     },
   );
 
-  test('is one task, wherever and how often it is asked for at the same time', async () => {
+  test('creates one task for concurrent requests on any nodes', async () => {
     world.kill(e);
     const answers = [a, b, c, a].map((node) => node.core.operations.remove(e.id, { force: false }));
     await world.run(8 * SECOND_MS);
@@ -60,7 +60,7 @@ describe('removing a node that is gone for good', () => {
   });
 
   test.each([5, 50, 300, 600, 1000, 1500])(
-    'is finished by another node where the one that began it dies after %i ms',
+    'is finished by another node if the initiating node dies after %i ms',
     async (ms) => {
       world.cutPower(e);
       const answer = b.core.operations.remove(e.id, { force: false });
@@ -76,7 +76,7 @@ describe('removing a node that is gone for good', () => {
     },
   );
 
-  test('is finished by another node where the one that began it dies as soon as it has answered', async () => {
+  test('is finished by another node if the initiating node dies right after answering', async () => {
     world.kill(e);
     const answered = b.core.operations.remove(e.id, { force: false }).then(() => world.kill(b));
     await world.run(20 * SECOND_MS);
@@ -84,7 +84,7 @@ describe('removing a node that is gone for good', () => {
     for (const node of [a, c, d]) expect(tasksOf(node)).toEqual([['remove', e.id, 'done']]);
   });
 
-  test('an older node that goes on naming it brings it back nowhere, and is named', async () => {
+  test('is not undone by an older node that still lists it, and the task reports that older node', async () => {
     const old = startLegacy(world, { id: 'old', enclave: 'default', seeds: [a.address], flavour: 'go' });
     await world.run(40 * SECOND_MS);
     world.kill(e);
@@ -98,7 +98,7 @@ describe('removing a node that is gone for good', () => {
   });
 });
 
-describe('a dead node that the one that is asked does not know, as that was started since', () => {
+describe('a node that died before the queried node started', () => {
   let again: SimNode;
   beforeEach(async () => {
     world.kill(e);
@@ -109,7 +109,7 @@ describe('a dead node that the one that is asked does not know, as that was star
     expect([again.core.gossip.members.get(e.id), a.core.gossip.members.replicaCount()]).toEqual([undefined, 5]);
   });
 
-  test('is listed, and removed everywhere', async () => {
+  test('is listed, and can be removed everywhere', async () => {
     const [nodes, node] = [again.core.operations.nodes(), again.core.operations.node(e.id)];
     expect((await nodes).map(({ id, state }) => `${id} ${state}`)).toEqual([
       ...['n2 alive', 'n1 alive', 'n3 alive', 'n4 alive', 'n5 dead'],
@@ -124,7 +124,7 @@ describe('a dead node that the one that is asked does not know, as that was star
   });
 });
 
-test('a node that was started since objects as others do, where the quorum needs the dead', async () => {
+test('a recently started node also refuses a removal that would break the quorum', async () => {
   world = new World(8);
   const config = { replication: 5 };
   const first = world.startNode({ config });
@@ -139,10 +139,10 @@ test('a node that was started since objects as others do, where the quorum needs
   }
 });
 
-describe('a silent node', () => {
+describe('an unresponsive node', () => {
   const stepsOf = (node: SimNode) => node.core.operations.tasks().flatMap(({ steps }) => steps.map((s) => s.detail));
 
-  test('is not removed for a pause, however it is asked for', async () => {
+  test('is not removed without force if it was only paused', async () => {
     for (const pauseMs of [1500, 3000, 6000]) {
       world.stall(e, pauseMs);
       expect(await remove(a, e)).toMatchObject({ kind: 'accepted' });
@@ -153,7 +153,7 @@ describe('a silent node', () => {
     }
   });
 
-  test('is removed once it counts as dead, and until then the task says what it waits for', async () => {
+  test('is removed once it is declared dead, and the task reports that it is waiting until then', async () => {
     world.cutPower(e);
     expect(await remove(a, e)).toMatchObject({ kind: 'accepted' });
     await world.run(3 * SECOND_MS);
@@ -163,8 +163,8 @@ describe('a silent node', () => {
   });
 });
 
-describe('a removal that is refused', () => {
-  test('of a node that answers, unless it is forced; then it says who removed it', async () => {
+describe('a removal is refused', () => {
+  test('for a node that answers, unless forced; a force-removed node reports who removed it', async () => {
     expect(await remove(a, e)).toMatchObject({ kind: 'alive', detail: expect.stringContaining('available') });
     expect(e.core.serving.removal).toBeUndefined();
     expect(await remove(a, e, true)).toMatchObject({ kind: 'accepted' });
@@ -175,13 +175,13 @@ describe('a removal that is refused', () => {
     expect(await remove(e, a, true)).toEqual({ kind: 'outside' });
   });
 
-  test('of one that the quorum needs, with the numbers', async () => {
+  test('for a node that the quorum needs, with the live and required counts', async () => {
     for (const node of [b, c, d, e]) world.kill(node);
     await world.run(30 * SECOND_MS);
     expect(await remove(a, e)).toEqual({ kind: 'below-quorum', enclave: 'default', live: 1, needed: 3 });
   });
 
-  test('of itself, and of a node that nobody knows', async () => {
+  test('for the node itself and for an unknown node', async () => {
     expect(await remove(a, a)).toEqual({ kind: 'self' });
     expect(await a.core.operations.remove('nobody', { force: true })).toEqual({ kind: 'unknown' });
   });

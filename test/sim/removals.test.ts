@@ -17,14 +17,14 @@ beforeEach(async () => {
   [a, b, c] = (await startMany(world, 3)) as [SimNode, SimNode, SimNode];
 });
 
-/** Starts the node again on its machine, whose clock was set by `ms` meanwhile. */
+/** Shifts the machine's clock by `ms` and restarts the node on it. */
 function restart(node: SimNode, ms: number, seed: SimNode | { readonly address: SimNode['address'] } = a): SimNode {
   world.kill(node);
   world.jumpClock(node, ms);
   return world.startNode({ id: node.id, address: node.address, seeds: [seed.address] });
 }
 
-describe('a removed node that hung meanwhile, and refutes its death when it wakes', () => {
+describe('a node that is removed while paused and refutes its death on waking', () => {
   async function hangsAndIsRemoved(node: SimNode, hangsMs: number): Promise<void> {
     world.stall(node, hangsMs);
     await world.run(hangsMs - SECOND_MS);
@@ -37,14 +37,14 @@ describe('a removed node that hung meanwhile, and refutes its death when it wake
     [HOUR_MS, 5000],
     [HOUR_MS, 30_000],
     [HOUR_MS, 60_000],
-  ])('stays away, its clock ahead by %i ms and it away for %i ms', async (aheadMs, hangsMs) => {
+  ])('stays removed with its clock %i ms ahead and a pause of %i ms', async (aheadMs, hangsMs) => {
     const ahead = restart(c, aheadMs);
     await world.run(MINUTE_MS);
     await hangsAndIsRemoved(ahead, hangsMs);
     expect([ahead.core.serving.removal?.id, a.peers, b.peers]).toEqual(['n3', ['n2'], ['n1']]);
   });
 
-  test('stays away, where it had a conflict with a former process whose clock was ahead', async () => {
+  test('stays removed after an incarnation conflict with an earlier process whose clock was ahead', async () => {
     const former = restart(c, 24 * HOUR_MS);
     await world.run(MINUTE_MS);
     const present = restart(former, -24 * HOUR_MS);
@@ -54,9 +54,9 @@ describe('a removed node that hung meanwhile, and refutes its death when it wake
   });
 });
 
-describe('a removed node that is started again on purpose', () => {
+describe('a removed node that is deliberately restarted', () => {
   test.each([0, 120_000])(
-    'joins through a seed newer than its removal, its clock behind by %i ms',
+    'joins through a seed that started after the removal, with its clock %i ms behind',
     async (behindMs) => {
       world.remove(a, c.id);
       await world.run(SECOND_MS);
@@ -71,7 +71,7 @@ describe('a removed node that is started again on purpose', () => {
     },
   );
 
-  test('joins through an old node, where nobody has known the former process', async () => {
+  test('joins through an older node if no remaining member knew the previous process', async () => {
     const old = startLegacy(world, { id: 'old', enclave: 'default', seeds: [a.address], flavour: 'go' });
     await world.run(MINUTE_MS);
     world.remove(a, c.id);
@@ -85,7 +85,7 @@ describe('a removed node that is started again on purpose', () => {
     expect([again.core.serving.removal, again.peers, late.peers]).toEqual([undefined, ['late', 'old'], ['n3', 'old']]);
   });
 
-  test('takes the place of the former process, though that one wakes up afterwards', async () => {
+  test('replaces the previous process even if that process wakes up later', async () => {
     world.stall(c, 40_000);
     await world.run(20_000);
     world.remove(a, c.id);
@@ -97,16 +97,19 @@ describe('a removed node that is started again on purpose', () => {
   });
 });
 
-test.each([0, 24 * HOUR_MS])('a removal is soon talked of no more, the clock ahead by %i ms', async (aheadMs) => {
-  const ahead = restart(c, aheadMs);
-  await world.run(MINUTE_MS);
-  world.remove(a, ahead.id);
-  await world.run(SECOND_MS);
-  world.kill(ahead);
-  for (let i = 0; i < 5; i++) world.startNode({ id: `late${i}`, seeds: [a.address] });
-  await world.run(5 * MINUTE_MS);
-  const sent = () => world.nodes.map(({ metrics }) => metrics.value('repram_messages_sent_total', { type: 'NEWS' }));
-  const before = sent();
-  await world.run(10 * MINUTE_MS);
-  expect(sent()).toEqual(before);
-});
+test.each([0, 24 * HOUR_MS])(
+  "gossip about a removal dies down, with the removed node's clock %i ms ahead",
+  async (aheadMs) => {
+    const ahead = restart(c, aheadMs);
+    await world.run(MINUTE_MS);
+    world.remove(a, ahead.id);
+    await world.run(SECOND_MS);
+    world.kill(ahead);
+    for (let i = 0; i < 5; i++) world.startNode({ id: `late${i}`, seeds: [a.address] });
+    await world.run(5 * MINUTE_MS);
+    const sent = () => world.nodes.map(({ metrics }) => metrics.value('repram_messages_sent_total', { type: 'NEWS' }));
+    const before = sent();
+    await world.run(10 * MINUTE_MS);
+    expect(sent()).toEqual(before);
+  },
+);

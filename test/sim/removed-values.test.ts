@@ -9,7 +9,7 @@ const QUIET_MS = 30 * SECOND_MS;
 let world: World;
 let [a, b, c, d, e]: SimNode[] = [];
 
-/** Values that were acknowledged on the side of the nodes that are removed, and on no other. */
+/** Partitions d and e from the others, so that writes to them are acknowledged only on their side. */
 beforeEach(async () => {
   world = new World(11);
   [a, b, c, d, e] = await startMany(world, 5);
@@ -42,7 +42,7 @@ async function remove(...nodes: readonly SimNode[]): Promise<void> {
 }
 
 describe('a node that was removed while it was cut off', () => {
-  test('gives others what only it holds, before it asks to be restarted', async () => {
+  test('hands over its last copies before asking to be restarted', async () => {
     await write(d);
     await remove(d, e);
     expect([held(a), isTold(d)]).toEqual([0, false]);
@@ -53,7 +53,7 @@ describe('a node that was removed while it was cut off', () => {
     expect([a, b, c].map((node) => [held(node), node.peers.length])).toEqual(Array(3).fill([VALUES, 2]));
   });
 
-  test('gives them when it is stopped before it has heard of its removal', async () => {
+  test('hands over its last copies if it is stopped before learning of its removal', async () => {
     await write(d);
     world.kill(e);
     await remove(d);
@@ -63,7 +63,7 @@ describe('a node that was removed while it was cut off', () => {
     expect([a, b, c].map((node) => held(node)).filter((count) => count === VALUES).length).toBeGreaterThanOrEqual(2);
   });
 
-  test('says what ends with it when it is stopped before anybody can be reached', async () => {
+  test('reports how many values are lost if it is stopped while no member is reachable', async () => {
     await write(d);
     await remove(d, e);
     await stop(e);
@@ -71,7 +71,7 @@ describe('a node that was removed while it was cut off', () => {
     expect([e.leftBehind, d.leftBehind]).toEqual([0, VALUES]);
   });
 
-  test('has nothing left to give when it is stopped afterwards, whoever can be reached then', async () => {
+  test('leaves nothing behind if it is stopped after the handover, even if cut off again', async () => {
     await write(d);
     await remove(d, e);
     world.network.heal();
@@ -81,7 +81,7 @@ describe('a node that was removed while it was cut off', () => {
     expect(d.leftBehind).toBe(0);
   });
 
-  test('brings back neither what has expired since nor what was written anew', async () => {
+  test('does not bring back values that have since expired or been overwritten', async () => {
     await write(d, 'old');
     await write(d, 'short', 300);
     await write(a, 'old');
@@ -93,7 +93,7 @@ describe('a node that was removed while it was cut off', () => {
     expect([world.clients.get(a, 'old/0')?.value, held(a, 'old'), held(a, 'short')]).toEqual([news, VALUES, 0]);
   });
 
-  test('gives them to whoever has taken the places of all that it knew', async () => {
+  test('hands over its values to new members if all the members it knew were replaced', async () => {
     await write(d);
     await remove(d, e);
     const f = world.startNode({ id: 'f', seeds: [b.address] });
@@ -107,7 +107,7 @@ describe('a node that was removed while it was cut off', () => {
     expect([held(f), held(g), f.peers, g.peers]).toEqual([VALUES, VALUES, ['g'], ['f']]);
   });
 
-  test('waits until somebody has room for them', async () => {
+  test('waits until a member has room for its values', async () => {
     await write(d);
     await remove(d, e);
     for (const node of [a, e]) world.kill(node);

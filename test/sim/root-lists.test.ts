@@ -6,12 +6,12 @@ import type { SimNode } from './world/node.js';
 import { World } from './world/world.js';
 
 function lie({ omega }: SimNode, change: (status: OmegaStatus) => OmegaStatus): void {
-  if (omega === undefined) throw new Error('no omega');
+  if (omega === undefined) throw new Error('omega is not running');
   const status = omega.status();
   Object.assign(omega, { status: () => change(status) });
 }
 
-describe('the watch over root lists', () => {
+describe('the root list invariants', () => {
   async function listed(): Promise<{ readonly world: World; readonly node: SimNode }> {
     const world = new World(1);
     watch(world);
@@ -22,7 +22,7 @@ describe('the watch over root lists', () => {
     return { world, node };
   }
 
-  test('sees a list that is used beyond its time, and one that is older than before', async () => {
+  test('catch the use of an expired list and a rollback to an older list', async () => {
     const used = await listed();
     const seeds = used.node.omega?.seeds() ?? [];
     Object.assign(used.node.omega ?? {}, { seeds: () => seeds });

@@ -5,17 +5,17 @@ import { World } from './world/world.js';
 const MINUTE_MS = 60_000;
 const SERVICE = { host: 'service.test', port: 8080 } as const;
 
-describe('a seed whose name stands for several nodes', () => {
-  test('brings groups together, though it led each node to itself before', async () => {
+describe('a seed name that resolves to several nodes', () => {
+  test('joins separate groups even if it previously resolved to each node itself', async () => {
     const world = new World(1);
     const nodes: SimNode[] = [];
-    /** Whom the name leads each node to, by their places. */
+    /** For each node, the index of the node that the name resolves to. */
     let leadsTo = [1, 0, 3, 2];
     const { network } = world;
     const carry = network.carry.bind(network);
     network.carry = (from, asker, to, ...rest) => {
       const asking = nodes.findIndex(({ machine }) => machine === from);
-      // Who is being started asks at once.
+      // A starting node contacts its seed before it has been added to `nodes`.
       const there = nodes[leadsTo[asking < 0 ? nodes.length : asking] ?? 0];
       return carry(from, asker, to.host === SERVICE.host && there !== undefined ? there.address : to, ...rest);
     };

@@ -9,19 +9,19 @@ async function cluster(size, { seeds = [1], secret, config } = {}) {
   return { site, nodes, remove };
 }
 
-describe('a minority cannot remove other nodes without force', () => {
+describe('removing nodes without force during a partition', () => {
   test.each([
     [5, 0],
     [5, 30],
     [4, 30],
-  ])('with 2 of %i nodes, %i s into a partition', async (size, seconds) => {
+  ])('is refused on a side with 2 of %i nodes, %i s into the partition', async (size, seconds) => {
     const { site, nodes, remove } = await cluster(size);
     site.cut([1, 2]);
     await site.run(seconds);
     expect(await remove(nodes[0], nodes[2])).toEqual({ kind: 'below-quorum', enclave: 'default', live: 2, needed: 3 });
   });
 
-  test('while the majority can', async () => {
+  test('is accepted on the majority side', async () => {
     const { site, nodes, remove } = await cluster(5);
     site.cut([1, 2]);
     await site.run(30);
@@ -62,7 +62,7 @@ describe('two halves that have removed each other', () => {
     [5, 2, { seeds: [1, 2, 3, 4, 5] }],
     [5, 2, { seeds: [1, 2, 3, 4, 5], secret: 'shared', config: { joinPolicy: 'token' } }],
     [12, 5, {}],
-  ])('become one cluster again and keep all values: %i nodes, %i on the left, %j', async (size, leftSize, options) => {
+  ])('reunite and keep all values: %i nodes, %i on the left, %j', async (size, leftSize, options) => {
     const { site, nodes } = await split(size, leftSize, options);
     site.heal();
     await site.run(20);
@@ -82,7 +82,7 @@ describe('two halves that have removed each other', () => {
     expect([site.clusters, nodes[0].core.gossip.repair.isMerging]).toEqual([[all], false]);
   });
 
-  test('meet although their seed is gone', async () => {
+  test('reunite even if their seed is gone', async () => {
     const site = new Site();
     const [seed] = await site.startAll('seed', [9], () => ({}));
     const [left, right] = await site.startAll('n', [1, 2], () => ({ seeds: [9] }));
@@ -97,7 +97,7 @@ describe('two halves that have removed each other', () => {
     expect(site.clusters).toEqual(['n1 n2']);
   });
 
-  test('grant a lock only once afterwards', async () => {
+  test('grant a lock only once after reuniting', async () => {
     const { site, nodes } = await split(5, 2);
     site.heal();
     await site.run(20);
@@ -111,7 +111,7 @@ describe('two halves that have removed each other', () => {
     expect(outcomes).toEqual(['written', 'unmet', 'unmet', 'unmet', 'unmet']);
   });
 
-  test('accept a new removal afterwards', async () => {
+  test('accept a new removal after reuniting', async () => {
     const { site, nodes, remove } = await split(5, 2);
     site.heal();
     await site.run(20);

@@ -10,7 +10,7 @@ interface Standing {
   readonly world: World;
   readonly nodes: readonly SimNode[];
   readonly acquaintance: Acquaintance;
-  /** Requests since then, by type. */
+  /** Requests sent since the cluster settled, by type. */
   readonly sent: Map<string, number>;
 }
 
@@ -25,12 +25,12 @@ async function standing(size: number, config: Parameters<typeof standingCluster>
   return { world, nodes, acquaintance, sent };
 }
 
-/** What an idle cluster sends: each node one probe a second, and one anti-entropy session every ten. */
+/** Requests in an idle cluster: each node sends one probe per second and starts an anti-entropy session every 10 s. */
 const rounds = (nodes: number): number => nodes * (WATCHED_MS + 2000) * (1 / 1000 + 1 / 10_000);
 
 const total = (sent: ReadonlyMap<string, number>): number => [...sent.values()].reduce((a, b) => a + b, 0);
 
-test('25 nodes join 50 at once: each pair meets, and nobody tells everybody everything', async () => {
+test('25 nodes join 50 at once without causing a message storm', async () => {
   const { world, nodes, acquaintance, sent } = await standing(50);
   const pairs = 2 * 50 * 25 + 25 * 24;
   const seeds = nodes.slice(0, 1).map(({ address }) => address);
@@ -38,12 +38,12 @@ test('25 nodes join 50 at once: each pair meets, and nobody tells everybody ever
   expect(await world.runUntil(() => acquaintance.pairs === pairs, 2000)).toBe(true);
   await world.run(WATCHED_MS);
   expect(sent.get('PING')).toBeLessThan(rounds(75) + 1.2 * pairs);
-  // Whoever joins probes whom it was told of; the rest is some ten exchanges a node.
+  // A joiner probes each member it learns of. Beyond that, each node needs about ten exchanges.
   expect(sent.get('SYNC')).toBeLessThan(500 + 10 * 75);
   expect(total(sent)).toBeLessThan(rounds(75) + 1.5 * pairs);
 });
 
-test('two halves of 20 meet again: nobody tells everybody everything', async () => {
+test('two halves of a 20-node cluster reunite without causing a message storm', async () => {
   const seeds = [0, 1, 10, 11].map((index) => ({ host: `10.1.0.${index}`, port: 8080 }));
   const pairs = 2 * 10 * 10;
   const cluster = await standing(20, { peers: seeds });

@@ -12,7 +12,7 @@ let nodes: readonly [SimNode, SimNode, SimNode];
 beforeEach(async () => {
   world = new World(5);
   const [a, b, c] = (await running(new Cluster(world), 3)).nodes;
-  if (a === undefined || b === undefined || c === undefined) throw new Error('three nodes');
+  if (a === undefined || b === undefined || c === undefined) throw new Error('expected three nodes');
   nodes = [a, b, c];
 });
 
@@ -21,7 +21,7 @@ function old(id: string, at?: SimLegacy): SimLegacy {
   return startLegacy(world, { id, enclave: 'default', seeds: [nodes[0].address], flavour: 'go', ...address });
 }
 
-/** A node of the old protocol that is killed after two minutes, and comes up again so much later as `second`. */
+/** Kills an older node after two minutes, and restarts it `afterMs` later with the id `second`. */
 async function restarted(afterMs: number): Promise<void> {
   const first = old('first');
   await world.run(2 * MINUTE_MS);
@@ -31,18 +31,21 @@ async function restarted(afterMs: number): Promise<void> {
   old('second', first);
 }
 
-describe('a node of the old protocol that is restarted at its address under a new id', () => {
-  test.each([300, 600, 900, 1500, 3000])('after %i ms leaves no former self behind', async (afterMs) => {
-    await restarted(afterMs);
-    await world.run(2 * MINUTE_MS);
-    expect(nodes.map(({ peers }) => peers)).toEqual([
-      ['n2', 'n3', 'second'],
-      ['n1', 'n3', 'second'],
-      ['n1', 'n2', 'second'],
-    ]);
-  });
+describe('an older node that restarts at the same address with a new id', () => {
+  test.each([300, 600, 900, 1500, 3000])(
+    'is no longer listed under its old id (restart after %i ms)',
+    async (afterMs) => {
+      await restarted(afterMs);
+      await world.run(2 * MINUTE_MS);
+      expect(nodes.map(({ peers }) => peers)).toEqual([
+        ['n2', 'n3', 'second'],
+        ['n1', 'n3', 'second'],
+        ['n1', 'n2', 'second'],
+      ]);
+    },
+  );
 
-  test('does not count twice for reads on quorum', async () => {
+  test('does not count twice for quorum reads', async () => {
     await restarted(600);
     await world.run(2 * MINUTE_MS);
     const [writer, , reader] = nodes;
@@ -53,7 +56,7 @@ describe('a node of the old protocol that is restarted at its address under a ne
     expect([written.status, (await read).kind]).toEqual([201, 'found']);
   });
 
-  test('is one node for whoever joins later, though other old nodes go on naming the former', async () => {
+  test('is listed once by a later joiner, even though another older node still announces its old id', async () => {
     old('talker');
     await restarted(600);
     await world.run(2 * MINUTE_MS);

@@ -10,7 +10,7 @@ function carried(): { readonly world: World; readonly parent: SimNode; readonly 
   return { world, parent, child };
 }
 
-it('a transient is attached to a member, which does not list it', async () => {
+it('a transient attaches to a member and is not listed as a peer', async () => {
   const { world, parent, child } = carried();
   const oracle = watch(world);
   expect(await world.runUntil(() => oracle.tree.parentOf(child) === parent, 1000)).toBe(true);
@@ -19,7 +19,7 @@ it('a transient is attached to a member, which does not list it', async () => {
   expect([parent.peers, child.peers]).toEqual([[], []]);
 });
 
-it('a transient writes as soon as it is attached, and is not held up for seeds that it never asks', async () => {
+it('a transient can write as soon as it is attached, without waiting for seeds that it never contacts', async () => {
   const { world, parent, child } = carried();
   await world.run(100);
   const write = world.clients.put(child, 'k', 60);
@@ -28,7 +28,7 @@ it('a transient writes as soon as it is attached, and is not held up for seeds t
   expect(world.clients.get(parent, 'k')?.value).toBe(write.value);
 });
 
-it('a node that has not looked for the others yet takes no child, and does so a second later at the latest', async () => {
+it('a new node accepts no children while it waits for its seeds, for at most a second', async () => {
   const world = new World(3);
   const dark = world.network.machineAt({ host: '10.9.9.9', port: 8080 });
   dark.hasPower = false;

@@ -29,7 +29,7 @@ async function startLaptop(): Promise<SimNode> {
   return laptop;
 }
 
-/** Enough for a node with `SLOW_REPAIR` to catch up for about 10 s. */
+/** Writes enough data that a node with `SLOW_REPAIR` needs about 10 s to catch up. */
 async function fill(through: SimNode): Promise<void> {
   for (let count = 0; count < 50; count++) await site.result(through.put(`big${count}`, Buffer.alloc(10_000), 3600));
 }
@@ -47,7 +47,7 @@ const put = (through: SimNode, key: string, text: string, ttlSeconds = 600) =>
 const write = (through: SimNode, key: string, text: string, condition = { ifNoneMatch: '*' }) =>
   through.core.gossip.conditional.write(key, Buffer.from(text), 50, condition);
 
-/** The value, or `absent` for a 404 and `unreached` for a 503. */
+/** Returns the value, `absent` for a 404, or `unreached` for a 503. */
 async function read(through: SimNode, key: string): Promise<string> {
   const outcome = await site.result(through.readOnQuorum(key));
   return outcome.kind === 'found' ? textOf(outcome.entry.bytes) : outcome.kind;
@@ -61,8 +61,8 @@ async function readsFor(ms: number, through: SimNode, key: string): Promise<stri
   return [...answers];
 }
 
-describe('a quorum read at a node that has just restarted', () => {
-  test('finds a value that was decided and never spread', async () => {
+describe('a quorum read on a node that has just restarted', () => {
+  test('finds a value that was decided but never replicated', async () => {
     await startCluster(3);
     expect((await site.result(write(node(1), 'k', 'decided'))).kind).toBe('written');
     crash(1);
@@ -70,7 +70,7 @@ describe('a quorum read at a node that has just restarted', () => {
   });
 
   test.each([1, 2])(
-    'finds a decided value in an enclave of two, whether node %i was its voter or not',
+    'finds a decided value in an enclave of two, whether or not node %i was the voter',
     async (number) => {
       await startCluster(2);
       expect((await site.result(write(node(number), 'k', 'decided'))).kind).toBe('written');
@@ -89,7 +89,7 @@ describe('a quorum read at a node that has just restarted', () => {
     expect((await readsFor(4000, node(1), 'k')).filter((answer) => answer !== 'unreached')).toEqual(['plain']);
   });
 
-  test('counts the replicas that died before its start', async () => {
+  test('counts replicas that died before the node started', async () => {
     await startCluster(5);
     await site.result(put(node(1), 'k', 'previous'));
     site.cut([2, 5]);
@@ -98,18 +98,18 @@ describe('a quorum read at a node that has just restarted', () => {
     await site.run(5);
     expect(node(1).core.gossip.members.replicaCount()).toBe(3);
     expect(await site.result(put(node(5), 'k', 'new'))).toBe(201);
-    // Whatever the voters say, the replicas that this node knows aren't enough.
+    // Take the voters out of the picture, so that only the known replicas can answer.
     node(1).core.gossip.conditional.recall = () => Promise.resolve(undefined);
     expect(await read(node(1), 'k')).toBe('unreached');
   });
 });
 
-/** The second one is refused as stale. */
+/** In the second case the other nodes reject the write as stale. */
 test.each([
   [3000, 201, 'new'],
   [3_600_000, 202, 'previous'],
 ])(
-  'a write through a returning node whose clock is %i ms behind gets %i, and reads find %s',
+  'a write through a reconnecting node whose clock is %i ms behind returns %i, and reads find %s',
   async (ms, expected, value) => {
     await startCluster(5);
     site.cut([5]);
@@ -124,8 +124,8 @@ test.each([
   },
 );
 
-describe('a plain write that overlaps a conditional one', () => {
-  /** The outcomes of all rounds in which the condition didn't simply fail. */
+describe('a plain write that overlaps a conditional write', () => {
+  /** Returns the distinct outcomes, ignoring rounds in which the condition simply failed. */
   async function race(plainly: SimNode, conditionally: SimNode): Promise<string[]> {
     site.world.network.setBase({ delay: { kind: 'uniform', minMs: 0.5, maxMs: 5 } });
     const outcomes = new Set<string>();
@@ -143,7 +143,7 @@ describe('a plain write that overlaps a conditional one', () => {
     return [...outcomes];
   }
 
-  test.each(['member', 'laptop'])('through a %s is never lost', async (kind) => {
+  test.each(['member', 'laptop'])('is never lost when sent through a %s', async (kind) => {
     await startCluster(3);
     const writer = kind === 'laptop' ? await startLaptop() : node(2);
     expect(await race(writer, node(3))).toEqual(['201 written plain']);
@@ -161,11 +161,11 @@ describe('a plain write that overlaps a conditional one', () => {
     expect(node(1).metrics.value('repram_voters')).toBe(1);
   });
 
-  test('is seen by a voter that has lost it in a restart and is still catching up', async () => {
+  test('is seen by a voter that lost it in a restart and is still catching up', async () => {
     await startCluster(3);
     await fill(node(1));
     await site.run(2);
-    // Only n1 and n3 get the writes, and n2 doesn't compare.
+    // Only n1 and n3 get the writes, and n2 runs no anti-entropy.
     node(2).core.gossip.repair.stop();
     node(3).core.gossip.repair.stop();
     site.cut([2]);
@@ -179,7 +179,7 @@ describe('a plain write that overlaps a conditional one', () => {
     expect([node(1).isReady, new Set(outcomes.map(({ kind }) => kind))]).toEqual([false, new Set(['unmet'])]);
   });
 
-  test('does not wait for the only voter once that has left', async () => {
+  test('does not wait for the only voter after that voter has left', async () => {
     await startCluster(3);
     await site.stop(node(3));
     nodes[2] = site.start('n3', 3, optionsFor(3));
@@ -197,7 +197,7 @@ describe('a plain write that overlaps a conditional one', () => {
     expect(site.world.elapsedMs - leftMs).toBeLessThan(100);
   });
 
-  test('shares its check with the other plain writes of the key', async () => {
+  test('shares one check with other plain writes to the same key', async () => {
     await startCluster(3);
     site.world.network.setBase({ delay: { kind: 'uniform', minMs: 8, maxMs: 12 } });
     void write(node(1), 'hot', 'conditional');
@@ -207,7 +207,7 @@ describe('a plain write that overlaps a conditional one', () => {
     expect(new Set(statuses)).toEqual(new Set([201]));
   });
 
-  test('does not keep the voters busy with the plain writes after it', async () => {
+  test('does not make later plain writes query the voters', async () => {
     await startCluster(3);
     site.world.network.setBase({ delay: { kind: 'uniform', minMs: 0.5, maxMs: 5 } });
     const votes = () => nodes.map(({ metrics }) => metrics.value('repram_replica_questions_total', { op: 'vote' }));
@@ -232,7 +232,7 @@ test('the only voter hands its seat to a node that is still catching up', async 
   expect((await site.result(write(successor, 'k', 'decided'))).kind).toBe('written');
 });
 
-describe('a value that was replaced while a laptop held it offline', () => {
+describe('a value that was replaced while an offline laptop had a copy', () => {
   async function stopAndStart(number: number): Promise<void> {
     await site.stop(node(number));
     nodes[number - 1] = site.start(`n${number}`, number, optionsFor(3));
@@ -240,9 +240,9 @@ describe('a value that was replaced while a laptop held it offline', () => {
 
   test.each([
     ['crashed before the new value expired', crash, 100],
-    ['crashed after that', crash, 1],
-    ['been restarted in order', stopAndStart, 1],
-  ])('stays away after every member has %s', async (_, restart, ttlSeconds) => {
+    ['crashed after the new value expired', crash, 1],
+    ['restarted gracefully', stopAndStart, 1],
+  ])('does not come back after every member has %s', async (_, restart, ttlSeconds) => {
     await startCluster(3);
     const laptop = await startLaptop();
     for (const key of ['overwritten', 'deleted']) await site.result(put(node(1), key, 'old', DAY_S));
@@ -262,7 +262,7 @@ describe('a value that was replaced while a laptop held it offline', () => {
     expect(await read(laptop, 'overwritten')).toBe('absent');
   });
 
-  test('stays away although restarted members get its key by writes, and never by repair', async () => {
+  test('does not come back if restarted members get the key only through writes, never through repair', async () => {
     await startCluster(3);
     await startLaptop();
     await site.result(put(node(1), 'k', 'old', DAY_S));
@@ -286,7 +286,7 @@ describe('a value that was replaced while a laptop held it offline', () => {
     expect(site.holders('k')).toBe('');
   });
 
-  test('stays away after the only member has handed over to a new one', async () => {
+  test('does not come back after the only member has handed over to a new member', async () => {
     const only = site.start('n1', 1, { config: { minTtlSeconds: 1 } });
     await site.run(3);
     await startLaptop();

@@ -36,7 +36,7 @@ beforeEach(() => {
 });
 
 describe.each([1, 2, 3, 5, 8])('an enclave of %i nodes', (count) => {
-  test('lets one of them create a key', async () => {
+  test('lets only one node create a key', async () => {
     nodes = start(count);
     await world.run(10 * SECOND_MS);
     const answers = [];
@@ -47,11 +47,11 @@ describe.each([1, 2, 3, 5, 8])('an enclave of %i nodes', (count) => {
   });
 });
 
-test('a value can be named by its tag whenever it was written', async () => {
+test("a value's ETag matches regardless of when the value was written", async () => {
   const [node] = start(1) as [SimNode];
   await world.run(10 * SECOND_MS);
   let last = await create(node, 'counter');
-  // One of them in each millisecond of a second.
+  // Write once in each millisecond of a second.
   for (let i = 0; i < SECOND_MS && last.kind === 'written'; i++) {
     const condition = { ifMatch: entityTag(last.entry) };
     await world.run(1);
@@ -62,7 +62,7 @@ test('a value can be named by its tag whenever it was written', async () => {
   expect(last.kind).toBe('written');
 });
 
-test('who takes the place of a voter remembers what was decided before', async () => {
+test('a node that replaces a voter learns the earlier decisions', async () => {
   nodes = start(3);
   await world.run(10 * SECOND_MS);
   const [first, , last] = nodes as [SimNode, SimNode, SimNode];
@@ -74,8 +74,8 @@ test('who takes the place of a voter remembers what was decided before', async (
   expect(next.metrics.value('repram_registers')).toBe(1);
 });
 
-describe('voters that stop in order, one after the other,', () => {
-  test.each([2, 3, 5])('leave every claim in force, in an enclave of %i', async (count) => {
+describe('voters that stop gracefully one after another', () => {
+  test.each([2, 3, 5])('keep every claim in force in an enclave of %i', async (count) => {
     nodes = start(count);
     await world.run(10 * SECOND_MS);
     expect((await create(nodes[0] as SimNode, 'lock', 50)).kind).toBe('written');

@@ -21,10 +21,10 @@ const MEASUREMENTS: readonly Measurement[] = [
 
 export const MEASURED_NAMES: readonly string[] = MEASUREMENTS.map(({ name }) => name);
 
-/** Seeds that one worker takes at a time: so many, that progress shows and the last worker does not work alone. */
+/** Seeds per job. Kept small so that progress is visible and the work stays balanced across workers. */
 const SEEDS_OF_A_JOB = 5;
 
-/** One measurement at one size, with some of its seeds. */
+/** A batch of seeds for one measurement at one cluster size. */
 export interface Job {
   readonly name: string;
   readonly size: number;
@@ -37,13 +37,13 @@ export interface Measured extends Job {
 }
 
 interface JobOptions {
-  /** Takes fewer seeds than there would be, to save time. */
+  /** Caps the seeds per measurement, to save time. */
   readonly maxSeeds: number;
-  /** Takes these measurements only. */
+  /** Names of the measurements to run. */
   readonly only: readonly string[];
 }
 
-/** What is to be measured, the longest first: so that several workers end at about the same time. */
+/** Lists the jobs, slowest first, so that the workers finish at about the same time. */
 export function jobsOf(sizes: readonly number[], { maxSeeds, only }: JobOptions): readonly Job[] {
   const largest = Math.max(...sizes);
   return MEASUREMENTS.filter(({ name }) => only.includes(name))
@@ -61,29 +61,29 @@ function sharesOf(name: string, size: number, all: number): readonly Job[] {
   });
 }
 
-/** @throws Error where what is measured does not come about; names the seed */
+/** @throws Error naming the seed, if the event being measured never happens */
 export async function measure(job: Job): Promise<Measured> {
   const { name, size, firstSeed, seeds } = job;
   const measurement = MEASUREMENTS.find((other) => other.name === name);
-  if (measurement === undefined) throw new Error(`no measurement is called ${name}`);
+  if (measurement === undefined) throw new Error(`unknown measurement: ${name}`);
   const runs: Figures[] = [];
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     try {
       runs.push(await measurement.take(size, seed));
     } catch (error) {
-      throw new Error(`${name} of ${size} nodes, seed ${seed}`, { cause: error });
+      throw new Error(`${name} with ${size} nodes, seed ${seed}`, { cause: error });
     }
   }
   return { ...job, figures: joinFigures(runs) };
 }
 
-/** A thousand nodes know a million others between them. A larger young generation does not fit into the caches. */
+/** A cluster of 1,000 nodes has a million member records. A larger young generation would not fit in the CPU caches. */
 const LIMITS = { maxOldGenerationSizeMb: 8192, maxYoungGenerationSizeMb: 96 } as const;
 
 /**
- * Takes the measurements, `workers` at a time, in order.
+ * Runs the jobs in order, `workers` at a time.
  *
- * @param onMeasured called after each, with the real time that it took
+ * @param onMeasured called after each job with the real time it took
  */
 export async function measureAll(
   jobs: readonly Job[],
@@ -109,6 +109,6 @@ function measureApart(job: Job): Promise<Measured> {
     const worker = new Worker(new URL('worker.js', import.meta.url), { workerData: job, resourceLimits: LIMITS });
     worker.on('message', resolve);
     worker.on('error', reject);
-    worker.on('exit', () => reject(new Error(`${job.name} of ${job.size} nodes ended without a result`)));
+    worker.on('exit', () => reject(new Error(`${job.name} with ${job.size} nodes exited without a result`)));
   });
 }

@@ -6,16 +6,14 @@ import type { WorldObserver } from '../world/observer.js';
 import { World } from '../world/world.js';
 import type { Figures, Measurement } from './results.js';
 
-/**
- * The nodes of a standing cluster begin their periods within this time, in milliseconds: one interval of topology sync.
- */
+/** The periodic timers of a standing cluster's nodes start within this window, which is one topology sync interval. */
 export const PHASES_MS = 30_000;
 
 const PORT = 8080;
 
 /**
- * Nodes that all know each other from the beginning, as after a long time together. What they do periodically begins
- * within `PHASES_MS`, so that they are not in step. They have no seeds.
+ * Creates nodes that already know each other, like a long-running cluster. They have no seeds. Their periodic timers
+ * start at random times within `PHASES_MS`, so they don't run in lockstep.
  */
 export function standingCluster(world: World, size: number, config: Partial<SimConfig> = {}): readonly SimNode[] {
   const nodes = Array.from({ length: size }, (_, index) => {
@@ -28,13 +26,13 @@ export function standingCluster(world: World, size: number, config: Partial<SimC
   return nodes;
 }
 
-/** Nodes that are all started in one moment; the first is the seed of all. */
+/** Starts all nodes at once, with the first node as their seed. */
 export function startedCluster(world: World, size: number, config: Partial<SimConfig> = {}): readonly SimNode[] {
   const seeds = [world.freeAddress()];
   return Array.from({ length: size }, () => world.startNode({ seeds, config }));
 }
 
-/** To `node`, each of the others has spoken and answered, long ago: it does not probe them all, as it does newcomers. */
+/** Marks the other nodes as verified members of `node`, so that it doesn't probe them all as newcomers. */
 function introduce(node: SimNode, others: readonly SimNode[]): void {
   const { gossip } = node.core;
   const { members } = gossip;
@@ -45,24 +43,24 @@ function introduce(node: SimNode, others: readonly SimNode[]): void {
   gossip.stop();
 }
 
-/** Connections of the beginning, when everybody spoke to everybody, have been closed by then. */
+/** By this time, the all-to-all connections opened at startup have closed. */
 const SETTLED_MS = PHASES_MS + 65_000;
 
-/** The clusters of this size and above lose one node in a hundred in one world, instead of one each in many. */
+/** From this cluster size up, 1% of the nodes fail in a single run, instead of one node in each of many runs. */
 const MANY = 300;
 
 /**
- * From this size on nodes do not exchange topology while their failure detector is measured, which takes no part in it:
- * that is nine in ten messages there.
+ * From this cluster size up, topology sync is off while the failure detector is measured. Sync plays no part in
+ * detection, and would make up 90% of the messages.
  */
 const SYNCS_BELOW = 100;
 const NEVER_MS = 24 * 60 * 60 * 1000;
 
 type Fault = (world: World, victim: SimNode) => void;
 
-/** Who has evicted whom, of the nodes that are gone. */
+/** Records when each survivor evicts each failed node. */
 class Evictions implements WorldObserver {
-  /** When each victim went, and when each survivor evicted it, in world time. Bounded by the nodes of the run. */
+  /** When each victim failed and when each survivor evicted it, in world time. Bounded by the number of nodes. */
   readonly #goneMs = new Map<string, number>();
   readonly #evictedMs = new Map<string, Map<string, number>>();
   readonly #survivors: ReadonlySet<string>;
@@ -90,7 +88,7 @@ class Evictions implements WorldObserver {
     this.#evictions++;
   }
 
-  /** How long after its end each victim was evicted, in milliseconds: at the first, at the last and at each survivor. */
+  /** Milliseconds from each victim's failure to its eviction by the first, the last and every survivor. */
   figures(): Figures {
     const delaysMs = [...this.#goneMs].map(([victim, goneMs]) =>
       [...(this.#evictedMs.get(victim) ?? [])].map(([, atMs]) => atMs - goneMs),
@@ -103,7 +101,7 @@ class Evictions implements WorldObserver {
   }
 }
 
-/** So many that about ten nodes end at each size, and thirty at those of most clusters. */
+/** Enough seeds for about ten node failures at each size, and thirty at common cluster sizes. */
 function seedsAt(size: number): number {
   if (size <= 100) return 30;
   return size <= 300 ? 4 : 1;
@@ -131,18 +129,18 @@ function detectionOf(name: string, fault: Fault): Measurement {
       const limitMs = 60_000 + 2000 * size;
       const all = victims.length * survivors.size;
       if (!(await world.runUntil(() => evictions.evictions >= all, limitMs))) {
-        throw new Error(`not evicted everywhere in ${limitMs} ms`);
+        throw new Error(`not evicted by all survivors within ${limitMs} ms`);
       }
       return evictions.figures();
     },
   };
 }
 
-/** SIGKILL: the machine of the node refuses connections. */
+/** SIGKILL: the node's machine refuses connections. */
 export const KILLED: Measurement = detectionOf('killed', (world, victim) => world.kill(victim));
 
-/** The machine of the node loses power: nothing answers. */
+/** The node's machine loses power, so nothing answers. */
 export const SILENT: Measurement = detectionOf('silent', (world, victim) => world.cutPower(victim));
 
-/** SIGSTOP: connections are taken, and nothing is answered on them. */
+/** SIGSTOP: connections are accepted but never answered. */
 export const STOPPED: Measurement = detectionOf('stopped', (world, victim) => world.stall(victim, NEVER_MS));

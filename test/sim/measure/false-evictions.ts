@@ -6,15 +6,17 @@ import { World } from '../world/world.js';
 import { startedCluster } from './detection.js';
 import type { Figures, Measurement } from './results.js';
 
-/** When they die, in milliseconds after the loss began: far enough apart, and from its end, to be told apart. */
+/**
+ * When the two nodes die, in ms after message loss starts. The deaths are spaced so that each is measured on its own.
+ */
 const KILLED_MS = 240_000;
 const SILENT_MS = 420_000;
 
-/** Two nodes that really die while messages are lost: how long until the last survivor has evicted each. */
+/** Kills two nodes during message loss and measures how long the last survivor takes to evict each. */
 class DeathsUnderLoss implements WorldObserver {
   readonly #world: World;
   readonly #nodes: readonly SimNode[];
-  /** By id: when each died, in world time, and who lists it still. Bounded by the nodes of the run. */
+  /** By node id: the world time of death and the nodes that still list it. Bounded by the number of nodes. */
   readonly #deaths = new Map<string, { readonly diedMs: number; readonly listedBy: Set<string>; lastMs: number }>();
   readonly #killed: SimNode | undefined;
   readonly #silent: SimNode | undefined;
@@ -39,7 +41,7 @@ class DeathsUnderLoss implements WorldObserver {
     }
   }
 
-  /** Infinity of one that is still listed somewhere. */
+  /** Reports Infinity for a dead node that is still listed somewhere. */
   figures(): Figures {
     return { killedMs: [this.#tookMs(this.#killed)], silentMs: [this.#tookMs(this.#silent)] };
   }
@@ -61,13 +63,13 @@ class DeathsUnderLoss implements WorldObserver {
   }
 }
 
-/** The cluster has formed, and topology sync is rare again. */
+/** By this time the cluster has formed and topology sync has slowed down. */
 const FORMED_MS = 60_000;
 
 /**
- * Evictions of nodes that live, by whether the fault lies at the one that is evicted, and by whether it lies at the one
- * that evicts: those of healthy nodes are what the Lifeguard paper (Dadgar, Phillips, Currey, DSN-W 2018) counts, at
- * all nodes (FP) and at healthy ones (FP-).
+ * Counts evictions of live nodes, split by whether the evicted node and the evicting node are faulty. The Lifeguard
+ * paper (Dadgar, Phillips, Currey, DSN-W 2018) counts evictions of healthy nodes, both by any node (FP) and by healthy
+ * nodes (FP-).
  */
 class FalseEvictions implements WorldObserver {
   readonly #faulty: ReadonlySet<string>;
@@ -98,13 +100,13 @@ class FalseEvictions implements WorldObserver {
   }
 }
 
-/** What is done to a cluster for a time. */
+/** A fault applied to a cluster for a limited time. */
 interface Trouble {
   readonly name: string;
   readonly sizes: readonly number[];
   readonly durationMs: number;
   readonly config?: Partial<SimConfig>;
-  /** Begins it; returns the nodes at whom the fault lies, and what is measured besides. */
+  /** Starts the fault. Returns the faulty nodes and any extra figures to report. */
   readonly begin: (world: World, nodes: readonly SimNode[]) => Begun;
 }
 
@@ -113,7 +115,7 @@ interface Begun {
   readonly figures?: () => Figures;
 }
 
-/** Seeds of each, as the targets demand. */
+/** Seeds per measurement, as the targets require. */
 export const SEEDS = 100;
 
 function underTrouble({ name, sizes, durationMs, config, begin }: Trouble): Measurement {
@@ -136,7 +138,7 @@ function underTrouble({ name, sizes, durationMs, config, begin }: Trouble): Meas
   };
 }
 
-/** One node in 25, one at least, stands still for 2 to 8 s again and again, with as much between. */
+/** One node in 25 (at least one) repeatedly stalls for 2 to 8 s, then runs for 2 to 8 s. */
 function stalling(world: World, nodes: readonly SimNode[]): Begun {
   const rng = world.fork('stalls');
   const faulty = sample(rng, nodes, Math.ceil(nodes.length / 25));
@@ -161,7 +163,7 @@ export const HALF_LOST: Measurement = underTrouble({
   },
 });
 
-/** Three in ten messages are lost for ten minutes; one node is killed meanwhile, and the machine of one goes silent. */
+/** 30% of messages are lost for ten minutes. Meanwhile one node is killed and another loses power. */
 export const THIRD_LOST: Measurement = underTrouble({
   name: 'third-lost',
   sizes: [50],
@@ -173,7 +175,7 @@ export const THIRD_LOST: Measurement = underTrouble({
   },
 });
 
-/** A few event loops stand still time and again, for a minute. */
+/** A few nodes stall repeatedly for a minute. */
 export const STALLED: Measurement = underTrouble({
   name: 'stalled',
   sizes: [10, 100],
@@ -181,7 +183,7 @@ export const STALLED: Measurement = underTrouble({
   begin: stalling,
 });
 
-/** The same, with nodes that trust their own judgement however they fare. */
+/** Same as `STALLED`, but with local health turned off. */
 export const STALLED_TRUSTING: Measurement = underTrouble({
   name: 'stalled-trusting',
   sizes: [10, 100],

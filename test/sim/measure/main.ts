@@ -5,14 +5,14 @@ import { renderMarkdown } from './tables.js';
 import { brokenBounds, missedTargets } from './targets.js';
 
 interface Options {
-  /** Numbers of nodes, ascending. */
+  /** Cluster sizes, ascending. */
   readonly sizes: readonly number[];
-  /** Most seeds for each measurement. */
+  /** Maximum number of seeds per measurement. */
   readonly maxSeeds: number;
-  /** The names of what is measured. */
+  /** Names of the measurements to run. */
   readonly only: readonly string[];
   readonly workers: number;
-  /** Whether bounds that are broken are an error. */
+  /** Whether to fail if a limit is exceeded or a target is missed. */
   readonly checks: boolean;
   readonly help: boolean;
 }
@@ -31,19 +31,19 @@ const FLAGS = {
 
 const HELP = `npm run sim:measure [-- options]
 
-Measures simulated clusters and prints tables: time to evict, false evictions, time to converge, idle traffic, spread of
-writes. The same sizes give the same tables on every machine.
+Measures simulated clusters and prints tables: time to evict, false evictions, time to converge, idle traffic and write
+propagation. The same options produce the same tables on every machine.
 
-  --sizes 3,10,30   numbers of nodes (default ${SIZES}: 4 GiB on two cores); false
-                    evictions are counted at 10, 50 and 100 nodes, as far as the largest of these
-  --seeds 3         at most so many seeds for each measurement (default: 1 to 100, by what it is, and by size)
-  --only idle,join  these measurements only, of ${MEASURED_NAMES.join(', ')}
-  --workers 2       measurements at a time (default 2)
-  --check           exit with 1 where a figure is beyond its bound, or a target is missed
-  -h, --help        this text
+  --sizes 3,10,30   Cluster sizes (default ${SIZES}, which needs 4 GiB on two cores)
+                    False evictions are measured at 10, 50 and 100 nodes, up to the largest size given
+  --seeds 3         Maximum seeds per measurement (default 1 to 100, depending on measurement and size)
+  --only idle,join  Measurements to run: ${MEASURED_NAMES.join(', ')}
+  --workers 2       Number of measurements to run in parallel (default 2)
+  --check           Exit with 1 if a limit is exceeded or a target is missed
+  -h, --help        Show this help
 `;
 
-/** @throws UsageError naming the flag and what is allowed */
+/** @throws UsageError naming the flag and its allowed values */
 function parseOptions(args: readonly string[]): Options {
   const values = parseFlags(args, FLAGS);
   return {
@@ -66,7 +66,7 @@ function parseNames(list: string | undefined): readonly string[] {
   const names = list.split(',').map((name) => name.trim());
   const unknown = names.find((name) => !MEASURED_NAMES.includes(name));
   if (unknown === undefined) return names;
-  throw new UsageError(`--only ${JSON.stringify(unknown)}: allowed are ${MEASURED_NAMES.join(', ')}`);
+  throw new UsageError(`invalid --only ${JSON.stringify(unknown)}: expected one of ${MEASURED_NAMES.join(', ')}`);
 }
 
 const EXIT_OK = 0;
@@ -85,7 +85,7 @@ async function measure(args: readonly string[], options: Options): Promise<numbe
   process.stdout.write(renderMarkdown(results, args));
   if (!checks) return EXIT_OK;
   const [broken, missed] = [brokenBounds(results), missedTargets(results)];
-  for (const line of broken) process.stderr.write(`beyond its bound: ${line}\n`);
+  for (const line of broken) process.stderr.write(`limit exceeded: ${line}\n`);
   for (const line of missed) process.stderr.write(`target missed: ${line}\n`);
   return broken.length + missed.length === 0 ? EXIT_OK : EXIT_FAILED;
 }

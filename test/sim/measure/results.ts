@@ -1,10 +1,10 @@
 import { formatNumber, percentile } from '../../../scripts/lib/figures.js';
 import type { Measured } from './catalogue.js';
 
-/** What one kind of measurement yields: every figure by name, a value for each time it was taken. */
+/** The result of a measurement: for each named figure, one value per sample. */
 export type Figures = Readonly<Record<string, readonly number[]>>;
 
-/** Puts the values of several runs together, in the order of the runs. */
+/** Concatenates the values of several runs, in run order. */
 export function joinFigures(runs: readonly Figures[]): Figures {
   const joined: Record<string, number[]> = {};
   for (const figures of runs) {
@@ -13,18 +13,17 @@ export function joinFigures(runs: readonly Figures[]): Figures {
   return joined;
 }
 
-/** One thing that is measured of a cluster, in a world of its own for each seed. */
+/** One measured property of a cluster. Each seed runs in its own world. */
 export interface Measurement {
   readonly name: string;
-  /** Where it is taken at certain sizes only: those of them that are no larger than the largest asked for. */
+  /** Fixed cluster sizes to use instead of the requested ones. Sizes above the largest requested size are skipped. */
   readonly sizes?: readonly number[];
-  /** How many seeds, from 1, a cluster of `size` nodes is measured with; 0 where that size is not measured. */
+  /** Number of seeds to run (starting at seed 1) for `size` nodes; 0 skips that size. */
   readonly seeds: (size: number) => number;
-  /** @throws Error where what is measured does not come about */
+  /** @throws Error if the event being measured never happens */
   readonly take: (size: number, seed: number) => Promise<Figures>;
 }
 
-/** In milliseconds below a second, in seconds above. */
 export function formatMs(ms: number): string {
   return ms < 999.5 ? `${formatNumber(ms)} ms` : `${formatNumber(ms / 1000)} s`;
 }
@@ -33,12 +32,12 @@ export function formatBytes(bytes: number): string {
   return bytes < 1000 ? `${formatNumber(bytes)} B` : `${formatNumber(bytes / 1000)} KB`;
 }
 
-/** Never says 100 % of what is a little less. */
+/** Rounds down, so that slightly less than 100% never shows as 100%. */
 export function formatShare(share: number): string {
   return `${String(Math.floor(share * 1000) / 10)} %`;
 }
 
-/** NaN of nothing. */
+/** Returns NaN for an empty list. */
 export function p99(values: readonly number[]): number {
   return percentile(
     [...values].sort((a, b) => a - b),
@@ -46,12 +45,12 @@ export function p99(values: readonly number[]): number {
   );
 }
 
-/** The largest value; NaN of nothing. */
+/** Returns the largest value, or NaN for an empty list. */
 export function worst(values: readonly number[]): number {
   return values.reduce((most, value) => Math.max(most, value), values.length === 0 ? Number.NaN : -Infinity);
 }
 
-/** NaN of nothing. */
+/** Returns NaN for an empty list. */
 export function mean(values: readonly number[]): number {
   return sum(values) / values.length;
 }
@@ -60,15 +59,14 @@ export function sum(values: readonly number[]): number {
   return values.reduce((all, value) => all + value, 0);
 }
 
-/** Everything that was measured, by size and name. */
+/** All measured figures, indexed by measurement name and cluster size. */
 export class Results {
-  /** Those that curves are drawn over, ascending. */
+  /** The requested cluster sizes, ascending. The by-size tables have one row for each. */
   readonly sizes: readonly number[];
-  /** The shares of each measurement at each size, in the order of their seeds. */
+  /** The finished jobs for each measurement and size, in seed order. */
   readonly #shares = new Map<string, Measured[]>();
   readonly #figures = new Map<string, Figures>();
 
-  /** `sizes` are those that were asked for. */
   constructor(measured: readonly Measured[], sizes: readonly number[]) {
     this.sizes = [...new Set(sizes)].sort((a, b) => a - b);
     for (const share of [...measured].sort((a, b) => a.firstSeed - b.firstSeed)) {
@@ -80,12 +78,12 @@ export class Results {
     }
   }
 
-  /** How many seeds a measurement was taken with; 0 where it was not taken. */
+  /** Returns how many seeds a measurement ran with, or 0 if it didn't run. */
   seeds(name: string, size: number): number {
     return (this.#shares.get(subjectOf(name, size)) ?? []).reduce((sum, { seeds }) => sum + seeds, 0);
   }
 
-  /** The values of one figure; none where it was not taken. */
+  /** Returns the values of one figure, or an empty list if it wasn't measured. */
   values(name: string, figure: string, size: number): readonly number[] {
     return this.#figures.get(subjectOf(name, size))?.[figure] ?? [];
   }

@@ -3,20 +3,19 @@ import { formatBytes, formatMs, formatShare, mean, p99, type Results, sum, worst
 import { TARGETS_MET } from './targets.js';
 import { headBytes } from './traffic.js';
 
-/** What others have published of their failure detectors, with the configuration that they come with. */
+/** Published figures for other failure detectors, in their default configurations. */
 
 const SECOND_MS = 1000;
 
-/**
- * Probe interval of memberlist's `DefaultLANConfig`, and the protocol period that SWIM's formula is taken at, in
- * milliseconds.
- */
+/** The probe interval in memberlist's `DefaultLANConfig`. Also used as the protocol period in SWIM's formula. */
 const PERIOD_MS = SECOND_MS;
 
 /**
- * Expected time until some member first finds a failed one not answering: e/(e-1) protocol periods, whatever the size.
- * A. Das, I. Gupta, A. Motivala: SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol,
- * DSN 2002. It spreads in O(log n) periods, and a suspicion before the eviction comes on top.
+ * Expected time until some member first notices a failure: e/(e-1) protocol periods, at any cluster size. Spreading the
+ * news takes another O(log n) periods, and the suspicion timeout adds to that.
+ *
+ * Source: A. Das, I. Gupta, A. Motivala: SWIM: Scalable Weakly-consistent Infection-style Process Group Membership
+ * Protocol, DSN 2002.
  */
 const SWIM_FIRST_DETECTION_MS: number = (PERIOD_MS * Math.E) / (Math.E - 1);
 
@@ -25,23 +24,23 @@ const SUSPICION_MULT = 4;
 const SUSPICION_MAX_MULT = 6;
 
 /**
- * How long memberlist suspects a member before it is declared dead, in milliseconds: from what enough confirmations
- * shorten it to, up to what it is without any (hashicorp/memberlist, `suspicionTimeout` of util.go).
+ * How long memberlist suspects a member before declaring it dead: `least` with enough confirmations, `most` with none
+ * (hashicorp/memberlist, `suspicionTimeout` in util.go).
  */
 function memberlistSuspicionMs(nodes: number): { readonly least: number; readonly most: number } {
   const least = SUSPICION_MULT * Math.max(1, Math.log10(Math.max(1, nodes))) * PERIOD_MS;
   return { least, most: SUSPICION_MAX_MULT * least };
 }
 
-/** Expected time from the end of a member until memberlist's first eviction: found out, then suspected. */
+/** Expected time from a member's failure to its first eviction in memberlist: detection plus suspicion. */
 function memberlistEvictionMs(nodes: number): { readonly least: number; readonly most: number } {
   const { least, most } = memberlistSuspicionMs(nodes);
   return { least: SWIM_FIRST_DETECTION_MS + least, most: SWIM_FIRST_DETECTION_MS + most };
 }
 
 /**
- * A killed member gone from the survivors' lists, in milliseconds: serf, which is memberlist with its LAN
- * configuration, measured by this project on one machine with 2 cores, with 3 and with 10 nodes.
+ * Time until serf (memberlist with its LAN configuration) drops a killed member from the survivors' lists. Measured by
+ * this project with 3 and 10 nodes on one 2-core machine.
  */
 const SERF_MEASURED_MS: Readonly<Record<number, readonly [number, number]>> = {
   3: [5800, 8000],
@@ -49,8 +48,8 @@ const SERF_MEASURED_MS: Readonly<Record<number, readonly [number, number]>> = {
 };
 
 /**
- * Bytes a second and node of memberlist at 1000 nodes: L. Suresh et al.: Stable and Consistent Membership at Scale with
- * Rapid, USENIX ATC 2018.
+ * Bytes per second per node for memberlist at 1000 nodes. Source: L. Suresh et al.: Stable and Consistent Membership at
+ * Scale with Rapid, USENIX ATC 2018.
  */
 const MEMBERLIST_IDLE_BYTES = 600;
 
@@ -71,25 +70,24 @@ const CASES: readonly Case[] = [
 
 const KINDS = ['healthyAtHealthy', 'healthyAtFaulty', 'faultyAtHealthy', 'faultyAtFaulty'] as const;
 
-/** Cases that each have a size of their own. */
+/** One row per case rather than per size, because each case has a fixed cluster size. */
 const EVICTION_CASES: Table = {
   title: 'False evictions',
-  text: `Evictions of nodes that live, each node that evicts counted, over all seeds. *Loss* is of single messages, requests and
-answers alike: at 50 % three probes in four fail. *Stalled*: the event loops of one node in 25, one at least, stand still for
-2–8 s time and again, with as much between. *Of healthy* is what the Lifeguard paper (A. Dadgar, J. Phillips, J. Currey: Lifeguard,
-DSN-W 2018) counts: at all nodes its FP, at healthy nodes its FP−. *Without local health*, three
-failed rounds of probes in a row evict, silent or refused, without a suspicion that leaves time to refute; no timeout and no silence
-is stretched.`,
+  text: `Evictions of live nodes, counted once per evicting node and summed over all seeds. *Loss* applies to each request and each
+response, so at 50 % three out of four probes fail. *Stalled*: one node in 25 (at least one) repeatedly stalls for 2–8 s, then runs
+for 2–8 s. The *healthy by* columns are what the Lifeguard paper counts (A. Dadgar, J. Phillips, J. Currey: Lifeguard, DSN-W 2018):
+their sum is its FP, and *healthy by healthy* is its FP−. *Without local health*, a node is evicted after three consecutive failed
+probe rounds, whether unanswered or refused. It gets no suspicion period in which to refute, and timeouts are never extended.`,
   head: [
     'trouble',
     'nodes',
     'seeds',
     'evictions',
-    'most in a run',
-    'of healthy at healthy',
-    'of healthy at stalled',
-    'of stalled at healthy',
-    'of stalled at stalled',
+    'worst run',
+    'healthy by healthy',
+    'healthy by stalled',
+    'stalled by healthy',
+    'stalled by stalled',
   ],
   rows: (results) => CASES.filter(({ name, size }) => results.seeds(name, size) > 0).map((one) => rowOf(results, one)),
 };
@@ -108,13 +106,13 @@ function rowOf(results: Results, { title, name, size }: Case): readonly string[]
 
 export interface Table {
   readonly title: string;
-  /** Said below the title. */
+  /** Printed below the title. */
   readonly text: string;
   readonly head: readonly string[];
   readonly rows: (results: Results) => readonly (readonly string[])[];
 }
 
-/** One cell for each number of nodes. */
+/** A column with one cell per cluster size. */
 interface Column {
   readonly title: string;
   readonly cell: (results: Results, size: number) => string;
@@ -144,12 +142,12 @@ function column(title: string, name: string, figure: string, cell: (values: Valu
   };
 }
 
-/** What does not depend on what was measured. */
+/** A column of published figures, independent of our measurements. */
 function published(title: string, cell: (size: number) => string): Column {
   return { title, cell: (_, size) => cell(size) };
 }
 
-/** The median, and the worst in brackets where it reads differently. */
+/** Formats the median, followed by the worst value in parentheses if it differs. */
 function typical(format: (value: number) => string): (values: Values) => string {
   return (values) => {
     const [middle, extreme] = [format(median(values)), format(worst(values))];
@@ -163,7 +161,7 @@ const BYTES = typical(formatBytes);
 const P99 = (values: Values): string => formatMs(p99(values));
 
 const WITH_HEADS: Column = {
-  title: 'bytes with HTTP heads',
+  title: 'bytes with HTTP headers',
   cell: (results, size) => {
     const bytes = median(results.values('idle', 'bytes', size));
     const requests = median(results.values('idle', 'requests', size));
@@ -177,10 +175,10 @@ const TABLES: readonly Table[] = [
   TARGETS_MET,
   bySize(
     'Time to evict',
-    `From the end of a node until the first and until the last survivor has evicted it. *Killed*: its process ends, its
-machine refuses connections. *Silent*: its machine loses power, nothing answers. *Stopped*: its process stands still, which
-takes connections and answers nothing. From 300 nodes on, one node in a hundred ends within the same second; from 100 on,
-topology sync, which has no part in detection, is switched off to save time.`,
+    `Time from a node's failure until the first and the last survivor evict it. *Killed*: the process exits and its machine
+refuses connections. *Silent*: the machine loses power and nothing answers. *Stopped*: the process is paused, so connections are
+accepted but never answered. At 300 nodes and above, 1 % of the nodes fail within the same second. At 100 nodes and above, topology
+sync is turned off to save time; it plays no part in detection.`,
     ['killed', 'silent', 'stopped'].flatMap((name) => [
       column(`${name}: first`, name, 'firstMs', TIME),
       column(`${name}: last`, name, 'lastMs', TIME),
@@ -188,12 +186,13 @@ topology sync, which has no part in detection, is switched off to save time.`,
     ]),
   ),
   bySize(
-    'Time to evict, beside what others publish',
-    `*SWIM*: expected time until a failed member is first found not to answer, e/(e−1) periods of 1 s; it spreads in O(log n)
-periods, and a suspicion before the eviction comes on top (A. Das, I. Gupta, A. Motivala: SWIM, DSN 2002). *memberlist*: that
-time and the suspicion of its LAN configuration, 4 · max(1, log₁₀ n) s with enough confirmations and six times that without any
-(hashicorp/memberlist, \`DefaultLANConfig\` and \`suspicionTimeout\`); how long the news spreads comes on top. *serf, measured*:
-killed, with that configuration, on a machine with 2 cores. Ours are medians and count until the eviction itself.`,
+    'Time to evict, compared with published figures',
+    `*SWIM*: expected time until a failure is first detected, which is e/(e−1) periods of 1 s. Spreading the news takes
+another O(log n) periods, and the suspicion timeout adds to that (A. Das, I. Gupta, A. Motivala: SWIM, DSN 2002). *memberlist*: SWIM's
+detection time plus the suspicion timeout of memberlist's LAN configuration, which is 4 · max(1, log₁₀ n) s with enough confirmations
+and six times as long with none (hashicorp/memberlist, \`DefaultLANConfig\` and \`suspicionTimeout\`). Time to spread the news is not
+included. *serf, measured*: a killed node, with the same configuration, on a 2-core machine. Our figures are medians and run up to
+the eviction itself.`,
     [
       column('killed: first', 'killed', 'firstMs', (values) => formatMs(median(values))),
       column('killed: last', 'killed', 'lastMs', (values) => formatMs(median(values))),
@@ -211,43 +210,43 @@ killed, with that configuration, on a machine with 2 cores. Ours are medians and
   EVICTION_CASES,
   bySize(
     'Time to converge',
-    `*Start*: all nodes start in one moment with the first as their seed; until everybody lists everybody. *Join*: one more
-node starts with one seed; until it lists all, and until all list it. *Set off*: messages in the minute after the join, beyond
-those of an idle minute.`,
+    `*Start*: all nodes start at once with the first as their seed; time until every node lists every other. *Join*: one more
+node starts with one seed; time until it lists all members, and until all members list it. *Extra messages*: messages in the minute
+after the join, minus the messages in an idle minute.`,
     [
       column('start', 'start', 'allMs', TIME),
-      column('messages per node until then', 'start', 'messagesPerNode', COUNT),
-      column('join: it lists all', 'join', 'knowsAllMs', TIME),
-      column('join: all list it', 'join', 'knownToAllMs', TIME),
-      column('join: messages set off', 'join', 'messages', COUNT),
+      column('start: messages per node', 'start', 'messagesPerNode', COUNT),
+      column('join: lists all', 'join', 'knowsAllMs', TIME),
+      column('join: listed by all', 'join', 'knownToAllMs', TIME),
+      column('join: extra messages', 'join', 'messages', COUNT),
     ],
   ),
   bySize(
     'Idle traffic',
-    `Per node and second. What one node sends another receives, so over all nodes it is the same each way; single nodes differ,
-and the worst of them is in brackets under *in* and *out*. A request and its answer are two messages. *With HTTP heads*, as *in*
-and *out* are, is an estimate: 134 bytes for each request and 330 for each answer, counted from what a node sends. For
-memberlist ${formatBytes(MEMBERLIST_IDLE_BYTES)} at 1000 nodes are published (L. Suresh et al.: Rapid, USENIX ATC 2018), over UDP.`,
+    `Per node per second. Averaged over the cluster, inbound and outbound traffic are equal. Individual nodes differ; *in* and
+*out* show the worst node in parentheses. A request and its response count as two messages. *Bytes with HTTP headers*, *in* and *out*
+include an estimated 134 header bytes per request and 330 per response, based on what a node actually sends. The published figure
+for memberlist is ${formatBytes(MEMBERLIST_IDLE_BYTES)} at 1000 nodes, over UDP (L. Suresh et al.: Rapid, USENIX ATC 2018).`,
     [
       column('messages', 'idle', 'messages', COUNT),
-      column('bytes of bodies', 'idle', 'bytes', BYTES),
+      column('body bytes', 'idle', 'bytes', BYTES),
       WITH_HEADS,
       column('in', 'idle', 'in', BYTES),
       column('out', 'idle', 'out', BYTES),
     ],
   ),
-  writeTable('A write', 'without loss', 'write'),
-  writeTable('A write under loss', 'while a fifth of all messages is lost, requests and answers alike', 'write-lossy'),
+  writeTable('A write', 'no message loss', 'write'),
+  writeTable('A write with message loss', '20 % of requests and responses lost', 'write-lossy'),
 ];
 
 function writeTable(title: string, where: string, name: string): Table {
   return bySize(
     title,
-    `256 bytes, ${where}, all nodes in one enclave. *Values sent for a copy* counts each node but the writer once.`,
+    `256 bytes, ${where}, all nodes in one enclave. *Sends per replica* is how often the value was sent, divided by the number of nodes other than the writer.`,
     [
-      column('on every replica after', name, 'allMs', TIME),
+      column('time to reach all replicas', name, 'allMs', TIME),
       column('messages per write', name, 'messages', COUNT),
-      column('values sent for a copy', name, 'copies', (values) => formatNumber(mean(values))),
+      column('sends per replica', name, 'copies', (values) => formatNumber(mean(values))),
       column('replicas reached', name, 'reached', (values) => formatShare(mean(values))),
       column('writes that reached all', name, 'everywhere', (values) => {
         return `${formatShare(mean(values))} of ${values.length}`;
@@ -256,15 +255,15 @@ function writeTable(title: string, where: string, name: string): Table {
   );
 }
 
-/** Measurements over the number of nodes, in the order of the list of seeds. */
+/** The measurements that run at every cluster size, in the column order of the Seeds table. */
 const SEEDED = ['killed', 'silent', 'stopped', 'start', 'join', 'idle', 'write'] as const;
 
-/** The document with every table. `args` is what the tool was told. */
+/** Renders all tables as one document. `args` are the tool's command-line arguments. */
 export function renderMarkdown(results: Results, args: readonly string[]): string {
   const command = ['npm run sim:measure', ...(args.length === 0 ? [] : ['--', ...args])].join(' ');
   const parts = [
-    '# Figures from the simulation',
-    `Generated by \`${command}\`: do not edit.`,
+    '# Simulation results',
+    `Generated by \`${command}\`. Do not edit.`,
     INTRODUCTION,
     ...TABLES.map((table) => renderTable(table, results)),
     renderSeeds(results),
@@ -272,10 +271,10 @@ export function renderMarkdown(results: Results, args: readonly string[]): strin
   return `${parts.join('\n\n')}\n`;
 }
 
-const INTRODUCTION = `The node's own code runs on simulated machines, in virtual time, from seeds: the figures are the same on every machine, to the
-byte. The configuration is the default. The network is a sound local one, 0.2–2 ms each way, unless said otherwise. Work takes
-no time there: what is measured is the protocol, not the speed of a machine. Each figure is the median over its seeds, with the
-worst in brackets.`;
+const INTRODUCTION = `The real node code runs on simulated machines in virtual time, driven by seeds, so the output is identical on every
+machine. Nodes use the default configuration. Unless noted otherwise, the network is a healthy LAN with 0.2–2 ms of one-way latency.
+Computation takes no time, so the figures measure the protocol and not the hardware. Each figure is the median over its seeds, with
+the worst value in parentheses.`;
 
 function renderTable({ title, text, head, rows }: Table, results: Results): string {
   const lines = [head, head.map(() => '---:'), ...rows(results)];

@@ -4,7 +4,8 @@ import { formatBytes, formatMs, formatShare, mean, p99, type Results, sum, worst
 import type { Table } from './tables.js';
 
 /**
- * What a figure must keep to at every size it is measured at: wide enough that only a change of the protocol breaks it.
+ * A limit that a figure must stay within at every cluster size. Limits are loose enough that only a protocol change
+ * exceeds them.
  */
 interface Bound {
   readonly title: string;
@@ -15,17 +16,24 @@ interface Bound {
   readonly format: (value: number) => string;
 }
 
-/** Whatever the size and whichever the node, a second. */
+/** Bytes per second, for any node at any cluster size. */
 const MOST_IDLE_BYTES = 10_000;
 
-/** Bodies, a second and node: 600 for a probe, some 30 for digests of members and replicas, at any size. */
+/** Body bytes per second per node. At any size, a probe takes 600 and the member and replica digests about 30. */
 const IDLE_BODY_BYTES = 1000;
 
 const BOUNDS: readonly Bound[] = [
   { title: 'start', name: 'start', figure: 'allMs', of: worst, atMost: () => 2000, format: formatMs },
-  { title: 'join: all list it', name: 'join', figure: 'knownToAllMs', of: worst, atMost: () => 2000, format: formatMs },
   {
-    title: 'join: messages set off',
+    title: 'join: listed by all',
+    name: 'join',
+    figure: 'knownToAllMs',
+    of: worst,
+    atMost: () => 2000,
+    format: formatMs,
+  },
+  {
+    title: 'join: extra messages',
     name: 'join',
     figure: 'messages',
     of: worst,
@@ -42,7 +50,7 @@ const BOUNDS: readonly Bound[] = [
   },
   { title: 'idle bytes', name: 'idle', figure: 'bytes', of: worst, atMost: () => IDLE_BODY_BYTES, format: formatBytes },
   {
-    title: 'idle bytes into a node, with HTTP heads',
+    title: 'idle bytes into a node, with HTTP headers',
     name: 'idle',
     figure: 'in',
     of: worst,
@@ -50,7 +58,7 @@ const BOUNDS: readonly Bound[] = [
     format: formatBytes,
   },
   {
-    title: 'idle bytes out of a node, with HTTP heads',
+    title: 'idle bytes out of a node, with HTTP headers',
     name: 'idle',
     figure: 'out',
     of: worst,
@@ -66,7 +74,7 @@ const BOUNDS: readonly Bound[] = [
     format: formatShare,
   },
   {
-    title: 'healthy evicted beside stalled nodes',
+    title: 'healthy nodes evicted while other nodes stall',
     name: 'stalled',
     figure: 'healthyAtHealthy',
     of: worst,
@@ -75,29 +83,29 @@ const BOUNDS: readonly Bound[] = [
   },
 ];
 
-/** The bounds that are broken, each in a line; none where all hold. */
+/** Returns one line for each exceeded limit. */
 export function brokenBounds(results: Results): readonly string[] {
   return BOUNDS.flatMap(({ title, name, figure, of, atMost, format }) =>
     results.sizes.flatMap((size) => {
       const values = results.values(name, figure, size);
       if (values.length === 0 || of(values) <= atMost(size)) return [];
-      return [`${title}, ${size} nodes: ${format(of(values))}, allowed are ${format(atMost(size))}`];
+      return [`${title}, ${size} nodes: ${format(of(values))} (limit ${format(atMost(size))})`];
     }),
   );
 }
 
-/** What the node was built to reach. */
+/** A design goal, expressed as an upper limit. */
 interface Target {
   readonly what: string;
-  /** The figure that is held against it; undefined where it was not measured. */
+  /** Returns the figure to compare with the target, or undefined if it wasn't measured. */
   readonly of: (results: Results) => number | undefined;
-  /** The measurement and size of which it wants all seeds: fewer show nothing amiss so far, and no more than that. */
+  /** The measurement and size that must run with all seeds. With fewer seeds, the target is only met "so far". */
   readonly wants?: { readonly name: string; readonly size: number };
   readonly atMost: number;
   readonly format: (value: number) => string;
 }
 
-/** The worst over all numbers of nodes. */
+/** Takes the worst value across all cluster sizes. */
 function overSizes(
   name: string,
   figure: string,
@@ -121,7 +129,7 @@ function at(
   };
 }
 
-/** Evictions of living nodes with local health, as a share of those without; nothing where there are none without. */
+/** False evictions with local health, as a fraction of the number without it. Undefined if that number is zero. */
 function shareOfTrusting(results: Results): number | undefined {
   const inARun = (name: string): number => sum(results.values(name, 'all', 100)) / results.seeds(name, 100);
   const without = inARun('stalled-trusting');
@@ -135,19 +143,19 @@ function ofHealthy(results: Results): number | undefined {
 
 const TARGETS: readonly Target[] = [
   {
-    what: 'a killed node is evicted everywhere, p99 at every size',
+    what: 'time until all nodes evict a killed node, p99 at every size',
     of: overSizes('killed', 'lastMs', p99),
     atMost: 4000,
     format: formatMs,
   },
   {
-    what: 'a silent node is evicted everywhere, p99 at every size',
+    what: 'time until all nodes evict a silent node, p99 at every size',
     of: overSizes('silent', 'lastMs', p99),
     atMost: 10_000,
     format: formatMs,
   },
   {
-    what: 'a stopped node is evicted everywhere, p99 at every size',
+    what: 'time until all nodes evict a stopped node, p99 at every size',
     of: overSizes('stopped', 'lastMs', p99),
     atMost: 10_000,
     format: formatMs,
@@ -167,60 +175,61 @@ const TARGETS: readonly Target[] = [
     format: formatNumber,
   },
   {
-    what: 'a node killed under that loss is evicted everywhere, the slowest of all seeds',
+    what: 'time until all nodes evict a killed node at 30 % loss, worst seed',
     of: at(50, 'third-lost', 'killedMs', worst),
     wants: { name: 'third-lost', size: 50 },
     atMost: 30_000,
     format: formatMs,
   },
   {
-    what: 'a node that goes silent under that loss is evicted everywhere, the slowest of all seeds',
+    what: 'time until all nodes evict a silent node at 30 % loss, worst seed',
     of: at(50, 'third-lost', 'silentMs', worst),
     wants: { name: 'third-lost', size: 50 },
     atMost: 30_000,
     format: formatMs,
   },
   {
-    what: 'false evictions with 4 of 100 nodes stalled, as a share of those without local health',
+    what: 'false evictions with 4 of 100 nodes stalled, relative to runs without local health',
     of: shareOfTrusting,
     wants: { name: 'stalled', size: 100 },
     atMost: 0.02,
     format: formatShare,
   },
   {
-    what: 'of these, of healthy nodes',
+    what: 'evictions of healthy nodes with 4 of 100 nodes stalled',
     of: ofHealthy,
     wants: { name: 'stalled', size: 100 },
     atMost: 0,
     format: formatNumber,
   },
   {
-    what: 'idle bytes a second into a node, HTTP heads included, median node at every size',
+    what: 'idle bytes per second into the median node, with HTTP headers, at every size',
     of: overSizes('idle', 'in', median),
     atMost: 2000,
     format: formatBytes,
   },
   {
-    what: 'idle bytes a second out of a node, HTTP heads included, median node at every size',
+    what: 'idle bytes per second out of the median node, with HTTP headers, at every size',
     of: overSizes('idle', 'out', median),
     atMost: 2000,
     format: formatBytes,
   },
 ];
 
-/** The targets that are missed, each in a line; none where all that were measured are met. */
+/** Returns one line for each target that was measured and missed. */
 export function missedTargets(results: Results): readonly string[] {
   return TARGETS.flatMap(({ what, of, atMost, format }) => {
     const value = of(results);
-    return value === undefined || value <= atMost ? [] : [`${what}: ${format(value)}, at most ${format(atMost)}`];
+    return value === undefined || value <= atMost
+      ? []
+      : [`${what}: ${format(value)} (target: at most ${format(atMost)})`];
   });
 }
 
-/** Every target with what was measured. */
 export const TARGETS_MET: Table = {
   title: 'Targets',
-  text: `What the node was built to reach, and what it reaches here; *so far* where fewer seeds were played than the target wants. Every
-table below says more.`,
+  text: `The design targets and the measured results. *So far* means that fewer seeds were run than the target requires. The
+tables below have the details.`,
   head: ['target', 'at most', 'measured', 'seeds', 'met'],
   rows: (results) =>
     TARGETS.map((target) => {

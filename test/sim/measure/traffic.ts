@@ -12,24 +12,24 @@ import { World } from '../world/world.js';
 import { PHASES_MS, standingCluster, startedCluster } from './detection.js';
 import { type Figures, joinFigures, type Measurement } from './results.js';
 
-/** Counts who lists whom as live, from when it begins to observe. */
+/** Counts which nodes list which others as live, starting when it is registered as an observer. */
 export class Acquaintance implements WorldObserver {
-  /** Bounded by the nodes of the run. */
+  /** Bounded by the number of nodes. */
   readonly #listedBy = new Map<string, number>();
   readonly #listing = new Map<string, number>();
   #pairs = 0;
 
-  /** How many nodes are listed, over all nodes. */
+  /** Total number of live members listed, summed over all nodes. */
   get pairs(): number {
     return this.#pairs;
   }
 
-  /** How many nodes list this one. */
+  /** Returns how many nodes list `id`. */
   knownTo(id: string): number {
     return this.#listing.get(id) ?? 0;
   }
 
-  /** How many nodes this one lists. */
+  /** Returns how many nodes `id` lists. */
   knows(id: string): number {
     return this.#listedBy.get(id) ?? 0;
   }
@@ -45,7 +45,7 @@ export class Acquaintance implements WorldObserver {
 
 const LIMIT_MS = 600_000;
 
-/** All nodes start in one moment: until everybody lists everybody, and what that takes. */
+/** Starts all nodes at once and measures the time and messages until every node lists every other. */
 export const START: Measurement = {
   name: 'start',
   seeds: (size) => (size <= 30 ? 10 : size <= 100 ? 5 : 1),
@@ -60,15 +60,15 @@ export const START: Measurement = {
   },
 };
 
-/** Longest time the effects of a join are counted for, in milliseconds: by then topology sync is as rare as before. */
+/** How long messages are counted after a join. By then topology sync is back to its normal rate. */
 const AFTERMATH_MS = 60_000;
 
-/** Clusters up to this size are watched for what a join sets off. */
+/** The extra messages of a join are counted only up to this cluster size. */
 const AFTERMATH_UP_TO = 300;
 
 /**
- * One node joins a cluster that stands: until all list it and it lists all, and the messages beyond those of an idle
- * time.
+ * Adds one node to a standing cluster. Measures the time until the node and the members all list each other, and the
+ * extra messages compared with an idle cluster.
  */
 export const JOIN: Measurement = {
   name: 'join',
@@ -100,20 +100,20 @@ export const JOIN: Measurement = {
 };
 
 /**
- * What HTTP adds to the body of a message between two nodes, in bytes: the start line and the headers as a node of ours
- * sends them, to an address such as 10.0.0.1:8080, without a cluster secret.
+ * HTTP overhead per message: the start line and headers that repram-node sends to an address such as 10.0.0.1:8080,
+ * without a cluster secret.
  */
 const REQUEST_HEAD_BYTES = 134;
 const ANSWER_HEAD_BYTES = 330;
 
-/** The bytes of HTTP for so many requests, each with its answer. */
+/** Returns the HTTP overhead of `requests` requests and their responses. */
 export function headBytes(requests: number): number {
   return requests * (REQUEST_HEAD_BYTES + ANSWER_HEAD_BYTES);
 }
 
-/** The bytes that went into each machine and out of it, HTTP heads included. */
+/** Counts the bytes into and out of each machine, including HTTP headers. */
 class Flow implements WorldObserver {
-  /** Bounded by the machines of the run. */
+  /** Bounded by the number of machines. */
   readonly #in = new Map<Machine, number>();
   readonly #out = new Map<Machine, number>();
 
@@ -143,18 +143,18 @@ function add(sums: Map<Machine, number>, machine: Machine, bytes: number): void 
   sums.set(machine, (sums.get(machine) ?? 0) + bytes);
 }
 
-/** What every node does in this time, it does in every such time: one interval of topology sync, in milliseconds. */
+/** One topology sync interval. An idle node's activity repeats with this period. */
 const WINDOW_MS = 30_000;
 const WINDOW_SECONDS = WINDOW_MS / 1000;
 
-/** The traffic of a cluster that has nothing to do. `in` and `out` are of each node by itself. */
+/** Traffic in an idle cluster. `in` and `out` have one value per node. */
 export const IDLE: Measurement = {
   name: 'idle',
   seeds: (size) => (size <= 30 ? 5 : size <= 100 ? 3 : 1),
   take: async (size, seed) => {
     const world = new World(seed, { logs: false });
     const nodes = standingCluster(world, size);
-    // Whoever begins tells all, who pass it on.
+    // Each node announces itself at startup and the others forward the news. Wait for that traffic to die down.
     await world.run(2 * PHASES_MS);
     let requests = 0;
     const flow = new Flow();
@@ -174,13 +174,13 @@ export const IDLE: Measurement = {
   },
 };
 
-/** How long a write is watched, in milliseconds: where nothing is lost, whatever it sets off is over after a second. */
+/** How long a write is observed. Without message loss, all its traffic is over within a second. */
 const SPREAD_MS = 1000;
 const LOSSY_SPREAD_MS = 15_000;
 const TTL_SECONDS = 3600;
 const VALUE_BYTES = 256;
 
-/** Types of messages that bring writes, or acknowledge them. */
+/** Message types that carry or acknowledge writes. */
 const CARRIERS: ReadonlySet<string> = new Set(['PUT', 'PUTS', 'ACK', 'REPLICA']);
 
 function entriesIn(body: Uint8Array): number {
@@ -189,14 +189,14 @@ function entriesIn(body: Uint8Array): number {
   return Array.isArray(entries) ? entries.length : 0;
 }
 
-/** Which nodes hold which key, and since when. */
+/** Tracks which nodes have stored the current key, and when. */
 class Holders {
-  /** World time at which each node got the present key. Bounded by the nodes of the run. */
+  /** World time at which each node stored the current key. Bounded by the number of nodes. */
   readonly #sinceMs = new Map<string, number>();
   readonly #world: World;
-  /** Requests that carry writes, acknowledgements or entries, and their answers. */
+  /** Requests that carry writes, acknowledgements or entries, plus their responses. */
   messages = 0;
-  /** Values in them. */
+  /** Values carried in those messages. */
   values = 0;
 
   constructor(world: World) {
@@ -212,7 +212,7 @@ class Holders {
     return this.#sinceMs.size;
   }
 
-  /** When the last of them got it, in world time. */
+  /** World time at which the last node stored the key. */
   get lastMs(): number {
     return Math.max(...this.#sinceMs.values());
   }
@@ -234,7 +234,7 @@ class Holders {
   }
 }
 
-/** Writes one after the other, each at some node: when the last replica that it reaches has it, and what that takes. */
+/** Makes one write at a time on a random node. Measures the time and messages needed to reach every replica. */
 const writing = (name: string, loss: number, watchedMs: number): Measurement => ({
   name,
   seeds: (size) => (size <= 100 ? 3 : size <= 300 ? 1 : 0),
@@ -267,7 +267,7 @@ const writing = (name: string, loss: number, watchedMs: number): Measurement => 
 
 export const WRITE: Measurement = writing('write', 0, SPREAD_MS);
 
-/** A fifth of all messages is lost. */
+/** 20% of all messages are lost. */
 export const LOSSY_WRITE: Measurement = writing('write-lossy', 0.2, LOSSY_SPREAD_MS);
 
 function writesAt(size: number): number {

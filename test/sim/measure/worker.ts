@@ -1,5 +1,5 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { type Job, measure } from './catalogue.js';
 
-/** Takes one measurement in a thread of its own. */
+/** Worker thread entry point: runs one job. */
 parentPort?.postMessage(await measure(workerData as Job));

@@ -1,24 +1,24 @@
-// Puts deliberate defects into the node, one at a time, and says which invariant catches each:
-//   npm run sim:mutants [-- --only name]...
+// Injects deliberate bugs into the node, one at a time, and reports which invariant catches each.
+// Usage: npm run sim:mutants [-- --only name]...
 import { parseFlags, runTool, UsageError } from '../../../scripts/lib/usage.js';
 import { MUTATIONS, type Mutation } from './mutations.js';
 import { fateOf } from './patch.js';
 
 const HELP = `npm run sim:mutants [-- options]
 
-Puts deliberate defects into the node, one at a time, and plays a scenario each. Exits with 1 where one is not caught by
-the invariant that is there for it, or where sound code fails in the same run.
+Injects deliberate bugs into the node, one at a time, and runs a scenario for each. Exits with 1 if the expected
+invariant does not catch a bug, or if the unmodified code fails the same run.
 
-  --only NAME       try this defect only; may be given several times
-  -h, --help        this text
+  --only NAME       Run only this mutation (repeatable)
+  -h, --help        Show this help
 `;
 
-/** @throws UsageError where there is none of a name */
+/** @throws UsageError if a name is unknown */
 function selected(names: readonly string[]): readonly Mutation[] {
   const known = MUTATIONS.map(({ name }) => name);
   const unknown = names.find((name) => !known.includes(name));
   if (unknown !== undefined) {
-    throw new UsageError(`--only ${JSON.stringify(unknown)}: allowed are\n  ${known.join('\n  ')}`);
+    throw new UsageError(`invalid --only ${JSON.stringify(unknown)}: expected one of\n  ${known.join('\n  ')}`);
   }
   return names.length === 0 ? MUTATIONS : MUTATIONS.filter(({ name }) => names.includes(name));
 }

@@ -1,4 +1,4 @@
-// Deliberate defects. What they patch of `src` is imported here alone: where it is renamed, this file does not compile.
+// Deliberate bugs. The patched classes are imported from `src`, so renaming one breaks this file at compile time.
 
 import { Belonging } from '../../../src/gossip/belonging/belonging.js';
 import { SeedBook } from '../../../src/gossip/belonging/seed-book.js';
@@ -31,9 +31,9 @@ import { SimNode } from '../world/node.js';
 import { both, getter, method, type Plant } from './patch.js';
 import { VOTERS } from './voters.js';
 
-/** A deliberate defect, and what is there to catch it. */
+/** A deliberate bug, with the invariant and scenario that should catch it. */
 export interface Mutation {
-  /** What the broken node does, in words joined by hyphens: what `--only` takes. */
+  /** A hyphenated description of the bug. Pass it to `--only`. */
   readonly name: string;
   readonly caughtBy: string;
   readonly scenario: string;
@@ -181,7 +181,7 @@ const WRITES: readonly Mutation[] = [
   },
 ];
 
-/** Changes what a node knows, as no code of its own may. */
+/** Overwrites read-only state in a way that the node's own code never may. */
 function overwrite<Known extends object>(known: Known | undefined, fields: Partial<Known>): void {
   if (known !== undefined) Object.assign(known, fields);
 }
@@ -264,7 +264,7 @@ const MEMBERS: readonly Mutation[] = [
   },
   {
     name: 'the-dead-are-not-looked-for',
-    caughtBy: 'the lost one is found',
+    caughtBy: 'the lost node is found',
     scenario: 'without-seeds',
     plant: method(MemberTable, 'dead', () => []),
   },
@@ -285,7 +285,7 @@ const TRAFFIC: readonly Mutation[] = [
     name: 'every-sync-is-answered',
     caughtBy: INVARIANTS.syncs,
     scenario: 'old-storm',
-    // Whoever has come anew is answered at once.
+    // A SYNC from a newly arrived member is answered immediately, so make every member look new.
     plant: method(MemberTable, 'learn', (members, learn, info, evidence) => {
       const { arrival = 0 } = members.get(info.id) ?? {};
       Object.assign(members.get(info.id) ?? {}, { arrival: arrival + 1000 });

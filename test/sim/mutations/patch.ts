@@ -6,10 +6,10 @@ import type { Mutation } from './mutations.js';
 type Arguments<Member> = Member extends (...args: infer Args) => unknown ? Args : never;
 type Result<Member> = Member extends (...args: never[]) => infer Returned ? Returned : never;
 
-/** Puts a defect into the node; what it returns takes it out again. */
+/** Injects a bug and returns a function that removes it. */
 export type Plant = () => () => void;
 
-/** Has a method of a class do something else, for every object there is. `sound` is the method as it was. */
+/** Replaces a method on all instances of a class. `sound` is the original method. */
 export function method<Type extends object, Name extends keyof Type>(
   { prototype }: { readonly prototype: Type },
   name: Name,
@@ -26,7 +26,7 @@ export function method<Type extends object, Name extends keyof Type>(
   }));
 }
 
-/** Has a getter of a class give something else. */
+/** Replaces a getter on all instances of a class. */
 export function getter<Type extends object, Name extends keyof Type>(
   { prototype }: { readonly prototype: Type },
   name: Name,
@@ -39,7 +39,7 @@ export function getter<Type extends object, Name extends keyof Type>(
   }));
 }
 
-/** Where either of two rules alone would be enough. */
+/** Combines two bugs, for behaviour that is protected by two independent rules. */
 export function both(first: Plant, second: Plant): Plant {
   return () => {
     const remedies = [second(), first()];
@@ -56,19 +56,19 @@ function redefined(
 ): Plant {
   return () => {
     const sound = Object.getOwnPropertyDescriptor(prototype, name);
-    if (sound === undefined) throw new Error(`${String(name)} is no method of its own`);
+    if (sound === undefined) throw new Error(`${String(name)} is not an own property of the prototype`);
     Object.defineProperty(prototype, name, { ...sound, ...changed(sound) });
     return () => void Object.defineProperty(prototype, name, sound);
   };
 }
 
 interface Fate {
-  /** Whether the invariant that is there for it caught the defect, and sound code breaks none in the same run. */
+  /** True if the expected invariant caught the bug and the unmodified code passes the same run. */
   readonly isCaught: boolean;
   readonly text: string;
 }
 
-/** Some defects show where much comes together alone: each of the first seeds is played until one shows it. */
+/** Some bugs need a rare combination of events, so up to this many seeds are tried until one exposes the bug. */
 const SEEDS = 250;
 
 export async function fateOf({ scenario, caughtBy, plant }: Mutation): Promise<Fate> {
@@ -82,16 +82,17 @@ export async function fateOf({ scenario, caughtBy, plant }: Mutation): Promise<F
   }
   if (broken?.invariant !== caughtBy) return { isCaught: false, text: `${textOf(broken)}; expected: ${caughtBy}` };
   const sound = await play(scenario, seed);
-  if (sound !== undefined) return { isCaught: false, text: `sound code fails in ${scenario}, too: ${textOf(sound)}` };
+  if (sound !== undefined)
+    return { isCaught: false, text: `the unmodified code also fails in ${scenario}: ${textOf(sound)}` };
   return { isCaught: true, text: caughtBy };
 }
 
 async function play(name: string, seed: number): Promise<Violation | undefined> {
   const scenario = CATALOGUE.get(name);
-  if (scenario === undefined) throw new Error(`there is no scenario ${name}`);
+  if (scenario === undefined) throw new Error(`unknown scenario: ${name}`);
   return (await runScenario(scenario, seed)).violation;
 }
 
 function textOf(violation: Violation | undefined): string {
-  return violation === undefined ? 'every invariant holds' : `${violation.invariant}: ${violation.detail}`;
+  return violation === undefined ? 'no invariant was violated' : `${violation.invariant}: ${violation.detail}`;
 }

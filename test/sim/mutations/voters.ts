@@ -1,4 +1,4 @@
-// Deliberate defects of those who decide conditional writes.
+// Deliberate bugs in the voters, which decide conditional writes.
 import { ClaimsMemory } from '../../../src/gossip/voting/claims-memory.js';
 import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
 import { Polls } from '../../../src/gossip/voting/polls.js';

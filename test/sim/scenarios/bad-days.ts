@@ -9,14 +9,14 @@ const SECOND_MS = 1000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 
-/** Slow, and yet within the probe timeout most of the time; so slow that hardly any probe is answered in time. */
+/** Service time per request. At `SLOW_MS` most probes are answered in time; at `TOO_SLOW_MS` almost none are. */
 const SLOW_MS = 50;
 const TOO_SLOW_MS = 700;
 
 export const oneSlowNode: Scenario = {
   name: 'one-slow-node',
   summary:
-    'one of 50 nodes is slow, then too slow, for 40 s each: no other is evicted; the slow one is back for good when it is fast',
+    'one of 50 nodes is slow, then too slow, for 40 s each; no other node is evicted, and it rejoins once it is fast',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 50);
     const slow = cluster.nodes[25];
@@ -26,7 +26,8 @@ export const oneSlowNode: Scenario = {
       memberChanged: (node, { kind, member }) => {
         if (kind !== 'evicted') return;
         if (member.id === slow.id) evictions++;
-        else if (node !== slow) world.violated('one slow node harms no other', `${node.id} evicts ${member.id}`);
+        else if (node !== slow)
+          world.violated('one slow node does not harm the others', `${node.id} evicts ${member.id}`);
       },
     });
     const workload = new Workload(world, { perSecond: 1, hosts: () => cluster.nodes.filter((node) => node !== slow) });
@@ -34,9 +35,9 @@ export const oneSlowNode: Scenario = {
     for (const serviceMs of [SLOW_MS, TOO_SLOW_MS]) {
       slow.machine.serviceMs = serviceMs;
       await world.run(40 * SECOND_MS);
-      world.note('reached', `${evictions} evictions of ${slow.id} at ${serviceMs} ms for each request`);
+      world.note('reached', `${evictions} evictions of ${slow.id} at ${serviceMs} ms per request`);
       if (serviceMs === SLOW_MS && evictions > 0)
-        world.violated('who is slow but in time stays', `${evictions} evictions`);
+        world.violated('a slow node that answers in time is not evicted', `${evictions} evictions`);
     }
     slow.machine.serviceMs = 0;
     slow.machine.servingUntilMs = 0;
@@ -44,7 +45,7 @@ export const oneSlowNode: Scenario = {
     await cluster.allKnowAllWithin(30 * SECOND_MS);
     evictions = 0;
     await oracle.atRest();
-    if (evictions > 0) world.violated('who is fast again does not flap', `${evictions} evictions`);
+    if (evictions > 0) world.violated('a recovered node does not flap', `${evictions} evictions`);
     await world.run(0);
   },
 };
@@ -52,7 +53,7 @@ export const oneSlowNode: Scenario = {
 export function loss(percent: number, count: number): Scenario {
   return {
     name: `loss-${percent}`,
-    summary: `${count} nodes on a network that loses ${percent} % of requests and answers for 2 minutes; all replicas are complete after`,
+    summary: `${count} nodes lose ${percent} % of requests and responses for 2 minutes; all replicas are complete afterwards`,
     play: async (world, oracle) => {
       const cluster = await running(new Cluster(world), count);
       const workload = new Workload(world, { perSecond: 10, hosts: () => cluster.nodes });
@@ -70,11 +71,11 @@ export function loss(percent: number, count: number): Scenario {
   };
 }
 
-/** No wall clock has a say in what lives, or which write wins. */
+/** Wall clocks must not affect when values expire or which write wins. */
 export const clockSkew: Scenario = {
   name: 'clock-skew',
   summary:
-    '8 nodes with clocks up to a day off from the start on, and set by hours under load; all replicas are complete at rest',
+    '8 nodes start with clocks up to a day off, which jump by up to an hour under load; all replicas are complete at rest',
   play: async (world, oracle) => {
     const rng = world.fork('clock-skew');
     const cluster = new Cluster(world);
@@ -94,7 +95,7 @@ export const clockSkew: Scenario = {
 
 export const randomEverything: Scenario = {
   name: 'random-everything',
-  summary: 'ten minutes of every kind of fault on 12 nodes in 2 enclaves under load; replicas are equal after',
+  summary: 'ten minutes of every kind of fault on 12 nodes in 2 enclaves under load; replicas are equal afterwards',
   play: async (world, oracle) => {
     const cluster = new Cluster(world);
     cluster.add(8);

@@ -6,21 +6,21 @@ import { type Cluster, isUp, type Seat, seatName } from './cluster.js';
 import { arrivalMs, between, chance, pick } from './drawn.js';
 import { CUTS, type Episode, type Fault, type FaultSite, LINK_FAULTS, LinkLayers } from './link-faults.js';
 
-/** How far apart the clocks of machines are that an operator looks after; beyond 60 s, versions are not taken over. */
+/** Most clock jumps are typical of well-maintained machines. A few may exceed `MAX_CLOCK_SKEW_MS` (60 s). */
 const SMALL_SKEW_MS = 5000;
 const LARGE_SKEW_MS = 90_000;
 const LARGE_SKEW_SHARE = 0.1;
 
-/** SIGKILL, and started again. */
+/** SIGKILL, followed by a restart. */
 const crash: Fault = (site) => down(site, 'crash', 15_000, (node) => site.world.kill(node));
 
-/** The machine goes dark, and comes back. */
+/** The machine loses power and comes back. */
 const powerLoss: Fault = (site) => down(site, 'power loss', 20_000, (node) => site.world.cutPower(node));
 
-/** An orderly shutdown, and started again. */
+/** A graceful shutdown, followed by a restart. */
 const leaving: Fault = (site) => down(site, 'leave', 15_000, (node) => void site.world.leave(node));
 
-/** The event loop stands still. */
+/** The event loop stalls. */
 const pause: Fault = (site) => {
   const node = pick(site.rng, site.cluster.nodes);
   if (node === undefined || node.process.isStalled) return undefined;
@@ -29,7 +29,7 @@ const pause: Fault = (site) => {
   return { text: `pause ${node.id}`, lastsMs, end: () => node.process.resume() };
 };
 
-/** The clock of a machine is set, forward or back, and set right later. */
+/** A machine's clock jumps forward or back, and is corrected later. */
 const clockJump: Fault = (site) => {
   const node = pick(site.rng, site.cluster.nodes);
   if (node === undefined) return undefined;
@@ -37,13 +37,13 @@ const clockJump: Fault = (site) => {
   const byMs = Math.round(between(site.rng, -reach, reach));
   site.world.jumpClock(node, byMs);
   return {
-    text: `clock of ${node.id}`,
+    text: `clock jump on ${node.id}`,
     lastsMs: between(site.rng, 1000, 30_000),
     end: () => site.world.jumpClock(node, -byMs),
   };
 };
 
-/** A process that takes its time with every request of a peer, one after the other. */
+/** The process handles peer requests slowly, one at a time. */
 const slowProcess: Fault = (site) => {
   const node = pick(site.rng, site.cluster.nodes);
   if (node === undefined || node.machine.serviceMs > 0) return undefined;
@@ -59,7 +59,6 @@ const slowProcess: Fault = (site) => {
   };
 };
 
-/** What can happen to nodes, by name. */
 const NODE_FAULTS: Readonly<Record<string, Fault>> = {
   crash,
   'power-loss': powerLoss,
@@ -69,7 +68,7 @@ const NODE_FAULTS: Readonly<Record<string, Fault>> = {
   slow: slowProcess,
 };
 
-/** The node of a seat is brought down, and is started again when the episode is over, unless something else did so. */
+/** Takes a random node down. It restarts when the episode ends, unless something else has restarted it. */
 function down(site: FaultSite, text: string, maxMs: number, stop: (node: SimNode) => void): Episode | undefined {
   const seat = pick(site.rng, site.cluster.up);
   const node = seat?.node;
@@ -78,10 +77,12 @@ function down(site: FaultSite, text: string, maxMs: number, stop: (node: SimNode
   stop(node);
   site.returning.add(node);
   const end = (): void => whenEnded(site, node, () => !isUp(seat) && back.begin());
-  return { text: `${text} of ${seatName(seat)}, back ${back.text}`, lastsMs: between(site.rng, 50, maxMs), end };
+  return { text: `${text} of ${seatName(seat)}, restarting ${back.text}`, lastsMs: between(site.rng, 50, maxMs), end };
 }
 
-/** A node that shuts down in order may take longer than its episode. Its process ends within the drain timeout. */
+/**
+ * A graceful shutdown can outlast its episode, so wait for the process to exit. That takes at most the drain timeout.
+ */
 function whenEnded(site: FaultSite, node: SimNode, begin: () => void): void {
   if (!node.process.hasEnded) {
     site.world.after(100, () => whenEnded(site, node, begin));
@@ -97,26 +98,26 @@ interface Return {
 }
 
 /**
- * As whom and where a node comes back. A seed keeps its address: whoever starts later has no other way to find the cluster,
- * and would rightly stay alone.
+ * Picks the id, address and clock that a node restarts with. A seed keeps its address, because nodes that start later
+ * would have no other way to find the cluster.
  */
 function drawReturn(site: FaultSite, seat: Seat): Return {
   const { world, cluster, rng } = site;
   const drawn = rng.next();
   const start = (): void => cluster.start(seat);
-  if (drawn < 0.6) return { text: 'as it was', begin: start };
+  if (drawn < 0.6) return { text: 'unchanged', begin: start };
   if (drawn < 0.75) {
     const backMs = between(rng, 1000, LARGE_SKEW_MS);
     const begin = (): void => {
       cluster.machine(seat).wall.offsetMs -= Math.round(backMs);
-      world.note('fault', `clock set back by ${backMs.toFixed(0)} ms before the start`, seat.id);
+      world.note('fault', `clock set back by ${backMs.toFixed(0)} ms before the restart`, seat.id);
       start();
     };
     return { text: 'with its clock set back', begin };
   }
   if (drawn < 0.87 || seat.seeds.includes(seat.address)) {
     return {
-      text: 'under a new id',
+      text: 'with a new id',
       begin: () => {
         renew(seat);
         start();
@@ -138,46 +139,45 @@ function renew(seat: Seat): void {
 }
 
 export interface BuggifyOptions {
-  /** Faults that begin per second, at most; each run draws its own rate up to this. */
+  /** Maximum rate of new faults. Each run picks its own rate up to this value. */
   readonly perSecond: number;
-  /** Probability that a kind of fault occurs in a run at all. A run with few kinds goes deeper into each. */
+  /** Probability that a given kind of fault is enabled in a run. A run with fewer kinds tests each more thoroughly. */
   readonly kindShare?: number;
   /**
-   * Whether bytes may change on the way. Only where the cluster has a secret: without one nothing tells a message with a
-   * changed byte from one that somebody meant.
+   * Whether bytes may be corrupted in transit. Requires a cluster secret, because nodes can't detect a corrupted
+   * message without signatures.
    */
   readonly corruption?: boolean;
-  /** Share of the link faults that last 20 to 60 s instead of up to 20 s. Default 0. */
+  /** Fraction of link faults that last 20 to 60 s instead of up to 20 s. Default 0. */
   readonly longLinkShare?: number;
-  /** In which ways links are cut; all unless set. */
+  /** The ways in which links may be cut. Default: all. */
   readonly cuts?: readonly Path[];
-  /** Machines besides those of the cluster whose links suffer too. */
+  /** Machines outside the cluster whose links also get faults. */
   readonly others?: readonly Machine[];
 }
 
 /**
- * Time within which member tables converge after drawn faults, in milliseconds: twice the interval in which whoever is
- * alone, and every seed where nobody lives, is asked again. The longest of 1,700 runs took 34 s, under three times as
- * many faults.
+ * How long member tables may take to converge after random faults. This is twice the interval at which isolated nodes
+ * and unanswered seeds are retried. The slowest of 1,700 runs took 34 s, with three times as many faults.
  */
 export const AFTER_FAULTS_MS = 60_000;
 
 /**
- * Time from then within which replicas become equal, in milliseconds: each compares itself with one other every 10 s, so
- * what one of twenty lacks takes a few rounds. The longest of the runs that this was taken from took 14 s.
+ * How much longer replicas may take to become equal. Each replica compares itself with one peer every 10 s, so a value
+ * that is missing on one of twenty nodes takes a few rounds to arrive. The slowest run measured took 14 s.
  */
 export const EQUAL_AFTER_FAULTS_MS = 45_000;
 
-/** An orderly shutdown takes up to the drain timeout of 10 s. */
+/** A graceful shutdown can take the full drain timeout of 10 s. */
 const ALL_BACK_MS = 12_000;
 
-/** Faults drawn from a world's seed: which kinds a run sees, how strong, when, and to whom. */
+/** Injects random faults. The world's seed determines their kinds, severity, timing and victims. */
 export class Buggify {
   readonly #site: FaultSite;
   readonly #options: Required<BuggifyOptions>;
   readonly #faults: readonly (readonly [string, Fault])[];
   readonly #perSecond: number;
-  /** Those under way. Bounded by the rate and how long they last. */
+  /** Faults in progress. Bounded by their rate and duration. */
   readonly #episodes = new Set<Episode>();
   #runs = false;
 
@@ -201,7 +201,7 @@ export class Buggify {
     this.#schedule();
   }
 
-  /** No fault any more: links are sound, clocks right, everybody as fast as ever and, when this resolves, up again. */
+  /** Ends all faults: heals links, corrects clocks and restores speed. Resolves once all nodes are running again. */
   async stop(): Promise<void> {
     const { world, cluster, returning } = this.#site;
     this.#runs = false;
@@ -211,7 +211,7 @@ export class Buggify {
     for (const { node } of cluster.seats) {
       if (node !== undefined && node.machine.wall.offsetMs !== 0) world.jumpClock(node, -node.machine.wall.offsetMs);
     }
-    world.note('fault', 'none any more');
+    world.note('fault', 'all faults ended');
   }
 
   #schedule(): void {
@@ -240,7 +240,7 @@ export class Buggify {
   }
 }
 
-/** What the whole network is like in a run. Often sound in most respects, so that what remains can be told apart. */
+/** Picks the baseline network conditions for a run. Most stay healthy, so that a failure is easier to attribute. */
 function drawBase(rng: Rng, kindShare: number, corruption: boolean): Partial<Conditions> {
   const base: { -readonly [Name in keyof Conditions]?: Conditions[Name] } = {};
   const isOn = (): boolean => chance(rng, kindShare * 0.7);

@@ -21,7 +21,7 @@ import { FALSE_ACKS, unsigned, WRITERS } from './traps/writes.js';
 import { treeAbroad, treeCrowd, treeEarly, treeFaults, treeFull, treeLateCount, treeRough } from './tree.js';
 import { treeLosses } from './tree-losses.js';
 
-/** Scenarios that are laid for one defect each, which random ones come across too rarely. */
+/** Scenarios that each target one bug that random scenarios rarely trigger. */
 const TRAPS: readonly Scenario[] = [
   ...FALSE_ACKS,
   ...WRITERS,
@@ -47,7 +47,7 @@ const TRAPS: readonly Scenario[] = [
   treeLateCount,
 ];
 
-/** Those that are told from beginning to end, cheap enough to be tried with every change. */
+/** Scripted scenarios that are fast enough to run on every change. */
 const SCRIPTED: readonly Scenario[] = [
   cleanStart(3, 5000),
   cleanStart(10, 10_000),
@@ -80,13 +80,13 @@ const SCRIPTED: readonly Scenario[] = [
   randomEverything,
 ];
 
-/** Those in which some nodes cannot be dialled, and are attached to others. */
+/** Scenarios with attached nodes, which accept no inbound connections. */
 const TREE: readonly Scenario[] = [treeLosses, treeCrowd, treeFaults, treeRough, treeAbroad];
 
-/** Those that are another one with each seed. */
+/** Randomized scenarios, which differ for every seed. */
 export const DRAWN: readonly Scenario[] = [mixed, rough, rootLists, healing, moves, ...CLAIMS, histories];
 
-/** Those that take half a minute: they are left to the soak, and to whoever changes what they are about. */
+/** Scenarios that take about half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [
   cleanStart(300, 30_000),
   loss(50, 20),
@@ -94,7 +94,7 @@ const SLOW: readonly Scenario[] = [
   removedForADay,
 ];
 
-/** Those that take minutes: they are played by name. */
+/** Scenarios that take minutes. They run only when requested by name. */
 const LONG: readonly Scenario[] = [
   lossyWrites('lossy-writes-100000', 100_000, 5, 5),
   lossyWrites('lossy-writes-of-300', 200, 300, 3),
@@ -103,41 +103,47 @@ const LONG: readonly Scenario[] = [
 
 const PLAYED: readonly Scenario[] = [...DRAWN, ...SCRIPTED, ...TREE, ...TRAPS];
 
-/** Those that every change has to pass. */
+/** Scenarios that every change must pass. */
 const CORPUS_NAMES: readonly string[] = PLAYED.map(({ name }) => name);
 
-/** Those that a soak plays, too. */
+/** Scenarios that a soak runs. */
 export const SOAK_NAMES: readonly string[] = [...PLAYED, ...SLOW].map(({ name }) => name);
 
-/** Every scenario by its name. */
 export const CATALOGUE: ReadonlyMap<string, Scenario> = new Map(
   [...PLAYED, ...SLOW, ...LONG].map((scenario) => [scenario.name, scenario]),
 );
 
-/** A run that every change has to pass. */
+/** A run that every change must pass. */
 interface CorpusRun {
   readonly scenario: string;
   readonly seed: number;
 }
 
-/** Runs that found a bug once, and what they protect. A seed finds it again only while its scenario stays as it is. */
+/**
+ * Runs that once found a bug, and the case each one covers. A seed reproduces its case only while the scenario is
+ * unchanged.
+ */
 const REGRESSIONS: readonly (CorpusRun & { readonly protects: string })[] = [
-  { scenario: 'mixed', seed: 209, protects: 'a return with the clock behind' },
-  { scenario: 'mixed', seed: 5059, protects: 'a return with the clock behind, of the only seed' },
-  { scenario: 'mixed', seed: 759962875, protects: 'a return with the clock behind, known by two incarnations' },
-  { scenario: 'mixed', seed: 5030, protects: 'seeds that are replaced at once' },
+  { scenario: 'mixed', seed: 209, protects: 'a restart with the clock behind' },
+  { scenario: 'mixed', seed: 5059, protects: 'a restart of the only seed with the clock behind' },
+  {
+    scenario: 'mixed',
+    seed: 759962875,
+    protects: 'a restart with the clock behind, while peers know two different incarnations',
+  },
+  { scenario: 'mixed', seed: 5030, protects: 'seeds that are all replaced at once' },
   { scenario: 'mixed', seed: 880000316, protects: 'a repeated write as a sign of life' },
-  { scenario: 'tree-rough', seed: 2017, protects: 'the count of a quorum that goes down to children' },
-  { scenario: 'tree-rough', seed: 9058, protects: 'a goodbye that comes after the successor' },
-  { scenario: 'healing', seed: 30445, protects: 'a manager that would step down for one that is leaving' },
-  { scenario: 'moves', seed: 40658, protects: 'a target whose last partner leaves while it catches up' },
-  { scenario: 'tree-losses', seed: 1655454665, protects: 'what a transient overwrote while it was detached' },
+  { scenario: 'tree-rough', seed: 2017, protects: 'the quorum count that is sent to children' },
+  { scenario: 'tree-rough', seed: 9058, protects: 'a goodbye that arrives after the successor has joined' },
+  { scenario: 'healing', seed: 30445, protects: 'a manager about to step down for a manager that is leaving' },
+  { scenario: 'moves', seed: 40658, protects: 'a migration target whose last sync partner leaves during catch-up' },
+  { scenario: 'tree-losses', seed: 1655454665, protects: 'values that a transient overwrote while it was detached' },
 ];
 
-/** Seeds besides the first, of scenarios that go close to what a node can bear and differ from seed to seed. */
+/** Extra seeds for scenarios that push a node close to its limits and vary from seed to seed. */
 const MORE: readonly CorpusRun[] = [2, 3].map((seed) => ({ scenario: 'one-slow-node', seed }));
 
-/** Every scenario once, with the same seed always, then some with more seeds, then what once failed. */
+/** Every scenario with seed 1, then the extra seeds, then the regressions. */
 export const CORPUS: readonly CorpusRun[] = [
   ...CORPUS_NAMES.map((scenario) => ({ scenario, seed: 1 })),
   ...MORE,

@@ -15,19 +15,22 @@ const HOUR_MS = 60 * MINUTE_MS;
 
 const SIZES = [1, 2, 3, 4, 5, 8] as const;
 
-/** The first limit of lifetimes, as all of these are shorter: after the loss of a majority, nothing is decided for so long. */
+/**
+ * The initial limit on claim lifetimes, which no claim here exceeds. After a majority is lost, no conditional write is
+ * decided for this long.
+ */
 const LONGEST_CLAIM_MS = MINUTE_MS;
 
-/** Besides: members find out who is gone, and new voters learn. */
+/** Extra time for members to detect failures and for new voters to catch up. */
 const SOON_MS = 60 * SECOND_MS;
 
 /**
- * Links are cut silently here. A node that starts again while all others refuse its connections takes them for ended, and begins a cluster of
- * its own: what is decided there knows nothing of theirs.
+ * These scenarios only cut links silently. If all peers refused a restarted node's connections, the node would assume
+ * they had exited and start its own cluster, which would know nothing of their decisions.
  */
 const CUTS = ['silent'] as const;
 
-/** What happens to machines, besides what `Buggify` draws. */
+/** Injects machine-level faults in addition to those from `Buggify`. */
 class Mishaps {
   readonly #world: World;
   readonly #cluster: Cluster;
@@ -63,7 +66,7 @@ class Mishaps {
     else this.#swap(seat);
   }
 
-  /** An operator removes a node that has crashed, and starts it again afterwards. */
+  /** An operator removes a crashed node and later restarts it. */
   #remove(seat: Seat): void {
     const other = pick(
       this.#rng,
@@ -77,7 +80,7 @@ class Mishaps {
     this.#world.after(between(this.#rng, 5 * SECOND_MS, 15 * SECOND_MS), () => this.#cluster.start(seat));
   }
 
-  /** As after a power cut of all machines. */
+  /** Simulates a power cut on all machines. */
   #restartAll(): void {
     const seats = this.#cluster.up;
     for (const { node } of seats) if (node !== undefined) this.#world.kill(node);
@@ -86,7 +89,7 @@ class Mishaps {
     });
   }
 
-  /** One node stops in order, while another one crashes and is there again at once. */
+  /** One node stops gracefully while another crashes and restarts immediately. */
   #swap(seat: Seat): void {
     const other = pick(
       this.#rng,
@@ -99,7 +102,7 @@ class Mishaps {
   }
 }
 
-/** Writes at each node until one is answered, and judges everything. */
+/** Tries conditional writes on every node until one succeeds, then checks the whole history. */
 async function recovers(
   world: World,
   oracle: Oracle,
@@ -124,8 +127,7 @@ async function recovers(
 
 const claims: Scenario = {
   name: 'claims',
-  summary:
-    '1 to 8 nodes under drawn faults, clocks off by days and removals: of all who want a key at most one gets it',
+  summary: '1 to 8 nodes with random faults, removals and clocks off by days; at most one client gets each key',
   world: drawWorld,
   play: async (world, oracle) => {
     const rng = world.fork('claims');
@@ -156,7 +158,7 @@ const claims: Scenario = {
 
 const claimsMoves: Scenario = {
   name: 'claims-moves',
-  summary: 'nodes take each other’s places while they crash, stand still and are cut off: at most one gets a key',
+  summary: 'nodes replace each other during crashes, stalls and partitions; at most one client gets each key',
   play: async (world, oracle) => {
     const rng = world.fork('claims');
     const movers = new Movers(world);
@@ -172,10 +174,10 @@ const claimsMoves: Scenario = {
   },
 };
 
-/** Nobody is late, so that every answer is certain and comes soon. */
+/** Without faults, every conditional write must get a prompt and definite answer. */
 const claimsQuiet: Scenario = {
   name: 'claims-quiet',
-  summary: '1 to 8 sound nodes whose clients want the same keys: each answer is certain',
+  summary: '1 to 8 healthy nodes whose clients compete for the same keys; every answer is definite',
   play: async (world, oracle) => {
     const rng = world.fork('claims');
     const cluster = new Cluster(world);
@@ -191,15 +193,15 @@ const claimsQuiet: Scenario = {
     const open = world.contenders.operations.filter(
       (each) => each.kind === 'change' && (each.outcome === 'unknown' || each.outcome === 'undone'),
     );
-    if (open.length > 0) world.violated('sound nodes decide at once', `${open.length} writes were not decided`);
+    if (open.length > 0) world.violated('healthy nodes decide promptly', `${open.length} writes were not decided`);
     await oracle.atRest();
   },
 };
 
-/** A part of the voters is cut off, by halves, alone, or from one side; then the parts change. */
+/** Cuts off a random subset of the nodes, three times in a row. */
 const claimsHalves: Scenario = {
   name: 'claims-halves',
-  summary: '3 to 8 nodes that are cut in parts, each time others: at most one gets a key, and soon after all do again',
+  summary: '3 to 8 nodes with changing partitions; at most one client gets each key, and writes work again soon after',
   play: async (world, oracle) => {
     const rng = world.fork('claims');
     const cluster = new Cluster(world, { haveDisks: true });
@@ -221,11 +223,11 @@ const claimsHalves: Scenario = {
   },
 };
 
-/** Voters are replaced as fast as they can be, while messages are late or lost: what was decided lives in few memories. */
+/** Replaces voters as fast as possible on a slow, lossy network, so that few nodes remember each decision. */
 const claimsRestarts: Scenario = {
   name: 'claims-restarts',
   summary:
-    '3 to 5 nodes, one of which crashes and starts again every few seconds, on bad lines: at most one gets a key',
+    '3 to 5 nodes on a bad network, with a crash and restart every few seconds; at most one client gets each key',
   play: async (world, oracle) => {
     const rng = world.fork('claims');
     const cluster = new Cluster(world, { haveDisks: true });

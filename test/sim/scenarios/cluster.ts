@@ -5,17 +5,17 @@ import type { Machine } from '../world/links.js';
 import { SimDisk, type SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 
-/** TTLs of seconds are allowed, so that values expire within a run. */
+/** Allows TTLs as short as a second, so that values expire within a run. */
 const CONFIG: Partial<NodeConfig> = { minTtlSeconds: 1 };
 
 const START_MS = 1000;
 
 const KNOWN_MS = 15_000;
 
-/** How often a condition is looked at that is too dear to be asked after every step. */
+/** Polling interval for conditions that are too expensive to check after every step. */
 const LOOK_MS = 100;
 
-/** A node as its operator knows it: where it runs and how, whether it runs now or not. */
+/** A node's address and configuration, which outlast any one process. */
 export interface Seat {
   id: string;
   address: HostPort;
@@ -23,24 +23,26 @@ export interface Seat {
   readonly seeds: readonly HostPort[];
   readonly config: Partial<NodeConfig>;
   readonly disk: SimDisk | undefined;
-  /** The process that runs or ran last. */
+  /** The current or most recent process. */
   node: SimNode | undefined;
 }
 
 interface ClusterOptions {
-  /** How many of the first nodes are seeds of all. */
+  /** How many of the first nodes serve as seeds for all nodes. */
   readonly seeds?: number;
   readonly config?: Partial<NodeConfig>;
-  /** Whether each node has a data directory. */
   readonly haveDisks?: boolean;
 }
 
-/** Nodes that are meant to find each other. */
+/**
+ * A set of simulated nodes that share seeds and should form one cluster. Each node has a `Seat`, so scenarios can stop
+ * it and restart it with the same configuration.
+ */
 export class Cluster {
   readonly world: World;
   /** Bounded by the scenario. */
   readonly seats: Seat[] = [];
-  /** Every seat holds this list, so late seeds are known to the early nodes too. */
+  /** All seats share this array, so earlier nodes also know the seeds that are added later. */
   readonly #seeds: HostPort[] = [];
   readonly #options: ClusterOptions;
   readonly #rng: Rng;
@@ -50,11 +52,11 @@ export class Cluster {
   constructor(world: World, options: ClusterOptions = {}) {
     this.world = world;
     this.#options = options;
-    // The blank counts: it is part of what the runs of the corpus were drawn from.
+    // Keep the trailing space: changing the name would change the random numbers in every corpus run.
     this.#rng = world.fork('cluster ');
   }
 
-  /** Makes room for nodes, and starts none. The seeds are the first ones of the first call. */
+  /** Adds seats without starting their nodes. The first seats added become the seeds. */
   add(count: number, enclave = 'default', config: Partial<NodeConfig> = {}): readonly Seat[] {
     return Array.from({ length: count }, () => {
       const seat = this.#seat(`n${this.seats.length + 1}`, enclave, config, this.#seeds);
@@ -64,9 +66,9 @@ export class Cluster {
   }
 
   /**
-   * Makes room for transients, and starts none.
+   * Adds seats for transients without starting them.
    *
-   * @param seeds where they ask first; the seeds of the cluster unless given
+   * @param seeds defaults to the cluster's seeds
    */
   addTransients(
     count: number,
@@ -85,14 +87,14 @@ export class Cluster {
     return { host: `10.1.${number >> 8}.${number & 255}`, port: 8080 };
   }
 
-  /** Starts the node of a seat, or starts it again; nothing where it runs or its machine is another's. */
+  /** Starts or restarts a seat's node. Does nothing if it is running or another process is using its machine. */
   start(seat: Seat): void {
     if (isUp(seat) || this.machine(seat).listener !== undefined) return;
     const { id, address, enclave, config, disk } = seat;
     seat.node = this.world.startNode({ id, address, enclave, config, seeds: [...seat.seeds], ...(disk && { disk }) });
   }
 
-  /** Starts all that do not run, at random moments within a second. */
+  /** Starts all stopped nodes at random times within one second. */
   async startAll(): Promise<void> {
     for (const seat of this.seats) this.world.after(this.#rng.next() * START_MS, () => this.start(seat));
     await this.world.run(START_MS);
@@ -102,7 +104,7 @@ export class Cluster {
     return this.world.network.machineAt(seat.address);
   }
 
-  /** SIGTERM; resolves when the process has ended. Time passes meanwhile. */
+  /** Sends SIGTERM and runs the simulation until the process has exited. */
   async leave(seat: Seat): Promise<void> {
     const { node } = seat;
     if (node === undefined) return;
@@ -110,17 +112,17 @@ export class Cluster {
     await this.world.runUntil(() => node.process.hasEnded, node.config.drainTimeoutMs + 1000);
   }
 
-  /** Those that run, stalled ones included. */
+  /** Seats whose node is running, including stalled nodes. */
   get up(): readonly Seat[] {
     return this.seats.filter(isUp);
   }
 
-  /** The nodes that run. */
+  /** The running nodes. */
   get nodes(): readonly SimNode[] {
     return this.seats.flatMap(({ node }) => (node === undefined || node.process.hasEnded ? [] : [node]));
   }
 
-  /** Those of them that are members. */
+  /** The running nodes, excluding transients. */
   get members(): readonly SimNode[] {
     return this.nodes.filter((node) => !node.isTransient);
   }
@@ -129,7 +131,7 @@ export class Cluster {
     return this.nodes.filter((node) => node.isTransient);
   }
 
-  /** Whether every member that runs lists all others that run, and nobody else. */
+  /** Whether every running member lists exactly the other running members. */
   get allKnowAll(): boolean {
     const { members } = this;
     const expected = members.map((node) => node.id).sort();
@@ -149,13 +151,13 @@ export class Cluster {
     return seat;
   }
 
-  /** Says that it is a violation if not all know all within the time. Returns how long it took, in milliseconds. */
+  /** Waits until `allKnowAll` is true and returns the milliseconds it took. Reports a violation on timeout. */
   allKnowAllWithin(withinMs: number): Promise<number> {
-    return reached(this.world, 'all know all', () => this.allKnowAll, withinMs);
+    return reached(this.world, 'all nodes list each other', () => this.allKnowAll, withinMs);
   }
 }
 
-/** The cluster with so many nodes more, all of which know each other. */
+/** Adds `count` nodes, starts them, and waits until all nodes list each other. */
 export async function running(cluster: Cluster, count: number): Promise<Cluster> {
   cluster.add(count);
   await cluster.startAll();
@@ -164,10 +166,10 @@ export async function running(cluster: Cluster, count: number): Promise<Cluster>
 }
 
 /**
- * Lets time pass until something is so, which is looked at ten times a second; a violation where it is not within the time.
- * Returns how long it took, in milliseconds.
+ * Runs the simulation until `isSo` returns true, checking ten times a second. Returns the milliseconds it took, or
+ * reports a violation on timeout.
  *
- * @param why says for the violation what is missing
+ * @param why describes what is still missing, for the violation message
  */
 export async function reached(
   world: World,
@@ -193,7 +195,7 @@ export function isUp(seat: Seat): boolean {
   return seat.node !== undefined && !seat.node.process.hasEnded;
 }
 
-/** For the log. */
+/** Formats a seat for the event log. */
 export function seatName(seat: Seat): string {
   return `${seat.id} at ${formatHostPort(seat.address)}`;
 }

@@ -5,33 +5,33 @@ import type { World } from '../world/world.js';
 import { arrivalMs, between, chance, pick, wholeBetween } from './drawn.js';
 
 interface ContentionOptions {
-  /** Whom clients talk to, asked for each request. */
+  /** Returns the nodes that clients can use. Called for each request. */
   readonly nodes: () => readonly SimNode[];
   readonly clients: number;
   readonly keys: number;
-  /** Clients move on to fresh keys this often, which keeps each history short. Default: never. */
+  /** Clients switch to fresh keys at this interval, which keeps each key's history short. Default: never. */
   readonly freshKeysMs?: number;
-  /** Share of the requests that a plain write of the same key overlaps. Only keys with an odd number get any. */
+  /** Fraction of requests that overlap with a plain write to the same key. Applies only to odd-numbered keys. */
   readonly plainShare?: number;
 }
 
-/** Requests of one client, on average. */
+/** Average request rate per client. */
 const PER_SECOND = 2;
 
 /** Overlapping requests start within this time of each other. */
 const OVERLAP_MS = 3;
 
-/** What a client knows of a key. */
+/** One client's view of a key. */
 interface Known {
-  /** Its own value, which it may hold. */
+  /** The client's own value, if the client may still hold the key. */
   own?: Named | undefined;
-  /** The last that it heard of. */
+  /** The value that the client last read. */
   present?: Named | undefined;
 }
 
 /**
- * Clients that want the same few keys for 1 to 10 s: they create, renew, replace what others hold, release, and read. Now and then two do
- * the same at two nodes at once. Each asks whichever node.
+ * Simulates clients that compete for a few keys with TTLs of 1 to 10 s. They create, renew, take over, release and read
+ * claims through random nodes. Occasionally the same request is sent twice at once.
  */
 export class Contention {
   readonly #world: World;

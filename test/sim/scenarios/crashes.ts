@@ -3,15 +3,15 @@ import { between } from './drawn.js';
 import type { Scenario } from './scenario.js';
 import { expectStatus, Workload } from './workload.js';
 
-/** A killed process is probed at once, for its connections end, and twice more a period apart. */
+/** A killed process is probed immediately because its connections close, and then twice more, one period apart. */
 const CRASH_DETECTED_MS = 4000;
 
 const ALL_TOGETHER_MS = 15_000;
 
-/** Whoever was away is given what was written meanwhile, and what it held before. */
+/** A restarted node must get back its old values and receive the writes it missed. */
 export const crashOfEach: Scenario = {
   name: 'crash-of-each',
-  summary: '10 nodes, each killed in turn and started again; all find out within 4 s; replicas are equal at rest',
+  summary: '10 nodes are killed and restarted in turn; all detect each crash within 4 s; replicas are equal at rest',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 10);
     const workload = new Workload(world, { perSecond: 10, hosts: () => cluster.nodes });
@@ -28,23 +28,24 @@ async function crashAndReturn(cluster: Cluster, seat: Seat): Promise<void> {
   const { world } = cluster;
   if (seat.node !== undefined) world.kill(seat.node);
   const isOutOfAllLists = (): boolean => cluster.nodes.every(({ peers }) => !peers.includes(seat.id));
-  await reached(world, 'a crash is found out by all', isOutOfAllLists, CRASH_DETECTED_MS);
+  await reached(world, 'all nodes detect a crash', isOutOfAllLists, CRASH_DETECTED_MS);
   cluster.start(seat);
   await cluster.allKnowAllWithin(ALL_TOGETHER_MS);
 }
 
-/** Memory goes with the process: what was acknowledged outlives all of them, since who comes back is given it. */
+/**
+ * Each restart wipes a node's memory. Acknowledged writes must still survive, because peers refill each restarted node.
+ */
 export const rollingRestart: Scenario = {
   name: 'rolling-restart',
-  summary:
-    '5 nodes restarted in order, one by one, under load; clients see 503 from the one that stops, and no other error',
+  summary: '5 nodes restart gracefully one by one under load; the only error clients see is 503 from the stopping node',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 5);
     const stopping = new Set<string>();
     world.observe({
       wrote: ({ host, status, id }) => {
         if (status === 201 || status === 202 || (status === 503 && stopping.has(host.id))) return;
-        world.violated('a rolling restart goes unnoticed', `write ${id} at ${host.id} was answered ${status}`);
+        world.violated('a rolling restart goes unnoticed', `write ${id} at ${host.id} returned ${status}`);
       },
     });
     const workload = new Workload(world, { perSecond: 20, hosts: () => cluster.nodes });
@@ -55,7 +56,8 @@ export const rollingRestart: Scenario = {
       await cluster.leave(seat);
       for (const { host, status, id } of world.clients.writes.values()) {
         const isUnanswered = host === seat.node && status === undefined;
-        if (isUnanswered) world.violated('who shuts down answers its writes first', `write ${id} at ${host.id}`);
+        if (isUnanswered)
+          world.violated('a stopping node answers its pending writes first', `write ${id} at ${host.id}`);
       }
       stopping.delete(seat.id);
       cluster.start(seat);
@@ -66,10 +68,10 @@ export const rollingRestart: Scenario = {
   },
 };
 
-/** Three nodes come back with nothing. */
+/** Three nodes restart with empty stores. */
 export const majorityCrash: Scenario = {
   name: 'majority-crash',
-  summary: '3 of 5 replicas crash: writes say 202 until they are back, then 201; replicas are equal at rest',
+  summary: '3 of 5 replicas crash; writes return 202 until they are back, then 201; replicas are equal at rest',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { config: { replication: 5 } }), 5);
     const [survivors, victims] = [cluster.seats.slice(0, 2), cluster.seats.slice(2)];
@@ -80,15 +82,15 @@ export const majorityCrash: Scenario = {
     await expectStatus(world, survivors, 202, 'after the evictions');
     for (const seat of victims) cluster.start(seat);
     await cluster.allKnowAllWithin(ALL_TOGETHER_MS);
-    await expectStatus(world, cluster.seats, 201, 'after the return');
+    await expectStatus(world, cluster.seats, 201, 'after the restart');
     await oracle.atRest();
   },
 };
 
-/** Everybody loses everything several times. */
+/** Every node loses all its data, several times. */
 export const restartStorm: Scenario = {
   name: 'restart-storm',
-  summary: 'all of 12 nodes killed at once and started again within 2 s, five times over; replicas are equal at rest',
+  summary: 'all 12 nodes are killed at once and restarted within 2 s, five times; replicas are equal at rest',
   play: async (world, oracle) => {
     const rng = world.fork('restart-storm');
     const cluster = await running(new Cluster(world), 12);
@@ -111,13 +113,13 @@ const BEHIND_MS = 120_000;
 const MINUTE_MS = 60_000;
 
 /**
- * A node that left in order comes back with its clock behind, and the seed it asks has been restarted meanwhile: only the
- * others know how late its former incarnation was.
+ * A node leaves gracefully and returns with its clock behind. Its seed has restarted in the meantime, so only the other
+ * nodes remember its previous incarnation.
  */
 export const returnBehind: Scenario = {
   name: 'return-behind',
   summary:
-    'a node that said goodbye returns with its clock 2 minutes behind, through a seed that does not know it; all list it',
+    'a node leaves, then returns with its clock 2 minutes behind through a seed that has forgotten it; all nodes list it',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { seeds: 1 }), 5);
     const [seed, , gone] = cluster.seats;
@@ -134,25 +136,26 @@ export const returnBehind: Scenario = {
 };
 
 /**
- * Twice a node returns with its clock behind and takes an incarnation above the one it is told of. The second time it is told by a seed that
- * has missed the first return, and so takes the very incarnation that has said goodbye to all others.
+ * A node returns twice with its clock behind, and each time picks an incarnation just above the one its seed reports.
+ * The second time, the seed has missed the first return. The node therefore picks the same incarnation that has already
+ * said goodbye to everyone else.
  */
 export const returnCollides: Scenario = {
   name: 'return-collides',
-  summary: 'a node returns in the incarnation that has said goodbye, as a process of its own; all list it',
+  summary: 'a node restarts with an incarnation that has already said goodbye; all nodes list it',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { seeds: 2 }), 5);
     const [deaf, other, gone] = cluster.seats;
     if (deaf === undefined || other?.node === undefined || gone?.node === undefined) return;
     world.kill(gone.node);
     world.jumpClock(gone.node, -BEHIND_MS);
-    // One seed hears nothing of the first return.
+    // One seed misses the first return.
     const others = cluster.seats.filter((seat) => seat !== deaf);
     world.network.partition([[cluster.machine(deaf)], others.map((seat) => cluster.machine(seat))]);
     cluster.start(gone);
     await world.run(10_000);
     await cluster.leave(gone);
-    // And only that one can be asked at the second.
+    // At the second return, only that seed is available.
     world.network.heal();
     world.kill(other.node);
     cluster.start(gone);

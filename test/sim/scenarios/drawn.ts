@@ -10,12 +10,12 @@ import { Cluster } from './cluster.js';
 import type { Scenario } from './scenario.js';
 import { Workload } from './workload.js';
 
-/** A number in [min, max), all equally likely. */
+/** Returns a uniformly distributed number in [min, max). */
 export function between(rng: Rng, min: number, max: number): number {
   return min + rng.next() * (max - min);
 }
 
-/** A whole number from `min` to `max`, both included. */
+/** Returns an integer from `min` to `max`, inclusive. */
 export function wholeBetween(rng: Rng, min: number, max: number): number {
   return min + randomInt(rng, max - min + 1);
 }
@@ -24,36 +24,36 @@ export function chance(rng: Rng, probability: number): boolean {
   return rng.next() < probability;
 }
 
-/** One of the items; `undefined` where there are none. */
+/** Returns a random item, or `undefined` if the list is empty. */
 export function pick<T>(rng: Rng, items: readonly T[]): T | undefined {
   return items[randomInt(rng, Math.max(1, items.length))];
 }
 
-/** A waiting time until the next of events that come `perSecond` times a second on average, in milliseconds. */
+/** Returns the time until the next event of a Poisson process with rate `perSecond`. */
 export function arrivalMs(rng: Rng, perSecond: number): number {
   return (-Math.log(1 - rng.next()) * 1000) / perSecond;
 }
 
 const SECRET = 'of the simulated cluster';
 
-/** Whether the cluster of a run signs what it says. */
+/** Whether this run's cluster signs its messages. */
 function hasSecret(seed: number): boolean {
   return chance(new SeededRng(forkSeed(seed, 'secret')), 0.3);
 }
 
-/** What the world of a drawn cluster has to be like. */
+/** Returns the world options for a randomized cluster. */
 export function drawWorld(seed: number): WorldOptions {
   return hasSecret(seed) ? { secret: SECRET } : {};
 }
 
-/** The cluster of a run: 5 to 20 nodes, in one enclave or two, some with little room for values. */
+/** Builds a random cluster: 5 to 20 nodes in one or two enclaves, some with small storage limits. */
 function drawCluster(world: World): Cluster {
   const rng = world.fork('mixed');
   const cluster = new Cluster(world, {
     seeds: wholeBetween(rng, 1, 4),
     config: { replication: wholeBetween(rng, 2, 5) },
   });
-  // Small ones more often: what a run costs grows with the square of the nodes.
+  // Prefer small clusters, because the cost of a run grows with the square of the node count.
   const count = Math.min(wholeBetween(rng, 5, 20), wholeBetween(rng, 5, 20));
   const ofSecond = chance(rng, 0.3) ? wholeBetween(rng, 1, count - 2) : 0;
   const hasSmallStores = chance(rng, 0.2);
@@ -68,10 +68,10 @@ function drawCluster(world: World): Cluster {
   return cluster;
 }
 
-/** What thousands of seeds are tried with. */
+/** The main randomized scenario, meant to be run with thousands of seeds. */
 export const mixed: Scenario = {
   name: 'mixed',
-  summary: '5 to 20 nodes, 1 or 2 enclaves, 40 to 90 s of writes and reads under drawn faults, then rest',
+  summary: '5 to 20 nodes in 1 or 2 enclaves; 40 to 90 s of writes and reads with random faults, then rest',
   world: drawWorld,
   play: async (world, oracle) => {
     const rng = world.fork('plan');
@@ -93,7 +93,7 @@ function hasOldNodes(seed: number): boolean {
   return chance(new SeededRng(forkSeed(seed, 'old nodes')), 0.25);
 }
 
-/** Up to three nodes of the old protocol, which know the seeds of the cluster. They share its bad lines. */
+/** Up to three older nodes that use the cluster's seeds and suffer the same link faults. */
 class OldNodes {
   readonly #world: World;
   readonly #seeds: readonly HostPort[];
@@ -114,8 +114,8 @@ class OldNodes {
   }
 
   /**
-   * Restarts those that none of ours remembers, as an operator has to: an old node that knows two others introduces itself
-   * to nobody, and its pings do not tell where it is.
+   * Restarts older nodes that every repram-node has forgotten, as an operator would have to. An older node that knows
+   * two peers never introduces itself again, and its pings don't include its address.
    */
   restartForgotten(): void {
     const isRemembered = ({ id }: SimLegacy) =>
@@ -142,14 +142,14 @@ class OldNodes {
 }
 
 /**
- * Everything that can go wrong, close together: what is begun to be made good is hit again. Where there are old nodes,
- * nothing tighter is claimed of the member tables than that they converge: old nodes tell of the dead until their own
- * pings have failed.
+ * Injects every kind of fault in quick succession, so that recoveries are interrupted by new faults. With older nodes,
+ * member tables only have to converge, without the tighter deadline, because older nodes keep announcing dead nodes
+ * until their own pings fail.
  */
 export const rough: Scenario = {
   name: 'rough',
   summary:
-    'as mixed, but every kind of fault, up to 2 a second and 60 s long; old nodes among them in a quarter of its seeds',
+    'like mixed, but with every kind of fault, up to 2 per second and 60 s long; a quarter of the seeds add older nodes',
   world: drawWorld,
   play: async (world, oracle) => {
     const rng = world.fork('plan');
@@ -164,7 +164,7 @@ export const rough: Scenario = {
       perSecond: 2,
       kindShare: 1,
       longLinkShare: 0.2,
-      // The old protocol does not sign what it tells a joiner.
+      // Wire v1 doesn't sign its join responses, so corruption would go undetected.
       corruption: hasSecret(world.seed) && !hasOld,
       others: old.nodes.map(({ machine }) => machine),
     });

@@ -4,14 +4,17 @@ import { Cluster, running } from './cluster.js';
 import type { Scenario } from './scenario.js';
 import { expectStatus, Workload } from './workload.js';
 
-/** Up to so many nodes a write is sent to every one; above, to a sample. */
+/** Up to this cluster size a write is sent to every node. In larger clusters it is sent to a sample. */
 const FULL_FAN_OUT_NODES = 11;
 
-/** All nodes start within a second, and know each other within the time. Equal replicas: nothing is lost, nobody is away. */
+/**
+ * All nodes start within a second and must list each other within `withinMs`. There are no faults, so replicas must be
+ * equal.
+ */
 export function cleanStart(count: number, withinMs: number): Scenario {
   return {
     name: `clean-start-${count}`,
-    summary: `${count} nodes start within a second; all know all within ${withinMs / 1000} s; writes reach ${
+    summary: `${count} nodes start within a second and list each other within ${withinMs / 1000} s; writes reach ${
       count <= FULL_FAN_OUT_NODES ? 'everyone' : 'a quorum'
     }`,
     play: async (world, oracle) => {
@@ -26,18 +29,20 @@ export function cleanStart(count: number, withinMs: number): Scenario {
   };
 }
 
-/** One write at each of some nodes: each is answered 201, and all can read it where all are sent it. */
+/**
+ * Writes once on each of several nodes and expects 201. If `isForAll`, every node must also be able to read each write.
+ */
 async function writeAndRead(world: World, hosts: readonly SimHost[], isForAll: boolean): Promise<void> {
   const writers = hosts.slice(0, FULL_FAN_OUT_NODES);
   const writes = writers.map((host, i) => world.clients.put(host, `${host.enclave}/start-${i}`, 60));
   await world.run(2000);
   for (const { id, status, key, host, value } of writes) {
     if (status !== 201)
-      world.violated('a sound cluster says 201', `write ${id} at ${host.id}: ${status ?? 'no answer'}`);
+      world.violated('a healthy cluster returns 201', `write ${id} at ${host.id}: ${status ?? 'no answer'}`);
     if (!isForAll) continue;
     for (const other of hosts) {
       const read = world.clients.get(other, key);
-      if (read?.value !== value) world.violated('a write reaches everyone', `${other.id} does not hold write ${id}`);
+      if (read?.value !== value) world.violated('a write reaches every node', `${other.id} is missing write ${id}`);
     }
   }
   await world.run(0);
@@ -45,10 +50,10 @@ async function writeAndRead(world: World, hosts: readonly SimHost[], isForAll: b
 
 const MINUTE_MS = 60_000;
 
-/** Of 101 nodes a write reaches a sample and who they forward to; repair does the rest. */
+/** With 101 nodes, a write reaches a sample of them and the nodes they forward it to. Repair does the rest. */
 export const joinStorm: Scenario = {
   name: 'join-storm',
-  summary: '100 nodes join one node in the same moment; all know all within 20 s',
+  summary: '100 nodes join through one node at the same time; all list each other within 20 s',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { seeds: 1 }), 1);
     for (const seat of cluster.add(100)) cluster.start(seat);
@@ -61,7 +66,7 @@ export const joinStorm: Scenario = {
 export const enclaves: Scenario = {
   name: 'enclaves',
   summary:
-    '6 and 5 nodes in two enclaves that share members and seeds: no data crosses; all replicas are complete at rest',
+    'two enclaves of 6 and 5 nodes in one cluster; no data crosses between them; all replicas are complete at rest',
   play: async (world, oracle) => {
     const cluster = new Cluster(world);
     cluster.add(5, 'second');
@@ -74,11 +79,11 @@ export const enclaves: Scenario = {
   },
 };
 
-/** Of who has no room nothing is claimed: it misses the write. */
+/** A full node is allowed to miss writes. */
 export const fullStorage: Scenario = {
   name: 'full-storage',
   summary:
-    '2 of 5 nodes have room for a few values only: 507 from them, 201 from the others; room comes back with expiry',
+    '2 of 5 nodes have room for only a few values; they return 507 until values expire, and the others return 201',
   play: async (world, oracle) => {
     const cluster = new Cluster(world, { config: { replication: 3 } });
     cluster.add(3);
@@ -90,14 +95,14 @@ export const fullStorage: Scenario = {
     const fillers = Array.from({ length: 20 }, (_, i) => world.clients.put(roomy, `default/filler-${i}`, 30, 4000));
     await world.run(6000);
     for (const { status, id } of fillers) {
-      if (status !== 201) world.violated('who has room says 201', `write ${id} was answered ${status}`);
+      if (status !== 201) world.violated('a node with free space returns 201', `write ${id} returned ${status}`);
     }
     const tooLarge = small.flatMap(({ node }) =>
       node ? [world.clients.put(node, 'default/too-large', 30, 19_000)] : [],
     );
     await world.run(6000);
     for (const { status, host } of tooLarge) {
-      if (status !== 507) world.violated('who has no room says 507', `${host.id} answered ${status}`);
+      if (status !== 507) world.violated('a full node returns 507', `${host.id} returned ${status}`);
     }
     await world.run(30_000);
     await expectStatus(world, small, 201, 'once there is room again');

@@ -7,7 +7,7 @@ import { reached } from './cluster.js';
 import { arrivalMs, between, chance, pick, wholeBetween } from './drawn.js';
 import type { Scenario } from './scenario.js';
 
-/** Longer than anybody may use a consent. */
+/** Longer than any consent remains valid. */
 const CONSENT_MS = 3000;
 
 interface Consent {
@@ -17,22 +17,22 @@ interface Consent {
   readonly giver: SimNode;
 }
 
-/** A start to which a majority has consented. */
+/** A manager start that a majority consented to. */
 interface Agreed {
   readonly atMs: number;
   readonly place: number;
   readonly givers: readonly SimNode[];
 }
 
-/** Watches what holds for managers at any time, whatever goes wrong. */
+/** Checks the manager invariants that must hold at all times, under any fault. */
 function watchManagers(world: World, managers: SimManagers, coolDownMs: number): void {
   watchSeniority(world, managers);
   watchConsents(world, managers, coolDownMs);
 }
 
 /**
- * Nobody steps down for one that took its place later, unless that one replaced it while it was away. The other one may
- * have ended since.
+ * A manager never steps down for one that took the slot later, unless it was replaced while it was away. The manager it
+ * stepped down for may have exited since.
  */
 function watchSeniority(world: World, managers: SimManagers): void {
   const endedMs = new Map<SimHost, number>();
@@ -48,12 +48,12 @@ function watchSeniority(world: World, managers: SimManagers): void {
       if (!(host instanceof SimNode) || host.config.group !== managers.name || !hasSteppedDown(host)) return;
       const isSettled = host.core.serving.removal === undefined ? isEarlier : isAnother;
       if (world.everyHost.some((other) => isSettled(other, host))) return;
-      world.violated('nobody steps down for a later one', `${host.id} has`);
+      world.violated('no manager steps down for a later one', `${host.id} stepped down`);
     },
   });
 }
 
-/** When it took its place; a node that never did comes after all others. */
+/** Returns when the node took its slot. A node that never took one sorts last. */
 function sinceOf({ self }: SimNode): number {
   return self.seat?.since ?? Number.POSITIVE_INFINITY;
 }
@@ -63,8 +63,8 @@ function hasSteppedDown({ id, core }: SimNode): boolean {
 }
 
 /**
- * No place is started twice within a cool-down with the consent of a majority. Two halves of a group that have each restored
- * themselves hold places twice, and have a majority each: only then may both do so.
+ * A majority never consents to starting the same slot twice within one cool-down. The exception is a partition in which
+ * both sides have restored the group: slots then have two holders, and each side has its own majority.
  */
 function watchConsents(world: World, managers: SimManagers, coolDownMs: number): void {
   const startedMs = new Map<SimHost, number>();
@@ -82,10 +82,10 @@ function watchConsents(world: World, managers: SimManagers, coolDownMs: number):
       const start = { atMs: nowMs, place, givers };
       agreed.push(start);
       if (rival === undefined || givers.some((giver) => wasThereTwice(giver, rival))) return;
-      world.violated('a majority consents to a place once in a cool-down', `L${place}, by ${by.id}`);
+      world.violated('a majority consents to a slot only once per cool-down', `L${place}, by ${by.id}`);
     },
   };
-  /** Whether another node held the place of this one when the rival was agreed to, and this one ran already. */
+  /** Whether `giver` was already running, with another node in the same slot, when the rival start was agreed. */
   const wasThereTwice = (giver: SimNode, rival: Agreed): boolean =>
     rival.givers.some((other) => other !== giver && placeOf(other) === placeOf(giver)) &&
     (startedMs.get(giver) ?? 0) <= rival.atMs;
@@ -98,11 +98,11 @@ const HOUR_MS = 60 * MINUTE_MS;
 const HEAL_AFTER_MS = 10 * SECOND_MS;
 const FAULT_EVERY_MS = 15 * SECOND_MS;
 
-/** Seven places at worst, one after the other, and a start that hangs before. */
+/** Worst case: one hung start, followed by seven slots started one after another. */
 const COMPLETE_MS = 5 * MINUTE_MS;
 const SETTLED_MS = 2 * MINUTE_MS;
 
-/** What can go wrong with the managers of a group, and with what starts them. */
+/** Injects faults into a group's managers and their provisioner. */
 class Trouble {
   readonly #world: World;
   readonly #root: SimNode;
@@ -143,7 +143,8 @@ class Trouble {
 
   #injectFault(): void {
     const rng = this.#rng;
-    // One that was replaced while it stood still may live, and saves nobody: it was removed.
+    // A manager that was replaced while paused may still be running, but it has been removed and can't restore the
+    // group.
     const { tombstones } = this.#root.core.gossip.members;
     const live = this.#managers.live.filter(
       (other) => !other.isLeaving && !this.#toLeave.has(other) && tombstones.get(other.id) === undefined,
@@ -168,13 +169,13 @@ class Trouble {
     }
   }
 
-  /** One that stands still hears of it later. */
+  /** A paused node receives the signal only after it resumes. */
   #leave(node: SimNode): void {
     this.#toLeave.add(node);
     void this.#world.leave(node);
   }
 
-  /** Something on its machine starts it again, as it was. */
+  /** Simulates a supervisor that restarts the manager in the same slot. */
   #comesBack(node: SimNode): void {
     this.#world.after(between(this.#rng, SECOND_MS, MINUTE_MS), () => {
       if (!this.#isOver) this.#managers.startOne(placeOf(node));
@@ -188,7 +189,7 @@ class Trouble {
   }
 }
 
-/** What the managers would do, for the violation. */
+/** Describes each manager's plan, for the violation message. */
 function described({ live, name }: SimManagers): string {
   const plans = live.map(
     ({ id, self, core }) =>
@@ -198,13 +199,13 @@ function described({ live, name }: SimManagers): string {
 }
 
 /**
- * There is always one node that is no manager, as most clusters have: both halves of a group that was replaced as a whole find
- * each other by it.
+ * Like most real clusters, this one has a node that is not a manager. If every original manager has been replaced, the
+ * two sides of a partition find each other through that node.
  */
 export const healing: Scenario = {
   name: 'healing',
   summary:
-    'a group of 2 to 7 managers that crash, stand still, are cut off, and are started badly: in the end all are there, once',
+    '2 to 7 managers face crashes, stalls, partitions and a flaky provisioner; each slot ends up with exactly one manager',
   play: async (world) => {
     const rng = world.fork('healing');
     const root = world.startNode({ id: 'root' });
@@ -221,7 +222,7 @@ export const healing: Scenario = {
     await world.run(between(rng, MINUTE_MS, 8 * MINUTE_MS));
     trouble.stop();
     await world.run(30 * SECOND_MS);
-    // After many failures, or many starts within an hour, the next one may have to wait for as long.
+    // After many failures or starts, the next start may be delayed by up to an hour. Resuming clears that backoff.
     const { live } = managers;
     for (const { core } of live.slice(0, 1)) void core.groups.resume(managers.name);
     world.note('rest', `${live.map(({ id }) => id).join(', ')} of ${managers.size}`);
@@ -229,6 +230,6 @@ export const healing: Scenario = {
     await reached(world, 'the group is complete', isComplete, COMPLETE_MS, () => described(managers));
     const before = managers.starts.length;
     await world.run(SETTLED_MS);
-    if (!managers.isComplete || managers.starts.length > before) world.violated('a complete group is left alone', '');
+    if (!managers.isComplete || managers.starts.length > before) world.violated('a complete group stays unchanged', '');
   },
 };

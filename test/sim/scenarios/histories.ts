@@ -12,11 +12,11 @@ import type { Scenario } from './scenario.js';
 const SECOND_MS = 1000;
 const DAY_S = 86_400;
 
-export const NEXT_IS_SAFE = 'conditional writes go on after `next` has said yes';
+export const NEXT_IS_SAFE = 'conditional writes keep working after a stop that `next` allowed';
 
 /**
- * Disturbs a cluster one fault at a time, as a careful operator would: the next fault comes only after `next` has said
- * yes. So the cluster never loses its data or its voters, and no wrong answer has an excuse.
+ * Injects one fault at a time and, like a careful operator, waits for `next` to approve before the following one. The
+ * cluster therefore never loses its data or its voters, so every wrong answer is a bug.
  */
 class Disturber {
   readonly #world: World;
@@ -41,7 +41,7 @@ class Disturber {
     await this.untilNextSaysYes();
   }
 
-  /** A node holds values that live for a day, and is away while short-lived ones replace them. */
+  /** Cuts off a node that stores one-day values while short-lived values overwrite them. */
   async absence(): Promise<void> {
     const { contenders } = this.#world;
     const [member, ...others] = this.#shuffled();
@@ -55,17 +55,17 @@ class Disturber {
       await this.#write(node, key, wholeBetween(this.#rng, 1, 40), true);
       if (chance(this.#rng, 0.3)) await this.#answer((onAnswer) => contenders.delete(node, key, undefined, onAnswer));
     }
-    // Two of three members can't afford a restart.
+    // With one of three members away, the other two must not be restarted.
     const staying = this.#members.filter((seat) => seat !== away);
     for (const seat of staying.length > 2 && chance(this.#rng, 0.7) ? staying : []) {
       await this.#restart([seat]);
-      // `next` says no while a member is away, so this operator goes by readiness and waits a little longer.
+      // `next` refuses while a member is away, so wait for readiness plus a margin instead.
       await reached(this.#world, 'a restarted node is ready', () => nodeOf(seat).isReady, 60 * SECOND_MS);
       await this.#world.run(5 * SECOND_MS);
     }
     await this.#world.run(between(this.#rng, 100, 130) * SECOND_MS);
     this.#world.network.heal();
-    await reached(this.#world, 'all know all', () => this.#cluster.allKnowAll, 60 * SECOND_MS);
+    await reached(this.#world, 'all nodes list each other', () => this.#cluster.allKnowAll, 60 * SECOND_MS);
     await this.#world.run(20 * SECOND_MS);
     for (const key of keys) for (const node of this.#cluster.nodes) contenders.readOnQuorum(node, key);
     await this.#world.run(SECOND_MS);
@@ -77,12 +77,15 @@ class Disturber {
       const answers = await this.#result(Promise.all(this.#cluster.members.map(nextAt)));
       const objection = answers.find(({ ok }) => !ok);
       if (objection === undefined) return;
-      if (this.#world.elapsedMs > endMs) this.#world.violated('`next` says yes in the end', objection.detail);
+      if (this.#world.elapsedMs > endMs) this.#world.violated('`next` eventually allows a stop', objection.detail);
       await this.#world.run(10);
     }
   }
 
-  /** The node dies with its answer, and clients read there from its first millisecond. Another node may have missed the write. */
+  /**
+   * Kills a node right after it answers a write, then reads from it as soon as it restarts. Another node may have
+   * missed the write.
+   */
   async #crashAfterWrite([seat, behind, paused]: Seats): Promise<void> {
     const key = this.#freshKey('denied');
     const isBehind = behind !== undefined && chance(this.#rng, 0.5);
@@ -98,14 +101,15 @@ class Disturber {
     }
   }
 
-  /** A second node dies the moment that `next` allows it. */
+  /** Restarts one node, then kills a second as soon as `next` allows it. */
   async #crashAfterNext([first, second, third]: Seats): Promise<void> {
     await this.#restart([first]);
     await this.untilNextSaysYes();
     this.#world.kill(nodeOf(second));
     const endMs = this.#world.elapsedMs + 6 * SECOND_MS;
     while ((await this.#write(nodeOf(third), this.#freshKey('next'), 5, false)).outcome !== 'done') {
-      if (this.#world.elapsedMs > endMs) this.#world.violated(NEXT_IS_SAFE, `not after the crash of ${second?.id}`);
+      if (this.#world.elapsedMs > endMs)
+        this.#world.violated(NEXT_IS_SAFE, `no write succeeded after ${second?.id} crashed`);
       await this.#world.run(100);
     }
     if (second !== undefined) this.#cluster.start(second);
@@ -166,7 +170,7 @@ class Disturber {
 type Seats = readonly [Seat, ...Seat[]];
 
 function nodeOf(seat: Seat | undefined): SimNode {
-  if (seat?.node === undefined) throw new Error('the seat has never had a node');
+  if (seat?.node === undefined) throw new Error("the seat's node was never started");
   return seat.node;
 }
 
@@ -197,7 +201,8 @@ async function play(world: World, oracle: Oracle): Promise<void> {
 
 export const histories: Scenario = {
   name: 'histories',
-  summary: '3 or 5 nodes, one fault at a time, plain and conditional writes mixed: every answer fits one order',
+  summary:
+    '3 or 5 nodes with one fault at a time and a mix of plain and conditional writes; all answers fit a single order',
   world: drawWorld,
   play,
 };

@@ -6,52 +6,54 @@ import type { World } from '../world/world.js';
 import type { Cluster } from './cluster.js';
 import { between, chance, pick, wholeBetween } from './drawn.js';
 
-/** What a fault may act on. */
+/** Everything that a fault can act on. */
 export interface FaultSite {
   readonly world: World;
   readonly cluster: Cluster;
   readonly links: LinkLayers;
   readonly rng: Rng;
-  /** Machines besides those of the cluster whose links suffer too. */
+  /** Machines outside the cluster whose links also get faults. */
   readonly others: readonly Machine[];
-  /** In which ways links are cut. */
+  /** The ways in which links may be cut. */
   readonly cuts: readonly Path[];
-  /** Share of the link faults that outlast the intervals of the protocol. */
+  /** Fraction of link faults that last longer than the protocol's intervals. */
   readonly longLinkShare: number;
-  /** Processes that are to come back, until they have. Bounded by the episodes. */
+  /** Stopped processes that are waiting for a restart. Bounded by the number of episodes. */
   readonly returning: Set<SimNode>;
 }
 
-/** One fault that is under way. */
+/** A fault in progress. */
 export interface Episode {
   /** For the event log. */
   readonly text: string;
   readonly lastsMs: number;
-  /** Makes it good again. Called once, be it at its end or because faults stop. */
+  /** Undoes the fault. Called once, when the episode ends or all faults are stopped. */
   readonly end: () => void;
 }
 
-/** Begins a fault; `undefined` where there is nothing to do it to. */
+/** Starts a fault. Returns `undefined` if there is nothing to apply it to. */
 export type Fault = (site: FaultSite) => Episode | undefined;
 
-/** What a fault does to one direction of a link. */
+/** A fault's effect on one direction of a link. */
 interface LinkChange {
   readonly from: Machine;
   readonly to: Machine;
   readonly conditions: Partial<Conditions>;
 }
 
-/** Lets faults overlap on a link: when one ends, what the others did to the link is as it was. Later ones win. */
+/**
+ * Lets faults overlap on a link. Later faults override earlier ones, and ending one fault leaves the others in effect.
+ */
 export class LinkLayers {
   readonly #network: Network;
-  /** In order of their beginning. Bounded by the faults at a time. */
+  /** Oldest first. Bounded by the number of concurrent faults. */
   readonly #layers = new Set<readonly LinkChange[]>();
 
   constructor(network: Network) {
     this.#network = network;
   }
 
-  /** Lays changes over those that are there. Returns what takes them off again. */
+  /** Applies changes on top of the current ones. Returns a function that undoes them. */
   lay(changes: readonly LinkChange[]): () => void {
     this.#layers.add(changes);
     for (const change of changes) this.#apply(change);
@@ -74,12 +76,12 @@ export class LinkLayers {
 
 const SHORT_MS = [1000, 20_000] as const;
 
-/** Recovery and topology sync come every 30 s: these outlast them. */
+/** Long enough to outlast recovery and topology sync, which run every 30 s. */
 const LONG_MS = [20_000, 60_000] as const;
 
 export const CUTS: readonly Path[] = ['silent', 'silent', 'refused', 'reset'];
 
-/** Two or three groups of any size that do not reach each other. */
+/** Splits the machines into two or three groups that can't reach each other. */
 const partition: Fault = (site) => {
   const groupCount = wholeBetween(site.rng, 2, 3);
   const groups = new Map<Machine, number>();
@@ -87,28 +89,28 @@ const partition: Fault = (site) => {
   return cut(site, 'partition', (from, to) => groups.get(from) !== groups.get(to));
 };
 
-/** Two groups that do not reach each other, and some in between who reach and are reached by both. */
+/** Two groups can't reach each other, but a few bridge machines can talk to both. */
 const bridge: Fault = (site) => {
   const sides = new Map<Machine, number>();
   for (const machine of machinesOf(site)) sides.set(machine, chance(site.rng, 0.15) ? 0 : wholeBetween(site.rng, 1, 2));
   return cut(site, 'bridge', (from, to) => (sides.get(from) ?? 0) * (sides.get(to) ?? 0) === 2);
 };
 
-/** What one machine sends arrives nowhere, or nothing arrives there. */
+/** Cuts either all outbound or all inbound links of one machine. */
 const oneWay: Fault = (site) => {
   const machine = pick(site.rng, machinesOf(site));
   const isOut = chance(site.rng, 0.5);
   return cut(site, `one-way ${isOut ? 'from' : 'to'} ${machine?.label}`, (from, to) => (isOut ? from : to) === machine);
 };
 
-/** Connections of one pair that take everything one way and deliver nothing. */
+/** Silently drops everything that one machine sends to another. */
 const halfOpen: Fault = (site) => {
   const [from, to] = sample(site.rng, machinesOf(site), 2);
   if (from === undefined || to === undefined) return undefined;
   return changed(site, `half-open ${from.label} to ${to.label}`, [{ from, to, conditions: { path: 'silent' } }]);
 };
 
-/** The links of a machine come and go, several times a second or every few seconds. */
+/** A machine's links go down and up every 0.1 to 4 s. */
 const flapping: Fault = (site) => {
   const machine = pick(site.rng, machinesOf(site));
   if (machine === undefined) return undefined;
@@ -132,7 +134,7 @@ const flapping: Fault = (site) => {
   return { text: `flapping ${machine.label} every ${periodMs.toFixed(0)} ms`, lastsMs: lasting(site), end };
 };
 
-/** A machine on a bad line. */
+/** Degrades all links of one machine. */
 function badLine(name: string, draw: (site: FaultSite) => Partial<Conditions>): Fault {
   return (site) => {
     const machine = pick(site.rng, machinesOf(site));
@@ -141,7 +143,6 @@ function badLine(name: string, draw: (site: FaultSite) => Partial<Conditions>): 
   };
 }
 
-/** What can happen to links, by name. */
 export const LINK_FAULTS: Readonly<Record<string, Fault>> = {
   partition,
   bridge,

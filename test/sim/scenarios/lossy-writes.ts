@@ -9,23 +9,23 @@ import { arrivalMs, between, pick } from './drawn.js';
 import { equalWithin } from './partitions.js';
 import type { Scenario } from './scenario.js';
 
-/** Who holds one write. */
+/** Tracks which processes have one write. */
 interface Deposit {
   readonly write: WriteOperation;
-  /** Processes that hold it and run. */
+  /** Running processes that have the write. */
   readonly holders: Set<SimHost>;
-  /** Holders that have ended since every process that ran held it, or since it was written. */
+  /** Holders that have exited since the write was last on every running node, or since it was written. */
   lost: number;
 }
 
 /**
- * Who holds each acknowledged write, for a driver that crashes nodes within the quorum: a crash is within it where of
- * every acknowledged write fewer than half of its holders have lost their memory since it was last on every node that
- * runs, or since it was written. Each key is to be written once.
+ * Tracks which processes have each acknowledged write, so that a scenario only crashes nodes when the quorum can
+ * tolerate it. A crash is tolerable if every acknowledged write has lost fewer than half of its holders, counted since
+ * the write was last on every running node (or since it was written). Each key must be written only once.
  */
 class Custody implements WorldObserver {
   readonly #world: World;
-  /** By value. Bounded by the writes of the run. */
+  /** Keyed by value. Bounded by the number of writes. */
   readonly #deposits = new Map<string, Deposit>();
 
   constructor(world: World) {
@@ -46,7 +46,7 @@ class Custody implements WorldObserver {
     for (const deposit of this.#deposits.values()) if (deposit.holders.delete(host)) deposit.lost++;
   }
 
-  /** Whether the crash of a process leaves the memory of a majority of the holders of every acknowledged write. */
+  /** Whether every acknowledged write keeps a majority of its holders if `victim` crashes. */
   survives(victim: SimHost): boolean {
     for (const { write, holders, lost } of this.#deposits.values()) {
       if (write.status !== 201 || !holders.has(victim)) continue;
@@ -61,7 +61,7 @@ class Custody implements WorldObserver {
     return count;
   }
 
-  /** Copies of acknowledged writes that nodes lack which run. */
+  /** Number of copies of acknowledged writes that are missing on running nodes. */
   get missing(): number {
     const running = this.#world.nodes.length;
     let count = 0;
@@ -73,16 +73,16 @@ class Custody implements WorldObserver {
 const LOSS = 0.2;
 const WRITE_EVERY_MS = 10;
 
-/** Crashes a second that are tried for each node; those that would lose a write are left out. */
+/** Attempted crashes per node per second. A crash that could lose a write is skipped. */
 const CRASHES_PER_SECOND = 0.06;
 
-/** How long a node is away. */
+/** Downtime after a crash. */
 const AWAY_MS = { min: 50, max: 8000 } as const;
 
-/** Every copy of every acknowledged write is there so long after faults stop, in milliseconds. */
+/** Every replica must have every acknowledged write this soon after the faults stop. */
 const EVERYWHERE_MS = 10_000;
 
-/** Longer than any run: what is missing has not expired. */
+/** Longer than any run, so a missing value can't have expired. */
 const TTL_SECONDS = 36_000;
 
 const ALL_BACK_MS = 10_000;
@@ -92,11 +92,11 @@ interface Report {
   readonly crashes: number;
   /** Copies of acknowledged writes that were missing when faults stopped. */
   readonly missing: number;
-  /** From the end of the faults until none was missing, in milliseconds. */
+  /** Time from the end of the faults until no copy was missing. */
   readonly everywhereMs: number;
 }
 
-/** Writes under loss and crashes, each to a key of its own. */
+/** Writes unique keys during message loss and crashes. */
 class LossyWrites {
   readonly #cluster: Cluster;
   readonly #world: World;
@@ -112,7 +112,7 @@ class LossyWrites {
     this.#custody = new Custody(cluster.world);
   }
 
-  /** Writes `count` values, a hundred a second, and then lets the cluster repair. */
+  /** Writes `count` values at 100 per second, then lets the cluster repair. */
   async play(count: number): Promise<Report> {
     const world = this.#world;
     world.network.setBase({ loss: LOSS });
@@ -150,17 +150,17 @@ class LossyWrites {
   }
 }
 
-/** @param replication copies wanted: with 5, three make a quorum, and two nodes may lose their memory */
+/** @param replication the replication factor. With 5, the quorum is three and two nodes may lose their data. */
 export function lossyWrites(name: string, count: number, nodes: number, replication: number): Scenario {
   return {
     name,
-    summary: `${count} writes to ${nodes} nodes at 20 % loss, with crashes within the quorum: every acknowledged one is everywhere 10 s after`,
+    summary: `${count} writes to ${nodes} nodes with 20 % loss and tolerable crashes; all nodes have every acknowledged write 10 s later`,
     play: async (world, oracle) => {
       const cluster = await running(new Cluster(world, { config: { replication } }), nodes);
       const report = await new LossyWrites(cluster).play(count);
       world.note('reached', JSON.stringify(report));
       if (report.crashes < count / 4000 || report.acknowledged < count / 10) {
-        world.violated('the scenario shows something', JSON.stringify(report));
+        world.violated('the scenario has enough crashes and acknowledged writes', JSON.stringify(report));
       }
       await equalWithin(world, oracle, EVERYWHERE_MS);
       await oracle.atRest({ replicas: 'complete' });

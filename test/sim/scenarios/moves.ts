@@ -13,17 +13,17 @@ const MINUTE_MS = 60 * SECOND_MS;
 const HOUR_MS = 60 * MINUTE_MS;
 
 const FAULT_EVERY_MS = 8 * SECOND_MS;
-/** Restarted nodes resume their moves, and the source leaves after its grace time. */
+/** Time for restarted nodes to resume their migrations and for the source to leave after its grace period. */
 const OVER_MS = 3 * MINUTE_MS;
 
-/** A machine with its disk, and who runs on it now. */
+/** A machine, its disk and its current process. */
 interface Place {
   readonly id: string;
   readonly disk: SimDisk;
   node: SimNode;
 }
 
-/** Nodes that take each other's places while all kinds of things go wrong. */
+/** Runs random migrations between nodes while injecting faults. */
 export class Movers {
   /** Bounded by the run. */
   readonly places: Place[] = [];
@@ -42,7 +42,7 @@ export class Movers {
     this.places.push({ id, disk, node: this.#start(id, disk) });
   }
 
-  /** Those whose processes run. */
+  /** The running nodes. */
   get nodes(): readonly SimNode[] {
     return this.places.map(({ node }) => node).filter(({ process }) => !process.hasEnded);
   }
@@ -56,7 +56,7 @@ export class Movers {
     });
   }
 
-  /** Nothing goes wrong any more, and whoever was killed is there again. */
+  /** Ends all faults and restarts every killed node that hasn't been replaced. */
   stop(): void {
     this.#isOver = true;
     this.#world.network.heal();
@@ -66,13 +66,13 @@ export class Movers {
       else this.#restart(place);
   }
 
-  /** Two are begun at once now and then, also of the same place. */
+  /** Sometimes starts two migrations of the same source at once. */
   #move(): void {
     const source = pick(this.#rng, this.nodes);
     for (let i = 0; i <= Number(chance(this.#rng, 0.3)); i++) {
       const [asked, target] = [pick(this.#rng, this.nodes), pick(this.#rng, this.nodes)];
       if (source === undefined || asked === undefined || target === undefined) continue;
-      this.#world.note('fault', `${target.id} is to take the place of ${source.id}, asked at ${asked.id}`);
+      this.#world.note('fault', `asking ${asked.id} to replace ${source.id} with ${target.id}`);
       asked.process.input(() => void asked.core.moves.begin({ source: source.id, target: target.id }));
     }
   }
@@ -104,7 +104,7 @@ export class Movers {
     this.#world.network.partition([machines.filter((machine) => !away.includes(machine)), away]);
   }
 
-  /** Whether a move has ended it: it is not started again. */
+  /** Whether a migration has replaced this node, in which case it isn't restarted. */
   #hasMoved({ id }: Place): boolean {
     return this.nodes.some(({ core }) => core.moves.all().some((task) => task.target === id && task.state === 'done'));
   }
@@ -125,24 +125,24 @@ export class Movers {
   }
 }
 
-/** What must not be there once all moves are over. Of one whose target is gone for good, the task stays. */
+/** Describes any migration state that should be gone by now. A task whose target is permanently gone may remain. */
 function leftOver(movers: Movers): string | undefined {
   const ids = new Set(movers.nodes.map(({ id }) => id));
   for (const { id, self, core } of movers.nodes) {
     const running = core.moves.all().find(({ state, by }) => state === 'running' && ids.has(by));
     if (running !== undefined) {
       const at = running.steps.at(-1);
-      return `${id} takes ${running.id} for running, by ${running.by}, of ${running.target}: ${at?.name} ${at?.detail}`;
+      return `${id} still lists ${running.id} as running (${running.by} replacing ${running.target}): ${at?.name} ${at?.detail}`;
     }
     if (self.learner) return `${id} is a learner`;
-    if (core.serving.successor !== undefined) return `${id} sends clients elsewhere`;
+    if (core.serving.successor !== undefined) return `${id} redirects clients`;
   }
   return undefined;
 }
 
 /**
- * The nodes that have given their places to others themselves. Where one is gone, and others are cut off from each other, two may
- * take its place: both stay members.
+ * Returns the sources that handed over in person. If a source is gone during a partition, two nodes may each replace
+ * it, and both remain members.
  */
 function givenPlaces({ nodes: [node] }: Movers): readonly string[] {
   const done = node?.core.moves.all().filter(({ state }) => state === 'done') ?? [];
@@ -153,8 +153,7 @@ function givenPlaces({ nodes: [node] }: Movers): readonly string[] {
 
 export const moves: Scenario = {
   name: 'moves',
-  summary:
-    '5 to 8 nodes take each other’s places while they crash, stand still and are cut off: no move is left half done',
+  summary: '5 to 8 nodes replace each other during crashes, stalls and partitions; no migration is left half done',
   play: async (world, oracle) => {
     const rng = world.fork('moves');
     const movers = new Movers(world);
@@ -168,13 +167,13 @@ export const moves: Scenario = {
     movers.stop();
     await reached(
       world,
-      'every move is over',
+      'every migration has finished',
       () => leftOver(movers) === undefined,
       OVER_MS,
       () => leftOver(movers),
     );
     const taken = givenPlaces(movers);
-    if (new Set(taken).size < taken.length) world.violated('a place is given to one node', taken.join());
+    if (new Set(taken).size < taken.length) world.violated('a source hands over to only one node', taken.join());
     await oracle.atRest({ equalWithinMs: EQUAL_AFTER_FAULTS_MS, withinMs: AFTER_FAULTS_MS });
   },
 };

@@ -8,25 +8,25 @@ import { expectStatus, Workload } from './workload.js';
 
 const MINUTE_MS = 60_000;
 
-/** Old nodes are heard of by SYNC and probed at once; they themselves ping every 30 s. */
+/** repram-node learns of older nodes by SYNC and probes them immediately, but older nodes ping only every 30 s. */
 const ALL_TOGETHER_MS = 35_000;
 
 export const oldAndNew: Scenario = {
   name: 'old-and-new',
   summary:
-    '4 old nodes and 5 of ours under load; an old one dies and is re-learned by the others: ours say 201 all the while',
+    '4 older and 5 current nodes under load; an older node dies and its peers keep announcing it; current nodes still return 201',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 5);
     const old = startOld(world, 4, addressesOf(cluster), 3);
-    await reached(world, 'ours list the old ones', () => isKnownToOurs(world), ALL_TOGETHER_MS);
+    await reached(world, 'current nodes list the older nodes', () => isKnownToOurs(world), ALL_TOGETHER_MS);
     const workload = new Workload(world, { perSecond: 6, hosts: () => world.hosts });
     workload.start();
     await world.run(MINUTE_MS);
     const [dead] = old;
     if (dead !== undefined) world.kill(dead);
-    await reached(world, 'ours have given up the dead one', () => isKnownToOurs(world), ALL_TOGETHER_MS);
+    await reached(world, 'current nodes have evicted the dead node', () => isKnownToOurs(world), ALL_TOGETHER_MS);
     for (let i = 0; i < 4; i++) {
-      await expectStatus(world, cluster.seats, 201, `with a ghost about ${i}`);
+      await expectStatus(world, cluster.seats, 201, `in round ${i} after the older node died`);
       await world.run(MINUTE_MS / 2);
     }
     workload.stop();
@@ -34,21 +34,21 @@ export const oldAndNew: Scenario = {
   },
 };
 
-/** Requests that each of ours may send in a second while two old nodes answer each other for ever. */
+/** Maximum requests per second from each current node while two older nodes answer each other in a loop. */
 const CALM_PER_NODE_SECOND = 5;
 
-/** Old nodes send their first SYNC 30 s after they started. */
+/** Older nodes send their first SYNC 30 s after starting. */
 const STORM_BEGINS_MS = 35_000;
 const OBSERVED_MS = 20_000;
 
-/** Two old nodes that know fewer others than the replication factor wants answer each other's SYNC without end. */
+/** Two older nodes that know fewer peers than the replication factor requires answer each other's SYNCs forever. */
 export const oldStorm: Scenario = {
   name: 'old-storm',
-  summary: '2 old nodes below the replication factor storm each other: ours does not join in',
+  summary: '2 older nodes below the replication factor flood each other with SYNCs; the current node does not join in',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { config: { replication: 5 } }), 1);
     startOld(world, 2, addressesOf(cluster), 5);
-    await reached(world, 'ours list the old ones', () => isKnownToOurs(world), ALL_TOGETHER_MS);
+    await reached(world, 'current nodes list the older nodes', () => isKnownToOurs(world), ALL_TOGETHER_MS);
     await world.run(STORM_BEGINS_MS);
     const machines = new Set(world.nodes.map(({ machine }) => machine));
     let [ours, theirs] = [0, 0];
@@ -59,10 +59,11 @@ export const oldStorm: Scenario = {
       },
     });
     await world.run(OBSERVED_MS);
-    world.note('reached', `requests in 20 s: ${ours} of ours, ${theirs} of theirs`);
-    if (theirs < 1000) world.violated('old nodes storm', `only ${theirs} requests: the scenario shows nothing`);
+    world.note('reached', `requests in 20 s: ${ours} from current nodes, ${theirs} from older nodes`);
+    if (theirs < 1000)
+      world.violated('older nodes flood each other', `only ${theirs} requests, too few for a meaningful test`);
     if (ours > (CALM_PER_NODE_SECOND * OBSERVED_MS) / 1000)
-      world.violated('a storm of old nodes does not spread', `${ours} requests of ours`);
+      world.violated('a flood between older nodes does not spread', `${ours} requests from current nodes`);
     for (const host of world.hosts) if (host.kind === 'legacy') world.kill(host);
     await oracle.atRest();
   },

@@ -5,27 +5,30 @@ import { Cluster, reached, running, type Seat } from './cluster.js';
 import type { Scenario } from './scenario.js';
 import { ANSWERED_MS, expectStatus } from './workload.js';
 
-/** Dead members are tried one a second each; seeds after at most 4 s, and in any case every 30 s. */
+/** Dead members are retried at one per second. Seeds are retried within 4 s, and at least every 30 s. */
 const ALL_TOGETHER_MS = 35_000;
 
 const MINUTE_MS = 60_000;
 
-/** Where all others are silent the fault may be one's own: 27 periods of silence, stretched four times, evict. */
+/**
+ * If all peers are unresponsive, a node suspects its own link and evicts later: after 27 periods, stretched by a factor
+ * of four.
+ */
 export const ALONE_MS = 115_000;
 
 export const totalIsolation: Scenario = {
   name: 'total-isolation',
   summary:
-    'every link of 8 nodes cut for 3 minutes: writes say 202; then all together within 35 s, and all replicas complete',
+    '8 nodes are all cut off for 3 minutes; writes return 202; they reunite within 35 s and all replicas are complete',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 8);
     world.network.partition(cluster.seats.map((seat) => [cluster.machine(seat)]));
-    await reached(world, 'all are alone', () => cluster.nodes.every(({ peers }) => peers.length === 0), ALONE_MS);
+    await reached(world, 'every node is alone', () => cluster.nodes.every(({ peers }) => peers.length === 0), ALONE_MS);
     await expectStatus(world, cluster.seats, 202, 'alone');
     await world.run(3 * MINUTE_MS);
     world.network.heal();
     await cluster.allKnowAllWithin(ALL_TOGETHER_MS);
-    await expectStatus(world, cluster.seats, 201, 'after the return');
+    await expectStatus(world, cluster.seats, 201, 'after the partition');
     await oracle.atRest({ replicas: 'complete' });
   },
 };
@@ -33,52 +36,52 @@ export const totalIsolation: Scenario = {
 export const isolationOfOne: Scenario = {
   name: 'isolation-of-one',
   summary:
-    'one node of 8 cut off for 2 minutes: it says 202, the others 201; back within 35 s, and all replicas complete',
+    '1 of 8 nodes is cut off for 2 minutes; it returns 202, the others 201; it rejoins within 35 s with complete replicas',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 8);
     const [one, others] = [cluster.seats.slice(4, 5), cluster.seats.toSpliced(4, 1)];
     world.network.partition([one, others].map((group) => group.map((seat) => cluster.machine(seat))));
     const isCutOff = (): boolean => cluster.nodes.every(({ id, peers }) => peers.length === (id === 'n5' ? 0 : 6));
-    await reached(world, 'the one is out of all lists', isCutOff, ALONE_MS);
-    await expectStatus(world, others, 201, 'without the one');
+    await reached(world, 'the isolated node is evicted everywhere', isCutOff, ALONE_MS);
+    await expectStatus(world, others, 201, 'without the isolated node');
     await expectStatus(world, one, 202, 'alone');
     await world.run(2 * MINUTE_MS);
     world.network.heal();
     await cluster.allKnowAllWithin(ALL_TOGETHER_MS);
-    await expectStatus(world, cluster.seats, 201, 'after the return');
+    await expectStatus(world, cluster.seats, 201, 'after the partition');
     await oracle.atRest({ replicas: 'complete' });
   },
 };
 
 const TWO_HALVES_MS = 300_000;
 
-/** A lost member is tried every 10 s, with jitter. */
+/** A lost member is retried every 10 s, with jitter. */
 const ONE_CLUSTER_MS = 15_000;
 
-/** Halves that met again compare what they hold at once. */
+/** The halves compare their data as soon as they reconnect. */
 const EQUAL_MS = 10_000;
 
 const TTL_SECONDS = 3600;
 
-/** Writes of each half to keys of its own, and to keys of both. */
+/** Each half writes keys of its own, and keys that the other half also writes. */
 const OWN_KEYS = 50;
 const SHARED_KEYS = 50;
 const PAUSE_MS = 20;
 
 /**
- * Both halves have a quorum, for three copies, and know nothing of each other. Keys of both are written in one half and a
- * second later in the other, by turns: the later write of each has to be kept.
+ * With a replication factor of three, both halves have a quorum. Each shared key is written in one half and a second
+ * later in the other, in alternating order. The later write must win.
  */
 function twoHalves(path: 'silent' | 'refused'): Scenario {
   return {
     name: `two-halves-${path}`,
-    summary: `6 nodes cut in halves for 5 minutes (${path}), both written to: one cluster within 15 s, equal 10 s later, newer writes kept`,
+    summary: `6 nodes split in half for 5 minutes (${path}) with writes to both; they reunite in 15 s, are equal 10 s later, and newer writes win`,
     play: async (world, oracle) => {
       const cluster = await running(new Cluster(world), 6);
       const [left, right] = [cluster.seats.slice(0, 3), cluster.seats.slice(3)];
       const machines = [left, right].map((half) => half.map((seat) => cluster.machine(seat)));
       world.network.partition(machines, path);
-      await reached(world, 'the halves have given each other up', () => areApart(cluster), TWO_HALVES_MS);
+      await reached(world, 'the halves have evicted each other', () => areApart(cluster), TWO_HALVES_MS);
       const newest = await writeToBoth(world, left, right);
       await world.run(Math.max(0, TWO_HALVES_MS - world.elapsedMs));
       world.network.heal();
@@ -92,7 +95,7 @@ function twoHalves(path: 'silent' | 'refused'): Scenario {
 
 export const HALVES: readonly Scenario[] = [twoHalves('silent'), twoHalves('refused')];
 
-/** A violation where the replicas of each enclave do not hold the same within the time. */
+/** Waits until the replicas of each enclave are equal. Reports a violation on timeout. */
 export function equalWithin(world: World, oracle: Oracle, withinMs: number): Promise<number> {
   const areEqual = (): boolean => oracle.difference === undefined;
   return reached(world, 'all replicas are equal', areEqual, withinMs, () => oracle.difference);
@@ -102,7 +105,7 @@ function areApart(cluster: Cluster): boolean {
   return cluster.nodes.every(({ peers }) => peers.length === 2);
 }
 
-/** The newest write of each key. */
+/** Writes to both halves and returns the newest write of each key. */
 async function writeToBoth(
   world: World,
   left: readonly Seat[],
@@ -119,8 +122,7 @@ async function writeToBoth(
   for (let i = 0; i < SHARED_KEYS; i++) newest.push(put(world, sides(i)[1], i, `default/shared-${i}`));
   await world.run(ANSWERED_MS);
   for (const { id, status } of newest) {
-    if (status !== 201)
-      world.violated('each half has its quorum', `write ${id} was answered ${status ?? 'not at all'}`);
+    if (status !== 201) world.violated('each half has a quorum', `write ${id} returned ${status ?? 'nothing'}`);
   }
   return newest;
 }
@@ -137,7 +139,7 @@ function expectKept({ world, nodes }: Cluster, { id, key, value }: WriteOperatio
     if (read?.value === value) continue;
     world.violated(
       'the newer write of a key is kept',
-      `${node.id} reads ${read?.value ?? 'nothing'}, and not write ${id}`,
+      `${node.id} reads ${read?.value ?? 'nothing'} instead of write ${id}`,
     );
   }
 }

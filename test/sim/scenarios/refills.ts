@@ -8,18 +8,18 @@ import { Workload } from './workload.js';
 
 const TTL_SECONDS = 36_000;
 
-/** Every write has its answer by then. */
+/** Every write is answered within this time. */
 const ANSWERED_MS = 6000;
 
 const JOINER_HAS_ALL_MS = 20_000;
 const RESTARTED_HAS_ALL_MS = 10_000;
 
-/** Shorter than a period of probes. */
+/** Shorter than a probe period. */
 const AWAY_MS = 100;
 
 const NOTICED_MS = 4000;
 
-/** Writes to keys of their own, all of which are acknowledged. */
+/** Writes `count` unique keys and checks that all are acknowledged. */
 async function filled({ world, nodes }: Cluster, count: number, perSecond: number): Promise<readonly WriteOperation[]> {
   const writes: WriteOperation[] = [];
   for (let i = 0; i < count; i++) {
@@ -29,7 +29,8 @@ async function filled({ world, nodes }: Cluster, count: number, perSecond: numbe
   }
   await world.run(ANSWERED_MS);
   const refused = writes.find(({ status }) => status !== 201);
-  if (refused !== undefined) world.violated('a sound cluster acknowledges', `write ${refused.id}: ${refused.status}`);
+  if (refused !== undefined)
+    world.violated('a healthy cluster acknowledges writes', `write ${refused.id}: ${refused.status}`);
   return writes;
 }
 
@@ -51,11 +52,10 @@ function hasAllWithin(
   return reached(world, `${node.id} has every value`, hasAll, withinMs, () => `${lacked.length} are missing`);
 }
 
-/** A node comes to a cluster that holds `count` keys. */
 export function lateJoiner(count: number): Scenario {
   return {
     name: `late-joiner-${count}`,
-    summary: `a node joins 5 that hold ${count} keys, and has all of them within 20 s`,
+    summary: `a node joins 5 nodes that store ${count} keys, and has them all within 20 s`,
     play: async (world, oracle) => {
       const cluster = await running(new Cluster(world), 5);
       const writes = await filled(cluster, count, 500);
@@ -68,10 +68,11 @@ export function lateJoiner(count: number): Scenario {
   };
 }
 
-/** Nobody has time to evict the former process: what tells of the restart is that the new one is another instance. */
+/** The restart is too fast for an eviction, so peers can only detect it by the changed instance. */
 export const fastRestart: Scenario = {
   name: 'fast-restart',
-  summary: 'each of 5 nodes is killed and back within 0.1 s: all notice within 4 s, and it has every value within 10 s',
+  summary:
+    'each of 5 nodes is killed and restarted within 0.1 s; all notice within 4 s, and it has every value within 10 s',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 5);
     const writes = await filled(cluster, 200, 100);
@@ -83,25 +84,25 @@ export const fastRestart: Scenario = {
       const { instance } = seat.node.self;
       const knowIt = (node: SimNode): boolean =>
         node === seat.node || node.core.gossip.members.get(seat.id)?.extension?.instance === instance;
-      await reached(world, 'a fast restart is noticed by all', () => cluster.nodes.every(knowIt), NOTICED_MS);
+      await reached(world, 'all nodes notice a fast restart', () => cluster.nodes.every(knowIt), NOTICED_MS);
       await hasAllWithin(world, seat.node, writes, RESTARTED_HAS_ALL_MS);
     }
     await oracle.atRest({ replicas: 'complete' });
   },
 };
 
-/** Slow enough for a node to catch up for some seconds. */
+/** Slow enough that catching up takes a few seconds. */
 const SLOW_REPAIR = { repairBandwidth: 20_000 };
 const READY_MS = 60_000;
 
 /**
- * Nodes are restarted as an orchestrator does it: the next ones stop as soon as the last ones say that they are ready, and all know all.
- * Who is ready has everything, and nothing is lost.
+ * Restarts nodes like an orchestrator: the next batch stops as soon as the previous batch is ready and all nodes list
+ * each other. A ready node must have every value, so nothing is lost.
  */
 export function readyRestart(count: number, atATime: number): Scenario {
   return {
     name: `ready-restart-${atATime}-of-${count}`,
-    summary: `${count} nodes are restarted, ${atATime} at a time, as soon as the last are ready: who is ready has every value, under load`,
+    summary: `${count} nodes restart under load, ${atATime} at a time, as soon as the previous are ready; a ready node has every value`,
     play: async (world, oracle) => {
       const cluster = await running(new Cluster(world, { config: SLOW_REPAIR }), count);
       const writes = await filled(cluster, 300, 100);
@@ -123,28 +124,27 @@ export function readyRestart(count: number, atATime: number): Scenario {
 async function readyWithAll(world: World, node: SimNode, writes: readonly WriteOperation[]): Promise<void> {
   await reached(world, `${node.id} is ready`, () => node.isReady, READY_MS);
   const { length } = lackedBy(node, writes);
-  if (length > 0) world.violated(CHECKS.ready, `${node.id} lacks ${length} values`);
+  if (length > 0) world.violated(CHECKS.ready, `${node.id} is missing ${length} values`);
 }
 
-/** What nobody took in time is on its writer alone, which is told to stop just then. */
+/** A node is stopped while it has the only copies of some writes. */
 export const lastCopies: Scenario = {
   name: 'last-copies',
-  summary:
-    'a node that nobody could reach has taken 20 writes, and leaves as soon as the path is back: others hold them',
+  summary: 'an isolated node accepts 20 writes and leaves as soon as it reconnects; the other nodes have the writes',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 3);
     const { writes, leftBehind } = await leaveWithLastCopies(cluster);
     for (const node of cluster.nodes) await hasAllWithin(world, node, writes, RESTARTED_HAS_ALL_MS);
-    if (leftBehind > 0) world.violated(CHECKS.handedOver, `${leftBehind} values are said to be lost`);
+    if (leftBehind > 0) world.violated(CHECKS.handedOver, `${leftBehind} values were reported as lost`);
     await oracle.atRest();
   },
 };
 
-/** One member takes everything at once. It is not to be relied on alone. */
+/** One member accepts everything immediately, but the leaving node must not rely on that single copy. */
 export const lossAfterLeaving: Scenario = {
   name: 'loss-after-leaving',
   summary:
-    'the same while one of the 3 nodes stands still for 2 s; the other is killed as soon as the writer has left: nothing is lost',
+    'like last-copies, but one peer stalls for 2 s and the other is killed once the writer has left; nothing is lost',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 3);
     const [, quick, slow] = cluster.nodes;
@@ -152,12 +152,12 @@ export const lossAfterLeaving: Scenario = {
     const { writes } = await leaveWithLastCopies(cluster, () => world.stall(slow, 2000));
     world.kill(quick);
     const { length } = lackedBy(slow, writes);
-    if (length > 0) world.violated(CHECKS.handedOver, `${slow.id} lacks ${length} values`);
+    if (length > 0) world.violated(CHECKS.handedOver, `${slow.id} is missing ${length} values`);
     await oracle.atRest();
   },
 };
 
-/** The first node leaves with values that only it holds. `before` is called when it is told to. */
+/** Stops the first node while it has the only copies of some values. `before` runs just before the stop. */
 async function leaveWithLastCopies(
   cluster: Cluster,
   before: () => void = () => undefined,
@@ -165,7 +165,7 @@ async function leaveWithLastCopies(
   const { world } = cluster;
   const [seat] = cluster.seats;
   const writer = seat?.node;
-  if (seat === undefined || writer === undefined) throw new RangeError('a cluster without nodes');
+  if (seat === undefined || writer === undefined) throw new RangeError('the cluster has no nodes');
   const others = cluster.nodes.filter((node) => node !== writer);
   world.network.partition([[writer.machine], others.map(({ machine }) => machine)], 'refused');
   const writes = Array.from({ length: 20 }, (_, i) => world.clients.put(writer, `default/last-${i}`, TTL_SECONDS));

@@ -13,18 +13,18 @@ const SECOND_MS = 1000;
 const MINUTE_MS = 60 * SECOND_MS;
 const HOUR_MS = 60 * MINUTE_MS;
 
-/** As seldom as older nodes probe: a day is to be played in a minute. */
+/** Probes as rarely as older nodes do, so that a simulated day takes about a minute. */
 const CONFIG: Partial<NodeConfig> = { pingIntervalMs: 30_000, pingTimeoutMs: 5000 };
 
 const TOLD_EVERY_MS = MINUTE_MS;
 
-/** Short of the end of the tombstone, which is a day after the removal. */
+/** Stops just before the tombstone expires, a day after the removal. */
 const PLAYED_MS = 24 * HOUR_MS - 10 * MINUTE_MS;
 
 const EVICTED_MS = 15 * MINUTE_MS;
 const RETURNED_MS = 10 * MINUTE_MS;
 
-/** Tells of a node that was removed, in every way in which nodes of the old protocol, or late ones, can. */
+/** Keeps announcing a removed node in every way that older nodes or delayed messages could. */
 class Rumours {
   readonly #world: World;
   readonly #impostor: Impostor;
@@ -48,7 +48,7 @@ class Rumours {
     if (!this.#runs) return;
     const { id, address, port, httpPort, enclave } = this.#ghost;
     const withoutIncarnation = { id, address, port, httpPort, enclave };
-    // The old node lists it then, in what it tells and in its answers to joiners, until its own pings have failed.
+    // The older node then includes it in its SYNCs and join responses until its own pings fail.
     this.#impostor.tellOf(this.#old, withoutIncarnation, id);
     for (const node of this.#world.nodes) {
       this.#impostor.tellOf(node, withoutIncarnation, this.#old.id);
@@ -60,17 +60,17 @@ class Rumours {
 }
 
 /**
- * Nobody ever lists the removed node again: that the oracle watches. Besides the rumours there are a node that was cut off
- * while the other died and was removed, one that restarts, and two that join later, one of them through the old node.
+ * The oracle checks that no node lists the removed node again. Besides the rumours, one node is cut off during the
+ * death and removal, one restarts, and two join later, one of them through the older node.
  */
 export const removedForADay: Scenario = {
   name: 'removed-for-a-day',
-  summary: 'an old node, and others in its name, tell for 24 hours of a node that was removed: nobody lists it again',
+  summary: 'an older node and forged messages announce a removed node for 24 hours; no node lists it again',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { config: CONFIG }), 6);
     const [first, , restarting, away, victim] = cluster.seats;
-    if (first?.node === undefined || restarting?.node === undefined) throw new Error('six nodes');
-    if (away?.node === undefined || victim?.node === undefined) throw new Error('six nodes');
+    if (first?.node === undefined || restarting?.node === undefined) throw new Error('expected six nodes');
+    if (away?.node === undefined || victim?.node === undefined) throw new Error('expected six nodes');
     const old = startLegacy(world, { id: 'old1', enclave: 'default', seeds: [first.address], flavour: 'go' });
     await world.run(2 * MINUTE_MS);
     const ghost = selfInfo(victim.node.self);
@@ -113,10 +113,10 @@ function join(world: World, id: string, seed: Seat): SimNode {
   return world.startNode({ id, seeds: [seed.address], config: CONFIG });
 }
 
-/** Started again, it is a later incarnation, which no tombstone bars. */
+/** A restarted node has a later incarnation, so the tombstone doesn't block it. */
 async function comesBackOnPurpose(cluster: Cluster, seat: Seat): Promise<void> {
   const { world } = cluster;
   cluster.start(seat);
   const isListed = (): boolean => world.nodes.every(({ id, peers }) => id === seat.id || peers.includes(seat.id));
-  await reached(world, 'the removed one has come back on purpose', isListed, RETURNED_MS);
+  await reached(world, 'the removed node rejoins after a deliberate restart', isListed, RETURNED_MS);
 }

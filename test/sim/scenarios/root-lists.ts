@@ -7,16 +7,16 @@ import type { Scenario } from './scenario.js';
 
 const CONFIG: Partial<NodeConfig> = { network: 'public', omegaDomain: DOMAIN, omegaPublicKeys: [PUBLIC_KEY] };
 const NODES = 7;
-/** Of a list, in seconds: some expire before the next is published. */
+/** Lifetime of a root list. Some lists expire before the next one is published. */
 const LIFETIME_S = 600;
 const FOUND_MS = 35_000;
-/** Who is not alone looks for a newer list after nine tenths of the old one; then it asks its roots. */
+/** A node with peers fetches a newer list after 90% of the old list's lifetime, and then contacts the new roots. */
 const CONNECTED_MS = 1000 * LIFETIME_S + 60_000;
-/** How far a clock is off at most, in milliseconds: less than what a cached list is used beyond its expiry. */
+/** Maximum clock error. Smaller than the grace period for using a cached list after it expires. */
 const OFF_MS = 240_000;
 const BAD_WEATHER: readonly Weather[] = ['down', 'silent', 'old', 'forged'];
 
-/** What happens to nodes that know nobody but a root list. One node at a time is cut off. */
+/** Injects faults into nodes that find each other only through a root list. At most one node is cut off at a time. */
 class Misfortunes {
   readonly #world: World;
   readonly #cluster: Cluster;
@@ -42,7 +42,7 @@ class Misfortunes {
     act?.call(this);
   }
 
-  /** All is well from now on: a list names a node that is there, and DNS gives it to everybody. */
+  /** Ends all faults and publishes a list of running nodes that every node can fetch. */
   end(): void {
     this.#heal();
     this.#world.discovery.weather = 'truth';
@@ -50,7 +50,7 @@ class Misfortunes {
     this.#rotate();
   }
 
-  /** Publishes a list of one to three nodes that run. */
+  /** Publishes a list of one to three running nodes. */
   #rotate(): void {
     const { up } = this.#cluster;
     const count = wholeBetween(this.#rng, 1, 3);
@@ -76,7 +76,7 @@ class Misfortunes {
 
   #heal(): void {
     if (this.#isolated === undefined) return;
-    this.#world.note('fault', 'path back', this.#isolated.id);
+    this.#world.note('fault', 'reconnected', this.#isolated.id);
     this.#isolated = undefined;
     this.#world.network.heal();
     this.#world.discovery.cutOff.clear();
@@ -85,7 +85,7 @@ class Misfortunes {
   #storm(): void {
     const { discovery } = this.#world;
     discovery.weather = pick(this.#rng, BAD_WEATHER) ?? 'down';
-    this.#world.note('fault', `DNS is ${discovery.weather}`);
+    this.#world.note('fault', `DNS mode: ${discovery.weather}`);
     this.#world.after(between(this.#rng, 20_000, 400_000), () => {
       discovery.weather = 'truth';
     });
@@ -97,7 +97,7 @@ class Misfortunes {
     this.#world.jumpClock(node, between(this.#rng, -OFF_MS, OFF_MS) - node.machine.wall.offsetMs);
   }
 
-  /** Killed, and started again a while later. */
+  /** Kills a node and restarts it a little later. */
   #restart(): void {
     const seat = pick(this.#rng, this.#cluster.up);
     if (seat?.node === undefined || seat === this.#isolated) return;
@@ -105,7 +105,7 @@ class Misfortunes {
     this.#world.after(between(this.#rng, 0, 20_000), () => this.#cluster.start(seat));
   }
 
-  /** Killed, and started elsewhere, where nobody knows it. */
+  /** Kills a node and restarts it at an address that no peer knows. */
   #move(): void {
     const seat = pick(this.#rng, this.#cluster.up.filter(isUp));
     if (seat?.node === undefined || seat === this.#isolated) return;
@@ -118,8 +118,7 @@ class Misfortunes {
 
 export const rootLists: Scenario = {
   name: 'root-lists',
-  summary:
-    'nodes of a public network that know a root list alone: cut off, moved and restarted, DNS down or lying, clocks off',
+  summary: 'public nodes that rely on a root list face partitions, address changes, restarts, bad DNS and clock skew',
   play: async (world, oracle) => {
     const rng = world.fork('plan');
     const cluster = new Cluster(world, { seeds: 0, config: CONFIG });

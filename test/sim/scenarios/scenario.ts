@@ -3,40 +3,40 @@ import type { LoggedEvent } from '../world/observer.js';
 import { InvariantViolated, type Violation } from '../world/observer.js';
 import { World, type WorldOptions } from '../world/world.js';
 
-/** Something that happens to a cluster. All that is drawn is drawn from the world's seed. */
+/** A sequence of events applied to a simulated cluster. All randomness comes from the world's seed. */
 export interface Scenario {
-  /** In words joined by hyphens: what `--scenario` takes. */
+  /** Hyphenated name, as passed to `--scenario`. */
   readonly name: string;
-  /** One line for a list of them. */
+  /** One-line description for the scenario list. */
   readonly summary: string;
-  /** What the world has to be like, by its seed. */
+  /** Returns the world options for a seed. */
   readonly world?: (seed: number) => WorldOptions;
   /**
-   * Plays it to its end. The invariants are watched meanwhile; what holds only at rest the scenario asks the oracle for.
+   * Runs the scenario to its end. Invariants are checked throughout, but the scenario must ask the oracle to check
+   * those that only hold at rest.
    *
    * @throws InvariantViolated
    */
   readonly play: (world: World, oracle: Oracle) => Promise<void>;
 }
 
-/** How a run went. The same scenario and seed give the same report, whoever asks. */
+/** The result of a run. The same scenario and seed always produce the same report. */
 interface RunReport {
   readonly scenario: string;
   readonly seed: number;
-  /** The first invariant that was broken; `undefined` where all of them held to the end. */
+  /** The first violated invariant, if any. */
   readonly violation: Violation | undefined;
-  /** SHA-256 over the event log. */
+  /** SHA-256 of the event log. */
   readonly digest: string;
   /** Lines in the event log. */
   readonly events: number;
-  /** Milliseconds that passed in the world. */
   readonly simulatedMs: number;
 }
 
 /**
- * Plays a scenario in a world of its own, with every invariant watched. Never rejects.
+ * Runs a scenario in a new world and checks every invariant. Never rejects.
  *
- * @param onEvent called with every event as it happens
+ * @param onEvent called for each event as it happens
  */
 export async function runScenario(
   scenario: Scenario,
@@ -62,6 +62,6 @@ async function violationOf(world: World, play: () => Promise<void>): Promise<Vio
   } catch (error) {
     if (error instanceof InvariantViolated) return error.violation;
     const detail = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    return { invariant: 'the scenario plays to its end', atMs: world.elapsedMs, detail };
+    return { invariant: 'the scenario runs to completion', atMs: world.elapsedMs, detail };
   }
 }

@@ -10,33 +10,33 @@ import { ANSWERED_MS, expectRead, Workload, writeAt } from './workload.js';
 const SUBSTRATES = 3;
 const ROAMING = 4;
 
-/** Whoever hears a goodbye has moved by then, and so has whoever heard its socket end. */
+/** A child finds a new parent within this time after a goodbye or a closed socket. */
 const MOVED_MS = 1000;
 
-/** Whoever finds no parent yet asks again a second later. */
+/** A child that finds no parent retries a second later. */
 const FOUND_MS = 3000;
 
-/** A silent parent is given up after 10 s; the next one answers within two steps of the search. */
+/** A child abandons an unresponsive parent after 10 s, and finds the next one within two search steps. */
 const SILENT_MS = 12_000;
 
-/** After half a minute without anybody the pause before the next round may be a minute long. */
+/** After 30 s without a parent, the backoff between search rounds can be a full minute. */
 const BACK_MS = 65_000;
 
-/** Of a sound network, one way. */
+/** One-way latency of a healthy network. */
 const LATENCY_MS = 2;
 
 const ALL_TOGETHER_MS = 35_000;
 const NOBODY_THERE_MS = 30_000;
 const WRITE_EVERY_MS = 3000;
 
-/** One substrate after the other is lost in one way after the other. */
+/** Takes down each substrate in turn, in several different ways. */
 class Losses {
   readonly #world: World;
   readonly #oracle: Oracle;
   readonly #cluster: Cluster;
-  /** For each substrate one transient that knows no other from its start. */
+  /** One transient per substrate that has only that substrate as its seed. */
   readonly #loyal: readonly Seat[];
-  /** Answers that the scenario asks for at its end. Bounded by the losses and the transients. */
+  /** Writes to verify at the end of the scenario. Bounded by the number of failures and transients. */
   readonly #probes: WriteOperation[] = [];
 
   constructor(cluster: Cluster, oracle: Oracle, loyal: readonly Seat[]) {
@@ -50,7 +50,7 @@ class Losses {
     return this.#cluster.seats.slice(0, SUBSTRATES);
   }
 
-  /** In order: every child has moved before its parent ends, and none of them is without one for a moment. */
+  /** Graceful stop: every child must switch before its parent exits, and must never be without a parent. */
   async leave(seat: Seat): Promise<void> {
     const { node, children } = await this.#parent(seat);
     let lonely: SimNode | undefined;
@@ -63,7 +63,7 @@ class Losses {
     await this.#cluster.leave(seat);
     isOver = true;
     if (lonely !== undefined) {
-      this.#world.violated(TREE_CHECKS.moves, `${lonely.id} of ${node.id} had no parent`);
+      this.#world.violated(TREE_CHECKS.moves, `${lonely.id}, a child of ${node.id}, was left without a parent`);
     }
     await this.#recovered(seat, 'after a goodbye', MOVED_MS);
     await this.#expect201(probes, 'while a parent leaves');
@@ -72,11 +72,11 @@ class Losses {
   async kill(seat: Seat): Promise<void> {
     const { node } = await this.#parent(seat);
     const probes = this.#probe(`${seat.id} is killed`);
-    // Some of them have been sent on, and their acknowledgements come to nobody.
+    // Let the parent forward some of the writes first, so that their acknowledgements are lost.
     await this.#world.run(LATENCY_MS);
     this.#world.kill(node);
     await this.#recovered(seat, 'after a kill', MOVED_MS);
-    await this.#expect201(probes, 'as a parent is killed');
+    await this.#expect201(probes, 'while a parent is killed');
   }
 
   async cutPower(seat: Seat): Promise<void> {
@@ -86,7 +86,7 @@ class Losses {
     await this.#recovered(seat, 'after a power loss', SILENT_MS);
   }
 
-  /** The substrate goes on for the others. */
+  /** Cuts the substrate off from the transients only. */
   async cutOff(seat: Seat): Promise<void> {
     await this.#parent(seat);
     const machines = this.#cluster.transients.map(({ machine }) => machine);
@@ -96,7 +96,7 @@ class Losses {
     this.#world.network.heal();
   }
 
-  /** Nobody is left to attach to; transients write on, and are told that it is pending. */
+  /** Kills every substrate. Transients keep writing and must get 202. */
   async loseAll(): Promise<void> {
     for (const { node } of this.substrates) if (node !== undefined) this.#world.kill(node);
     await this.#world.run(100);
@@ -104,19 +104,19 @@ class Losses {
       const probes = this.#probe(`alone ${passedMs}`);
       await this.#world.run(WRITE_EVERY_MS);
       const wrong = probes.find(({ status }) => status !== undefined && status !== 202);
-      if (wrong !== undefined) this.#world.violated(TREE_CHECKS.alone, `${wrong.host.id} said ${wrong.status}`);
+      if (wrong !== undefined) this.#world.violated(TREE_CHECKS.alone, `${wrong.host.id} returned ${wrong.status}`);
     }
     for (const seat of this.substrates) this.#cluster.start(seat);
-    await allAttachedWithin(this.#cluster, this.#oracle, 'once all are back', BACK_MS);
+    await allAttachedWithin(this.#cluster, this.#oracle, 'after all substrates are back', BACK_MS);
     await this.#cluster.allKnowAllWithin(ALL_TOGETHER_MS);
   }
 
-  /** Every value that a transient wrote in passing is on every node. */
+  /** Checks that every node has every value that the transients wrote during the failures. */
   expectAll(): void {
     for (const write of this.#probes) expectRead(this.#world, this.#cluster.seats, write, 'after all losses');
   }
 
-  /** The node of the seat, with at least one child. */
+  /** Makes sure that the seat's node has at least one child, and returns the node and its children. */
   async #parent(seat: Seat): Promise<{ readonly node: SimNode; readonly children: readonly SimNode[] }> {
     const loyal = this.#loyal[this.substrates.indexOf(seat)];
     if (loyal !== undefined) {
@@ -151,11 +151,11 @@ class Losses {
   }
 }
 
-/** Substrates lose their memory again and again: whoever is attached holds it, and gives it back. */
+/** Substrates repeatedly lose their data, and their attached nodes must restore it. */
 export const treeLosses: Scenario = {
   name: 'tree-losses',
   summary:
-    'each of 3 substrates leaves, dies, goes dark, is cut off; then all are gone: 7 transients are attached again in time, nothing is lost',
+    'each of 3 substrates leaves, crashes, loses power and is cut off, then all crash; 7 transients reattach in time and nothing is lost',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), SUBSTRATES);
     const loyal = cluster.seats.flatMap(({ address }) => cluster.addTransients(1, 'default', {}, [address]));
@@ -171,7 +171,7 @@ export const treeLosses: Scenario = {
       await losses.cutPower(seat);
       await losses.cutOff(seat);
     }
-    // What a substrate acknowledged in its last moment, its children have.
+    // Write only through transients from here on, so that every acknowledged value survives the loss of all substrates.
     hosts = () => cluster.transients;
     await world.run(ANSWERED_MS);
     await losses.loseAll();

@@ -9,32 +9,34 @@ import type { Scenario } from './scenario.js';
 import { CHECKS } from './traps/support.js';
 import { expectStatus, Workload } from './workload.js';
 
-/** What the scenarios of the tree call what they check besides the oracle: the `invariant` of a violation. */
+/**
+ * Names of the checks that tree scenarios make in addition to the oracle's. A violation reports one as its `invariant`.
+ */
 export const TREE_CHECKS = {
-  attached: 'all are attached again in time',
-  moves: 'a goodbye moves a child before its socket ends',
-  resent: 'a write outlives the parent that it was sent to',
-  alone: 'who is alone says 202',
-  flaps: 'nobody flaps',
-  shares: 'survivors share evenly',
-  home: 'whoever knows its enclave is attached there',
+  attached: 'all transients attach in time',
+  moves: 'after a goodbye, a child switches parents before its socket closes',
+  resent: 'a write survives the loss of the parent it was sent to',
+  alone: 'a transient without a parent returns 202',
+  flaps: 'no transient flaps between parents',
+  shares: 'children spread evenly over the surviving parents',
+  home: 'a transient attaches to its own enclave if it can',
 } as const;
 
-/** Whoever is attached compares with its parent every 8 to 12 s: it has what that was given last so much later. */
+/** A transient compares its data with its parent every 8 to 12 s, so it can lag behind by this much. */
 const CARRIED_MS = 12_000;
 
-/** As `EQUAL_WITHIN_MS`, and what is attached besides, in milliseconds. */
+/** `EQUAL_WITHIN_MS` plus the time that transients need to catch up. */
 export const EQUAL_AND_CARRIED_MS: number = EQUAL_WITHIN_MS + CARRIED_MS;
 
-/** Says that it is a violation if not every transient is attached within the time. Returns how long it took. */
+/** Waits until every transient is attached and returns the time it took. Reports a violation on timeout. */
 export function allAttachedWithin(cluster: Cluster, oracle: Oracle, when: string, withinMs: number): Promise<number> {
   const detached = (): readonly string[] =>
     cluster.transients.flatMap((node) => (oracle.tree.parentOf(node) === undefined ? [node.id] : []));
-  const why = (): string => `${when}, without a parent: ${detached().join(' ')}`;
+  const why = (): string => `${when}, still without a parent: ${detached().join(' ')}`;
   return reached(cluster.world, TREE_CHECKS.attached, () => detached().length === 0, withinMs, why);
 }
 
-/** The transients that are attached to a node now. */
+/** Returns the transients currently attached to `parent`. */
 export function childrenOf({ transients }: Cluster, oracle: Oracle, parent: SimNode): readonly SimNode[] {
   return transients.filter((node) => oracle.tree.parentOf(node) === parent);
 }
@@ -42,46 +44,46 @@ export function childrenOf({ transients }: Cluster, oracle: Oracle, parent: SimN
 const FOREIGN = 2;
 const HOME = 'second';
 
-/** A parent tells of its members with the welcome, and of those that come a moment after it knows them. */
+/** A parent lists its members in the welcome message, and announces new members shortly after learning of them. */
 const HOMEWARD_MS = 2000;
 
-/** A parent that falls silent is given up after 10 s. */
+/** A child abandons an unresponsive parent after 10 s. */
 const SILENT_MS = 12_000;
 
 const ALL_TOGETHER_MS = 35_000;
 
 /**
- * A parent of another enclave is a stepping stone: it tells of those of the own enclave, and carries what is written until one
- * of them can be reached.
+ * A parent in another enclave is a fallback. It tells the transient about members of the transient's own enclave, and
+ * relays writes until one of them is reachable.
  */
 export const treeAbroad: Scenario = {
   name: 'tree-abroad',
   summary:
-    'transients that know substrates of another enclave only find their own, write from abroad while it is cut off, and return',
+    'transients with seeds only in another enclave find their own, write through the other while cut off, and return',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { seeds: FOREIGN }), FOREIGN);
     const abroad = cluster.seats.slice();
     const travellers = cluster.addTransients(2, HOME);
     for (const seat of travellers) cluster.start(seat);
     await attachedTo(cluster, oracle, 'default', HOMEWARD_MS);
-    await expectStatus(world, travellers, 202, 'while nobody of the enclave is there');
+    await expectStatus(world, travellers, 202, 'while the enclave has no members');
     const home = cluster.add(3, HOME);
     for (const seat of home) cluster.start(seat);
     await attachedTo(cluster, oracle, HOME, ALL_TOGETHER_MS);
     await cluster.allKnowAllWithin(ALL_TOGETHER_MS);
-    await expectStatus(world, travellers, 201, 'at home');
+    await expectStatus(world, travellers, 201, 'in the home enclave');
 
     const groups = [home, travellers].map((seats) => seats.map((seat) => cluster.machine(seat)));
     world.network.partition(groups);
     await attachedTo(cluster, oracle, 'default', SILENT_MS);
-    await expectStatus(world, [...travellers, ...home, ...abroad], 201, 'from abroad');
+    await expectStatus(world, [...travellers, ...home, ...abroad], 201, 'through another enclave');
     world.network.heal();
     await attachedTo(cluster, oracle, HOME, ALL_TOGETHER_MS);
     await oracle.atRest({ replicas: 'complete', equalWithinMs: EQUAL_AND_CARRIED_MS });
   },
 };
 
-/** Every transient is attached to a node of the enclave. */
+/** Waits until every transient is attached to a node in `enclave`. */
 async function attachedTo(cluster: Cluster, oracle: Oracle, enclave: string, withinMs: number): Promise<void> {
   const elsewhere = (): readonly SimNode[] =>
     cluster.transients.filter((node) => oracle.tree.parentOf(node)?.enclave !== enclave);
@@ -99,19 +101,19 @@ const CROWD = 300;
 const ATTACHED_MS = 3000;
 const WATCHED_MS = 30_000;
 
-/** By how much a survivor may have more children than its share. */
+/** A survivor may have up to this multiple of its fair share of children. */
 const UNEVEN = 1.2;
 
 export const treeCrowd: Scenario = {
   name: 'tree-crowd',
   summary:
-    '300 transients on 3 substrates, one of which is killed: all attached again in 3 s, evenly, and each moves once at most',
+    '300 transients on 3 substrates; one substrate is killed; its children reattach evenly within 3 s and switch only once',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { config: { maxChildren: 400 } }), SUBSTRATES);
     const crowd = cluster.addTransients(CROWD);
     await cluster.startAll();
     await allAttachedWithin(cluster, oracle, 'after the start', ATTACHED_MS);
-    await expectStatus(world, crowd.slice(0, 10), 201, 'in a crowd');
+    await expectStatus(world, crowd.slice(0, 10), 201, 'with many transients');
     const [victim, ...survivors] = cluster.seats.slice(0, SUBSTRATES);
     if (victim?.node === undefined) return;
     const before = new Map(cluster.transients.map((node) => [node, oracle.tree.welcomes(node)]));
@@ -124,7 +126,7 @@ export const treeCrowd: Scenario = {
     for (const [node, welcomes] of before) {
       const moves = oracle.tree.welcomes(node) - welcomes;
       if (moves === (orphans.has(node) ? 1 : 0)) continue;
-      world.violated(TREE_CHECKS.flaps, `${node.id} has moved ${moves} times`);
+      world.violated(TREE_CHECKS.flaps, `${node.id} switched parents ${moves} times`);
     }
     await oracle.atRest({ replicas: 'complete', equalWithinMs: EQUAL_AND_CARRIED_MS });
   },
@@ -136,7 +138,7 @@ function expectShares(cluster: Cluster, oracle: Oracle, survivors: readonly Seat
   for (const node of nodes) {
     const { length } = childrenOf(cluster, oracle, node);
     cluster.world.note('reached', `${node.id} has ${length} children`);
-    if (length > most) cluster.world.violated(TREE_CHECKS.shares, `${node.id} has ${length} of ${CROWD}`);
+    if (length > most) cluster.world.violated(TREE_CHECKS.shares, `${node.id} has ${length} of ${CROWD} children`);
   }
 }
 
@@ -162,23 +164,23 @@ function drawn(name: string, summary: string, options: BuggifyOptions): Scenario
   };
 }
 
-/** What is drawn in `mixed`, in a smaller cluster of which a part is attached to the rest. */
+/** Like `mixed`, but in a smaller cluster with attached nodes. */
 export const treeFaults: Scenario = drawn(
   'tree-faults',
-  '3 to 6 substrates with 2 to 8 transients, 1 or 2 enclaves, 30 to 60 s of writes under drawn faults, then rest',
+  '3 to 6 substrates and 2 to 8 transients in 1 or 2 enclaves; 30 to 60 s of writes with random faults, then rest',
   { perSecond: 0.8 },
 );
 
-/** As in `rough`: what is begun to be made good is hit again. */
+/** As in `rough`, recoveries are interrupted by new faults. */
 export const treeRough: Scenario = drawn(
   'tree-rough',
-  'as tree-faults, but every kind of fault, up to 2 a second and 60 s long',
+  'like tree-faults, but with every kind of fault, up to 2 per second and 60 s long',
   { perSecond: 2, kindShare: 1, longLinkShare: 0.2 },
 );
 
 /**
- * Where there is one enclave, the substrates may have little more room than is needed. Where there are two, they have room
- * for all: a transient that is kept abroad for want of room compares with nobody.
+ * With one enclave, the substrates may have barely enough room for the transients. With two, they always have plenty,
+ * because a transient that is forced into another enclave runs no anti-entropy.
  */
 function drawTree(world: World): Cluster {
   const rng = world.fork('tree');
@@ -197,16 +199,16 @@ function drawTree(world: World): Cluster {
   return cluster;
 }
 
-/** Between the substrates: a child is nearer to its parent than the seeds are. */
+/** Latency between substrates, so that a child reaches its parent sooner than the seeds do. */
 const FAR_MS = 200;
 
 const PARENT_FOUND_MS = 5000;
 const EARLY_ANSWERED_MS = 10_000;
 
-/** A client writes at a transient in the moment in which it is attached to a node that has just started. */
+/** A client writes to a transient the moment it attaches to a newly started node. */
 export const treeEarly: Scenario = {
   name: 'tree-early',
-  summary: 'a child writes through a parent that has just started: the parent does not take itself for the only one',
+  summary: 'a child writes through a parent that has just restarted; the parent does not assume it is alone',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 3);
     const substrates = cluster.seats.slice();
@@ -227,7 +229,7 @@ export const treeEarly: Scenario = {
     await world.runUntil(() => write.status !== undefined, EARLY_ANSWERED_MS);
     const holders = cluster.members.filter((member) => member.get(write.key) !== undefined);
     if (write.status === 201 && holders.length < 2) {
-      world.violated(CHECKS.early, `of the substrates ${seat.id} alone holds write ${write.id}`);
+      world.violated(CHECKS.early, `${seat.id} is the only substrate that has write ${write.id}`);
     }
     world.network.heal();
     await oracle.atRest({ replicas: 'complete', equalWithinMs: EQUAL_AND_CARRIED_MS });
@@ -236,14 +238,13 @@ export const treeEarly: Scenario = {
 
 const WITHOUT_ONE_MS = 20_000;
 
-/** Who finds no room goes on asking; after 20 s the pause may be half a minute long. */
+/** A transient that finds no room keeps retrying. After 20 s, its backoff can be 30 s. */
 const ROOM_FOUND_MS = 35_000;
 
-/** There is one place to spare; and, while one substrate is away, there are two too few. */
+/** There is one spare slot. While a substrate is down, two transients have none. */
 export const treeFull: Scenario = {
   name: 'tree-full',
-  summary:
-    '8 transients for 3 substrates with 3 places each: all find theirs, wait where there is none, and find it again',
+  summary: '8 transients share 3 substrates with 3 slots each; they wait while no slot is free and then reattach',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { config: { maxChildren: 3 } }), SUBSTRATES);
     for (const seat of cluster.addTransients(8)) cluster.start(seat);
@@ -261,10 +262,11 @@ export const treeFull: Scenario = {
 const CHILD_ATTACHED_MS = 1000;
 const COUNTED_MS = 3000;
 
-/** A parent was alone; a second substrate joins, is counted, and is cut off before it has anything. */
+/** A second substrate joins a lone parent and counts toward the quorum, but is cut off before it has any data. */
 export const treeLateCount: Scenario = {
   name: 'tree-late-count',
-  summary: 'a child writes just after its parent has begun to count another member, which is cut off: it is told 202',
+  summary:
+    'a child writes just after its parent starts counting a second member, which is cut off; the write returns 202',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 1);
     const children = cluster.addTransients(1);
@@ -278,9 +280,14 @@ export const treeLateCount: Scenario = {
     world.network.setLink(here, there, { delay });
     world.network.setLink(there, here, { delay });
     cluster.start(second);
-    await reached(world, 'the second is counted', () => parent.core.gossip.members.replicaCount() === 2, COUNTED_MS);
+    await reached(
+      world,
+      'the second substrate is counted',
+      () => parent.core.gossip.members.replicaCount() === 2,
+      COUNTED_MS,
+    );
     world.network.partition([[there], [here, ...children.map((seat) => cluster.machine(seat))]]);
-    await expectStatus(world, children, 202, 'without the second');
+    await expectStatus(world, children, 202, 'without the second substrate');
     world.network.heal();
     await oracle.atRest({ replicas: 'complete', equalWithinMs: EQUAL_AND_CARRIED_MS });
   },

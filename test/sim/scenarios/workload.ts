@@ -5,30 +5,30 @@ import { isUp, type Seat } from './cluster.js';
 import { arrivalMs, chance, pick, wholeBetween } from './drawn.js';
 
 interface WorkloadOptions {
-  /** Requests of all clients together. */
+  /** Total request rate of all clients. */
   readonly perSecond: number;
-  /** Keys of each enclave; 20 unless given. */
+  /** Keys per enclave. Default 20. */
   readonly keys?: number;
-  /** Whom clients talk to, asked for each request. */
+  /** Returns the hosts that clients can use. Called for each request. */
   readonly hosts: () => readonly SimHost[];
 }
 
-/** Share of the requests that write. */
+/** Fraction of requests that are writes. */
 const WRITE_SHARE = 0.4;
 
-/** Share of the values that are large. */
+/** Fraction of values that are large. */
 const LARGE_SHARE = 0.002;
 const LARGE_BYTES = 100 * 1024;
 
-/** Share of the writes that go to two nodes at once. */
+/** Fraction of writes that go to two nodes at once. */
 const CONCURRENT_SHARE = 0.15;
 
-/** Share of the writes after which somebody reads just before and just after the value ends. */
+/** Fraction of short-lived writes that are read just before and just after they expire. */
 const EXPIRY_WATCH_SHARE = 0.5;
 
 /**
- * Clients that write and read at random nodes. Keys begin with the enclave's name, so that data which crosses over is told
- * by its key. Bounded by the run: it draws its next request only when the one before is under way.
+ * Simulates clients that write and read on random nodes. Each key starts with its enclave's name, which exposes data
+ * that leaks into another enclave. Only the next request is ever scheduled, so the timer queue stays small.
  */
 export class Workload {
   readonly #world: World;
@@ -48,7 +48,7 @@ export class Workload {
     this.#schedule();
   }
 
-  /** No request begins any more; reads that wait for a value to end still happen. */
+  /** Stops new requests. Reads that are already scheduled around an expiry still run. */
   stop(): void {
     this.#runs = false;
   }
@@ -80,7 +80,7 @@ export class Workload {
     if (operation.ttlSeconds < 60 && chance(this.#rng, EXPIRY_WATCH_SHARE)) this.#watchExpiry(operation);
   }
 
-  /** Reads in the last milliseconds of a value and in the first ones after it, at its origin and at another node. */
+  /** Reads a value just before, at and just after its expiry, on its origin and on another node. */
   #watchExpiry(operation: WriteOperation): void {
     const { host, key, ttlSeconds } = operation;
     for (const offsetMs of [-5, 0, 5]) {
@@ -111,12 +111,15 @@ export class Workload {
   }
 }
 
-/** Above the write timeout of 5 s: every write has its answer by then. */
+/** Longer than the 5 s write timeout, so every write has been answered. */
 export const ANSWERED_MS = 6000;
 
 const TTL_SECONDS = 600;
 
-/** One write at each of the nodes, all of which are to be answered with one status; else it is a violation. */
+/**
+ * Writes once on each node, and reports a violation unless every write returns `status`. `when` is also part of the
+ * keys.
+ */
 export async function expectStatus(
   world: World,
   seats: readonly Seat[],
@@ -127,13 +130,13 @@ export async function expectStatus(
   await world.run(ANSWERED_MS);
   for (const write of writes) {
     if (write.status === status) continue;
-    world.violated(`writes are answered ${status} ${when}`, `${write.host.id} said ${write.status ?? 'nothing'}`);
+    world.violated(`writes return ${status} ${when}`, `${write.host.id} returned ${write.status ?? 'nothing'}`);
   }
   await world.run(0);
   return writes;
 }
 
-/** One write to a key of its own at each of the nodes that run. */
+/** Writes one unique key on each running node. */
 export function writeAt(world: World, seats: readonly Seat[], label: string): readonly WriteOperation[] {
   return seats
     .filter(isUp)
@@ -141,11 +144,12 @@ export function writeAt(world: World, seats: readonly Seat[], label: string): re
     .map((node) => world.clients.put(node, `${node.enclave}/${label.replaceAll(' ', '-')}-${node.id}`, TTL_SECONDS));
 }
 
-/** Says that it is a violation where a node does not read the value of a write. */
+/** Reports a violation if any node doesn't return the written value. */
 export function expectRead(world: World, seats: readonly Seat[], write: WriteOperation, when: string): void {
   for (const { node } of seats) {
     if (node === undefined) continue;
     const read = world.clients.get(node, write.key);
-    if (read?.value !== write.value) world.violated(`values are read ${when}`, `${node.id} lacks write ${write.id}`);
+    if (read?.value !== write.value)
+      world.violated(`values are readable ${when}`, `${node.id} is missing write ${write.id}`);
   }
 }

@@ -7,14 +7,13 @@ import { ALONE_MS } from '../partitions.js';
 import type { Scenario } from '../scenario.js';
 import { CHECKS, Impostor, isTo, watchSent } from './support.js';
 
-/** News for the members of the seed, for longer than it takes to find out that one is gone. */
+/** Keeps nodes joining, and so membership news flowing, for longer than failure detection takes. */
 const JOINS = 24;
 const JOIN_PERIOD_MS = 500;
 
-/** A process comes up at the address of another under a name of its own. */
 const newName: Scenario = {
   name: 'new-name',
-  summary: 'a node is replaced at its address by one of another id: the others let go of the former within 15 s',
+  summary: 'a node with a different id takes over an address; the others drop the previous node within 15 s',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 4);
     const [seat] = cluster.seats.slice(-1);
@@ -27,10 +26,10 @@ const newName: Scenario = {
   },
 };
 
-/** While a process is found to be gone, another takes what is sent to its address, and there is news to send all the time. */
+/** While a dead node is being detected, its successor accepts the steady stream of news sent to that address. */
 const newNameInBusyTimes: Scenario = {
   name: 'new-name-in-busy-times',
-  summary: 'a node is replaced at its address while others join all the time: the successor does not keep it alive',
+  summary: 'a node is replaced at its address while others keep joining; the successor does not keep the old id alive',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { seeds: 1 }), 4);
     const [seed] = cluster.nodes;
@@ -49,10 +48,10 @@ const newNameInBusyTimes: Scenario = {
   },
 };
 
-/** The only seed is replaced: the new one knows nobody, and the others have met the former one. */
+/** The only seed is replaced. The new seed knows no peers, and the others have only met its predecessor. */
 const seedReplaced: Scenario = {
   name: 'seed-replaced',
-  summary: 'the seed of a cluster leaves and another node takes its address: all know all within 40 s',
+  summary: 'the seed leaves and another node takes its address; all nodes list each other within 40 s',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { seeds: 1 }), 5);
     const [seed] = cluster.seats;
@@ -65,10 +64,10 @@ const seedReplaced: Scenario = {
   },
 };
 
-/** A node that was given up comes back, and is told of no seed: it knows nobody, and only the others can find it. */
+/** The restarted node knows no peers, so the others have to find it. */
 const withoutSeeds: Scenario = {
   name: 'without-seeds',
-  summary: 'a node that was given up comes back and is told of no seed: the others find it within 10 s',
+  summary: 'an evicted node restarts without seeds; the others find it within 10 s',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { seeds: 1 }), 3);
     await world.run(3000);
@@ -76,17 +75,17 @@ const withoutSeeds: Scenario = {
     if (lost === undefined) return;
     world.kill(lost);
     const isListed = (): readonly boolean[] => others.map((node) => node.peers.includes(lost.id));
-    await reached(world, 'the lost one is given up', () => !isListed().includes(true), 20_000);
+    await reached(world, 'the lost node is evicted', () => !isListed().includes(true), 20_000);
     world.startNode({ id: lost.id, address: lost.address, config: { minTtlSeconds: lost.config.minTtlSeconds } });
-    await reached(world, 'the lost one is found', () => !isListed().includes(false), 10_000);
+    await reached(world, 'the lost node is found', () => !isListed().includes(false), 10_000);
     await oracle.atRest();
   },
 };
 
-/** A process comes back in another enclave, and is sent a write before anybody knows. */
+/** Writes are sent to the restarted node before its peers know that it changed enclaves. */
 const changeOfEnclave: Scenario = {
   name: 'change-of-enclave',
-  summary: 'a node comes back in another enclave: it does not take the writes that are still sent to it',
+  summary: 'a node restarts in another enclave; it rejects the writes that are still sent to it',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 3);
     const [writer, , moved] = cluster.nodes;
@@ -110,18 +109,21 @@ export const SUCCESSORS: readonly Scenario[] = [
 
 const SEEDS = 2;
 
-/** A node gives a seed as long as this to answer, */
+/** How long a node waits for a seed to answer. */
 const ASKING_MS = 5000;
-/** and as long as this before it asks another, or the same again. */
+/** Minimum time between two join requests, to the same seed or different ones. */
 const NEXT_SEED_MS = 250;
 
-/** Asking at once leaves a moment for what is under way. */
+/** Slack for "immediately", to allow for work in progress. */
 const AT_ONCE_MS = 100;
 
-/** All others lose power at once: whoever is left asks the seeds at once, again and again, one after the other. */
+/**
+ * All other nodes lose power at once. The survivor must contact the seeds immediately and keep retrying them one at a
+ * time.
+ */
 export const loneSurvivor: Scenario = {
   name: 'lone-survivor',
-  summary: 'a node loses everybody: it asks the seeds as soon as it knows, and one after the other',
+  summary: 'a node loses all its peers; it contacts the seeds as soon as it notices, one at a time',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { seeds: SEEDS }), 4);
     await world.run(12_000);
@@ -143,13 +145,13 @@ export const loneSurvivor: Scenario = {
     await world.run(AT_ONCE_MS);
     if (!asked.some((atMs) => atMs >= aloneMs)) world.violated(CHECKS.alone, survivor.id);
     await world.run(3 * survivor.config.recoveryIntervalMs);
-    // A round of the seeds that never answered it may have begun while it was not alone.
+    // Ignore a round of join requests that may have started before the node was alone.
     const later = asked.filter((atMs) => atMs >= aloneMs + SEEDS * ASKING_MS);
     let lastMs = Number.NEGATIVE_INFINITY;
     for (const atMs of later) {
       const sinceMs = atMs - lastMs;
       lastMs = atMs;
-      // Timers fire on whole milliseconds of the process.
+      // Allow 1 ms, because timers fire on whole milliseconds of the process clock.
       if (sinceMs < NEXT_SEED_MS - 1) world.violated(CHECKS.oneCycle, `asked again after ${sinceMs.toFixed(0)} ms`);
     }
     for (const seat of lost) cluster.start(seat);
@@ -159,10 +161,10 @@ export const loneSurvivor: Scenario = {
 
 const LATE_MS = 4000;
 
-/** Late answers are failed probes, which the next answer wipes out. */
+/** Late answers count as failed probes, but the next answer clears the suspicion. */
 const PASSING: ReadonlySet<MemberEventKind> = new Set(['suspected', 'cleared']);
 
-/** From now on, what `from` sends to `to` is on its way for seconds; until it is called again with `false`. */
+/** Delays messages from `from` to `to` by `LATE_MS`, or removes the delay if `isLate` is false. */
 function delay(world: World, from: SimNode, to: SimNode, isLate: boolean): void {
   const late = { delay: { kind: 'uniform', minMs: LATE_MS, maxMs: LATE_MS } } as const;
   world.network.setLink(from.machine, to.machine, isLate ? late : undefined);
@@ -174,10 +176,10 @@ async function threeNodes(world: World): Promise<Cluster> {
   return cluster;
 }
 
-/** The goodbye of a process, and what it said before, arrive after its successor has introduced itself. */
+/** A process's last messages and its goodbye arrive after its successor has introduced itself. */
 const lateGoodbye: Scenario = {
   name: 'late-goodbye',
-  summary: 'a node leaves and comes back; what its former process said arrives afterwards, and changes nothing',
+  summary: 'a node leaves and restarts; late messages from its previous process change nothing',
   play: async (world, oracle) => {
     const cluster = await threeNodes(world);
     const [seat] = cluster.seats.slice(-1);
@@ -192,7 +194,7 @@ const lateGoodbye: Scenario = {
     await cluster.allKnowAllWithin(2000);
     world.observe({
       memberChanged: ({ id }, { kind }) => {
-        if (id === listener.id && !PASSING.has(kind)) world.violated(CHECKS.oldNews, `${id} takes it for ${kind}`);
+        if (id === listener.id && !PASSING.has(kind)) world.violated(CHECKS.oldNews, `${id} reports it as ${kind}`);
       },
     });
     await world.run(2 * LATE_MS);
@@ -200,10 +202,9 @@ const lateGoodbye: Scenario = {
   },
 };
 
-/** A node leaves for good; what it said before arrives afterwards. */
 const lateWord: Scenario = {
   name: 'late-word',
-  summary: 'a node leaves for good; what it said before arrives afterwards, and does not bring it back',
+  summary: 'a node leaves permanently; its late messages do not bring it back',
   play: async (world, oracle) => {
     const cluster = await threeNodes(world);
     const [seat] = cluster.seats.slice(-1);
@@ -233,21 +234,21 @@ const PERIOD_MS = 50;
 const WATCHED_MS = 20_000;
 
 /**
- * A dead member is talked about, or speaks itself, twenty times a second. It is probed in its turn, once a second at most in
- * a small cluster; besides, once a second where it speaks, and once in ten seconds where others speak of it.
+ * Sends 20 messages per second about a dead member, or in its name. In a small cluster, regular probes reach a dead
+ * member at most once per second. Messages in its name may add one probe per second, and hearsay one every ten seconds.
  */
 function talkOfTheDead(isItself: boolean): Scenario {
   const perSecond = isItself ? 2 : 1.1;
   return {
     name: isItself ? 'word-of-the-dead' : 'talk-of-the-dead',
-    summary: `a dead member ${isItself ? 'speaks' : 'is spoken of'} without end: it stays dead, and is not probed without end`,
+    summary: `endless messages ${isItself ? 'from' : 'about'} a dead member; it stays dead, and probes to it are rate-limited`,
     play: async (world, oracle) => {
       const cluster = await running(new Cluster(world), 3);
       const [listener, talker, dead] = cluster.nodes;
       if (listener === undefined || talker === undefined || dead === undefined) return;
       world.kill(dead);
       const isDead = (): boolean => !listener.peers.includes(dead.id);
-      await reached(world, 'the dead one is found out', isDead, 20_000);
+      await reached(world, 'the dead node is evicted', isDead, 20_000);
       let probes = 0;
       watchSent(world, listener, ({ type }, exchange) => {
         if (type === 'PING' && isTo(exchange, dead)) probes++;
@@ -259,7 +260,7 @@ function talkOfTheDead(isItself: boolean): Scenario {
       });
       await talk(world, listener, dead, isItself ? dead.id : talker.id);
       const allowed = (perSecond * WATCHED_MS) / 1000 + 2;
-      if (probes > allowed) world.violated(CHECKS.deadProbes, `${probes}, allowed are ${allowed}`);
+      if (probes > allowed) world.violated(CHECKS.deadProbes, `${probes} probes (limit ${allowed})`);
       await oracle.atRest();
     },
   };
@@ -278,11 +279,10 @@ export const TALK: readonly Scenario[] = [talkOfTheDead(false), talkOfTheDead(tr
 const SAID_EVERY_MS = 500;
 const TOLD_MS = 90_000;
 
-/** An operator removes a node that lives, and of which others go on to speak, with and without its incarnation. */
+/** An operator removes a live node, and others keep announcing it, with and without its incarnation. */
 export const removedAlive: Scenario = {
   name: 'removed-alive',
-  summary:
-    'a node that lives is removed, and is spoken of for 90 s: all take it off their lists, and none puts it back',
+  summary: 'a live node is removed and then announced for 90 s; all nodes drop it and none lists it again',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 4);
     const [first, talker, , removed] = cluster.nodes;

@@ -8,12 +8,12 @@ import type { Scenario } from '../scenario.js';
 import { CHECKS } from './support.js';
 
 /**
- * Nodes write the same key at the same moment: the readings of their clocks are equal. Each writes another key besides, so
- * that it takes two readings in that moment.
+ * Nodes write the same key at the same instant, so their clock readings are equal. Each also writes a second key, so
+ * that it reads its clock twice in that instant.
  */
 const tiedWrites: Scenario = {
   name: 'tied-writes',
-  summary: 'three nodes write one key at the same moment, and one of their own: all keep the same values',
+  summary: 'three nodes each write a shared key and their own key at the same instant; all keep the same values',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 3);
     for (let i = 0; i < 10; i++) {
@@ -27,10 +27,9 @@ const tiedWrites: Scenario = {
   },
 };
 
-/** An overwrite whose time is over when it arrives. */
 const lateOverwrite: Scenario = {
   name: 'late-overwrite',
-  summary: 'an overwrite arrives after its time: what it superseded is gone there too',
+  summary: 'an overwrite has already expired when it arrives; it still removes the value it replaces',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 2);
     const [writer, other] = cluster.nodes;
@@ -49,10 +48,10 @@ const lateOverwrite: Scenario = {
   },
 };
 
-/** A write that is on its way for longer than the one lives that supersedes it. */
+/** A write is in transit for longer than the TTL of the write that replaces it. */
 const lateWrite: Scenario = {
   name: 'late-write',
-  summary: 'a write arrives after a newer one has come and expired: it does not come back',
+  summary: 'a write arrives after a newer one has expired; the older value does not come back',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 2);
     const [writer, other] = cluster.nodes;
@@ -63,7 +62,7 @@ const lateWrite: Scenario = {
     await world.run(10);
     world.network.heal();
     world.clients.put(writer, 'default/late', 1);
-    // Just after it has arrived: repair would soon tell the other that it is over.
+    // Read right after it arrives, before repair can tell the other node that it was superseded.
     await world.run(4000);
     const read = world.clients.get(other, 'default/late');
     if (read?.value !== undefined) world.violated(CHECKS.superseded, `${other.id} reads ${read.value}`);
@@ -71,11 +70,10 @@ const lateWrite: Scenario = {
   },
 };
 
-/** Machines that were never told the time, which is what containers and small boards may be. */
+/** Simulates machines whose clocks were never set, such as some containers and small boards. */
 const wrongClocks: Scenario = {
   name: 'wrong-clocks',
-  summary:
-    'clocks are hours and years apart from the start on: the last write wins through whichever node, and lives for its TTL',
+  summary: 'clocks start hours to years apart; the last write wins on any node and lives for its TTL',
   play: async (world, oracle) => {
     const cluster = new Cluster(world);
     const seats = cluster.add(OFF_MS.length);
@@ -90,7 +88,7 @@ const wrongClocks: Scenario = {
         if (write.status === 201 && read?.value === write.value) continue;
         world.violated(
           CHECKS.lastWrite,
-          `${node.id} reads ${read?.value} after ${write.value}, answered ${write.status}`,
+          `${node.id} reads ${read?.value} after the write of ${write.value} returned ${write.status}`,
         );
       }
     }
@@ -102,10 +100,10 @@ const HOUR_MS = 3_600_000;
 const YEAR_MS = 365 * 24 * HOUR_MS;
 const OFF_MS = [0, HOUR_MS, -HOUR_MS, YEAR_MS, -YEAR_MS];
 
-/** Nodes whose operators allow different TTLs, and which therefore hold different values for a while. */
+/** Nodes with different TTL limits store different values for a while. */
 const ttlRanges: Scenario = {
   name: 'ttl-ranges',
-  summary: 'a node keeps a value no longer than its own range of TTLs allows, whether it was written or repaired',
+  summary: 'a node never keeps a value beyond its own maximum TTL, whether it arrived by write or by repair',
   play: async (world, oracle) => {
     const cluster = new Cluster(world);
     cluster.add(2);
@@ -116,7 +114,7 @@ const ttlRanges: Scenario = {
     if (writer === undefined || strict?.node === undefined) return;
     world.clients.put(writer, 'default/long-lived', 60);
     await world.run(1000);
-    // Several: one that catches up from the strict node has what that made of the value.
+    // Add several nodes, because any that catches up from the strict node gets a TTL that is already clamped.
     const late = cluster.add(4, 'default', { maxTtlSeconds: 10 });
     for (const seat of late) cluster.start(seat);
     await world.run(10_000);
@@ -124,7 +122,7 @@ const ttlRanges: Scenario = {
       const read = seat.node && world.clients.get(seat.node, 'default/long-lived');
       if (read?.value !== undefined) world.violated(CHECKS.ttl, `${read.host.id} reads ${read.value}`);
     }
-    // As long as it lives elsewhere, the others offer it.
+    // The other nodes keep offering the value until it expires for them.
     await world.run(60_000);
     await oracle.atRest();
   },
@@ -134,18 +132,18 @@ export const REPLICAS: readonly Scenario[] = [tiedWrites, lateOverwrite, lateWri
 
 const TIMES = 4;
 
-/** Longer than a message is sent again. Who is busy is not suspected. */
+/** Longer than a message is retried. A busy node is not suspected. */
 const BUSY_MS = 7000;
 
 const KNOWN_MS = 10_000;
 
-/** The sender looks once a second whom it owes what, and waits a little longer after each failure. */
+/** The sender checks its hints once a second, and backs off a little after each failure. */
 const BROUGHT_MS = 10_000;
 
-/** An old node compares nothing: what it missed only whoever wrote it can bring. */
+/** Older nodes don't run anti-entropy, so only the writer can deliver a write that they missed. */
 export const missedWrites: Scenario = {
   name: 'missed-writes',
-  summary: `an old node turns a write away, ${TIMES} times over: it is brought within 10 s of the end of that`,
+  summary: `an older node is too busy to accept a write, ${TIMES} times; each write arrives within 10 s of its recovery`,
   play: async (world, oracle) => {
     const { nodes, seats } = await running(new Cluster(world), 2);
     const [writer] = nodes;
@@ -153,7 +151,7 @@ export const missedWrites: Scenario = {
     if (writer === undefined || seed === undefined) return;
     const old = startLegacy(world, { id: 'old1', enclave: 'default', seeds: [seed.address], flavour: 'go' });
     const isKnown = (): boolean => nodes.every(({ peers }) => peers.includes(old.id));
-    await reached(world, 'all know the old node', isKnown, KNOWN_MS);
+    await reached(world, 'all nodes list the older node', isKnown, KNOWN_MS);
     for (let round = 0; round < TIMES; round++) {
       const key = `default/missed-${round}`;
       world.network.setMachine(old.machine, { busy: 1 });
@@ -170,18 +168,18 @@ const ROUNDS = 3;
 const WRITTEN_MS = 1000;
 const READ_MS = 10_000;
 
-/** Nodes that start together first make sure that no others have chosen voters. */
+/** Nodes that start together first check that no voters have been chosen elsewhere. */
 const VOTERS_MS = 20_000;
 
-/** A node misses an overwrite, and one that is short-lived. What it is asked on quorum it asks the other for, who did not. */
+/** A node misses an overwrite and then a short-lived overwrite. Its quorum reads must get both from the third node. */
 export const quorumReads: Scenario = {
   name: 'quorum-reads',
-  summary: 'a read on quorum sees the overwrite that its node has missed, and that a later one has expired',
+  summary: 'a quorum read sees an overwrite that its node missed, and sees that a later overwrite has expired',
   play: async (world, oracle) => {
     const { nodes } = await running(new Cluster(world), 3);
     const [writer, , behind] = nodes;
     if (writer === undefined || behind === undefined) return;
-    // A single voter could be the one that is out of reach.
+    // Wait for three voters, because a single voter might be the unreachable node.
     const areVoters = (): boolean => nodes.every(({ metrics }) => metrics.value('repram_voters') === nodes.length);
     await reached(world, 'all nodes are voters', areVoters, VOTERS_MS);
     for (let round = 0; round < ROUNDS; round++) {
@@ -209,10 +207,10 @@ interface Sighting {
 }
 
 function expectRead(world: World, { reader, expected, found }: Sighting): void {
-  if (found !== expected) world.violated(CHECKS.quorumRead, `${reader.id} reads ${found}, and not ${expected}`);
+  if (found !== expected) world.violated(CHECKS.quorumRead, `${reader.id} reads ${found} instead of ${expected}`);
 }
 
-/** The value that was acknowledged. */
+/** Writes a key and returns the value once it is acknowledged. */
 async function written(world: World, node: SimNode, key: string, ttlSeconds: number): Promise<string> {
   const write = world.clients.put(node, key, ttlSeconds);
   await reached(world, 'a write that reaches a quorum is acknowledged', () => write.status === 201, WRITTEN_MS);
@@ -231,7 +229,7 @@ async function readOnQuorum(
       outcome = result;
     });
   });
-  await reached(world, 'a read on quorum ends', () => outcome !== undefined, READ_MS);
+  await reached(world, 'a quorum read finishes', () => outcome !== undefined, READ_MS);
   if (outcome?.kind === 'found') return { reader, expected, found: textOf(outcome.entry.bytes) };
   return { reader, expected, found: outcome?.kind === 'absent' ? undefined : outcome?.kind };
 }

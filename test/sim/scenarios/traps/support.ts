@@ -11,48 +11,48 @@ import type { SimNode } from '../../world/node.js';
 import { SimProcess } from '../../world/process.js';
 import type { World } from '../../world/world.js';
 
-/** What the traps call what they check besides the oracle: the `invariant` of a violation. */
+/** Names of the checks that traps make in addition to the oracle's. A violation reports one as its `invariant`. */
 export const CHECKS = {
   falseAcks: 'false acknowledgements do not count',
-  superseded: 'what was superseded does not come back',
-  lastWrite: 'the last write wins, whatever the clocks show',
-  ttl: 'a TTL is clamped on every way in',
-  oldNews: 'old news changes nothing',
-  goodbyeBelieved: 'a goodbye is believed',
+  superseded: 'a superseded value does not come back',
+  lastWrite: 'the last write wins regardless of the clocks',
+  ttl: 'a TTL is clamped however the value arrives',
+  oldNews: 'outdated messages change nothing',
+  goodbyeBelieved: 'a goodbye takes effect',
   goodbye: 'a goodbye is final',
-  alone: 'whoever is left alone asks the seeds at once',
+  alone: 'an isolated node contacts the seeds immediately',
   oneCycle: 'one recovery cycle at a time',
   quiet: 'an idle cluster is quiet',
-  patience: 'a busy peer is given time',
-  waiting: 'what waits for a busy peer is bounded',
-  deadStayDead: 'the dead stay dead',
-  deadProbes: 'the dead are not probed without end',
-  early: 'a node that has just started does not take itself for the only one',
-  passedOnOnce: 'a node passes a write on once',
+  patience: 'retries to a busy peer back off',
+  waiting: 'the backlog for a busy peer is bounded',
+  deadStayDead: 'dead nodes stay dead',
+  deadProbes: 'probes to dead nodes are rate-limited',
+  early: 'a newly started node does not assume it is alone',
+  passedOnOnce: 'a node forwards each write only once',
   neverBack: 'a write is not sent back to its origin',
   threeInARow: 'eviction takes three failed probes in a row',
-  busyLives: 'a busy member fails no probe',
+  busyLives: 'a busy answer is not a failed probe',
   probesApart: 'failed probes are half a period apart',
-  cap: 'the storage cap holds',
-  answered: 'a write is answered when its time is over',
-  successor: 'a successor does not keep a node alive',
-  queue: 'what is queued for a peer is bounded',
-  pending: 'writes that wait for their quorum are bounded',
-  harmless: 'who takes nothing harms nobody else',
-  pressed: 'the scenario reaches the bound',
-  refuted: 'who is accused refutes',
-  vouched: 'a member that others reach is not suspected',
-  foundOut: 'a silent member is found out by all',
-  missed: 'a missed write is brought soon after',
-  quorumRead: 'a read on quorum sees what a quorum holds',
-  ready: 'who is ready has every value',
-  handedOver: 'who stops in order leaves no last copy behind',
-  unsigned: 'what nobody signed is not believed',
+  cap: 'the storage limit is respected',
+  answered: 'a write is answered by its timeout',
+  successor: 'a successor does not keep its predecessor alive',
+  queue: 'the queue for a peer is bounded',
+  pending: 'the number of writes waiting for a quorum is bounded',
+  harmless: 'a peer that accepts nothing does not harm the others',
+  pressed: 'the scenario reaches the limit',
+  refuted: 'an accused node refutes the accusation',
+  vouched: 'a member that others can reach is not suspected',
+  foundOut: 'all nodes detect an unresponsive member',
+  missed: 'a missed write is delivered soon',
+  quorumRead: 'a quorum read sees what a quorum has stored',
+  ready: 'a ready node has every value',
+  handedOver: 'a graceful stop leaves no last copy behind',
+  unsigned: 'unsigned messages are not trusted',
 } as const;
 
 const HEADERS = { 'content-type': 'application/json' } as const;
 
-/** Posts whatever it is told to nodes, in whoever's name: in a cluster without a secret nothing keeps it from doing so. */
+/** Sends arbitrary messages under any node id. Nothing prevents this in a cluster without a secret. */
 export class Impostor {
   readonly #world: World;
   readonly #machine: Machine;
@@ -70,17 +70,17 @@ export class Impostor {
     this.#world.network.carry(this.#machine, this.#process, to.address, request, () => undefined);
   }
 
-  /** An ACK in the name of `from`. */
+  /** Sends an ACK as `from`. */
   acknowledge(to: SimHost, messageId: string, from: string): void {
     this.post(to, { type: 'ACK', ...this.#envelope(from), messageId, to: to.id, key: '' });
   }
 
-  /** Tells of a node what it says itself where `from` is its id, and hearsay otherwise. */
+  /** Sends a SYNC about a node. It counts as first-hand if `from` is that node's id, and as hearsay otherwise. */
   tellOf(to: SimHost, nodeInfo: NodeInfo, from: string): void {
     this.post(to, { type: 'SYNC', ...this.#envelope(from), nodeInfo });
   }
 
-  /** News, as if `from` had it to tell. */
+  /** Sends a NEWS message as `from`. */
   spread(to: SimHost, updates: readonly MembershipUpdate[], from: string): void {
     this.post(to, { type: 'NEWS', ...this.#envelope(from), updates });
   }
@@ -90,7 +90,7 @@ export class Impostor {
   }
 }
 
-/** Says that it is a violation if one of these nodes takes a member for one of these kinds from now on. */
+/** Reports a violation if any of `nodes` later emits a member event of one of these kinds. */
 export function forbid(
   world: World,
   nodes: readonly SimNode[],
@@ -104,13 +104,13 @@ export function forbid(
   });
 }
 
-/** The writes that a message brings, alone or several in one. */
+/** Returns the writes in a PUT or PUTS message. */
 export function writesOf(message: Message): readonly PutMessage[] {
   if (message.type === 'PUTS') return message.puts;
   return message.type === 'PUT' ? [message] : [];
 }
 
-/** Calls `onMessage` for every message that a node sends from now on. */
+/** Calls `onMessage` for every message that `by` sends from now on. */
 export function watchSent(world: World, by: SimHost, onMessage: (message: Message, exchange: Exchange) => void): void {
   world.observe({
     sent: (exchange) => {

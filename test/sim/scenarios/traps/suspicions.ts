@@ -6,10 +6,10 @@ import { CHECKS, forbid, Impostor, isTo, watchSent } from './support.js';
 
 const SILENCES = 4;
 
-/** A refusal is known by then, and no third probe is made. */
+/** Long enough to see the refusal, but too short for a third probe. */
 const REFUSED_MS = 100;
 
-/** A probe is answered within this after the end of a silence. */
+/** Once the link is restored, a probe is answered within this time. */
 const RELIEF_MS = 6000;
 
 async function fourNodes(world: World): Promise<readonly SimNode[]> {
@@ -18,10 +18,9 @@ async function fourNodes(world: World): Promise<readonly SimNode[]> {
   return cluster.nodes;
 }
 
-/** Two probes in a row fail, and the next is answered; again and again. */
 const shortSilences: Scenario = {
   name: 'short-silences',
-  summary: `two probes of a member are refused, then it answers, ${SILENCES} times over: it is not given up`,
+  summary: `a member refuses two probes and then answers, ${SILENCES} times; it is not evicted`,
   play: async (world, oracle) => {
     const [prober, silent] = await fourNodes(world);
     if (prober === undefined || silent === undefined) return;
@@ -42,10 +41,9 @@ const shortSilences: Scenario = {
   },
 };
 
-/** A member turns everything away with 429 for twenty seconds. */
 const busyMember: Scenario = {
   name: 'busy-member',
-  summary: 'a member answers 429 to everything for 20 s: nobody suspects it',
+  summary: 'a member answers every request with 429 for 20 s; no node suspects it',
   play: async (world, oracle) => {
     const nodes = await fourNodes(world);
     const [busy] = nodes;
@@ -58,22 +56,22 @@ const busyMember: Scenario = {
   },
 };
 
-/** A process ends, and all its connections break at once. */
 const suddenDeath: Scenario = {
   name: 'sudden-death',
-  summary: 'all connections to a member break at once: that is one failed probe, and two more take their time',
+  summary:
+    'all connections to a member break at once; that counts as one failed probe, and eviction waits for two more',
   play: async (world, oracle) => {
     const [victim] = await fourNodes(world);
     if (victim === undefined) return;
     const periodMs = victim.config.pingIntervalMs;
     const diedMs = world.elapsedMs;
     world.kill(victim);
-    // The connections break at once; the other two failed probes are half a period apart each.
+    // The broken connections are the first failed probe. The other two follow at intervals of half a period.
     world.observe({
       memberChanged: (node, { kind }) => {
         const afterMs = world.elapsedMs - diedMs;
         if (kind !== 'evicted' || afterMs >= periodMs) return;
-        world.violated(CHECKS.probesApart, `${node.id} gives ${victim.id} up after ${afterMs.toFixed(0)} ms`);
+        world.violated(CHECKS.probesApart, `${node.id} evicts ${victim.id} after ${afterMs.toFixed(0)} ms`);
       },
     });
     await oracle.atRest();
@@ -86,10 +84,10 @@ const SETTLED_MS = 10_000;
 const REFUTED_MS = 4000;
 const PATH_DOWN_MS = 60_000;
 
-/** Members say of a healthy one that it is silent, and that it is dead. */
 const accused: Scenario = {
   name: 'accused',
-  summary: 'a healthy member is said to be silent, and to be dead: it refutes within 4 s, and nobody evicts it',
+  summary:
+    'a healthy member is reported as suspect, then as dead; it refutes each report within 4 s and is not evicted',
   play: async (world, oracle) => {
     const { nodes } = await running(new Cluster(world), 5);
     await world.run(SETTLED_MS);
@@ -111,11 +109,9 @@ const accused: Scenario = {
   },
 };
 
-/** Two nodes do not reach each other for a minute, and everybody else reaches both. */
 const pathDown: Scenario = {
   name: 'path-down',
-  summary:
-    'the path between two of five nodes is silent for a minute: others vouch for them, and nobody suspects anybody',
+  summary: 'two of five nodes cannot reach each other for a minute; the others vouch for them, so neither is suspected',
   play: async (world, oracle) => {
     const { nodes } = await running(new Cluster(world), 5);
     await world.run(SETTLED_MS);
@@ -133,10 +129,10 @@ const pathDown: Scenario = {
 const CROWD = 30;
 const FOUND_OUT_MS = 10_000;
 
-/** Each that finds it silent shortens its time; the word of one alone would give it 27 s. */
+/** Each confirmation shortens the suspicion timeout. With a single accuser it would be 27 s. */
 const silenceInACrowd: Scenario = {
   name: 'silence-in-a-crowd',
-  summary: `one of ${CROWD} nodes goes silent: nobody lists it after ${FOUND_OUT_MS / 1000} s`,
+  summary: `one of ${CROWD} nodes loses power; all others evict it within ${FOUND_OUT_MS / 1000} s`,
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), CROWD);
     await world.run(SETTLED_MS);

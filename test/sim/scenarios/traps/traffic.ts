@@ -12,21 +12,21 @@ const SYNC_INTERVAL_MS = 30_000;
 const SETTLING_MS = 60_000;
 const WATCHED_MS = 120_000;
 
-/** Most messages of a type that a node may send while the cluster forms: many times what it takes. */
+/** Messages of each type that a node may send while the cluster forms. This is many times what it needs. */
 const SETTLING_ALLOWANCE = 300;
 
-/** What a node may send of each type while it is watched, a little more than it needs. */
+/** Messages of each type that an idle node may send during `WATCHED_MS`. This is slightly more than it needs. */
 const IDLE_ALLOWANCE: ReadonlyMap<string, number> = new Map([
   ['PING', WATCHED_MS / 1000 + 2],
-  // One "this is me" an interval. All know the same: nobody is asked back.
+  // One self-announcement per interval. All member lists match, so no SYNC triggers another.
   ['SYNC', WATCHED_MS / SYNC_INTERVAL_MS + 1],
   ['REPLICA', WATCHED_MS / QUIET_PERIOD_MS + 2],
 ]);
 
-/** Nothing happens: messages are as many as probing and topology sync need, and no seed is asked. */
+/** An idle cluster sends only probes, topology syncs and anti-entropy requests, and never contacts a seed. */
 export const idle: Scenario = {
   name: 'idle',
-  summary: `${NODES} nodes that know each other and have nothing to do send what their timers ask for, and no more`,
+  summary: `${NODES} idle nodes send only their periodic messages`,
   play: async (world, oracle) => {
     const cluster = new Cluster(world);
     cluster.add(NODES);
@@ -45,16 +45,16 @@ const MANY_NODES = 60;
 const AFTERMATH_MS = 20_000;
 
 /**
- * Most SYNCs in the 20 s after the join. One tells each node of the joiner; in an interval, of which this is a part, each asks
- * one other; and some ten hurry, hardly ever more than 24, and ask four others: 216, of whom a few ask back. Did all hurry,
- * there would be 300.
+ * Maximum SYNCs in the 20 s after the join. Announcing the joiner takes 60, and regular topology sync up to 60 more.
+ * About ten nodes (rarely more than 24) also speed up their sync and contact four more peers each. That makes 216, plus
+ * a few SYNCs in reply. If every node sped up, there would be 300.
  */
 const SYNCS_AFTER_A_JOIN = 240;
 
-/** One node joins a large cluster: that is no reason for everybody to ask around. */
+/** A single join must not make every node in a large cluster speed up its topology sync. */
 export const oneJoin: Scenario = {
   name: 'one-join',
-  summary: `one node joins ${MANY_NODES} that have nothing to do: they know it at once, and it sets off ${SYNCS_AFTER_A_JOIN} SYNCs at most`,
+  summary: `one node joins ${MANY_NODES} idle nodes; they list it right away, and the join causes at most ${SYNCS_AFTER_A_JOIN} SYNCs`,
   play: async (world, oracle) => {
     const cluster = new Cluster(world);
     cluster.add(MANY_NODES);
@@ -71,7 +71,7 @@ export const oneJoin: Scenario = {
   },
 };
 
-/** Counts what all nodes send by type, and says so at once where it is too much: a storm would not end. */
+/** Counts messages by type and reports a violation as soon as a quota is exceeded, because a storm might never end. */
 class Quota {
   readonly #counts = new Map<string, number>();
   #perNode: (type: string) => number;
@@ -83,7 +83,7 @@ class Quota {
         const count = (this.#counts.get(type) ?? 0) + 1;
         this.#counts.set(type, count);
         const allowed = nodes * this.#perNode(type);
-        if (count > allowed) world.violated(CHECKS.quiet, `${count} ${type}, where ${allowed} are allowed`);
+        if (count > allowed) world.violated(CHECKS.quiet, `${count} ${type} messages (limit ${allowed})`);
       },
     });
   }
@@ -96,10 +96,12 @@ class Quota {
 
 const FORWARDING_NODES = 14;
 
-/** Above ten peers writes are passed on: to each node once, and never to where they came from. */
+/**
+ * With more than ten peers, writes are forwarded. Each node must get each write once, except for the write's origin.
+ */
 export const forwarding: Scenario = {
   name: 'forwarding',
-  summary: `writes among ${FORWARDING_NODES} nodes: each is sent a write once, whoever passes it on, and its origin never`,
+  summary: `writes are forwarded among ${FORWARDING_NODES} nodes; each node receives each write once, and none returns to its origin`,
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), FORWARDING_NODES);
     await world.run(3000);
@@ -110,12 +112,12 @@ export const forwarding: Scenario = {
     }
     await world.run(5000);
     const copies = FORWARDING_NODES * (FORWARDING_NODES - 1);
-    if (sent.size !== copies) world.violated(CHECKS.passedOnOnce, `${sent.size} copies are sent, and not ${copies}`);
+    if (sent.size !== copies) world.violated(CHECKS.passedOnOnce, `${sent.size} copies were sent, expected ${copies}`);
     await oracle.atRest();
   },
 };
 
-/** Returns the copies that are sent: which write, and to whom. */
+/** Returns a live set with one entry per write and recipient. */
 function watchForwarding(world: World): ReadonlySet<string> {
   const sent = new Set<string>();
   for (const node of world.nodes) {
@@ -123,7 +125,7 @@ function watchForwarding(world: World): ReadonlySet<string> {
       for (const { from, messageId } of writesOf(message)) {
         const copy = `${messageId} to ${to.host}`;
         const text = `${node.id} sends ${copy}`;
-        if (sent.has(copy)) world.violated(CHECKS.passedOnOnce, `${text} once more`);
+        if (sent.has(copy)) world.violated(CHECKS.passedOnOnce, `${text} again`);
         sent.add(copy);
         if (world.network.machineAt(to).listener === originOf(world, from)) world.violated(CHECKS.neverBack, text);
       }
@@ -136,29 +138,32 @@ function originOf(world: World, id: string): unknown {
   return world.nodes.find((node) => node.id === id);
 }
 
-/** Bounds of the node, written out: a check must not inherit an error of what it judges. */
+/**
+ * The node's limits are repeated here instead of imported, so that the checks don't inherit a mistake from the code
+ * they test.
+ */
 
-/** Most messages that wait to be sent to one member again. */
+/** Maximum messages waiting to be retried to one member. */
 const MAX_WAITING = 1024;
 
-/** Most requests queued or under way to one peer. */
+/** Maximum requests queued or in flight to one peer. */
 const MAX_QUEUED = 4096;
 
-/** Most bytes of them. */
+/** Maximum total size of those requests. */
 const MAX_QUEUED_BYTES: number = 64 * 1024 * 1024;
 
-/** Most writes that wait for their quorum at one node. */
+/** Maximum writes waiting for a quorum on one node. */
 const MAX_PENDING = 10_000;
 
 const WRITES = 1500;
 
-/** A peer that says 429 asks for a second of patience each time, and a write has five: it is sent so often at most. */
+/** Each 429 asks for a one-second wait and a write times out after five seconds, which allows this many attempts. */
 const MOST_ATTEMPTS = 6;
 
-/** A peer turns everything away while clients write: what waits for it is bounded, and so is how often it is asked. */
+/** A peer rejects everything while clients write. Both the backlog and the retry rate must stay bounded. */
 export const busyPeer: Scenario = {
   name: 'busy-peer',
-  summary: `a peer answers 429 to ${WRITES} writes: so many wait to be sent again and no more, each with pauses`,
+  summary: `a peer answers ${WRITES} writes with 429; the retry backlog stays bounded and retries back off`,
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 2);
     const [writer, busy] = cluster.nodes;
@@ -175,18 +180,18 @@ export const busyPeer: Scenario = {
     await world.run(6000);
     const repeated = [...attempts.values()].filter((count) => count > 1).length;
     if (repeated > MAX_WAITING) {
-      world.violated(CHECKS.waiting, `${repeated} messages, where ${MAX_WAITING} are allowed`);
+      world.violated(CHECKS.waiting, `${repeated} messages (limit ${MAX_WAITING})`);
     }
     world.network.heal();
     await oracle.atRest();
   },
 };
 
-/** As many as one that is well takes meanwhile, so that only the queue to the deaf one grows. */
+/** Slow enough for the healthy peer to keep up, so that only the stalled peer's queue grows. */
 const PACE_MS = 10;
-/** Within the time of three failed probes: the deaf one is a member, and is sent every write. */
+/** Shorter than three failed probes, so the stalled peer stays a member and is sent every write. */
 const BURST_MS = 2000;
-/** As long as what waits has not been given up, so that the oracle looks at the queue while it is full. */
+/** Ends before the queued requests time out, so that the oracle sees the queue while it is full. */
 const FULL_MS = 1500;
 const RECOVERED_MS = 20_000;
 
@@ -195,21 +200,21 @@ interface Load {
   readonly of: string;
   readonly writes: number;
   readonly bytes: number;
-  /** Most that waits for one peer, by what the queue is measured in, and the most that one write takes of it. */
+  /** The queue limit per peer, in the unit of `measure`. `share` is the most that one write adds to the queue. */
   readonly bound: number;
   readonly share: number;
   readonly measure: 'queuedRequests' | 'queuedBytes';
 }
 
-/** The event loop of a peer stands still: its kernel takes connections, and nobody reads. */
+/** A peer's event loop stalls, so its kernel accepts connections but nothing reads from them. */
 function fullQueue(load: Load): Scenario {
   return {
     name: load.name,
-    summary: `a peer takes nothing while ${load.writes} writes of ${load.of} are sent to it: its queue overflows, and harms nobody else`,
+    summary: `a peer stalls during ${load.writes} writes of ${load.of}; its queue overflows without harming the other nodes`,
     play: async (world, oracle) => {
       const cluster = await running(new Cluster(world, { config: { replication: 3 } }), 3);
       await world.run(3000);
-      // The writer sends each write to the next one at once, and many in one message to the other.
+      // The writer sends each write to the next node immediately, and batches writes to the other node.
       const [writer, deaf, sound] = cluster.nodes;
       if (writer === undefined || sound === undefined || deaf === undefined) return;
       forbidEvictionOfThe(world, [writer, sound]);
@@ -218,13 +223,13 @@ function fullQueue(load: Load): Scenario {
       checkQueue(world, writer, deaf, load);
       await world.run(FULL_MS);
       for (const { status, id } of writes) {
-        if (status !== 201) world.violated(CHECKS.harmless, `write ${id} at ${writer.id} is answered ${status}`);
+        if (status !== 201) world.violated(CHECKS.harmless, `write ${id} at ${writer.id} returned ${status}`);
       }
       await world.run(RECOVERED_MS);
       const after = world.clients.put(writer, 'default/after', 60);
       await world.run(1000);
       if (after.status !== 201 || deaf.get(after.key) === undefined) {
-        world.violated(CHECKS.harmless, `${deaf.id} lacks what is written once it is well again`);
+        world.violated(CHECKS.harmless, `${deaf.id} is missing a write made after it recovered`);
       }
       await oracle.atRest();
     },
@@ -240,7 +245,7 @@ function forbidEvictionOfThe(world: World, wells: readonly SimNode[]): void {
   });
 }
 
-/** One after the other, as all that come at once are one message. */
+/** Spaces the writes out, because simultaneous writes would be batched into one message. */
 async function burst(world: World, writer: SimNode, { writes, bytes }: Load): Promise<readonly WriteOperation[]> {
   const operations: WriteOperation[] = [];
   const perTick = Math.ceil((writes * PACE_MS) / BURST_MS);
@@ -257,7 +262,7 @@ function checkQueue(world: World, writer: SimNode, deaf: SimNode, { bound, share
   const waiting = writer.connections.get(formatHostPort(deaf.address))?.[measure] ?? 0;
   const overflows = writer.metrics.value('repram_peer_queue_overflows_total');
   world.note('reached', `${waiting} ${measure} for ${deaf.id}, ${overflows} overflows`, writer.id);
-  if (waiting > bound) world.violated(CHECKS.queue, `${waiting} ${measure}, where ${bound} are allowed`);
+  if (waiting > bound) world.violated(CHECKS.queue, `${waiting} ${measure} (limit ${bound})`);
   if (waiting <= bound - share || overflows === 0) {
     world.violated(CHECKS.pressed, `${waiting} ${measure} of ${bound}, ${overflows} overflows`);
   }
@@ -288,16 +293,16 @@ export const FULL_QUEUES: readonly Scenario[] = [
 
 const BEYOND = 100;
 
-/** As long as the oracle needs to look at the node while it is full. */
+/** Long enough for the oracle to check the node while it is at the limit. */
 const WATCHED_FULL_MS = 2000;
 
 /**
- * Above ten peers anybody may acknowledge, since others pass the write on: all that is written waits for its time to end.
- * In a smaller enclave the queues to the peers overflow first, and the writes that overflow are answered 202 at once.
+ * With more than ten peers, writes are forwarded and any peer may acknowledge them, so every write waits until it times
+ * out. In a smaller enclave the peer queues would overflow first, and those writes would return 202 immediately.
  */
 export const fullOfWrites: Scenario = {
   name: 'full-of-writes',
-  summary: `${MAX_PENDING} writes wait for a quorum that cannot be reached: the next are answered 503, and the node goes on`,
+  summary: `${MAX_PENDING} writes wait for an unreachable quorum; further writes return 503, and the node recovers`,
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 12);
     await world.run(3000);
@@ -308,21 +313,21 @@ export const fullOfWrites: Scenario = {
     const beyond = Array.from({ length: BEYOND }, (_, i) => world.clients.put(writer, `default/b${i}`, 60));
     await world.run(WATCHED_FULL_MS);
     const pending = writer.metrics.value('repram_writes_pending');
-    if (pending > MAX_PENDING) world.violated(CHECKS.pending, `${pending}, where ${MAX_PENDING} are allowed`);
-    if (pending < MAX_PENDING) world.violated(CHECKS.pressed, `${pending} writes pending of ${MAX_PENDING}`);
+    if (pending > MAX_PENDING) world.violated(CHECKS.pending, `${pending} writes pending (limit ${MAX_PENDING})`);
+    if (pending < MAX_PENDING) world.violated(CHECKS.pressed, `only ${pending} of ${MAX_PENDING} writes are pending`);
     for (const { id, key, status } of beyond) {
       if (status === 503 && writer.get(key) === undefined) continue;
-      world.violated(CHECKS.pending, `write ${id} beyond the bound is answered ${status ?? 'nothing yet'}`);
+      world.violated(CHECKS.pending, `write ${id} exceeded the limit and returned ${status ?? 'nothing yet'}`);
     }
     await world.run(writer.config.writeTimeoutMs - WATCHED_FULL_MS + 100);
     for (const { id, status } of waiting) {
-      if (status !== 202) world.violated(CHECKS.answered, `write ${id} has ${status ?? 'no answer'}`);
+      if (status !== 202) world.violated(CHECKS.answered, `write ${id} returned ${status ?? 'nothing'}`);
     }
     world.network.heal();
     await cluster.allKnowAllWithin(60_000);
     const after = world.clients.put(writer, 'default/after', 60);
     await world.run(1000);
-    if (after.status !== 201) world.violated(CHECKS.pending, `after it all, a write is answered ${after.status}`);
+    if (after.status !== 201) world.violated(CHECKS.pending, `a write after recovery returned ${after.status}`);
     await oracle.atRest();
   },
 };

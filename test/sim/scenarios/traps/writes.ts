@@ -15,10 +15,9 @@ async function threeNodes(world: World, config: { readonly maxStorageBytes?: num
   return cluster;
 }
 
-/** A client writes at a node in the moment it starts again. */
 const earlyWrite: Scenario = {
   name: 'early-write',
-  summary: 'a client writes at a node that has just started: the node does not take itself for the only one',
+  summary: 'a client writes to a node that has just restarted; the node does not assume it is alone',
   play: async (world, oracle) => {
     const cluster = await threeNodes(world);
     const [seat] = cluster.seats.slice(-1);
@@ -29,15 +28,15 @@ const earlyWrite: Scenario = {
     await world.runUntil(() => write.status !== undefined, 10_000);
     const holders = cluster.nodes.filter((node) => node.get(write.key) !== undefined);
     if (write.status === 201 && holders.length < 2)
-      world.violated(CHECKS.early, `${seat.id} alone holds write ${write.id}`);
+      world.violated(CHECKS.early, `only ${seat.id} has write ${write.id}`);
     await oracle.atRest();
   },
 };
 
-/** A write that its receiver has no room for comes twice: first passed on, then from its origin, who counts the ACK. */
+/** A full node receives a write twice: first as a forwarded copy, then from the origin, which would count its ACK. */
 const fullPeer: Scenario = {
   name: 'full-peer',
-  summary: 'a node without room is sent a write twice: it acknowledges neither',
+  summary: 'a full node receives the same write twice; it acknowledges neither copy',
   play: async (world, oracle) => {
     const cluster = await threeNodes(world, { maxStorageBytes: 1000 });
     const [writer, other, full] = cluster.nodes;
@@ -54,16 +53,19 @@ const fullPeer: Scenario = {
     });
     const { key } = world.clients.put(writer, 'default/large', 60, 2000);
     await world.run(6000);
-    if (full.get(key) !== undefined) world.violated(CHECKS.cap, `${full.id} holds a value beyond its cap`);
+    if (full.get(key) !== undefined)
+      world.violated(CHECKS.cap, `${full.id} stored a value that exceeds its storage limit`);
     world.network.heal();
     await oracle.atRest();
   },
 };
 
-/** Above ten peers anybody may acknowledge, since others pass the write on: only its time ends the waiting. */
+/**
+ * With more than ten peers, writes are forwarded and any peer may acknowledge them, so only the timeout ends the wait.
+ */
 const deafWriter: Scenario = {
   name: 'deaf-writer',
-  summary: 'a node of thirteen is cut off and takes a write: the client has its answer after the write timeout',
+  summary: 'one of 13 nodes is cut off and accepts a write; the client gets an answer after the write timeout',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 13);
     await world.run(3000);
@@ -80,14 +82,17 @@ const deafWriter: Scenario = {
 
 export const WRITERS: readonly Scenario[] = [earlyWrite, fullPeer, deafWriter];
 
-/** Who acknowledges falsely, given a member that really holds the write. */
+/** Returns the ids to send false ACKs as. `holder` is the member that really has the write. */
 type Acknowledgers = (cluster: Cluster, holder: SimHost) => readonly string[];
 
-/** A write needs three copies of five; the writer and one member hold it, and some say that they hold it too. */
+/**
+ * A write needs three of five copies. Only the writer and one member have it, and false ACKs must not make up the
+ * difference.
+ */
 function falseAcks(kind: string, summary: string, acknowledgers: Acknowledgers): Scenario {
   return {
     name: `false-acks-${kind}`,
-    summary: `a write that one of five acknowledged is no quorum: ${summary}`,
+    summary: `one real acknowledgement among five nodes is not a quorum, even if ${summary}`,
     play: async (world, oracle) => {
       const cluster = new Cluster(world, { config: { replication: 5 } });
       cluster.add(5);
@@ -124,12 +129,12 @@ function falseAcks(kind: string, summary: string, acknowledgers: Acknowledgers):
 }
 
 export const FALSE_ACKS: readonly Scenario[] = [
-  falseAcks('repeated', 'it acknowledges four times', (_, holder) => [holder.id, holder.id, holder.id, holder.id]),
-  falseAcks('foreign', 'nodes of another enclave acknowledge', (cluster) =>
+  falseAcks('repeated', 'it is repeated four times', (_, holder) => [holder.id, holder.id, holder.id, holder.id]),
+  falseAcks('foreign', 'nodes in another enclave also acknowledge', (cluster) =>
     cluster.nodes.filter(({ enclave }) => enclave === 'other').map(({ id }) => id),
   ),
-  falseAcks('strangers', 'nodes acknowledge that nobody knows', () => ['stranger-1', 'stranger-2', 'stranger-3']),
-  falseAcks('rumoured', 'nodes acknowledge that never answered', () => ['rumour-1', 'rumour-2', 'rumour-3']),
+  falseAcks('strangers', 'unknown nodes also acknowledge', () => ['stranger-1', 'stranger-2', 'stranger-3']),
+  falseAcks('rumoured', 'unverified nodes also acknowledge', () => ['rumour-1', 'rumour-2', 'rumour-3']),
 ];
 
 function rumour(world: World, number: number): Parameters<Impostor['tellOf']>[1] {
@@ -142,10 +147,10 @@ function cutOff(world: World, node: SimNode, from: readonly SimNode[]): void {
   world.network.partition([[node.machine], from.map(({ machine }) => machine)]);
 }
 
-/** Somebody who has no secret posts to a cluster that has one: a node that is not there, and a value that no client wrote. */
+/** A sender without the cluster secret announces a fake node and posts a value that no client wrote. */
 export const unsigned: Scenario = {
   name: 'unsigned',
-  summary: 'where the cluster has a secret, what nobody signed is neither believed nor stored',
+  summary: 'a cluster with a secret neither trusts nor stores unsigned messages',
   world: () => ({ secret: 'of the trap' }),
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 3);
