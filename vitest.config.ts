@@ -1,15 +1,21 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 
-/** What computes only may use every core, of which Vitest leaves one idle, and shares what files have loaded. */
+/** CPU-bound tests use every core (by default Vitest leaves one idle) and share loaded modules between files. */
 const COMPUTING = { maxWorkers: availableParallelism(), isolate: false, sequence: { groupOrder: 0 } };
-/** What opens sockets, or starts processes, mostly waits for them: several files side by side, once the rest is done. */
+/**
+ * Tests that open sockets or start processes mostly wait, so several files run at once. They start after the CPU-bound
+ * tests.
+ */
 const TIMED = { maxWorkers: 4, isolate: false, sequence: { groupOrder: 1 } };
 
-/** Ends what hangs, and nothing that is slow: on a busy machine everything may take ten times as long as usual. */
+/** Meant to catch hangs, not slow tests. On a busy machine everything can take ten times as long as usual. */
 const HANGS_MS = 120_000;
 
-/** Each project has workers of its own, which load the code again: what runs alike, and loads the same, is one. */
+/**
+ * Each project has its own workers, which load the code again, so folders with the same settings and imports share a
+ * project.
+ */
 const project = (name: string, options: Record<string, unknown>, folders: readonly string[] = [name]) => ({
   test: {
     name,
@@ -27,9 +33,9 @@ export default defineConfig({
       project('computing', COMPUTING, ['unit', 'property', 'compat', 'sim']),
       project('contract', TIMED),
       project('cluster', TIMED),
-      // Not in `npm test`: it needs programs of the system, and minutes.
+      // Not part of `npm test`, because it needs system programs and takes minutes.
       project('deploy', TIMED),
-      // Not in `npm test` either: it needs Wine.
+      // Not part of `npm test`, because it needs Wine.
       project('windows', TIMED),
     ],
   },

@@ -1,5 +1,4 @@
-// Compiles src into dist, bundles the command line and has it print its manual page, from nothing, so that no file of a former
-// build is left there.
+// Compiles src into dist, bundles the CLI and generates its man page. Deletes dist first so that no stale files remain.
 import { execFileSync } from 'node:child_process';
 import { chmodSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
-// Proves the package: installs it into three empty folders, from its tarball, its folder and its last commit, and runs a cluster of
-// one node from each with npx.
+// Smoke-tests the package. Installs it into three empty folders (from its tarball, its folder and its last commit),
+// then uses npx to run a three-node cluster with one node from each install.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -16,7 +16,9 @@ const args = process.argv.slice(2);
 if (args.length > 0) {
   const asksForHelp = args.length === 1 && ['-h', '--help'].includes(args[0]);
   const stream = asksForHelp ? process.stdout : process.stderr;
-  stream.write('Usage: npm run check:pack\nPacks and installs the package elsewhere, and runs it. Takes no options.\n');
+  stream.write(
+    'Usage: npm run check:pack\nPack the package, install it in a temporary folder and run it. Takes no options.\n',
+  );
   process.exit(asksForHelp ? 0 : 2);
 }
 
@@ -40,22 +42,25 @@ for (const [i, port] of ports.entries()) nodes.push(startNode(port, homes[i]));
 await everyoneSeesEveryone();
 const url = (port) => `http://127.0.0.1:${port}/v1/data/packed`;
 const put = await fetch(url(ports[0]), { method: 'PUT', body: 'from the tarball' });
-// A quorum is two of three: the third may have its copy a moment later.
+// The quorum is two of three, so the third node may not have its copy yet.
 const read = await (await fetch(`${url(ports[2])}?consistency=quorum`)).text();
-if (put.status !== 201 || read !== 'from the tarball') fail(`PUT gave ${put.status}, GET gave ${JSON.stringify(read)}`);
+if (put.status !== 201 || read !== 'from the tarball')
+  fail(`PUT returned ${put.status}, GET returned ${JSON.stringify(read)}`);
 for (const node of nodes) killGroup(node, 'SIGTERM');
 await Promise.all(nodes.filter(isRunning).map((node) => once(node, 'exit')));
-process.stdout.write(`installed from ${Object.keys(packages).join(', ')}: a cluster of one node from each runs\n`);
+process.stdout.write(
+  `installed from ${Object.keys(packages).join(', ')}: a cluster with one node from each install works\n`,
+);
 process.exit(0);
 
 async function installed(spec, home) {
   mkdirSync(home);
   await step(['init', '--yes'], home);
   await step(['install', '--silent', '--no-audit', '--no-fund', spec], home);
-  // npx would look for it elsewhere.
+  // If the command were missing, npx would look for it elsewhere and hide the problem.
   if (!existsSync(join(home, 'node_modules', '.bin', 'repram-node')))
-    fail(`installed from ${spec}, there is no command`);
-  // What programs import is not what the command line runs.
+    fail(`the repram-node command is missing after installing from ${spec}`);
+  // The library entry points are separate from the CLI bundle, so check them too.
   const imports = "await Promise.all([import('repram-node'), import('repram-node/client')])";
   await promisify(execFile)(process.execPath, ['--input-type=module', '-e', imports], { cwd: home });
   const requires = "require('repram-node').startNode.name + require('repram-node/client').connect.name";
@@ -63,7 +68,7 @@ async function installed(spec, home) {
   return home;
 }
 
-/** In a process group of its own: npx stands between this process and the node. */
+/** Starts the node in its own process group, so that a signal reaches the node and not just npx. */
 function startNode(port, cwd) {
   const args = ['repram-node', '--host', '127.0.0.1', '--address', '127.0.0.1', '--http-port', String(port)];
   args.push('--network', 'private', '--peers', ports.map((peer) => `127.0.0.1:${peer}`).join(','));
@@ -84,7 +89,8 @@ async function everyoneSeesEveryone() {
   for (;;) {
     const counts = await Promise.all(ports.map(peersOf));
     if (counts.every((count) => count === ports.length - 1)) return;
-    if (Date.now() > deadlineMs) fail(`the nodes see ${counts.join(', ')} peers`);
+    if (Date.now() > deadlineMs)
+      fail(`timed out waiting for the cluster to form; peers per node: ${counts.join(', ')}`);
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
 }

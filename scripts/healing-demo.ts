@@ -6,7 +6,7 @@ import { runTool } from './lib/usage.js';
 
 const WIDTHS = [7, 14, 9] as const;
 
-/** How the group stands, as the first manager that answers sees it. */
+/** Renders the group's state as reported by the first manager that answers. */
 async function tableOf(managers: Managers): Promise<string> {
   for (const manager of managers.running) {
     const [places, plan] = await Promise.all([managers.placesBy(manager), managers.planBy(manager)]);
@@ -15,10 +15,10 @@ async function tableOf(managers: Managers): Promise<string> {
     const rows = places.map(({ logical_id: id, node_id: nodeId, state }) => {
       return [id, nodeId ?? '', pids.get(nodeId ?? '') ?? '', state];
     });
-    const table = [['place', 'node', 'pid', 'state'], ...rows].map((cells) => lineOf(cells, WIDTHS)).join('\n');
+    const table = [['slot', 'node', 'pid', 'state'], ...rows].map((cells) => lineOf(cells, WIDTHS)).join('\n');
     return `${table}\n\n${planText(plan)}`;
   }
-  return 'No manager is left that could start others.';
+  return 'No managers are left to start replacements.';
 }
 
 function planText({ detail, starts }: Plan): string {
@@ -32,14 +32,14 @@ const HEAL_AFTER = '3s';
 const REDRAW_MS = 250;
 const HEALED_WITHIN_MS = 120_000;
 
-const KEYS = `k  kills ${KILLED} of them; so does kill -9 PID elsewhere
-r  lets them start more than ${mostStartsAnHour(SIZE)} within an hour
-q  ends them all`;
+const KEYS = `k  kill ${KILLED} managers (or run kill -9 PID in another terminal)
+r  resume healing after the limit of ${mostStartsAnHour(SIZE)} starts per hour
+q  stop all managers and quit`;
 const CTRL_C = '\u0003';
 
 const { stdin, stdout } = process;
 
-/** Kills some of them, whichever it hits. */
+/** Kills `KILLED` managers chosen at random. */
 function killSome(managers: Managers): void {
   const drawn = managers.running.map((manager) => ({ manager, lot: Math.random() })).sort((a, b) => a.lot - b.lot);
   const victims = drawn.slice(0, KILLED).map(({ manager }) => manager);
@@ -47,7 +47,7 @@ function killSome(managers: Managers): void {
   if (!stdout.isTTY) stdout.write(`killed ${victims.map(({ nodeId }) => nodeId).join(', ')}\n\n`);
 }
 
-/** For people: shows the group until they have seen enough. */
+/** Interactive mode: redraws the group until the user quits. */
 async function show(managers: Managers): Promise<never> {
   stdin.setRawMode(true).on('data', (keys) => {
     if (keys.includes(CTRL_C) || keys.includes('q')) process.exit();
@@ -56,13 +56,13 @@ async function show(managers: Managers): Promise<never> {
   });
   for (;;) {
     const table = await tableOf(managers);
-    stdout.write(`${CLEAR}${SIZE} managers, each of which starts others where some are missing for ${HEAL_AFTER}.\n\n`);
+    stdout.write(`${CLEAR}${SIZE} managers. If one is missing for ${HEAL_AFTER}, the others start a replacement.\n\n`);
     stdout.write(`${table}\n\n${KEYS}\n`);
     await delay(REDRAW_MS);
   }
 }
 
-/** For scripts: kills some, and prints each change until the group is complete again. */
+/** Non-interactive mode: kills some managers and prints each change until the group has healed. */
 async function play(managers: Managers): Promise<number> {
   stdout.write(`${await tableOf(managers)}\n\n`);
   killSome(managers);
@@ -74,9 +74,10 @@ async function play(managers: Managers): Promise<number> {
     const seconds = ((performance.now() - killedMs) / 1000).toFixed(1);
     if (table !== last) stdout.write(`after ${seconds} s\n${table}\n\n`);
     last = table;
-    if (isComplete) stdout.write(`complete again after ${seconds} s\n`);
+    if (isComplete) stdout.write(`the group healed after ${seconds} s\n`);
     if (isComplete) return 0;
-    if (performance.now() - killedMs > HEALED_WITHIN_MS) throw new Error(`not complete after ${seconds} s`);
+    if (performance.now() - killedMs > HEALED_WITHIN_MS)
+      throw new Error(`the group is still incomplete after ${seconds} s`);
     await delay(REDRAW_MS);
   }
 }

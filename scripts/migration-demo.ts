@@ -9,7 +9,7 @@ import { eventually } from './lib/node-process.js';
 import { runTool } from './lib/usage.js';
 
 const VALUES = 3000;
-/** Writes, and as many reads. */
+/** Writes per second. Reads run at the same rate. */
 const PER_SECOND = 50;
 const REDRAW_MS = 250;
 const WITHIN_MS = 180_000;
@@ -17,7 +17,7 @@ const WIDTHS = [20, 9] as const;
 
 const { stdout } = process;
 
-/** How a move stands, as a node answers. */
+/** A migration's status as reported by a node. */
 interface Migration {
   readonly phase: string;
   readonly state: string;
@@ -28,7 +28,7 @@ interface Topology {
   readonly storage: { readonly keys: number };
 }
 
-/** The phases of the move, the nodes, and what was answered to clients. */
+/** Renders the migration phases, the nodes and the results of client writes. */
 async function tableOf(
   { nodes, other }: MovingCluster,
   { steps }: Migration,
@@ -41,8 +41,8 @@ async function tableOf(
   const members = await other.members();
   const rowOf = async (node: DrillNode): Promise<readonly string[]> => {
     const topology = await node.json<Topology>('/v1/topology').catch(() => undefined);
-    if (topology === undefined) return [node.id, '', 'has ended'];
-    const counts = members.get(node.id)?.learner ? 'counts for no quorum' : 'counts for the quorum';
+    if (topology === undefined) return [node.id, '', 'stopped'];
+    const counts = members.get(node.id)?.learner ? 'not counted in the quorum' : 'counted in the quorum';
     return [node.id, String(topology.storage.keys), counts];
   };
   const rows = await Promise.all(nodes.map(rowOf));
@@ -53,13 +53,16 @@ async function tableOf(
   return [...lines, '', seen].join('\n');
 }
 
-/** Writes that no node has confirmed. Where one sends clients elsewhere, or gives no answer, they ask another. */
+/**
+ * Counts the writes that a node answered without confirming them. Redirects (307) and missing responses (0) don't
+ * count, because clients retry those on another node.
+ */
 function noticed(answers: CheckedTraffic['answers']): number {
   const counts = [...answers].map(([status, count]) => ([201, 307, 0].includes(status) ? 0 : count));
   return counts.reduce((sum, count) => sum + count, 0);
 }
 
-/** On a terminal the table stays where it is; elsewhere it is printed again with each phase. */
+/** Redraws the table in place on a terminal. Otherwise prints it once per phase. */
 async function show(moving: MovingCluster, traffic: CheckedTraffic): Promise<string> {
   const startedMs = performance.now();
   let shown = '';
@@ -68,33 +71,33 @@ async function show(moving: MovingCluster, traffic: CheckedTraffic): Promise<str
     const [migration] = found.migrations;
     const seconds = (performance.now() - startedMs) / 1000;
     if (migration !== undefined) {
-      const head = `${moving.target.id} takes the place of ${moving.source.id}: ${seconds.toFixed(1)} s`;
+      const head = `replacing ${moving.source.id} with ${moving.target.id}: ${seconds.toFixed(1)} s`;
       const text = `${head}\n\n${await tableOf(moving, migration, traffic)}\n\n`;
       if (stdout.isTTY) stdout.write(CLEAR + text);
       else if (shown !== migration.phase) stdout.write(text);
       shown = migration.phase;
       if (migration.state !== 'running') return migration.state;
     }
-    if (seconds * 1000 > WITHIN_MS) throw new Error(`the move is not over after ${seconds.toFixed(0)} s`);
+    if (seconds * 1000 > WITHIN_MS) throw new Error(`the migration has not finished after ${seconds.toFixed(0)} s`);
     await delay(REDRAW_MS);
   }
 }
 
 async function main(): Promise<number> {
-  stdout.write(`starting three nodes, and writing ${VALUES} values …\n`);
+  stdout.write(`starting three nodes and writing ${VALUES} values …\n`);
   return MovingCluster.with({}, async (moving) => {
     const { asked, other, source, target } = moving;
     await fill([asked, other, source], VALUES, 'value-');
     const traffic = new CheckedTraffic(moving.nodes, PER_SECOND);
     try {
       await moving.join();
-      await eventually(() => moving.hasBegun(), 'the move to begin');
+      await eventually(() => moving.hasBegun(), 'the migration to start');
       const state = await show(moving, traffic);
       await traffic.end();
       const wrong = await traffic.verdict([asked, other, target]);
       const isRight = state === 'done' && noticed(traffic.answers) === 0 && wrong === '';
-      const end = `${target.id} has taken the place of ${source.id}, and no client noticed.`;
-      stdout.write(isRight ? `${end}\n` : `It went wrong.\n${wrong}\n`);
+      const end = `${target.id} replaced ${source.id}, and no client noticed.`;
+      stdout.write(isRight ? `${end}\n` : `The migration failed or clients were affected.\n${wrong}\n`);
       return isRight ? 0 : 1;
     } finally {
       await traffic.end();

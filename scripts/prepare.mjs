@@ -1,9 +1,11 @@
-// npm runs this after an install in a clone, before it packs one, and where a clone is installed elsewhere, by its folder or from git.
+// npm runs this after `npm install` in a clone, before `npm pack`, and when the package is installed from a folder or
+// from git.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { build, COMPILER, install, isBuilt, ROOT } from './lib/prepare.mjs';
 
-// A folder that is installed elsewhere may have no packages yet. Where there are some, npm has just run or was told which ones.
+// A folder that is being installed elsewhere may have no node_modules yet. If it has one, keep what npm or the user
+// installed.
 if (!existsSync(join(ROOT, 'node_modules'))) install();
 if (isBuilt() || existsSync(COMPILER)) build();
-else process.stderr.write('not built, as development packages were left out: run npm install --include=dev\n');
+else process.stderr.write('skipping the build because dev dependencies are missing; run npm install --include=dev\n');

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Compiles a tool where that is due, builds the product where the tool needs one and there is none, and runs the tool:
+// Runs a tool. First compiles the tool if it is out of date, and builds dist if the tool needs it and it is missing:
 //   node scripts/run-tool.mjs live-wire-compat|bench|drill|healing-demo|migration-demo|sim|sim-measure|sim-mutants [arguments]
 import { existsSync } from 'node:fs';
 import { compile } from './lib/compile.mjs';
@@ -20,7 +20,7 @@ const TOOLS = {
 const [name = '', ...args] = process.argv.slice(2);
 const tool = Object.hasOwn(TOOLS, name) ? TOOLS[name] : undefined;
 if (tool === undefined) {
-  process.stderr.write(`run-tool ${JSON.stringify(name)}: allowed is ${Object.keys(TOOLS).join(' or ')}\n`);
+  process.stderr.write(`unknown tool ${JSON.stringify(name)}: expected one of ${Object.keys(TOOLS).join(', ')}\n`);
   process.exit(2);
 }
 const entry = compile(tool.project, tool.entry);

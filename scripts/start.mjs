@@ -1,5 +1,5 @@
-// `npm start` on a fresh clone: installs, builds, and runs a live three-node cluster on loopback, and a node that is attached to
-// it as one behind a NAT would be, until Ctrl-C.
+// Implements `npm start`, which works on a fresh clone. Installs, builds, and runs a three-node cluster on loopback
+// until Ctrl-C. A fourth node attaches to the cluster as if it were behind a NAT.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -12,12 +12,16 @@ import { build, CLI, install } from './lib/prepare.mjs';
 const NODES = 3;
 const ATTACHED = 'laptop';
 const WANTED_PORT = 8080;
-/** Ends what hangs: a busy machine takes its time. */
+/** Generous, because it only has to catch hangs and a busy machine can be slow. */
 const READY_WITHIN_MS = 60_000;
 const IMPATIENT_AFTER_MS = 1000;
-/** There are no signals there: a terminal tells every process, and whoever is killed ends at once. */
+/**
+ * Windows has no signals. The terminal delivers Ctrl-C to every process, and `kill` terminates a process immediately.
+ */
 const IS_WINDOWS = process.platform === 'win32';
-/** What to type where the shells differ. PowerShell takes `npx` for a script, and runs none unless it is told to. */
+/**
+ * Shell-specific parts of the suggested commands. PowerShell resolves `npx` to a script, and blocks scripts by default.
+ */
 const TYPED = IS_WINDOWS
   ? { npx: 'npx.cmd', set: '$env:REPRAM_URL = ', kill: (pid) => `kill -Force ${pid};` }
   : { npx: 'npx', set: 'export REPRAM_URL=', kill: (pid) => `kill -9 ${pid} &&` };
@@ -25,7 +29,7 @@ const TYPED = IS_WINDOWS
 install();
 build();
 
-/** With a directory for its data, a node can take the place of another. */
+/** Nodes need a data directory to take part in a migration. */
 const folder = mkdtempSync(join(tmpdir(), 'repram-'));
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
 
@@ -42,14 +46,17 @@ whenOrphaned(() => stop(0));
 for (const node of nodes) {
   node.on('exit', (code, signal) => {
     if (stoppingSinceMs !== undefined) return;
-    process.stderr.write(`node ${node.pid} has ended (${signal ?? `exit ${code}`})\n`);
+    process.stderr.write(`node with pid ${node.pid} exited (${signal ?? `exit ${code}`})\n`);
     if (!nodes.some(isRunning)) process.exit(1);
   });
 }
 await everyoneSeesEveryone();
 if (stoppingSinceMs === undefined) printWelcome();
 
-/** In a process group of its own, so that Ctrl-C reaches it once: from here. On Windows, it would have no terminal. */
+/**
+ * Starts the node in its own process group, so that it gets Ctrl-C only once, forwarded by this script. On Windows the
+ * node stays attached, because it would otherwise lose the terminal.
+ */
 function startNode(id, port, more = {}) {
   const env = { ...process.env, REPRAM_NODE_ID: id, REPRAM_HTTP_PORT: String(port), REPRAM_PEERS: peers };
   Object.assign(env, { REPRAM_HOST: '127.0.0.1', REPRAM_ADDRESS: '127.0.0.1', REPRAM_NETWORK: 'private' });
@@ -65,7 +72,7 @@ async function everyoneSeesEveryone() {
     const counts = await Promise.all(ports.map(peersOf));
     if (counts.every((count) => count === NODES - 1) && (await isAttached(attachedPort))) return;
     if (Date.now() > deadlineMs) {
-      process.stderr.write('the nodes did not find each other in time; stopping\n');
+      process.stderr.write('timed out waiting for the nodes to find each other; stopping\n');
       await stop(1);
     }
     await new Promise((resolve) => setTimeout(resolve, 50));
@@ -76,21 +83,24 @@ function printWelcome() {
   const [first, second, third, attached] = [...ports, attachedPort].map((port) => `127.0.0.1:${port}`);
   const isUsual = ports[0] === WANTED_PORT;
   process.stdout.write(`
-${NODES} nodes run, and one that is attached to them as if it were behind a NAT:
+A ${NODES}-node cluster is running, plus one attached node that acts as if it were behind a NAT:
   ${first}  ${second}  ${third}  ${attached}
 
-Try, in this folder in another terminal:
-${isUsual ? '' : `  ${TYPED.set}'${first}'          # port ${WANTED_PORT} was taken\n`}\
+Open another terminal in this folder and try:
+${isUsual ? '' : `  ${TYPED.set}'${first}'          # port ${WANTED_PORT} is in use\n`}\
   ${TYPED.npx} repram-node put greeting 'hello, for ten minutes' --ttl 10m
   ${TYPED.npx} repram-node get greeting --url ${attached}
-  ${TYPED.kill(nodes[1].pid)} sleep 4          # lose a node: the others notice
+  ${TYPED.kill(nodes[1].pid)} sleep 4          # kill a node; the others will notice
   ${TYPED.npx} repram-node status
 
-A browser shows them at http://127.0.0.1:${ports[0]}/. Ctrl-C stops them.
+Open http://127.0.0.1:${ports[0]}/ in a browser to see the cluster. Press Ctrl-C to stop it.
 `);
 }
 
-/** Asks every node to drain, unless they know, and waits. Who asks again after a moment does not want to wait. */
+/**
+ * Drains all nodes and waits for them to exit. `theyKnow` means that they already got the signal. Calling this again
+ * more than a second later kills them.
+ */
 async function stop(code, theyKnow = false) {
   if (stoppingSinceMs !== undefined) {
     if (Date.now() - stoppingSinceMs > IMPATIENT_AFTER_MS) for (const node of nodes) node.kill('SIGKILL');

@@ -1,9 +1,13 @@
-// `npm test [-- vitest arguments]` on a fresh clone: installs, builds, runs every test but those of deploy/ and windows/.
+// Implements `npm test [-- vitest arguments]`, which works on a fresh clone. Installs, builds, and runs all tests
+// except those in deploy/ and windows/.
 import { join } from 'node:path';
 import { build, install, ROOT } from './lib/prepare.mjs';
 import { runInPlace } from './lib/run-in-place.mjs';
 
-/** Vitest takes a project that any filter lets through, so several cannot be left out by name. */
+/**
+ * Lists the projects to include, because Vitest runs a project if any filter matches, so several exclusions don't
+ * combine.
+ */
 const USUAL = ['computing', 'contract', 'cluster'];
 
 install();

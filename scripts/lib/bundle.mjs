@@ -1,21 +1,27 @@
-// Puts the command line and everything it imports into a few files: a process that reads hundreds takes four times as long to start.
-// The library stays as compiled, one module a file, and takes its packages from where it is installed.
+// Bundles the CLI and its imports into a few files, because loading hundreds of files makes startup four times slower.
+// The library is not bundled: it keeps one file per module and loads its dependencies from node_modules.
 import { mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { rolldown } from 'rolldown';
 import { CLI, ROOT } from './prepare.mjs';
 
 const { version: VERSION } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-/** Where the bundler finds them, also where the folder is a link: their licences have to come along. */
+/**
+ * The real path of node_modules, which may be a symlink. Used to find the bundled packages, whose licences must ship
+ * with them.
+ */
 const PACKAGES = realpathSync(join(ROOT, 'node_modules')) + sep;
 
-/** Beside the command line lies a package.json of its own, so that it does not find that of the package by its name. */
+/**
+ * Inlines the version. The CLI folder has its own package.json, so the bundle can't import the root package.json by
+ * package name.
+ */
 const VERSION_MODULE = {
   name: 'version',
   load: (id) => (id === join(ROOT, 'src', 'node', 'version.ts') ? `export const VERSION = '${VERSION}';` : undefined),
 };
 
-/** Replaces the compiled command line in dist by its bundle, with the licences of the packages in it. */
+/** Replaces the compiled CLI in dist with its bundle and adds the licences of the bundled packages. */
 export async function bundleCli() {
   const folder = dirname(CLI);
   const source = (...names) => join(ROOT, 'src', 'node', ...names);
@@ -27,11 +33,11 @@ export async function bundleCli() {
       'process-io': source('cli', 'process-io.ts'),
       // For programs that load the library with `require`.
       library: source('index.ts'),
-      // For the library.
+      // The library loads its MCP server from this entry.
       mcp: source('mcp', 'http-handler.ts'),
     },
     platform: 'node',
-    // Some modules are imported in both ways, which is meant.
+    // Some modules are deliberately imported both statically and dynamically.
     checks: { ineffectiveDynamicImport: false },
     resolve: { extensionAlias: { '.js': ['.ts', '.js'] } },
     plugins: [VERSION_MODULE],
@@ -39,27 +45,26 @@ export async function bundleCli() {
   rmSync(folder, { recursive: true });
   const { output } = await bundle.write({
     dir: folder,
-    // Node.js 20 loads it faster than ES modules.
+    // Node.js 20 loads CommonJS faster than ES modules.
     format: 'cjs',
     chunkFileNames: '[name].js',
     comments: false,
     sourcemap: true,
     sourcemapExcludeSources: true,
-    // As `runtime/stack.ts` shows them.
+    // Makes paths relative to the repository root, which is how `runtime/stack.ts` prints them.
     sourcemapPathTransform: (path, map) => relative(ROOT, join(dirname(map), path)),
   });
   await bundle.close();
   writeFileSync(join(folder, 'LICENSES.txt'), licencesOf(output.flatMap(({ moduleIds = [] }) => moduleIds)));
   writeFileSync(join(folder, 'package.json'), '{ "type": "commonjs" }\n');
-  // The library takes its MCP server from there, and so needs none of its packages.
+  // The library uses the bundled MCP server, so the MCP packages needn't be installed.
   const mcp = join(ROOT, 'dist', 'node', 'mcp');
   for (const name of readdirSync(mcp)) rmSync(join(mcp, name));
   writeFileSync(join(mcp, 'http-handler.js'), "export { createMcpHttp } from '../cli/mcp.js';\n");
 }
 
 /**
- * What the client is for those who import it: one module for every platform, and its types. And what it has in common with the
- * library.
+ * The files to keep in dist/client: the portable client module, its types, and the modules it shares with the library.
  */
 const CLIENT_FILES = [
   'index.js',
@@ -73,8 +78,8 @@ const CLIENT_FILES = [
 ];
 
 /**
- * Replaces the compiled client in dist by one file without imports, which browsers, Deno and Bun load as it is. It keeps its lines:
- * Node.js shows the one that an error comes from.
+ * Replaces the compiled client in dist with one import-free file that browsers, Deno and Bun can load directly. The
+ * file isn't minified, because Node.js prints the source line of an uncaught error.
  */
 export async function bundleClient() {
   const folder = join(ROOT, 'dist', 'client');
@@ -84,15 +89,19 @@ export async function bundleClient() {
   await bundle.write({ file: join(CJS, 'client', 'index.js'), format: 'cjs', comments: false });
   await bundle.close();
   const [{ code, imports }] = output;
-  if (output.length > 1 || imports.length > 0) throw new Error(`the client imports ${imports.join(', ')}`);
+  if (output.length > 1 || imports.length > 0)
+    throw new Error(`the client bundle must have no imports, but imports ${imports.join(', ')}`);
   for (const name of readdirSync(folder)) if (!CLIENT_FILES.includes(name)) rmSync(join(folder, name));
   writeFileSync(file, code);
 }
 
-/** For `require`, which Node.js 20 and Jest do not offer for ES modules. */
+/** The CommonJS build. Node.js 20 and Jest can't `require` ES modules. */
 const CJS = join(ROOT, 'dist', 'cjs');
 
-/** Completes what `require` loads: the library as the command line has it, and types that count as CommonJS. */
+/**
+ * Finishes the CommonJS build: re-exports the library from the CLI bundle and copies the types so that they resolve as
+ * CommonJS.
+ */
 export function completeCommonJs() {
   mkdirSync(join(CJS, 'node'), { recursive: true });
   writeFileSync(join(CJS, 'package.json'), '{ "type": "commonjs" }\n');
@@ -119,7 +128,7 @@ function licencesOf(modules) {
     .join(`\n${'-'.repeat(80)}\n\n`);
 }
 
-/** The folder of the package that a module belongs to, below node_modules. */
+/** Returns the folder of a module's package, relative to node_modules. */
 function packageOf(id) {
   const at = id.lastIndexOf(`${sep}node_modules${sep}`) + `${sep}node_modules${sep}`.length;
   const [scope, name] = id.slice(at).split(sep);

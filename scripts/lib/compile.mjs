@@ -1,19 +1,19 @@
-// Compiles what runs from build/: the tools, and the simulator.
+// Compiles the tools and the simulator, which run from build/.
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { COMPILER, modifiedMs, newestMs, ROOT, run, stamp } from './prepare.mjs';
 
 const WAIT_MS = 50;
 
-/** What tsconfig.<name>.json compiles into build/<name>, and from where. */
+/** The sources that tsconfig.<name>.json compiles into build/<name>. */
 const PROJECTS = {
   tools: ['src', 'scripts', 'bench', 'test/support/history', 'test/support/ports.ts'],
   sim: ['src', 'test/sim', 'test/support', 'scripts/lib'],
 };
 
 /**
- * Compiles a project where that is due. One process at a time: another would read files that are half written.
- * Returns the path of the entry.
+ * Compiles a project if it is out of date, and returns the path of its entry point. A lock keeps other processes from
+ * reading half-written files.
  */
 export function compile(project, entry) {
   const output = join(ROOT, 'build', project);
@@ -26,10 +26,10 @@ export function compile(project, entry) {
     mkdirSync(output, { recursive: true });
     take(lock);
   } catch (error) {
-    process.stderr.write(`build/${project} has to be compiled and cannot be written here: ${error.message}\n`);
+    process.stderr.write(`cannot compile into build/${project} because the folder is not writable: ${error.message}\n`);
     process.exit(1);
   }
-  // Here and not in a `finally`: a step that fails ends this process.
+  // A failing step exits the process, so a `finally` block would not run.
   process.on('exit', () => rmSync(lock, { force: true }));
   if (isDue()) {
     const startedAt = new Date();
@@ -45,7 +45,7 @@ function newestSourceMs(project) {
   return Math.max(...sources.map((source) => newestMs(join(ROOT, source))));
 }
 
-/** Waits while a process that lives holds the lock. */
+/** Acquires the lock, waiting for as long as a live process holds it. */
 function take(lock) {
   for (;;) {
     try {

@@ -1,4 +1,4 @@
-/** Does `work` for each number below `count`, `width` at a time, in order of beginning. */
+/** Runs `work` for each index below `count`, starting them in order and running at most `width` at a time. */
 export async function concurrently(
   count: number,
   width: number,
@@ -11,7 +11,7 @@ export async function concurrently(
   await Promise.all(Array.from({ length: Math.min(width, count) }, lane));
 }
 
-/** Lets so many do their work at a time; the others wait in the order in which they came. */
+/** A semaphore that runs at most `width` jobs at a time. Waiting jobs start in arrival order. */
 export class Gate {
   #free: number;
   readonly #waiting: (() => void)[] = [];

@@ -1,7 +1,7 @@
-// `repram-node` as it is built, which kills a process where it comes to a certain point of a move:
-//   node scripts/lib/failing-node.mjs FAILPOINT [options of repram-node]
-// FAILPOINT is a file with the name of the point on one line, and the id of the process on the next. It is removed before the kill,
-// so that each point is deadly once. Without the file, this is an ordinary node. It is written through failpoint.ts.
+// Runs the built `repram-node`, and kills a process when a migration reaches a given point:
+//   node scripts/lib/failing-node.mjs FAILPOINT [repram-node options]
+// FAILPOINT is a file written by failpoint.ts, with the name of the point on the first line and the pid to kill on the second.
+// The file is deleted before the kill, so each failpoint fires once. Without the file, the node runs normally.
 import { readFileSync, rmSync } from 'node:fs';
 import { processIo } from '../../dist/node/cli/process-io.js';
 import { runCli } from '../../dist/node/cli/program.js';
@@ -25,9 +25,9 @@ async function reached(point) {
   try {
     process.kill(Number(pid), 'SIGKILL');
   } catch {
-    // It has just ended by itself.
+    // The process has already exited.
   }
-  // Nothing goes on where the process ends.
+  // If the node killed itself, don't run any further while the signal is delivered.
   if (Number(pid) === process.pid) await new Promise(() => undefined);
 }
 

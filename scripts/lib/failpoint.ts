@@ -1,35 +1,35 @@
 import { existsSync, renameSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 
-/** Tools and tests run in the root of the repository. */
+/** Tools and tests run from the repository root. */
 const PROGRAM = resolve('scripts/lib/failing-node.mjs');
 
 /**
- * A point of a move at which a node kills a process, itself or another, once. The points are those that
- * `src/operations/migration` passes to its port `reached`, such as `after checkpoint CatchUp`.
+ * Makes a node kill a process (itself or another) once, at a given point in a migration. The points are the names that
+ * `src/operations/migration` passes to its `reached` port, such as `after checkpoint CatchUp`.
  */
 export class Failpoint {
   readonly #path: string;
 
-  /** @param path of a file that is not there yet */
+  /** @param path the control file, which must not exist yet */
   constructor(path: string) {
     this.#path = path;
   }
 
-  /** Runs the node that comes to the point: the `command` of a `NodeProcess`. */
+  /** The `command` for a `NodeProcess` that obeys this failpoint. */
   get command(): readonly string[] {
     return [process.execPath, PROGRAM, this.#path];
   }
 
-  /** The next time that the node comes to `point`, the process `pid` is killed. */
+  /** Kills process `pid` the next time the node reaches `point`. */
   arm(point: string, { pid }: { readonly pid: number }): void {
-    if (!Number.isSafeInteger(pid) || pid <= 1) throw new RangeError(`no process to kill: ${pid}`);
-    // The node may be reading it.
+    if (!Number.isSafeInteger(pid) || pid <= 1) throw new RangeError(`invalid pid to kill: ${pid}`);
+    // Replace the file atomically, because the node may be reading it.
     writeFileSync(`${this.#path}.new`, `${point}\n${pid}`);
     renameSync(`${this.#path}.new`, this.#path);
   }
 
-  /** Whether the point was not reached yet. */
+  /** True from `arm` until the node reaches the point. */
   get isArmed(): boolean {
     return existsSync(this.#path);
   }

@@ -1,13 +1,13 @@
 import { cpus, totalmem } from 'node:os';
 
-/** What figures were taken on, for a report. */
+/** Describes this machine for reports. */
 export const MACHINE = {
   cores: cpus().length,
   memoryMiB: Math.round(totalmem() / 2 ** 20),
   node: process.versions.node,
 } as const;
 
-/** The middle value, or the mean of the two in the middle; NaN of nothing. */
+/** Returns the median, or NaN for an empty list. */
 export function median(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b);
   const middle = sorted.length / 2;
@@ -17,26 +17,27 @@ export function median(values: readonly number[]): number {
 }
 
 /**
- * The nearest-rank percentile: the smallest value that at least `percent` % of all values do not exceed; NaN of nothing.
+ * Returns the nearest-rank percentile: the smallest value that is at least as large as `percent` % of all values.
+ * Returns NaN for an empty list.
  *
- * @param sorted ascending
- * @param percent above 0, up to 100
+ * @param sorted values in ascending order
+ * @param percent greater than 0 and at most 100
  */
 export function percentile(sorted: ArrayLike<number>, percent: number): number {
   const rank = Math.ceil((percent / 100) * sorted.length);
   return sorted[Math.max(1, rank) - 1] ?? Number.NaN;
 }
 
-/** Three significant digits where there is a fraction, thousands separated where there is none. */
+/** Formats numbers below 100 with three significant digits, and larger ones as integers with thousands separators. */
 export function formatNumber(value: number): string {
   if (Math.abs(value) >= 100) return Math.round(value).toLocaleString('en-US');
   return String(Number(value.toPrecision(3)));
 }
 
-/** Moves the cursor to the top, and erases what is below. */
+/** Moves the cursor to the top and clears the screen. */
 export const CLEAR = '\u001b[H\u001b[J';
 
-/** Cells at the widths of their columns; the last one may be longer. */
+/** Pads each cell to its column's width. The last cell may be longer. */
 export function lineOf(cells: readonly string[], widths: readonly number[]): string {
   return cells
     .map((cell, column) => cell.padEnd(widths[column] ?? 0))
@@ -45,9 +46,9 @@ export function lineOf(cells: readonly string[], widths: readonly number[]): str
 }
 
 /**
- * Rows below each other, the first of which is the head.
+ * Formats rows as a table. The first row is the header.
  *
- * @param isText whether a column holds words, which stand on the left
+ * @param isText true for text columns, which are left-aligned
  */
 export function alignColumns(rows: readonly (readonly string[])[], isText: (column: number) => boolean): string {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));

@@ -1,10 +1,10 @@
-// What a script needs to run nodes on loopback. Needs nothing installed itself.
+// Helpers for scripts that run nodes on loopback. Works before any packages are installed.
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 
 const ANSWER_MS = 2000;
 
-/** The wanted port if nobody has it, else one that the operating system chooses. */
+/** Returns `wanted` if that port is free, otherwise a port chosen by the operating system. */
 export async function freePort(wanted = 0) {
   for (const port of [wanted, 0]) {
     const server = createServer();
@@ -20,17 +20,16 @@ export async function freePort(wanted = 0) {
   throw new Error('no free port');
 }
 
-/** Whether a child process has not ended. */
 export function isRunning({ exitCode, signalCode }) {
   return exitCode === null && signalCode === null;
 }
 
-/** How many peers the node on this loopback port lists; 0 while it does not answer. */
+/** Returns the number of peers that the node on this loopback port lists, or 0 if it doesn't answer. */
 export async function peersOf(port) {
   return (await topologyOf(port))?.peers.length ?? 0;
 }
 
-/** Whether the node on this loopback port is attached to another. */
+/** Whether the node on this loopback port is attached to a parent. */
 export async function isAttached(port) {
   return Boolean((await topologyOf(port))?.parent);
 }

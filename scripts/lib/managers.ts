@@ -8,25 +8,25 @@ const SCRIPT = resolve('deploy/start-manager.sh');
 const GROUP = 'managers';
 const LOOK_MS = 1000;
 const START_MS = 60_000;
-/** How long a script that runs already may take to write down what it has started, in milliseconds. */
+/** How long to wait for a start script that is already running to write its pid file. */
 const UNDER_WAY_MS = 100;
 
 /** A manager that was started on this machine. */
 export interface Manager {
   readonly nodeId: string;
-  /** Its place: `L1` and so on. */
+  /** The manager's slot, such as `L1`. */
   readonly logicalId: string;
   readonly pid: number;
 }
 
-/** A place of the group, as a manager sees it. */
+/** One slot in the group, as reported by a manager. */
 interface Place {
   readonly logical_id: string;
   readonly node_id: string | null;
   readonly state: string;
 }
 
-/** What happens next. */
+/** The group's next healing steps. */
 export interface Plan {
   readonly detail: string;
   readonly starts: readonly { readonly logical_id: string; readonly by_logical_id: string; readonly in_ms: number }[];
@@ -34,16 +34,16 @@ export interface Plan {
 
 interface ManagersOptions {
   readonly size: number;
-  /** Further variables of every manager. */
+  /** Extra environment variables for every manager. */
   readonly env?: Readonly<Record<string, string>>;
   /**
-   * Lines of a shell script that is asked for managers, in place of one that does just what it should. There `work` does
-   * that, and `first` is true once for each place.
+   * Shell code that replaces the well-behaved default provisioner. It can call `work` to run the default, and `first`,
+   * which succeeds once per slot.
    */
   readonly provisioner?: string;
 }
 
-/** A group of real managers on loopback, which start each other by the script that goes with the product. */
+/** A group of real managers on loopback that start each other with `deploy/start-manager.sh`. */
 export class Managers {
   readonly size: number;
   readonly #directory = mkdtempSync(join(tmpdir(), 'repram-managers-'));
@@ -54,7 +54,7 @@ export class Managers {
     this.size = size;
     const programs = join(this.#directory, 'bin');
     mkdirSync(programs);
-    // Nobody starts another manager once this process has gone.
+    // The wrapper refuses to start more managers once this process has exited.
     writeProgram(join(programs, 'repram-node'), [
       `kill -0 ${process.pid} || exit`,
       'export REPRAM_HOST=127.0.0.1 REPRAM_ADDRESS=127.0.0.1 REPRAM_RATE_LIMIT=1000000',
@@ -77,10 +77,10 @@ export class Managers {
     process.on('exit', this.#atExit);
   }
 
-  /** Starts them all, and waits until each holds its place. Meanwhile none of them starts another. */
+  /** Starts all managers and waits until each holds its slot. Healing is paused in the meantime. */
   async start(): Promise<this> {
     this.#startOne('L1', '');
-    await eventually(() => this.#order('pause'), 'the first manager to hold its place', START_MS);
+    await eventually(() => this.#order('pause'), 'the first manager to claim its slot', START_MS);
     const peer = new URL(this.#urlOf(this.running[0]?.nodeId ?? '') ?? '').host;
     for (let place = 2; place <= this.size; place++) this.#startOne(`L${place}`, peer);
     await this.complete(START_MS);
@@ -88,7 +88,7 @@ export class Managers {
     return this;
   }
 
-  /** All that were ever started, in no order. */
+  /** Every manager that was ever started, in no particular order. */
   get started(): readonly Manager[] {
     return readdirSync(this.#directory)
       .filter((name) => name.endsWith('.pid'))
@@ -99,23 +99,23 @@ export class Managers {
       });
   }
 
-  /** Those that have not ended, by place. */
+  /** The managers that are still running, sorted by slot. */
   get running(): readonly Manager[] {
     const running = this.started.filter(({ pid }) => isRunning(pid));
     return running.sort((a, b) => a.logicalId.localeCompare(b.logicalId) || a.pid - b.pid);
   }
 
-  /** How a manager sees the places; `undefined` where it does not answer. */
+  /** Returns a manager's view of the slots, or `undefined` if it doesn't answer. */
   async placesBy(manager: Manager): Promise<readonly Place[] | undefined> {
     return (await this.#ask<{ readonly members: readonly Place[] }>(manager, ''))?.members;
   }
 
-  /** What a manager says will happen next; `undefined` where it does not answer. */
+  /** Returns a manager's healing plan, or `undefined` if it doesn't answer. */
   planBy(manager: Manager): Promise<Plan | undefined> {
     return this.#ask<Plan>(manager, '/plan');
   }
 
-  /** Whether one manager runs for each place, and all of them know. */
+  /** Whether each slot has one running manager and every manager reports that. */
   async isComplete(): Promise<boolean> {
     const { running } = this;
     if (running.length !== this.size) return false;
@@ -127,12 +127,12 @@ export class Managers {
     );
   }
 
-  /** Resolves with the milliseconds that it took. */
+  /** Waits until the group is complete and returns the elapsed milliseconds. */
   complete(withinMs: number): Promise<number> {
-    return eventually(() => this.isComplete(), `${this.size} managers that know each other`, withinMs);
+    return eventually(() => this.isComplete(), `${this.size} managers to see each other`, withinMs);
   }
 
-  /** Lets them start others, however many they have started within the hour. */
+  /** Resumes healing, even if the hourly limit on starts has been reached. */
   async resume(): Promise<void> {
     await this.#order('resume');
   }
@@ -142,12 +142,12 @@ export class Managers {
       try {
         process.kill(pid, 'SIGKILL');
       } catch {
-        // It has just ended.
+        // The process has already exited.
       }
     }
   }
 
-  /** Ends all of them at once, and also those that are just being started. */
+  /** Kills all managers, including any that are still being started. */
   end(): void {
     process.off('exit', this.#atExit);
     if (!existsSync(this.#directory)) return;
@@ -159,7 +159,7 @@ export class Managers {
     rmSync(this.#directory, { recursive: true });
   }
 
-  /** Whether a manager took it. */
+  /** Returns true if any manager accepted the order. */
   async #order(order: 'pause' | 'resume'): Promise<boolean> {
     for (const manager of this.running) {
       if ((await this.#ask(manager, `/${order}`, 'POST')) !== undefined) return true;
@@ -180,10 +180,10 @@ export class Managers {
   #startOne(logicalId: string, peers: string): void {
     const env = { ...this.#env, REPRAM_LOGICAL_ID: logicalId, REPRAM_PEERS: peers };
     const { status } = spawnSync(SCRIPT, [this.#directory, 'start'], { env, stdio: 'ignore' });
-    if (status !== 0) throw new Error(`${logicalId} was not started: exit code ${status}`);
+    if (status !== 0) throw new Error(`failed to start ${logicalId}: exit code ${status}`);
   }
 
-  /** Where a node listens, by its log; `undefined` while it starts. */
+  /** Reads a node's URL from its log. Returns `undefined` while the node is starting. */
   #urlOf(nodeId: string): string | undefined {
     const path = join(this.#directory, `${nodeId}.log`);
     return existsSync(path) ? /"url":"([^"]+)"/.exec(readFileSync(path, 'utf8'))?.[1] : undefined;
@@ -194,7 +194,7 @@ function writeProgram(path: string, lines: readonly string[]): void {
   writeFileSync(path, `${['#!/bin/sh', ...lines].join('\n')}\n`, { mode: 0o755 });
 }
 
-/** Whether a process runs. One that has ended may wait for its parent to notice. */
+/** Whether a process is running. A zombie counts as not running. */
 function isRunning(pid: number): boolean {
   try {
     process.kill(pid, 0);

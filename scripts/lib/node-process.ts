@@ -7,7 +7,7 @@ import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { errorText } from '../../src/gossip/error.js';
 
-/** Our command line program, built. Tools and tests run in the root of the repository. */
+/** The built CLI. Tools and tests run from the repository root. */
 export const CLI: string = resolve('dist/node/cli/main.js');
 
 const START_TIMEOUT_MS = 30_000;
@@ -19,8 +19,10 @@ const MAX_POLL_MS = 100;
 const MAX_LOG_CHARS = 1024 * 1024;
 
 /**
- * Resolves with the milliseconds until the condition held; rejects, saying what was waited for. One that throws does not hold yet.
- * Asks more rarely the longer it takes, unless told how often: questions cost the nodes time too.
+ * Polls until `condition` holds and returns the elapsed milliseconds. A condition that throws counts as false. Rejects
+ * on timeout with an error that mentions `what`.
+ *
+ * Unless `everyMs` is set, polling slows down over time, because each poll also takes CPU time from the nodes.
  */
 export async function eventually(
   condition: () => Promise<unknown> | unknown,
@@ -34,19 +36,22 @@ export async function eventually(
     try {
       if (await condition()) return performance.now() - startedMs;
     } catch (error) {
-      why = `; at last: ${errorText(error)}`;
+      why = `; last error: ${errorText(error)}`;
     }
     const elapsedMs = performance.now() - startedMs;
-    if (elapsedMs >= withinMs) throw new Error(`${what}: not within ${withinMs} ms${why}`);
+    if (elapsedMs >= withinMs) throw new Error(`timed out after ${withinMs} ms waiting for: ${what}${why}`);
     await delay(everyMs ?? Math.min(Math.max(elapsedMs / 10, MIN_POLL_MS), MAX_POLL_MS));
   }
 }
 
-/** From here on the system gives ports to whoever asks for any: one that is let go there is soon taken again. */
+/**
+ * The start of the ephemeral port range. We stay below it, because the system quickly reuses ports released in that
+ * range.
+ */
 const FIRST_GIVEN_PORT = 32_768;
 const FIRST_FREE_PORT = 10_240;
 
-/** Ports of loopback that were free a moment ago, all different. */
+/** Returns distinct loopback ports that were free a moment ago. */
 export async function freePorts(count: number): Promise<readonly number[]> {
   const servers: Server[] = [];
   while (servers.length < count) {
@@ -66,11 +71,17 @@ export async function freePort(): Promise<number> {
   return (await freePorts(1))[0] ?? 0;
 }
 
-/** The process groups that were started and not seen to end: a command that wraps a node (npx, a shell) takes it with it. */
+/**
+ * Process groups that may still be running. Killing the whole group also kills a node that runs under a wrapper such as
+ * npx or a shell.
+ */
 const groups = new Set<number>();
 let isWatching = false;
 
-/** Starts a command as the leader of a process group, which ends with this process, however that ends, but for SIGKILL. */
+/**
+ * Starts a command in a new process group. The group is killed when this process exits, unless this process gets
+ * SIGKILL.
+ */
 export function startGroup(
   [command = '', ...args]: readonly string[],
   env: NodeJS.ProcessEnv,
@@ -82,7 +93,7 @@ export function startGroup(
   return child;
 }
 
-/** Signals a whole group; false where it has gone. */
+/** Signals a whole process group. Returns false if the group is gone. */
 export function signalGroup(pid: number, signal: NodeJS.Signals | 0): boolean {
   try {
     process.kill(-pid, signal);
@@ -106,7 +117,7 @@ function endGroupsAtExit(): void {
   }
 }
 
-/** A peer as `/v1/topology` lists it. */
+/** A peer as listed by `/v1/topology`. */
 export interface ListedPeer {
   readonly id: string;
   readonly address: string;
@@ -122,15 +133,15 @@ export interface Answer {
 }
 
 export interface SpawnOptions {
-  /** What runs the node, in place of what the constructor was told. */
+  /** Overrides the command passed to the constructor. */
   readonly command?: readonly string[];
-  /** Further variables, for this start and later ones. */
+  /** Extra environment variables for this and all later starts. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Where standard error goes; otherwise it is in `log`. */
+  /** File descriptor for standard error. By default, standard error is captured in `log`. */
   readonly stderr?: number;
 }
 
-/** A node in a process of its own, as an operator would run it, and a client of it. */
+/** Runs a node in a separate process, as an operator would, and provides an HTTP client for it. */
 export class NodeProcess {
   readonly id: string;
   readonly host: string;
@@ -172,12 +183,12 @@ export class NodeProcess {
     return `${this.#env['REPRAM_TLS_CERT_FILE'] === undefined ? 'http' : 'https'}://${this.endpoint}`;
   }
 
-  /** As seeds are written. */
+  /** The `host:port` form used in seed lists. */
   get endpoint(): string {
     return `${this.host}:${this.port}`;
   }
 
-  /** Also the id of its process group; 0 before the first start. */
+  /** Also the id of the node's process group. 0 before the first start. */
   get pid(): number {
     return this.#child?.pid ?? 0;
   }
@@ -187,7 +198,7 @@ export class NodeProcess {
     return child === undefined || child.pid === undefined || child.exitCode !== null || child.signalCode !== null;
   }
 
-  /** What it has said since it was started last, the last million characters of it. */
+  /** The node's output since its last start, limited to the last million characters. */
   get log(): string {
     return this.#log;
   }
@@ -196,15 +207,15 @@ export class NodeProcess {
     return this.#log.trimEnd().split('\n').slice(-count).join('\n');
   }
 
-  /** Starts the process, again at the same place, and waits until it answers. Fails as soon as it ends instead. */
+  /** Starts or restarts the node on the same port and waits until it answers. Throws early if the process fails. */
   async start(options: SpawnOptions = {}): Promise<this> {
     await this.spawn(options);
-    // A shell that puts the node into the background ends with 0.
+    // Exit code 0 isn't a failure: a shell exits with 0 after starting the node in the background.
     const hasFailed = async (): Promise<boolean> => this.hasExited && (await this.exited()) !== 0;
     const isDecided = async (): Promise<boolean> => (await hasFailed()) || (await this.isUp());
     const inTime = await eventually(isDecided, '', START_TIMEOUT_MS).catch(() => undefined);
     if (inTime !== undefined && !(await hasFailed())) return this;
-    const how = this.hasExited ? `ended with ${await this.exited()}` : 'does not answer';
+    const how = this.hasExited ? `exited with ${await this.exited()}` : 'is not answering';
     throw new Error(`${this.id} ${how}:\n${this.lastLines(12)}`);
   }
 
@@ -221,12 +232,12 @@ export class NodeProcess {
     await once(child, 'spawn');
   }
 
-  /** Signals the process itself, not what it has started. */
+  /** Signals only the process itself, not its children. */
   signal(signal: NodeJS.Signals): void {
     this.#child?.kill(signal);
   }
 
-  /** Resolves when the process has ended, with its exit code, or the signal that ended it. */
+  /** Waits for the process to exit and returns its exit code or the signal that killed it. */
   async exited(): Promise<number | NodeJS.Signals> {
     const child = this.#child;
     if (child === undefined) return 0;
@@ -234,12 +245,12 @@ export class NodeProcess {
     return child.exitCode ?? child.signalCode ?? 0;
   }
 
-  /** Ends it at once, and what it has started. */
+  /** Kills the process and its children immediately. */
   async kill(): Promise<void> {
     await this.#end('SIGKILL');
   }
 
-  /** Asks it to end, and makes it where that takes too long. */
+  /** Stops the node gracefully, and kills it if that takes too long. */
   async stop(): Promise<void> {
     await this.#end('SIGTERM');
     await this.#end('SIGKILL');
@@ -248,7 +259,7 @@ export class NodeProcess {
   async #end(signal: NodeJS.Signals): Promise<void> {
     const { pid } = this;
     if (pid === 0 || !signalGroup(pid, signal)) return;
-    await eventually(() => !signalGroup(pid, 0), `the end of ${this.id}`, STOP_TIMEOUT_MS).catch(() => undefined);
+    await eventually(() => !signalGroup(pid, 0), `${this.id} to exit`, STOP_TIMEOUT_MS).catch(() => undefined);
   }
 
   async request(path: string, init: RequestInit = {}): Promise<Answer> {
@@ -286,12 +297,12 @@ export class NodeProcess {
     return this.request(`/v1/data/${encodeURIComponent(key)}`, { method });
   }
 
-  /** The status of the answer to a write. */
+  /** Writes a value and returns the HTTP status. */
   async put(key: string, value: string | Uint8Array, ttlSeconds?: number): Promise<number> {
     return (await this.write(key, value, ttlSeconds)).status;
   }
 
-  /** The value, or `undefined` where there is none. */
+  /** Returns the value, or `undefined` if the key doesn't exist. */
   async get(key: string): Promise<Buffer | undefined> {
     const { status, body } = await this.read(key);
     if (status === 200) return body;
@@ -299,7 +310,10 @@ export class NodeProcess {
     throw new Error(`GET ${key} on ${this.id}: ${status}`);
   }
 
-  /** One series (`name{label="value"}`), or the sum of all of a name; NaN where there is none. */
+  /**
+   * Returns the value of one series (`name{label="value"}`), or the sum of all series with that name. NaN if nothing
+   * matches.
+   */
   async metric(series: string): Promise<number> {
     const { text } = await this.request('/v1/metrics');
     const lines = text.split('\n').filter((line) => line.startsWith(`${series} `) || line.startsWith(`${series}{`));
@@ -308,12 +322,12 @@ export class NodeProcess {
   }
 }
 
-/** Waits until each of the nodes lists exactly the others, or, where it may know more, at least these. */
+/** Waits until each node lists exactly the other nodes. With `mayKnowMore`, extra peers are allowed. */
 export function untilComplete(nodes: readonly NodeProcess[], withinMs = 60_000, mayKnowMore = false): Promise<number> {
   const lacks = async (node: NodeProcess): Promise<readonly string[]> => {
     const listed = new Set(await node.peerIds());
     const others = nodes.filter((other) => other !== node).map(({ id }) => id);
-    const wrong = others.filter((id) => !listed.has(id)).map((id) => `${node.id} lacks ${id}`);
+    const wrong = others.filter((id) => !listed.has(id)).map((id) => `${node.id} does not list ${id}`);
     return mayKnowMore || listed.size <= others.length ? wrong : [...wrong, `${node.id} lists ${[...listed]}`];
   };
   const isComplete = async (): Promise<boolean> => {
@@ -321,24 +335,24 @@ export function untilComplete(nodes: readonly NodeProcess[], withinMs = 60_000, 
     if (wrong.length > 0) throw new Error(wrong.join(', '));
     return true;
   };
-  return eventually(isComplete, 'every node to list every other', withinMs, 50);
+  return eventually(isComplete, 'every node to list all the others', withinMs, 50);
 }
 
-/** Field numbers of /proc/pid/stat (proc(5)), counted from the one after the command name. */
+/** Field indexes in /proc/pid/stat (see proc(5)), counting from the field after the command name. */
 const PROCESS_GROUP = 2;
 const USER_TICKS = 11;
 const SYSTEM_TICKS = 12;
 
 let ticksPerSecond: number | undefined;
 
-/** CPU seconds that the process group has used so far; undefined where there is no /proc. */
+/** CPU seconds used by the process group so far, or undefined on systems without /proc. */
 export function cpuSeconds(group: number): number | undefined {
   ticksPerSecond ??= Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
   const ticks = sumOf(group, (_, stat) => Number(stat[USER_TICKS]) + Number(stat[SYSTEM_TICKS]));
   return ticks === undefined ? undefined : ticks / ticksPerSecond;
 }
 
-/** Resident memory of the process group in MiB; NaN where there is no /proc. */
+/** Resident memory of the process group in MiB, or NaN on systems without /proc. */
 export function residentMiB(group: number): number {
   const kib = sumOf(group, (pid) => {
     return Number(/^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? 0);
@@ -355,11 +369,11 @@ function sumOf(group: number, read: (pid: string, stat: readonly string[]) => nu
   }
 }
 
-/** 0 for a process of another group, and for one that has just ended. */
+/** Returns 0 if the process belongs to another group or has just exited. */
 function ofOne(pid: string, group: number, read: (pid: string, stat: readonly string[]) => number): number {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // The command name may hold blanks and brackets: what follows its last bracket is safe to split.
+    // The command name may contain spaces and parentheses, so only split the text after the last parenthesis.
     const stat = text.slice(text.lastIndexOf(')') + 2).split(' ');
     return Number(stat[PROCESS_GROUP]) === group ? read(pid, stat) : 0;
   } catch {

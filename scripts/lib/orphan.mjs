@@ -1,11 +1,11 @@
 const CHECK_MS = 500;
 
-/** As this process begins: it may install and build for a minute before it asks. */
+/** Read at startup, because installing and building can take a minute and the parent may exit in that time. */
 const PARENT = process.ppid;
 
 /**
- * Calls `fn` once when the process that started this one has ended. npm runs a script through a shell, and passes a signal on
- * to the shell, which ends by it without passing it on.
+ * Calls `fn` once when the parent process has exited. This is needed because npm runs scripts through a shell. When npm
+ * forwards a signal, the shell exits without passing it on to us.
  */
 export function whenOrphaned(fn) {
   const timer = setInterval(() => {
@@ -16,7 +16,7 @@ export function whenOrphaned(fn) {
   timer.unref();
 }
 
-/** On Windows, an orphan keeps the number of its parent. */
+/** On Windows an orphan's ppid doesn't change, so we also check that the parent still exists. */
 function isThere(pid) {
   try {
     return process.kill(pid, 0);

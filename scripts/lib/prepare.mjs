@@ -1,4 +1,4 @@
-// What a fresh clone needs before anything runs: packages and a build. Needs nothing installed itself.
+// Installs packages and builds, so that a fresh clone can run. Works before any packages are installed.
 import { spawnSync } from 'node:child_process';
 import { existsSync, lstatSync, mkdirSync, readdirSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -6,25 +6,28 @@ import { fileURLToPath } from 'node:url';
 
 export const ROOT = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 export const CLI = join(ROOT, 'dist', 'node', 'cli', 'main.js');
-/** Written when a build is complete: one that was interrupted leaves files of dist behind, but not this. */
+/** Written only when a build completes. An interrupted build leaves files in dist but no stamp. */
 export const BUILD_STAMP = join(ROOT, 'build', 'dist.stamp');
 export const COMPILER = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc');
 
 const NPM = process.env.npm_execpath;
 
-/** Installs what the lock file names, unless it is installed already, or linked: npm would empty the folder behind the link. */
+/**
+ * Installs the packages in the lock file if they are out of date. Does nothing if node_modules is a symlink, because
+ * npm would empty the linked folder.
+ */
 export function install() {
   if (lstatSync(join(ROOT, 'node_modules'), { throwIfNoEntry: false })?.isSymbolicLink()) return;
   const installed = join(ROOT, 'node_modules', '.package-lock.json');
   if (modifiedMs(installed) >= modifiedMs(join(ROOT, 'package-lock.json'))) return;
   process.stderr.write('installing packages …\n');
-  // Whoever installs this folder elsewhere, `npm install --global` say, means their options for there.
+  // Override inherited npm options. Flags such as `--global` in an outer `npm install` aren't meant for this install.
   const args = ['ci', '--no-global', '--include=dev'];
   if (NPM?.endsWith('.js')) run(process.execPath, [NPM, ...args]);
   else run('npm', args, { shell: process.platform === 'win32' });
 }
 
-/** What dist is made of: its packages too, since the command line holds them. */
+/** The inputs of the build. The lock file counts too, because dependencies are bundled into the CLI. */
 const SOURCES = [
   'src',
   'tsconfig.json',
@@ -36,20 +39,20 @@ const SOURCES = [
   'scripts/lib/web-page.mjs',
 ];
 
-/** Whether dist is newer than what it is made of. */
+/** Whether dist is newer than all its sources. */
 export function isBuilt() {
   const sources = SOURCES.map((name) => newestMs(join(ROOT, name)));
   return existsSync(CLI) && modifiedMs(BUILD_STAMP) >= Math.max(...sources);
 }
 
-/** Compiles src, unless dist is newer. */
+/** Builds dist unless it is up to date. */
 export function build() {
   if (isBuilt()) return;
   process.stderr.write('building …\n');
   run(process.execPath, [join(ROOT, 'scripts', 'build.mjs')]);
 }
 
-/** Runs a step with its output on standard error; ends this process where the step fails. */
+/** Runs a command with its output sent to standard error. Exits this process if the command fails. */
 export function run(command, args, options) {
   const { status, error } = spawnSync(command, args, { cwd: ROOT, stdio: ['ignore', 2, 2], ...options });
   if (status === 0) return;
@@ -57,7 +60,10 @@ export function run(command, args, options) {
   process.exit(status || 1);
 }
 
-/** Notes that something is made. It dates from when that began: a source changed meanwhile is newer. */
+/**
+ * Marks a build as complete. The stamp carries the build's start time, so a source edited during the build still counts
+ * as newer.
+ */
 export function stamp(path, startedAt) {
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, '');
@@ -68,7 +74,10 @@ export function modifiedMs(path) {
   return statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
 }
 
-/** Folders count too: their time changes when a file goes. */
+/**
+ * Returns the latest modification time under `path`. Folders count too, because deleting a file changes the folder's
+ * time.
+ */
 export function newestMs(path) {
   if (!existsSync(path)) return 0;
   if (!statSync(path).isDirectory()) return modifiedMs(path);

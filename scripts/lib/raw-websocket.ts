@@ -7,7 +7,7 @@ const MAX_KEPT_CHARACTERS = 64 * 1024;
 /** Opcodes (RFC 6455 section 5.2). */
 export const OPCODE = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;
 
-/** What a WebSocket client sends to open one, with `headers` besides. */
+/** Builds a client's WebSocket upgrade request with the given extra headers. */
 export function handshake(headers: readonly string[] = [], target = '/v1/ws', host = 'node'): string {
   const lines = [
     `Host: ${host}`,
@@ -27,11 +27,11 @@ export interface FrameOptions {
   readonly masked?: boolean;
   /** Bits 4 to 6 of the first byte. Default 0. */
   readonly reserved?: number;
-  /** What it says its length is. Default: what it is. */
+  /** The length to declare in the header. Defaults to the real length. */
   readonly length?: number;
 }
 
-/** One frame of RFC 6455 section 5.2. Its mask is zero, so that the payload is on the wire as it is. */
+/** Builds one frame (RFC 6455 section 5.2). The mask is zero, so the payload appears unchanged on the wire. */
 export function frame(opcode: number, payload: Uint8Array | string, options: FrameOptions = {}): Buffer {
   const body = Buffer.from(payload);
   const { fin = true, masked = true, reserved = 0, length = body.length } = options;
@@ -44,12 +44,12 @@ export function frame(opcode: number, payload: Uint8Array | string, options: Fra
   return Buffer.concat([start, Buffer.alloc(masked ? 4 : 0), body]);
 }
 
-/** What `connect` takes for the host of a URL: an IPv6 address without brackets. */
+/** Returns the URL's host in the form that `connect` expects, without the brackets around an IPv6 address. */
 export function hostOf(url: URL): string {
   return url.hostname.replace(/^\[|\]$/g, '');
 }
 
-/** A WebSocket on which a test says what it likes, without a library between it and the bytes. */
+/** A WebSocket client that lets tests send arbitrary bytes, with no library in between. */
 export class RawWebSocket {
   readonly socket: Socket;
   #received = '';
@@ -65,14 +65,17 @@ export class RawWebSocket {
     for (const event of ['end', 'close']) socket.on(event, () => this.#changed());
   }
 
-  /** Asks for a WebSocket, and sends `more` without waiting for an answer. Whether it was granted is in `received`. */
+  /**
+   * Sends the upgrade request followed by `more`, without waiting for the response. Check `received` to see if the
+   * upgrade succeeded.
+   */
   static open(node: URL, headers: readonly string[] = [], more: Uint8Array = Buffer.alloc(0)): RawWebSocket {
     const opened = new RawWebSocket(connect({ host: hostOf(node), port: Number(node.port || 80) }));
     opened.send(Buffer.concat([Buffer.from(handshake(headers, undefined, node.host)), more]));
     return opened;
   }
 
-  /** The first of what has come, a character for each byte. */
+  /** Roughly the first 64 KiB received, as one character per byte. */
   get received(): string {
     return this.#received;
   }
@@ -81,19 +84,21 @@ export class RawWebSocket {
     if (!this.socket.destroyed) this.socket.write(bytes);
   }
 
-  /** Whether `text` has come within the time. */
+  /** Returns true if `text` arrives before the timeout. */
   async hasReceived(text: string, timeoutMs: number): Promise<boolean> {
     await this.#until(() => this.#received.includes(text) || this.#hasEnded, timeoutMs);
     return this.#received.includes(text);
   }
 
-  /** Whether the node has ended the connection within the time. */
+  /** Returns true if the node closes the connection before the timeout. */
   async hasEnded(timeoutMs: number): Promise<boolean> {
     await this.#until(() => this.#hasEnded, timeoutMs);
     return this.#hasEnded;
   }
 
-  /** The code in the close frame that came first of all, once the connection has ended; `none` where there was none. */
+  /**
+   * Waits for the connection to close and returns the close code, or `none` if the first frame wasn't a close frame.
+   */
   async closeCode(timeoutMs = 60_000): Promise<number | 'none'> {
     await this.hasEnded(timeoutMs);
     const start = this.#received.indexOf(END_OF_HEAD) + END_OF_HEAD.length;

@@ -3,10 +3,13 @@ import { constants } from 'node:os';
 import { whenOrphaned } from './orphan.mjs';
 
 const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP'];
-/** A terminal tells both there, and a signal that is passed on ends the program at once. */
+/** On Windows the terminal signals both processes, and forwarding the signal would kill the child immediately. */
 const IS_WINDOWS = process.platform === 'win32';
 
-/** Runs a program for Node.js as if it were this one: passes signals on to it, ends it with its parent, takes its exit code. */
+/**
+ * Runs a Node.js program in place of this one. Forwards signals to it, stops it if our parent exits, and exits with its
+ * exit code.
+ */
 export function runInPlace(program, args) {
   const child = spawn(process.execPath, [...process.execArgv, program, ...args], { stdio: 'inherit' });
   for (const signal of FORWARDED) process.on(signal, () => IS_WINDOWS || child.kill(signal));

@@ -1,4 +1,4 @@
-// Makes the page that a node shows to browsers: one file that asks for nothing else.
+// Builds the node's web page as a single self-contained file.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { rolldown } from 'rolldown';
@@ -17,7 +17,7 @@ export async function buildPage() {
   await bundle.close();
   const css = ['page.css', 'parts.css'].map((name) => readFileSync(join(SOURCE, name), 'utf8')).join('');
   const style = css.replace(/\/\*.*?\*\/|\s*\n\s*/g, '');
-  // In functions, since a replacement text gives a meaning to dollar signs.
+  // Use replacer functions, because `$` has a special meaning in replacement strings.
   const page = readFileSync(join(SOURCE, 'page.html'), 'utf8')
     .replace('<style></style>', () => `<style>${style}</style>`)
     .replace('<script></script>', () => `<script>${output[0].code.trim()}</script>`);

@@ -3,10 +3,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { errorText } from '../../src/gossip/error.js';
 import { concurrently } from '../lib/concurrently.js';
 
-/** `required`: a miss fails the run. `info`: a miss is reported and nothing more. */
+/** A failed `required` check fails the run. A failed `info` check is only reported. */
 type Level = 'required' | 'info';
 
-/** Numbers and words worth keeping in the report, by name; units are in the names. */
+/** Named values to include in the report. Each name includes its unit. */
 export type Measurements = Readonly<Record<string, number | string | boolean>>;
 
 export interface Verdict {
@@ -15,15 +15,18 @@ export interface Verdict {
   readonly measured?: Measurements;
 }
 
-/** Fails by returning `failed` or by throwing; every wait inside is bounded. Nothing returned is passed. */
+/**
+ * A check fails by throwing or returning `failed`, and passes if it returns nothing. Every wait inside it must have a
+ * timeout.
+ */
 export type Run<Context> = (context: Context) => Promise<Verdict | undefined>;
 
-/** One rule of wire v1 and how to see whether it is kept. */
+/** One rule of wire v1 and the code that tests it. */
 export interface Check<Context> {
-  /** `group.rule`, unique; what `--only` matches. */
+  /** A unique `group.rule` name, matched by `--only`. */
   readonly id: string;
   readonly title: string;
-  /** The section of wire v1 the rule is from. */
+  /** The section of wire v1 that defines the rule. */
   readonly reference: string;
   readonly level: Level;
   readonly run: Run<Context>;
@@ -32,13 +35,15 @@ export interface Check<Context> {
 export interface Group<Context> {
   readonly title: string;
   readonly checks: readonly Check<Context>[];
-  /** Whether each check starts the nodes that it needs, so that several can run at a time. */
+  /** True if each check starts its own nodes, so that several checks can run in parallel. */
   readonly apart: boolean;
 }
 
 const HEADING = /^(\S+?)( \[info\])?: (.+) \(([^()]+)\)$/s;
 
-/** @param rules by `id: title (reference)`, with ` [info]` after the id where a miss does not fail the run */
+/**
+ * @param rules checks keyed by `id: title (reference)`. Add ` [info]` after the id if a failure shouldn't fail the run.
+ */
 export function group<Context>(
   title: string,
   rules: Readonly<Record<string, Run<Context>>>,
@@ -46,7 +51,7 @@ export function group<Context>(
 ): Group<Context> {
   const checks = Object.entries(rules).map(([heading, run]): Check<Context> => {
     const [, id = '', info, rule = '', reference = ''] = HEADING.exec(heading) ?? [];
-    if (id === '') throw new SyntaxError(`no heading of a check: ${heading}`);
+    if (id === '') throw new SyntaxError(`invalid check heading, expected "id: title (reference)": ${heading}`);
     return { id, title: rule, reference, level: info === undefined ? 'required' : 'info', run };
   });
   return { title, checks, apart };
@@ -73,23 +78,23 @@ export function skipped(detail: string): Verdict {
 }
 
 /**
- * Something nodes in the field are known to do differently, or wrong: a failure where the node is held to the whole of
- * wire v1 (`strict`, as ours always is), a note where it is not.
+ * Reports a known quirk or bug of older nodes. It is a failure in strict mode, which always applies to repram-node, and
+ * only a note otherwise.
  */
 export function deviation(strict: boolean, detail: string, measured?: Measurements): Verdict {
   return strict ? failed(detail, measured) : noted(detail, measured);
 }
 
-/** What nodes in the field need not be able to do at all. */
+/** Reports a missing feature that older nodes needn't have. The check fails in strict mode and is skipped otherwise. */
 export function lacking(strict: boolean, detail: string): Verdict {
   return strict ? failed(detail) : skipped(detail);
 }
 
-/** Gathers deviations over several probes of one check. */
+/** Collects the deviations found by the probes of one check. */
 export class Deviations {
   readonly #found: string[] = [];
 
-  /** Notes `what` unless `kept`. */
+  /** Records `what` as a deviation if `kept` is false. */
   unless(kept: boolean, what: string): void {
     if (!kept) this.#found.push(what);
   }
@@ -113,18 +118,18 @@ export function expectOneOf(actual: unknown, allowed: readonly (string | number)
   expect(isAllowed, `${what}: expected ${allowed.map(show).join(' or ')}, got ${show(actual)}`);
 }
 
-/** For messages: JSON, cut at 160 characters. */
+/** Formats a value for a message as JSON, truncated to 160 characters. */
 export function show(value: unknown): string {
   const text = value === undefined ? 'nothing' : (JSON.stringify(value) ?? String(value));
   return text.length > 160 ? `${text.slice(0, 157)}...` : text;
 }
 
-/** For watching that something does not happen. */
+/** A fixed wait, used to verify that something does not happen. */
 export async function quiet(ms: number): Promise<void> {
   await delay(ms);
 }
 
-/** The probe, run once for each context, however many checks ask what it finds. */
+/** Memoizes a probe per context, so that several checks can share its result. */
 export function remembered<Context extends object, T>(
   probe: (context: Context) => Promise<T>,
 ): (context: Context) => Promise<T> {
@@ -151,10 +156,10 @@ interface Listener {
   checkEnded(result: CheckResult): void;
 }
 
-/** Starting a node takes a core for a moment. */
+/** How many independent checks run at once. Kept low because starting a node briefly uses a whole core. */
 const WIDTH_APART = 4;
 
-/** Runs the groups one after the other, and so their checks, but for those that stand apart. */
+/** Runs the groups in order. The checks in a group also run in order, unless the group is marked `apart`. */
 export async function runGroups<Context>(
   groups: readonly Group<Context>[],
   context: Context,
@@ -189,7 +194,7 @@ async function resultOf<Context>(
   return { ...check, group, status, ...said, durationMs: Math.round(performance.now() - startedMs) };
 }
 
-/** What throws has failed. */
+/** Runs a check and turns an exception into a failed verdict. */
 export async function verdictOf(run: () => Promise<Verdict | undefined>): Promise<Verdict> {
   try {
     return (await run()) ?? passed();
@@ -200,18 +205,18 @@ export async function verdictOf(run: () => Promise<Verdict | undefined>): Promis
 
 export const REPORT_SCHEMA = 'repram-wire-compat/1';
 
-/** One node, one cluster, or the root lists of one implementation, and what was found out. */
+/** The results for one target: a node, a cluster, or one implementation's handling of root lists. */
 export interface TargetReport {
   readonly mode: 'single' | 'cluster' | 'lists';
   readonly name: string;
-  /** Where a node was given by URL. */
+  /** Set if the node was specified by URL. */
   readonly url?: string;
-  /** Where nodes were started: the command templates, in the order they were mixed. */
+  /** Set if the harness started the nodes: the command templates, in the order they were mixed. */
   readonly commands?: readonly string[];
-  /** X-REPRAM-Node of the node. */
+  /** The node's X-REPRAM-Node header. */
   readonly implementation?: string;
   readonly nodeId?: string;
-  /** Why no check could run. */
+  /** Set if no check could run, with the reason. */
   readonly error?: string;
   readonly checks: readonly CheckResult[];
 }
@@ -233,7 +238,7 @@ interface Report {
   readonly targets: readonly TargetReport[];
 }
 
-/** Not ok where a check failed, a target could not be reached, or nothing ran at all. */
+/** The report is not `ok` if a check failed, a target was unreachable, or no check ran. */
 export function makeReport(targets: readonly TargetReport[], strict: boolean, startedAt: Date): Report {
   const checks = targets.flatMap((target) => target.checks);
   const count = (status: CheckResult['status']): number => checks.filter((check) => check.status === status).length;
@@ -262,10 +267,13 @@ interface Output {
   readonly isTTY?: boolean;
 }
 
-/** The list of checks as it grows: one section is written as it comes, and those that run beside it when it has ended. */
+/**
+ * Prints check results to the console. One section streams live, while sections running in parallel are buffered until
+ * it finishes.
+ */
 export class ConsoleList {
   readonly #output: Output;
-  /** In the order in which they are written. */
+  /** In output order. */
   readonly #sections: Section[] = [];
 
   constructor(output: Output) {
@@ -282,9 +290,9 @@ export class ConsoleList {
     return section;
   }
 
-  /** The end of what a node printed, for a cluster that failed. */
+  /** Prints the end of a node's log after a cluster has failed. */
   log(node: string, lines: string): void {
-    if (lines !== '') this.#output.write(`  Last words of ${node}:\n${lines.replace(/^/gm, '    | ')}\n`);
+    if (lines !== '') this.#output.write(`  Last log lines of ${node}:\n${lines.replace(/^/gm, '    | ')}\n`);
   }
 
   ended(report: Report): void {
@@ -307,7 +315,7 @@ export class ConsoleList {
   }
 }
 
-/** What one target, or one lane of it, has to say. */
+/** The console output of one target, or of one of its lanes. */
 class Section implements Listener {
   readonly #paint: (code: string, text: string) => string;
   readonly #changed: () => void;
@@ -343,7 +351,7 @@ class Section implements Listener {
     this.#changed();
   }
 
-  /** What was not taken yet. */
+  /** Returns the buffered text and clears the buffer. */
   take(): string {
     const text = this.#text;
     this.#text = '';

@@ -6,12 +6,15 @@ import { hostOf } from '../lib/raw-websocket.js';
 
 export interface Exchange {
   readonly method?: string;
-  /** Sent as written: nothing is normalised. */
+  /** Sent verbatim, without normalisation. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | string;
   readonly timeoutMs?: number;
-  /** Holds the body back so long, unless there is an answer: an early refusal is lost in the reset that an unread body causes. */
+  /**
+   * Delays the body by this long, or skips it if a response arrives first. Otherwise an early rejection could be lost
+   * in the TCP reset caused by the unread body.
+   */
   readonly holdBodyMs?: number;
 }
 
@@ -25,7 +28,7 @@ export interface Answer {
 
 const DEFAULT_TIMEOUT_MS = 15_000;
 
-/** One request on a connection of its own. Rejects where no answer comes. */
+/** Sends one request on a new connection. Rejects if there is no response. */
 export function exchange(base: URL, request: Exchange): Promise<Answer> {
   const startedMs = performance.now();
   const method = request.method ?? 'GET';
@@ -40,7 +43,7 @@ export function exchange(base: URL, request: Exchange): Promise<Answer> {
       agent: false,
     });
     const timer = setTimeout(
-      () => outgoing.destroy(new Error('no answer in time')),
+      () => outgoing.destroy(new Error('timed out waiting for a response')),
       request.timeoutMs ?? DEFAULT_TIMEOUT_MS,
     );
     let answered = false;
@@ -52,7 +55,7 @@ export function exchange(base: URL, request: Exchange): Promise<Answer> {
       answered = true;
       buffer(incoming).then(
         (body) => resolve({ ...answerOf(incoming, body), elapsedMs: performance.now() - startedMs }),
-        (error: unknown) => reject(new Error(`${what}: answer broke off: ${String(error)}`)),
+        (error: unknown) => reject(new Error(`${what}: incomplete response: ${String(error)}`)),
       );
     });
     if (request.holdBodyMs === undefined) {
@@ -81,7 +84,7 @@ function answerOf(incoming: IncomingMessage, body: Buffer): Omit<Answer, 'elapse
 const RATE_LIMIT_PATIENCE_MS = 20_000;
 const RATE_LIMIT_PAUSE_MS = 250;
 
-/** Asks again after a 429: nodes in the field limit requests by address, and the whole run comes from one. */
+/** Retries after a 429, because older nodes rate-limit by IP address and the whole run comes from one address. */
 export async function patiently<A extends { readonly status: number }>(ask: () => Promise<A>): Promise<A> {
   const startedMs = performance.now();
   for (;;) {
@@ -98,8 +101,8 @@ export function patientExchange(base: URL, request: Exchange): Promise<Answer> {
 const MAX_KEPT_BYTES = 64 * 1024;
 
 /**
- * Writes bytes to a socket as they are and yields what came back until the node closed or said nothing more for
- * `idleMs`. Never rejects: a refused or reset connection yields what was read before it.
+ * Writes raw bytes to a socket and returns what the node sends until it closes the connection or is idle for `idleMs`.
+ * Never rejects: if the connection is refused or reset, returns the data read so far.
  */
 export function rawExchange(base: URL, bytes: Uint8Array | string, idleMs: number): Promise<string> {
   return new Promise((resolve) => {
@@ -119,17 +122,20 @@ export function rawExchange(base: URL, bytes: Uint8Array | string, idleMs: numbe
   });
 }
 
-/** The status of a raw answer, undefined where there is none. */
+/** Returns the status code of a raw HTTP response, or undefined if there is no status line. */
 export function statusOf(answer: string): number | undefined {
   const status = /^HTTP\/1\.[01] (\d{3})/.exec(answer)?.[1];
   return status === undefined ? undefined : Number(status);
 }
 
-/** The address of this machine that the node at `base` can reach it by: the local end of a connection to it. */
+/**
+ * Returns the address at which the node at `base` can reach this machine, taken from the local end of a connection to
+ * the node.
+ */
 export function addressFacing(base: URL): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host: hostOf(base), port: Number(base.port || 80) });
-    socket.setTimeout(5000, () => socket.destroy(new Error(`no connection to ${base.origin} within 5 s`)));
+    socket.setTimeout(5000, () => socket.destroy(new Error(`connection to ${base.origin} timed out after 5 s`)));
     socket.on('error', (error) => reject(new Error(`cannot connect to ${base.origin}: ${error.message}`)));
     socket.on('connect', () => {
       resolve((socket.localAddress ?? '127.0.0.1').replace(/^::ffff:/, ''));

@@ -28,7 +28,7 @@ import { Subject, type SubjectOptions } from './single/subject.js';
 import { keysGroup, ttlGroup, valuesGroup } from './single/values.js';
 import { deliveriesGroup, joiningGroup, writesGroup } from './single/writes.js';
 
-/** Groups that run against one node of a kind that is started for them, and how that is started. */
+/** Groups of checks that run against one freshly started node, and the settings for that node. */
 interface SoloRun {
   readonly about: string;
   readonly groups: readonly Group<Subject>[];
@@ -36,12 +36,12 @@ interface SoloRun {
   readonly environment?: Readonly<Record<string, string>>;
 }
 
-/** In the order in which a node that is running already goes through them: what may leave ghosts in it comes late. */
+/** An already running node is checked in this order too, so checks that may leave bogus members behind come late. */
 const SOLO_RUNS: readonly SoloRun[] = [
-  { about: 'its clients', groups: [identityGroup, headersGroup, valuesGroup, ttlGroup, keysGroup] },
-  { about: 'its peers', groups: [joiningGroup, writesGroup, deliveriesGroup] },
-  { about: 'its membership', groups: [livenessGroup, topologySyncGroup, oldPeersGroup] },
-  { about: 'its children', groups: [childrenGroup, childWritesGroup] },
+  { about: 'clients', groups: [identityGroup, headersGroup, valuesGroup, ttlGroup, keysGroup] },
+  { about: 'peers', groups: [joiningGroup, writesGroup, deliveriesGroup] },
+  { about: 'membership', groups: [livenessGroup, topologySyncGroup, oldPeersGroup] },
+  { about: 'children', groups: [childrenGroup, childWritesGroup] },
   { about: 'hostile children', groups: [childGuardsGroup] },
   { about: 'with a secret', groups: [signaturesGroup, childSignaturesGroup], secret: 'wire-compat sécret' },
   { about: 'hostile input', groups: [hostileGroup] },
@@ -52,7 +52,7 @@ const SINGLE_GROUPS: readonly Group<Subject>[] = SOLO_RUNS.flatMap(({ groups }) 
 
 const LIST_GROUPS: readonly Group<ListBench>[] = [signingGroup, verifyingGroup, publishingGroup];
 
-/** Side by side: only the groups of the first share their nodes. */
+/** Lanes run in parallel. Only the groups in the first lane share their nodes. */
 const CLUSTER_LANES: readonly (readonly Group<Arena>[])[] = [
   [formationGroup, replicationGroup, overwritesGroup, enclavesGroup, idlenessGroup],
   [secretsGroup],
@@ -62,11 +62,11 @@ const CLUSTER_LANES: readonly (readonly Group<Arena>[])[] = [
   [crashesGroup],
 ];
 
-/** Every check that would run, as text: what `--list` prints. */
+/** Returns the selected checks as text, for `--list`. */
 function listChecks(selection: Selection): string {
-  const single = section('Against one node', selection.of(SINGLE_GROUPS));
-  const lists = section('Of signed root lists', selection.of(LIST_GROUPS));
-  const cluster = section('Against a cluster', selection.of(CLUSTER_LANES.flat()));
+  const single = section('Single node', selection.of(SINGLE_GROUPS));
+  const lists = section('Signed root lists', selection.of(LIST_GROUPS));
+  const cluster = section('Cluster', selection.of(CLUSTER_LANES.flat()));
   return [...single, ...lists, ...cluster].join('\n');
 }
 
@@ -79,15 +79,21 @@ function line<Context>({ id, level, title, reference }: Check<Context>): string 
   return `    ${id} [${level}] ${title} (${reference})`;
 }
 
-/** A short minimum so that a value can be seen to expire, a short write timeout so that missing quorums cost little. */
+/**
+ * A short minimum TTL lets checks watch a value expire. A short write timeout makes writes without a quorum return
+ * quickly.
+ */
 const SOLO_ENVIRONMENT = { REPRAM_MIN_TTL: '2', REPRAM_WRITE_TIMEOUT: '2' };
 
-/** Nodes that are judged alone, at a time. */
+/** How many single-node runs may be active at once. */
 const SOLO_WIDTH = 8;
 
 type About = Omit<TargetReport, 'checks'>;
 
-/** What one invocation runs. Recorders live to the end, so that no node counts a vanished member. */
+/**
+ * Runs all targets of one invocation. Recorders stay up until the end, so that no node waits for a member that has
+ * vanished.
+ */
 class Targets {
   readonly #options: Options;
   readonly #selection: Selection;
@@ -101,7 +107,7 @@ class Targets {
     this.#console = list;
   }
 
-  /** The nodes that were named, and then all that is started, side by side. */
+  /** Checks the `--node` targets one by one, then all spawned targets in parallel. */
   async run(): Promise<readonly TargetReport[]> {
     const given: TargetReport[] = [];
     for (const url of this.#options.nodes) given.push(await this.#runNode(url));
@@ -110,20 +116,20 @@ class Targets {
     const started = kinds.flatMap((kind) =>
       SOLO_RUNS.filter(({ groups }) => this.#selects(groups)).map((solo) => gate.pass(() => this.#runSolo(kind, solo))),
     );
-    // Foreign nodes sign, verify and publish by programs of their own, which nobody can name here.
+    // Other implementations sign, verify and publish lists with separate programs, which the harness has no flag for.
     const own = kinds.find((kind) => kind.own);
     if (own !== undefined && this.#selects(LIST_GROUPS)) started.push(this.#runLists(own));
     if (kinds.length > 0 && this.#selects(CLUSTER_LANES.flat())) started.push(this.#runCluster(kinds));
     return [...given, ...(await Promise.all(started))];
   }
 
-  /** Stops what is still running. Never throws. */
+  /** Stops everything that is still running. Never throws. */
   async close(): Promise<void> {
     const closing = [...this.#subjects.map((subject) => subject.close()), ...this.#arenas.map((arena) => arena.stop())];
     await Promise.allSettled(closing);
   }
 
-  /** Ours, where nothing at all was named. */
+  /** Defaults to repram-node if neither `--node` nor `--spawn` is given. */
   #kinds(): readonly Kind[] {
     const { nodes, spawns } = this.#options;
     const templates = spawns.length === 0 && nodes.length === 0 ? [OWN_WORD] : spawns;
@@ -172,7 +178,7 @@ class Targets {
     try {
       const subject = await Subject.meet(await find());
       this.#subjects.push(subject);
-      // Joined first, so that writes find a quorum; where it fails, the checks about it say so.
+      // Join first so that writes can reach a quorum. If joining fails, the join checks report it.
       await subject.peer('home').catch(() => undefined);
       const checks = await runGroups(this.#selection.of(groups), subject, section, () => subject.revive());
       return { ...about, nodeId: subject.nodeId, implementation: subject.implementation, checks };
@@ -184,7 +190,7 @@ class Targets {
     }
   }
 
-  /** The root lists of a kind: its commands, and a node of its own. */
+  /** Runs the root list checks, using the kind's `omega` commands and a dedicated node. */
   async #runLists(kind: Kind): Promise<TargetReport> {
     const name = `${kind.label}, signed root lists`;
     const section = this.#console.section(name);
@@ -258,7 +264,7 @@ async function main(args: readonly string[]): Promise<number> {
   }
   const checks = listChecks(selection);
   if (checks === '')
-    throw new UsageError(`--only ${options.only.join(' --only ')}: no check has such an id; see --list`);
+    throw new UsageError(`--only ${options.only.join(' --only ')} matches no check; use --list to see the ids`);
   if (options.list) {
     process.stdout.write(`${checks}\n`);
     return EXIT_OK;

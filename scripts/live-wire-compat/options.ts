@@ -3,7 +3,7 @@ import type { Group } from './check.js';
 import { REPORT_SCHEMA } from './check.js';
 import { commandOf, OWN_COMMAND, PLACEHOLDERS } from './cluster/nodes.js';
 
-/** Which checks run. A pattern matches an id it is part of; with `*` it has to match the whole id. */
+/** Selects the checks to run. A plain pattern matches any part of an id. A pattern with `*` must match the whole id. */
 export class Selection {
   readonly #patterns: readonly RegExp[];
 
@@ -15,7 +15,7 @@ export class Selection {
     return this.#patterns.length === 0 || this.#patterns.some((pattern) => pattern.test(id));
   }
 
-  /** The groups with the checks that run, without the groups that are left empty. */
+  /** Filters each group to the selected checks and drops empty groups. */
   of<Context>(groups: readonly Group<Context>[]): readonly Group<Context>[] {
     return groups
       .map((group) => ({ ...group, checks: group.checks.filter((check) => this.takes(check.id)) }))
@@ -63,8 +63,8 @@ const MAX_SECONDS = 3600;
 export function parseOptions(args: readonly string[]): Options {
   const values = parseFlags(args, FLAGS);
   const { secret, report } = values;
-  if (secret === '') throw new UsageError('--secret must not be empty; leave it out for a node without a secret');
-  if (report === '') throw new UsageError('--report must name a file');
+  if (secret === '') throw new UsageError('--secret must not be empty; omit it if the node has no secret');
+  if (report === '') throw new UsageError('--report must be a file name');
   const address = values['recorder-address'];
   if (address === '') throw new UsageError('--recorder-address must be an address of this machine, such as 192.0.2.7');
   return {
@@ -93,7 +93,7 @@ function parseUrl(text: string): URL {
     url.username !== ''
   ) {
     throw new UsageError(
-      `--node ${JSON.stringify(text)}: allowed is http://host:port, such as http://127.0.0.1:8080 or http://[::1]:8080`,
+      `invalid --node ${JSON.stringify(text)}: expected http://host:port, such as http://127.0.0.1:8080 or http://[::1]:8080`,
     );
   }
   return url;
@@ -101,7 +101,8 @@ function parseUrl(text: string): URL {
 
 function checkCommand(template: string): string {
   const command = commandOf(template);
-  if (command instanceof UsageError) throw new UsageError(`--spawn ${JSON.stringify(template)}: ${command.message}`);
+  if (command instanceof UsageError)
+    throw new UsageError(`invalid --spawn ${JSON.stringify(template)}: ${command.message}`);
   return template;
 }
 
@@ -109,55 +110,54 @@ function parseSeconds(flag: string, text: string | undefined, fallback: number):
   return text === undefined ? fallback : parseWhole(flag, text, { max: MAX_SECONDS, what: 'seconds' });
 }
 
-export const HELP = `Conformance runner for REPRAM wire v1. Knows nodes from the outside only: HTTP, gossip, WebSockets
-and processes.
+export const HELP = `Check that nodes conform to REPRAM wire v1. Nodes are tested as black boxes, through HTTP, gossip,
+WebSockets and process signals.
 
 Usage: npm run wire-compat -- [--node URL]... [--spawn 'COMMAND']... [options]
 
-Without --node and --spawn: one of our nodes alone, its signed root lists, then a cluster of three of ours.
+By default, tests a single repram-node, its signed root lists and a cluster of three.
 
-What to test
-  --node URL              A running node, http://host:port. May be repeated. Recorders join it as peers, so use a node
-                          that may be written to; they answer until the run ends and are evicted after that.
-  --spawn 'COMMAND'       How to start a node. May be repeated: each kind is tested alone, then all of them are mixed,
-                          in turn, into one cluster of at least three. "ours" stands for: ${OWN_COMMAND}
-  --secret S              The cluster secret of the --node nodes. Started nodes get secrets of the runner's own.
+Targets
+  --node URL              Test a running node at http://host:port (repeatable). The checks write to the node and join
+                          fake peers to it, which it evicts after the run
+  --spawn 'COMMAND'       Start nodes with this command (repeatable). Each kind of node is tested alone and in a mixed
+                          cluster of at least three. "ours" is short for: ${OWN_COMMAND}
+  --secret S              Cluster secret of the --node targets. Spawned nodes use built-in test secrets
+  --recorder-address A    Address that the fake peers advertise to --node targets. Set it if there is a NAT in between
+                          (default: the local address of a connection to the node)
 
-What to run and report
-  --only PATTERN          Checks whose id holds PATTERN, or is all of it where it has a *. May be repeated.
-  --list                  Print the checks and end.
-  --report FILE.json      Also write the results as JSON.
-  --strict                Hold foreign nodes to everything: what is known to differ in the field fails too.
-                          Our own node (--spawn ours, or the default) always is.
+Checks and output
+  --only PATTERN          Run only checks whose id contains PATTERN (repeatable). A pattern with * must match the whole id
+  --list                  List the checks and exit
+  --report FILE.json      Also write the results as JSON
+  --strict                Fail on the known deviations of older nodes too. Always on for a spawned repram-node
+  -h, --help              Show this help
 
-Bounds
-  --topology-timeout S    For every node to list every other: 60 s. Old nodes sync every 30 s.
-  --eviction-timeout S    For the survivors of a kill -9 to evict the victim: 120 s. Old nodes need 90 s.
-  --idle-seconds S        How long idle CPU and traffic are watched: 60 s.
-  --recorder-address A    The address recorders advertise to --node nodes. By default the one this machine has towards
-                          the node; name one where there is a translation in between.
-  -h, --help              This text.
+Timing, in seconds
+  --topology-timeout S    Time for all nodes to list each other (default 60; older nodes sync every 30 s)
+  --eviction-timeout S    Time for the survivors to evict a node after kill -9 (default 120; older nodes need 90 s)
+  --idle-seconds S        How long to measure idle CPU and traffic (default 60)
 
-Pointing it at foreign binaries
-  A command is started without a shell, once a node, with the environment of wire v1: REPRAM_HTTP_PORT,
+Testing other implementations
+  The command runs once per node, without a shell, and with the wire v1 variables: REPRAM_HTTP_PORT,
   REPRAM_GOSSIP_PORT, REPRAM_ADDRESS=127.0.0.1, REPRAM_NODE_ID, REPRAM_NETWORK=private, REPRAM_PEERS, REPRAM_ENCLAVE,
-  REPRAM_MIN_TTL, REPRAM_RATE_LIMIT and, where there is one, REPRAM_CLUSTER_SECRET; transients also get
-  REPRAM_INBOUND=false, parents REPRAM_MAX_CHILDREN. Ports come from the system.
-  A binary that takes flags gets them by placeholder: ${PLACEHOLDERS.map((name) => `{${name}}`).join(' ')}
-  It has to stay in the foreground; every process it starts in its group is ended with it.
+  REPRAM_MIN_TTL, REPRAM_RATE_LIMIT and, if a check needs it, REPRAM_CLUSTER_SECRET. Transients also get
+  REPRAM_INBOUND=false, and parents get REPRAM_MAX_CHILDREN. Free ports are chosen automatically.
+  To pass settings as flags, use these placeholders: ${PLACEHOLDERS.map((name) => `{${name}}`).join(' ')}
+  The command must stay in the foreground. Its whole process group is stopped afterwards.
 
-  A Go node, alone and as a cluster of three:
+  Test a Go node, alone and in a cluster of three:
     npm run wire-compat -- --spawn ./repram
-  An older TypeScript node:
+  Test an older TypeScript node:
     npm run wire-compat -- --spawn 'node old/dist/index.js'
-  Ours between both of them:
+  Mix repram-node with both:
     npm run wire-compat -- --spawn ours --spawn ./repram --spawn 'node old/dist/index.js' --report mixed.json
-  A binary with flags, and one that needs a shell:
+  Pass flags, or use a shell:
     npm run wire-compat -- --spawn './repram --port {http_port} --peers {peers}'
     npm run wire-compat -- --spawn "sh -c 'cd old && exec node dist/index.js'"
-  The tree only: ours as the parent of a Go node, and as its child:
+  Test only attachments, with repram-node as the parent and as the child of a Go node:
     npm run wire-compat -- --spawn ours --spawn ./repram --only 'child.*' --only 'parent.*' --only 'transient.*' --only 'tree.*'
-  A node that is already running, with a secret, topology rules only:
+  Run only the topology checks against a running node that has a secret:
     npm run wire-compat -- --node http://127.0.0.1:8080 --secret S --only 'sync.*'
 
 Report (schema ${REPORT_SCHEMA})
@@ -166,5 +166,8 @@ Report (schema ${REPORT_SCHEMA})
       { id, title, group, reference, level: "required"|"info", status: "passed"|"failed"|"info"|"skipped",
         detail?, measured?: { name: number|string|boolean }, durationMs } ] } ] }
 
-Exit code: 0 every required check passed · 1 one failed, or a node could not be reached or started · 2 usage.
+Exit codes
+  0  All required checks passed
+  1  A required check failed, or a node could not be reached or started
+  2  Usage error
 `;

@@ -13,14 +13,17 @@ import { timeOf } from '../support/virtual-clock.js';
 const clock = timeOf(1_800_000_000_000);
 
 function certain<T>(decoded: T | undefined): T {
-  if (decoded === undefined) throw new Error('not decoded');
+  if (decoded === undefined) throw new Error('decoding failed');
   return decoded;
 }
 
-/** As released nodes write them, and demand them: heads in their shortest form, moments as doubles or as 64 bits. */
+/**
+ * The exact bytes that earlier releases write and require: CBOR heads in their shortest form, and timestamps as doubles
+ * or 64-bit integers.
+ */
 const RECORDED: readonly (readonly [name: string, hex: string, again: (bytes: Uint8Array) => string | Uint8Array])[] = [
   [
-    'values for a replica',
+    'values sent to a replica',
     'a8626f7064676976656466726f6d416167656e636c6176654764656661756c7467636c75737465724163626174fb427a' +
       '3185c50000006474696d65fb427a3185c500000067656e747269657381a5636b657944efbbbf6b64646174614200ff63' +
       '74746c1902586765787069726573fb427a3186577c00006776657273696f6e83fb427a3185c500000003456ec3b66465' +
@@ -32,7 +35,7 @@ const RECORDED: readonly (readonly [name: string, hex: string, again: (bytes: Ui
     },
   ],
   [
-    'what a replica holds',
+    "a replica's key listing",
     'a7626f70646c6973746466726f6d416268696e7374616e6365423166626174fb427a3185c50000006474696d65fb427a' +
       '3185c5000000656974656d7381a4636b6579416b6562797465731a000111706776657273696f6e83fb427a3185c50000' +
       '0003456ec3b6646564676f6e65f566637572736f724163',
@@ -52,13 +55,13 @@ const RECORDED: readonly (readonly [name: string, hex: string, again: (bytes: Ui
       '74fb427a3185c5000000',
     (bytes) => {
       const result = new CborCodec(OPEN).decode(bytes);
-      return result.ok && result.frame.type === 'put' ? new CborCodec(OPEN).encode(result.frame) : 'no write';
+      return result.ok && result.frame.type === 'put' ? new CborCodec(OPEN).encode(result.frame) : 'not a put frame';
     },
   ],
 ];
 
-describe('CBOR of released nodes', () => {
-  it.each(RECORDED)('is read, and written byte for byte: %s', (_name, hex, again) => {
+describe('CBOR from earlier releases', () => {
+  it.each(RECORDED)('round-trips byte for byte: %s', (_name, hex, again) => {
     expect(Buffer.from(again(Buffer.from(hex, 'hex'))).toString('hex')).toBe(hex);
   });
 });

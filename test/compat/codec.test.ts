@@ -21,11 +21,11 @@ const text = (body: Uint8Array): string => new TextDecoder().decode(body);
 
 function decoded(body: string): Message {
   const result = decodeMessage(bytes(body));
-  if (!result.ok || result.message.type === 'UNKNOWN') throw new Error(`not decoded: ${JSON.stringify(result)}`);
+  if (!result.ok || result.message.type === 'UNKNOWN') throw new Error(`decoding failed: ${JSON.stringify(result)}`);
   return result.message;
 }
 
-describe('gossip messages recorded in the field', () => {
+describe('gossip messages recorded from older nodes', () => {
   it.each(wellFormed)('decodes $at', ({ body }) => {
     const message = decoded(body);
     const json = JSON.parse(body) as Record<string, unknown>;
@@ -44,22 +44,25 @@ describe('gossip messages recorded in the field', () => {
     },
   );
 
-  it.each(wellFormed)('means the same as $at after encoding', ({ body }) => {
+  it.each(wellFormed)('preserves the meaning of $at when re-encoding', ({ body }) => {
     const message = decoded(body);
     expect(decoded(text(encodeMessage(message)))).toEqual(message);
     const written = JSON.parse(text(encodeMessage(message))) as object;
     expect(written).toMatchObject(JSON.parse(body) as object);
   });
 
-  it.each(bodies.filter(({ body }) => body.includes('WAT')))('takes $at for an unknown type', ({ body }) => {
+  it.each(bodies.filter(({ body }) => body.includes('WAT')))('decodes $at as an unknown type', ({ body }) => {
     expect(decodeMessage(bytes(body))).toEqual({ ok: true, message: { type: 'UNKNOWN' } });
   });
 
-  it.each(bodies.filter(({ body }) => body === '{not json'))('answers $at as both implementations do', ({ body }) => {
-    expect(decodeMessage(bytes(body))).toEqual({ ok: false, error: 'Invalid JSON' });
-  });
+  it.each(bodies.filter(({ body }) => body === '{not json'))(
+    'rejects $at with the same error as both older nodes',
+    ({ body }) => {
+      expect(decodeMessage(bytes(body))).toEqual({ ok: false, error: 'Invalid JSON' });
+    },
+  );
 
-  it('keeps the order in which each recorded sender wrote', () => {
+  it('assigns versions in the order that each sender wrote', () => {
     for (const name of RECORDING_NAMES) {
       const puts = gossipBodies(name)
         .filter((record) => record.fromTheField && /"message_id":"[^"]*-\d{19}/.test(record.body))
@@ -78,7 +81,7 @@ describe('gossip messages recorded in the field', () => {
   });
 });
 
-describe('bootstrap recorded in the field', () => {
+describe('bootstrap traffic recorded from older nodes', () => {
   const requests = bootstraps.map((record) => record.body ?? record.request ?? '').filter((body) => body !== '[]');
   const answers = bootstraps.filter((record): record is Recording & { response: string } => record.status === 200);
 
@@ -89,18 +92,18 @@ describe('bootstrap recorded in the field', () => {
     expect(result.ok && text(encodeBootstrapRequest(result.request))).toBe(complete);
   });
 
-  it('answers a request that is no object as Go does', () => {
+  it('rejects a non-object request like the Go node', () => {
     expect(decodeBootstrapRequest(bytes('[]'))).toEqual({ ok: false, error: 'Invalid JSON' });
   });
 
-  it.each(answers)('decodes the answer of $impl and leaves out what it was once sent as rubbish', ({ response }) => {
+  it.each(answers)('decodes the response from $impl and skips invalid peer entries', ({ response }) => {
     const result = decodeBootstrapAnswer(bytes(response));
     const rubbish = '{"enclave":"default"},';
     expect(result).toMatchObject({ ok: true, skipped: response.includes(rubbish) ? 1 : 0 });
     expect(result.ok && text(encodeBootstrapAnswer(result.answer))).toBe(response.trimEnd().replace(rubbish, ''));
   });
 
-  it('has answers with and without rubbish to test with', () => {
+  it('includes responses with and without invalid peer entries', () => {
     expect(answers.filter(({ response }) => response.includes('{"enclave":"default"}'))).toHaveLength(2);
     expect(answers.length).toBeGreaterThanOrEqual(8);
   });

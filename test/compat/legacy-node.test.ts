@@ -6,18 +6,21 @@ import { SeededRng } from '../support/ports.js';
 import { loadRecordings, type Recording } from '../support/recordings.js';
 import { VirtualClock } from '../support/virtual-clock.js';
 
-/** From here to there, and back again. */
+/** One-way network delay. */
 const DELAY_MS = 1;
 
 type Endpoint = (path: string, headers: Readonly<Record<string, string>>, body: Uint8Array) => LegacyResponse;
 
-/** Simulated clusters have older nodes: here their model and those of the field are held against each other. */
+/**
+ * A minimal network for `LegacyNode`, the simulator's model of older nodes. These tests compare that model with
+ * recordings of the real nodes.
+ */
 class Network {
   readonly clock: VirtualClock = new VirtualClock();
-  /** By address. Bounded by the nodes of a test. */
+  /** Keyed by address, with one entry per node in the test. */
   readonly #endpoints = new Map<string, Endpoint>();
 
-  /** A node that is not started yet. */
+  /** Creates a node without starting it. */
   node(options: Omit<LegacyNodeOptions, 'address'> & { readonly address: HostPort }): LegacyNode {
     return new LegacyNode({ clock: this.clock, rng: new SeededRng(1), post: this.#post }, options);
   }
@@ -39,18 +42,24 @@ interface Recorded extends Recording {
   readonly reqHeaders?: Readonly<Record<string, string>>;
 }
 
-/** Ids, times and generated numbers differ from run to run: compared is what is left, in the order of the text. */
+/**
+ * Masks ids, times and generated numbers, which differ between runs. The rest is compared as text, so field order
+ * matters.
+ */
 const masked = (body: string): string =>
   body
     .replace(/"timestamp":\d+/, '"timestamp":T')
     .replace(/\d{19}/g, 'N')
     .replace(/-\d{13}-/g, '-M-');
 
-/** The recordings show the bytes 00 ff 80 01 as text. */
+/** The recordings store the bytes 00 ff 80 01 as lossy UTF-8 text. */
 const bytesOf = (text: string): Uint8Array =>
   text.includes('\ufffd') ? Uint8Array.of(0, 0xff, 0x80, 1) : Buffer.from(text);
 
-/** What the model can play: neither ACKs for ids of the recorded run, nor attachments, nor a peer without a name. */
+/**
+ * Excludes what the model can't replay: ACKs for ids from the recorded run, WebSocket attachments, and the joiner
+ * without an id.
+ */
 const isPlayable = ({ kind, request, frame, body }: Recorded): boolean =>
   !(kind.startsWith('sent') && kind.endsWith(' ACK')) &&
   frame === undefined &&
@@ -63,7 +72,10 @@ async function put(node: LegacyNode, { kind, reqHeaders, reqBody }: Recorded): P
   return await node.put(decodeURIComponent(url.pathname.slice('/v1/data/'.length)), bytesOf(reqBody ?? ''), ttl);
 }
 
-/** Plays the recorder against the model; what each side saw, as text. */
+/**
+ * Replays the recorder's side against the model. Returns the model's responses, the recorded responses, and the
+ * messages that the model sent.
+ */
 async function play(records: readonly Recorded[]): Promise<{ answers: string[]; expected: string[]; heard: string[] }> {
   const network = new Network();
   const join = JSON.parse(records[0]?.body ?? '{}');
@@ -109,16 +121,16 @@ async function play(records: readonly Recorded[]): Promise<{ answers: string[]; 
   return { answers, expected, heard };
 }
 
-describe.each(['go-open', 'ts-open'] as const)('%s played against the model', (name) => {
+describe.each(['go-open', 'ts-open'] as const)('LegacyNode replaying %s', (name) => {
   const records: readonly Recorded[] = loadRecordings(name).records.filter(isPlayable);
 
-  test('it answers what the node in the field answered, to the byte', async () => {
+  test('returns the same responses as the real node, byte for byte', async () => {
     const { answers, expected } = await play(records);
     expect(expected.length).toBeGreaterThan(10);
     expect(answers).toEqual(expected);
   });
 
-  test('it sends what the node in the field sent, to the byte but for times and ids', async () => {
+  test('sends the same messages as the real node, apart from times and ids', async () => {
     const { heard } = await play(records);
     const recorded = records.filter(({ kind }) => kind.startsWith('recv POST')).map(({ body }) => masked(body ?? ''));
     expect(recorded.length).toBeGreaterThan(10);
@@ -126,7 +138,7 @@ describe.each(['go-open', 'ts-open'] as const)('%s played against the model', (n
   });
 });
 
-test('it signs a join as the node in the field signed it', async () => {
+test('LegacyNode signs a bootstrap request like the real node', async () => {
   const { secret, records } = loadRecordings('ts-transient-signed');
   const recorded = records[0];
   const join = JSON.parse(recorded?.body ?? '{}');

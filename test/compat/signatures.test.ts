@@ -16,8 +16,8 @@ const framed = records.flatMap(({ kind, frame }) => {
   return signature === undefined ? [] : [{ kind, signature, body: JSON.stringify(payload) }];
 });
 
-describe('signatures recorded in the field', () => {
-  it('come with requests and with frames', () => {
+describe('signatures recorded from older nodes', () => {
+  it('include both requests and frames', () => {
     expect([posted.length >= 6, framed.length >= 6]).toEqual([true, true]);
   });
 

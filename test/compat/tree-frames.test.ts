@@ -17,22 +17,22 @@ const json = createFrameCodec('json', OPEN);
 
 function decoded(text: string, codec = json): Frame {
   const result = codec.decode(text);
-  if (!result.ok || result.frame.type === 'unknown') throw new Error(`not decoded: ${JSON.stringify(result)}`);
+  if (!result.ok || result.frame.type === 'unknown') throw new Error(`decoding failed: ${JSON.stringify(result)}`);
   return result.frame;
 }
 
 const first = <Type extends Frame['type']>(type: Type): string =>
   recorded.find(({ frame }) => frame.startsWith(`{"type":"${type}"`))?.frame ?? '';
 
-/** What a frame says once it is read: a topology without the rubbish that a node in the field was once sent. */
+/** Removes the invalid peer entry that the recorded node had accepted, since our decoder drops it. */
 function withoutRubbish(text: string): string {
   const rubbish =
     /,?\{"type":"SYNC","from":"ref-ts","timestamp":\d+,"message_id":"","node_info":\{"enclave":"default"\}\}/;
   return text.replace(rubbish, '').replace(',{"enclave":"default"}]', ']');
 }
 
-describe('frames recorded in the field', () => {
-  it('are there to test with', () => {
+describe('frames recorded from older nodes', () => {
+  it('include 15 frames, 7 of them signed', () => {
     expect([recorded.length, signed.length]).toEqual([15, 7]);
   });
 
@@ -49,7 +49,7 @@ describe('frames recorded in the field', () => {
     },
   );
 
-  it('encodes the welcome byte for byte, but for the time, which it says only with an extension', () => {
+  it('encodes the welcome byte for byte, except that timestamps are 0 without an extension', () => {
     const welcome = decoded(first('welcome')) as WelcomeFrame;
     const expected = withoutRubbish(first('welcome'));
     expect(json.encode(welcome)).toBe(expected.replaceAll('1795215345', '0'));
@@ -58,14 +58,14 @@ describe('frames recorded in the field', () => {
     expect(json.encode({ ...welcome, extension })).toBe(expected.replace(/\}\}$/, x));
   });
 
-  it.each(signed)('takes the signature of $at, and no other', ({ frame, secret }) => {
+  it.each(signed)('accepts $at and rejects it with a wrong secret or no signature', ({ frame, secret }) => {
     expect(createFrameCodec('json', signerOf(secret)).decode(frame).ok).toBe(true);
     expect(createFrameCodec('json', signerOf(`${secret}!`)).decode(frame)).toEqual({ ok: false, fault: 'unsigned' });
     const cut = frame.replace(/,"signature":"[\da-f]+"/, '');
     expect(createFrameCodec('json', signerOf(secret)).decode(cut)).toEqual({ ok: false, fault: 'unsigned' });
   });
 
-  it.each(signed)('takes $at in any layout that leaves the payload alone', ({ frame, secret }) => {
+  it.each(signed)('accepts $at regardless of whitespace and envelope field order', ({ frame, secret }) => {
     const codec = createFrameCodec('json', signerOf(secret));
     const { type, payload, signature } = JSON.parse(frame) as { type: string; payload: object; signature: string };
     const turned = `\n{ "signature" : "${signature}",\t"payload" : ${JSON.stringify(payload)} , "type":"${type}" }\r\n`;
@@ -73,7 +73,7 @@ describe('frames recorded in the field', () => {
     expect(codec.decode(JSON.stringify({ type, signature, payload }, null, 2))).toEqual(codec.decode(frame));
   });
 
-  it('reads the hello of a child behind NAT', () => {
+  it('decodes the hello of a child behind NAT', () => {
     expect(decoded(first('hello')) as HelloFrame).toEqual({
       type: 'hello',
       nodeId: 'child-1',
@@ -84,13 +84,13 @@ describe('frames recorded in the field', () => {
     });
   });
 
-  it('reads the topology of a welcome without what is no node', () => {
+  it('decodes the topology of a welcome and skips invalid entries', () => {
     const { topology, parentId, depth } = decoded(first('welcome')) as WelcomeFrame;
     expect([parentId, depth]).toEqual(['ref-ts', 1]);
     expect(topology.map(({ id }) => id)).toEqual(['recorder-1', 'joiner-1', 'joiner-2', 'third-1', 'ref-ts']);
   });
 
-  it('reads the alternatives of a goodbye without what is no node', () => {
+  it('decodes the alternatives of a goodbye and skips invalid entries', () => {
     const { reason, alternatives } = decoded(first('goodbye')) as GoodbyeFrame;
     expect(reason).toBe('shutdown');
     expect(alternatives.map(({ id, enclave }) => [id, enclave])).toEqual([

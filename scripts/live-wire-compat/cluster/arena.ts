@@ -11,12 +11,15 @@ interface ArenaOptions {
   readonly idleSeconds: number;
 }
 
-/** The lowest TTL the clusters accept, in seconds: short enough to watch values expire. */
+/** The minimum TTL of the test clusters, in seconds. Short enough to watch values expire. */
 export const ARENA_MIN_TTL_S = 2;
 const MIN_NODES = 3;
 const READ_PATIENCE_MS = 5000;
 
-/** What the cluster checks share: the main cluster, and everything to be stopped. */
+/**
+ * The shared context of the cluster checks. Starts the main cluster on demand and tracks every cluster so that all can
+ * be stopped at the end.
+ */
 export class Arena {
   readonly options: ArenaOptions;
   readonly run: string = randomBytes(3).toString('hex');
@@ -28,19 +31,22 @@ export class Arena {
     this.options = options;
   }
 
-  /** At least three nodes, the kinds in turn, every one listing every other. Started once. */
+  /**
+   * Returns the main cluster, starting it on first use. It has at least three nodes of alternating kinds, and each
+   * lists all the others.
+   */
   main(): Promise<Cluster> {
     this.#main ??= this.#formMain();
     return this.#main;
   }
 
-  /** The nodes of the main cluster, where a check has asked for it. */
+  /** Returns the main cluster's nodes, or an empty list if no check has started it. */
   async mainNodes(): Promise<readonly KindNode[]> {
     const cluster = await this.#main?.catch(() => undefined);
     return cluster?.nodes ?? [];
   }
 
-  /** How long the main cluster took to be complete after its last node was healthy. */
+  /** Time from when the main cluster's last node became healthy until all nodes listed each other. */
   get formedMs(): number {
     return this.#formedMs;
   }
@@ -53,11 +59,11 @@ export class Arena {
 
   kindAt(index: number): Kind {
     const kind = this.options.kinds[index % this.options.kinds.length];
-    expect(kind !== undefined, 'no kinds');
+    expect(kind !== undefined, 'no node kinds are configured');
     return kind;
   }
 
-  /** Whether every rule is held against a node: our own always, others with --strict. */
+  /** Whether deviations count as failures for this kind: always for repram-node, and for others only with --strict. */
   isStrictFor(kind: Kind): boolean {
     return this.options.strict || kind.own;
   }
@@ -66,21 +72,21 @@ export class Arena {
     return `wc-${this.run}-${name}`;
   }
 
-  /** Resolves when every node gives `value` for `key`. */
+  /** Waits until every node returns `value` for `key`. */
   async untilReadable(nodes: readonly KindNode[], key: string, value: Uint8Array | string): Promise<number> {
     const bytes = Buffer.from(value);
     const isThere = async (): Promise<boolean> => {
       for (const node of nodes) {
         const answer = await node.read(key);
         if (answer.status !== 200) throw new Error(`${node.name}: ${answer.status}`);
-        if (!answer.body.equals(bytes)) throw new Error(`${node.name}: ${answer.body.length} other bytes`);
+        if (!answer.body.equals(bytes)) throw new Error(`${node.name}: wrong value of ${answer.body.length} bytes`);
       }
       return true;
     };
-    return eventually(isThere, `${key} readable on every node`, READ_PATIENCE_MS);
+    return eventually(isThere, `${key} to be readable on every node`, READ_PATIENCE_MS);
   }
 
-  /** Whether it comes to that. */
+  /** Like `untilReadable`, but returns false on timeout. */
   becomesReadable(nodes: readonly KindNode[], key: string, value: string): Promise<boolean> {
     return this.untilReadable(nodes, key, value).then(
       () => true,
@@ -92,7 +98,7 @@ export class Arena {
     await Promise.all(this.#clusters.map((cluster) => cluster.stop()));
   }
 
-  /** A complete cluster of its own, as the main one is. */
+  /** Starts a separate cluster with the same layout as the main one. */
   async form(prefix: string): Promise<Cluster> {
     const environment = { REPRAM_MIN_TTL: String(ARENA_MIN_TTL_S) };
     const cluster = this.newCluster({ prefix: `wc-${this.run}-${prefix}`, environment });
@@ -108,12 +114,12 @@ export class Arena {
   }
 }
 
-/** Each kind once, in the order they were named. */
+/** Returns each kind once, in command-line order. */
 export function distinctKinds(arena: Arena): readonly Kind[] {
   return [...new Set(arena.options.kinds)];
 }
 
-/** A rule of the tree, held against a node of each kind on its own, all of them side by side. */
+/** Makes a check that runs separately for each kind of node, in parallel. */
 export function checkOfEachKind(run: (arena: Arena, kind: Kind) => Promise<Verdict | undefined>): Run<Arena> {
   return async (arena) => {
     const judged = distinctKinds(arena).map(
@@ -123,7 +129,7 @@ export function checkOfEachKind(run: (arena: Arena, kind: Kind) => Promise<Verdi
   };
 }
 
-/** The worst of them; what each said is in the detail. */
+/** Combines verdicts into the worst one and joins their details. */
 export function sumUp(verdicts: readonly (readonly [string, Verdict])[]): Verdict {
   const said = verdicts.filter(([, verdict]) => verdict.detail !== undefined);
   const text = said.map(([name, { detail }]) => `${name}: ${detail}`).join('; ');

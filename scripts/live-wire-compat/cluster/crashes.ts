@@ -18,20 +18,23 @@ import type { Cluster, Kind, KindNode } from './nodes.js';
 
 const CATCH_UP_MS = 5000;
 
-/** What happened when one node was killed with SIGKILL and started again. Undefined times: not within the bound. */
+/** The result of killing one node with SIGKILL and restarting it. An undefined time means that the wait timed out. */
 interface CrashTrial {
   readonly victim: KindNode;
   readonly evictions: readonly { readonly by: KindNode; readonly afterMs: number | undefined }[];
   readonly writes: readonly { readonly on: KindNode; readonly status: number; readonly elapsedMs: number }[];
-  /** Until every node listed every other again, from the moment it was healthy; or why they did not. */
+  /** Time from when the node was healthy again until all nodes listed each other, or the error if they didn't. */
   readonly rejoinedMs: number | string;
-  /** Whether a write on a survivor, made after the return, could be read on every node. */
+  /** Whether a write on a survivor after the restart was readable on every node. */
   readonly isServed: boolean;
-  /** Whether a value written while it was away could be read on it within five seconds. */
+  /** Whether the restarted node had a value written during its downtime within five seconds. */
   readonly caughtUp: boolean;
 }
 
-/** One victim of each kind, each in a cluster of its own: a node in the field takes 90 s to notice. */
+/**
+ * Crashes one node of each kind. The trials run in parallel in separate clusters, because older nodes take 90 s to
+ * notice a crash.
+ */
 const crashEachKind = remembered((arena: Arena): Promise<readonly CrashTrial[]> => {
   return Promise.all(distinctKinds(arena).map((kind, index) => crash(arena, kind, `crash-${index + 1}`)));
 });
@@ -40,7 +43,7 @@ async function crash(arena: Arena, kind: Kind, name: string): Promise<CrashTrial
   const cluster = await arena.form(name);
   await cluster.untilComplete(arena.options.topologyTimeoutMs);
   const victim = cluster.nodes.findLast((node) => node.kind === kind);
-  if (victim === undefined) throw new Error(`no ${kind.label} in the cluster`);
+  if (victim === undefined) throw new Error(`the cluster has no ${kind.label} node`);
   const survivors = cluster.nodes.filter((node) => node !== victim);
   await victim.kill();
   const evicting = Promise.all(survivors.map((node) => evictionBy(arena, node, victim)));
@@ -75,7 +78,7 @@ async function servesAgain(arena: Arena, cluster: Cluster, [survivor]: readonly 
   return arena.becomesReadable(cluster.nodes, key, 'again');
 }
 
-/** A write that misses its quorum is answered at the write timeout, 5 s; the rest is this machine's leisure. */
+/** A write that misses its quorum returns at the 5 s write timeout. The rest is slack for a slow machine. */
 const WRITE_BOUND_MS = 8000;
 
 function describe(measured: Measurements): string {
@@ -84,20 +87,24 @@ function describe(measured: Measurements): string {
     .join('; ');
 }
 
-export const crashesGroup = group<Arena>('Crash and return', {
-  'crash.writes: After kill -9 of a node of each kind in turn, writes on the others keep being answered (Client API: PUT)':
-    async (arena) => {
-      const statuses: string[] = [];
-      for (const trial of await crashEachKind(arena)) {
-        for (const { on, status, elapsedMs } of trial.writes) {
-          expect(status === 201 || status === 202, `without ${trial.victim.name}, PUT on ${on.name}: ${status}`);
-          expect(elapsedMs <= WRITE_BOUND_MS, `without ${trial.victim.name}, PUT on ${on.name}: ${elapsedMs} ms`);
-          statuses.push(`${status} in ${Math.round(elapsedMs)} ms`);
-        }
+export const crashesGroup = group<Arena>('Crash and restart', {
+  'crash.writes: After kill -9 of a node of each kind, the other nodes keep answering writes (Client API: PUT)': async (
+    arena,
+  ) => {
+    const statuses: string[] = [];
+    for (const trial of await crashEachKind(arena)) {
+      for (const { on, status, elapsedMs } of trial.writes) {
+        expect(
+          status === 201 || status === 202,
+          `with ${trial.victim.name} down, PUT on ${on.name} returned ${status}`,
+        );
+        expect(elapsedMs <= WRITE_BOUND_MS, `with ${trial.victim.name} down, PUT on ${on.name} took ${elapsedMs} ms`);
+        statuses.push(`${status} in ${Math.round(elapsedMs)} ms`);
       }
-      return passed(statuses.join(', '));
-    },
-  'crash.evicted: The survivors evict it (Messages: PING, three failed ones)': async (arena) => {
+    }
+    return passed(statuses.join(', '));
+  },
+  'crash.evicted: The survivors evict the crashed node (Messages: PING, three failures)': async (arena) => {
     const found = new Deviations();
     const measured: Record<string, number> = {};
     const seen: string[] = [];
@@ -107,7 +114,7 @@ export const crashesGroup = group<Arena>('Crash and return', {
         const what = `${victim.name} by ${by.name}`;
         if (afterMs === undefined) {
           strict ||= arena.isStrictFor(by.kind);
-          found.unless(false, `${what}: not within ${arena.options.evictionTimeoutMs / 1000} s`);
+          found.unless(false, `${what}: not evicted within ${arena.options.evictionTimeoutMs / 1000} s`);
         } else {
           measured[`${what} ms`] = Math.round(afterMs);
           seen.push(`${what}: ${(afterMs / 1000).toFixed(1)} s`);
@@ -116,26 +123,26 @@ export const crashesGroup = group<Arena>('Crash and return', {
     }
     return found.verdict(strict, seen.join('; '), measured);
   },
-  'crash.rejoined: Started again, it is back in every list and gets writes again (Bootstrap)': async (arena) => {
+  'crash.rejoined: After a restart, every node lists it and it receives writes again (Bootstrap)': async (arena) => {
     const measured: Record<string, number> = {};
     for (const { victim, rejoinedMs, isServed } of await crashEachKind(arena)) {
       expect(typeof rejoinedMs === 'number', `${victim.name}: ${rejoinedMs}`);
-      expect(isServed, `${victim.name}: a write after its return did not reach every node`);
+      expect(isServed, `${victim.name}: a write after its restart did not reach every node`);
       measured[`${victim.name} ms`] = Math.round(rejoinedMs);
     }
     return passed(describe(measured), measured);
   },
-  'crash.caught-up [info]: Whether it has what was written while it was away, within five seconds of its return (none: nodes in the field do not repair)':
+  'crash.caught-up [info]: Within five seconds of its restart, the node has the writes it missed (none: older nodes do not repair)':
     async (arena) => {
       const trials = await crashEachKind(arena);
       const behind = trials.filter((trial) => !trial.caughtUp).map((trial) => trial.victim.name);
-      return behind.length === 0 ? passed() : noted(`without it: ${behind.join(', ')}`);
+      return behind.length === 0 ? passed() : noted(`did not catch up: ${behind.join(', ')}`);
     },
 });
 
 interface IdleNode {
   readonly node: KindNode;
-  /** Share of one core; undefined where there is no /proc. */
+  /** Percentage of one core, or undefined on systems without /proc. */
   readonly cpuPercent: number | undefined;
 }
 
@@ -143,17 +150,17 @@ interface IdleSample {
   readonly seconds: number;
   readonly cluster: readonly IdleNode[];
   /**
-   * Clusters of two, the first kind with every other: each node knows one peer, which is fewer than replication - 1,
-   * and that is what starts the storm between old nodes.
+   * Two-node clusters that pair the first kind with each other kind. Each node has one peer, which is fewer than
+   * replication - 1. That condition triggers the message storm between older nodes.
    */
   readonly pairs: readonly (readonly IdleNode[])[];
-  /** Messages a second that a silent member of another enclave got from each node of the cluster. */
+  /** Messages per second that each node sent to a passive observer in another enclave. */
   readonly observed: readonly { readonly from: string; readonly perSecond: number; readonly types: string }[];
 }
 
 const SETTLE_MS = 2000;
 
-/** Watches the main cluster and the pairs, all without any client, for the same while. */
+/** Measures the main cluster and the pairs over the same period, with no client traffic. */
 const sampleIdle = remembered(async (arena: Arena): Promise<IdleSample> => {
   const main = await arena.main();
   const pairs = await startPairs(arena);
@@ -196,7 +203,10 @@ function startPairs(arena: Arena): Promise<readonly Cluster[]> {
   );
 }
 
-/** A member of an enclave of its own: it hears topology and probes, counts in no quorum and holds no data. */
+/**
+ * Joins in a separate enclave, so the observer receives topology messages and probes but stores no data and counts in
+ * no quorum.
+ */
 async function joinAsObserver(arena: Arena, nodes: readonly KindNode[]): Promise<Recorder> {
   const id = `wc-${arena.run}-observer`;
   const observer = await Recorder.open({ id, enclave: `${id}-only`, address: '127.0.0.1' });
@@ -206,7 +216,7 @@ async function joinAsObserver(arena: Arena, nodes: readonly KindNode[]): Promise
 }
 
 const MAX_IDLE_CPU_PERCENT = 5;
-/** One probe and its answer a second, and as much again. */
+/** Twice the expected rate of one probe and one reply per second. */
 const MAX_IDLE_MESSAGES_PER_SECOND = 4;
 
 function judgeCpu(nodes: readonly IdleNode[], isStrict: (busy: KindNode) => boolean): Verdict {
@@ -214,7 +224,7 @@ function judgeCpu(nodes: readonly IdleNode[], isStrict: (busy: KindNode) => bool
   const measured: Record<string, number> = {};
   let strict = false;
   for (const { node, cpuPercent } of nodes) {
-    if (cpuPercent === undefined) return skipped('no /proc on this system');
+    if (cpuPercent === undefined) return skipped('this system has no /proc');
     measured[`${node.name} cpuPercent`] = Number(cpuPercent.toFixed(2));
     if (cpuPercent <= MAX_IDLE_CPU_PERCENT) continue;
     strict ||= isStrict(node);
@@ -225,17 +235,18 @@ function judgeCpu(nodes: readonly IdleNode[], isStrict: (busy: KindNode) => bool
 }
 
 export const idlenessGroup = group<Arena>('Idleness', {
-  [`idle.cluster-cpu: A cluster without clients uses at most ${MAX_IDLE_CPU_PERCENT} % of a core a node (Messages: SYNC, trap)`]:
+  [`idle.cluster-cpu: An idle cluster uses at most ${MAX_IDLE_CPU_PERCENT} % of a core per node (Messages: SYNC, trap)`]:
     async (arena) => judgeCpu((await sampleIdle(arena)).cluster, () => true),
-  [`idle.pair-cpu: So do pairs, each node knowing fewer peers than replication - 1 (storm check) (Messages: SYNC, trap)`]:
+  [`idle.pair-cpu: Two-node clusters stay idle too, although each node has fewer peers than replication - 1 (storm check) (Messages: SYNC, trap)`]:
     async (arena) => {
       const { pairs } = await sampleIdle(arena);
-      // Two old nodes storm, which is known; one of ours never takes part, so with it there is no storm.
+      // Two older nodes are known to cause a storm. repram-node never takes part, so a pair that includes it must stay
+      // idle.
       const strictPairs = pairs.filter((pair) => pair.some(({ node }) => arena.isStrictFor(node.kind)));
       const held = new Set(strictPairs.flat().map(({ node }) => node));
       return judgeCpu(pairs.flat(), (node) => held.has(node));
     },
-  [`idle.messages: A member of another enclave gets at most ${MAX_IDLE_MESSAGES_PER_SECOND} messages a second from each node (Messages: PING, SYNC)`]:
+  [`idle.messages: Each node sends at most ${MAX_IDLE_MESSAGES_PER_SECOND} messages per second to a member of another enclave (Messages: PING, SYNC)`]:
     async (arena) => {
       const { observed, seconds } = await sampleIdle(arena);
       const found = new Deviations();
@@ -248,7 +259,7 @@ export const idlenessGroup = group<Arena>('Idleness', {
       const strict = arena.options.strict || arena.options.kinds.every((kind) => kind.own);
       return found.verdict(strict, seen.join('; '), measured);
     },
-  'idle.complete: After the idle time every node still lists every other (Messages: PING)': async (arena) => {
+  'idle.complete: After the idle period, every node still lists all the others (Messages: PING)': async (arena) => {
     await sampleIdle(arena);
     const main = await arena.main();
     await main.untilComplete(1000);

@@ -4,7 +4,7 @@ import { type Answer, freePorts, NodeProcess, type SpawnOptions, untilComplete }
 import { UsageError } from '../../lib/usage.js';
 import { patiently } from '../http.js';
 
-/** The word for our own node, and what it stands for. */
+/** The command-line shorthand for repram-node, and the command it expands to. */
 export const OWN_WORD = 'ours';
 export const OWN_COMMAND = 'node dist/node/cli/main.js';
 
@@ -12,11 +12,11 @@ export const PLACEHOLDERS = ['http_port', 'gossip_port', 'address', 'node_id', '
 type Placeholder = (typeof PLACEHOLDERS)[number];
 type Substitutions = Readonly<Record<Placeholder, string>>;
 
-/** One implementation: how to start a node of it. */
+/** A node implementation and the command that starts it. */
 export interface Kind {
   readonly label: string;
   readonly template: string;
-  /** Whether it is this repository's node, which is held to everything. */
+  /** True for repram-node, which must pass every check strictly. */
   readonly own: boolean;
 }
 
@@ -25,23 +25,25 @@ export function kindOf(template: string): Kind {
   return { label: own ? OWN_WORD : labelOf(template), template: own ? OWN_COMMAND : template, own };
 }
 
-/** White space, a plain run, an escaped character, a double-quoted run, a single-quoted run. */
+/** Matches whitespace, unquoted text, an escaped character, double-quoted text or single-quoted text. */
 const TOKEN = /(\s+)|([^\s"'\\]+)|\\(.)|"((?:[^"\\]|\\.)*)"|'([^']*)'/gsy;
 
-/** The words of a command, split as a shell would split words and quotes, with nothing expanded. */
+/** Splits a command into words using shell quoting rules, without any expansion. */
 export function commandOf(template: string): readonly string[] | UsageError {
   const words = splitWords(template);
-  if (words === undefined) return new UsageError('a quote is not closed');
-  if (words.length === 0) return new UsageError('allowed is a command, such as "node dist/node/cli/main.js"');
+  if (words === undefined) return new UsageError('unclosed quote');
+  if (words.length === 0) return new UsageError('expected a command such as "node dist/node/cli/main.js"');
   for (const [, name] of template.matchAll(/\{([a-z_]+)\}/g)) {
     if (!PLACEHOLDERS.some((placeholder) => placeholder === name)) {
-      return new UsageError(`unknown {${name}}; allowed: ${PLACEHOLDERS.map((known) => `{${known}}`).join(' ')}`);
+      return new UsageError(
+        `unknown placeholder {${name}}; allowed: ${PLACEHOLDERS.map((known) => `{${known}}`).join(' ')}`,
+      );
     }
   }
   return words;
 }
 
-/** Undefined where a quote is not closed or nothing follows a backslash. */
+/** Returns undefined if a quote is unclosed or the text ends with a backslash. */
 function splitWords(text: string): readonly string[] | undefined {
   const words: string[] = [];
   let word: string | undefined;
@@ -59,13 +61,13 @@ function splitWords(text: string): readonly string[] | undefined {
   return word === undefined ? words : [...words, word];
 }
 
-/** One pass: what a value holds is not looked at again. */
+/** Substitutes in a single pass, so placeholders inside a value are left alone. */
 function substitute(words: readonly string[], values: Substitutions): readonly string[] {
   const placeholder = new RegExp(`\\{(${PLACEHOLDERS.join('|')})\\}`, 'g');
   return words.map((word) => word.replace(placeholder, (_all, name: Placeholder) => values[name]));
 }
 
-/** The last path of the command without its folders: short, and telling enough for a list. */
+/** Derives a short label from the command: the base name of its first path argument, or of the program. */
 function labelOf(template: string): string {
   const words = template.split(/\s+/).filter((word) => word !== '' && !word.startsWith('-') && !word.includes('='));
   const telling = words.find((word, index) => index > 0 && word.includes('/')) ?? words[0] ?? template;
@@ -75,23 +77,23 @@ function labelOf(template: string): string {
 interface NodeSettings {
   readonly nodeId: string;
   readonly enclave: string;
-  /** host:port of the seeds, in the order they are tried. */
+  /** The seeds as host:port, in the order they are tried. */
   readonly peers: readonly string[];
   readonly secret?: string;
-  /** Further variables, by name. */
+  /** Extra environment variables. */
   readonly environment?: Readonly<Record<string, string>>;
 }
 
-/** A start takes a core: more of them at a time would keep those from answering that run already. */
+/** Starting a node uses a whole core, so more parallel starts would starve the nodes that are already running. */
 const STARTS = new Gate(availableParallelism());
 const START_ATTEMPTS = 3;
 
-/** That of this process, without what configures a node. */
+/** Returns this process's environment without the REPRAM_ variables. */
 export function inheritedEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('REPRAM_')));
 }
 
-/** A node of any kind, started from its command. */
+/** A node of any implementation, started from its command template. */
 export class KindNode extends NodeProcess {
   readonly kind: Kind;
   readonly settings: NodeSettings;
@@ -111,7 +113,7 @@ export class KindNode extends NodeProcess {
     this.#gossipPort = gossipPort;
   }
 
-  /** Healthy when it resolves. Other ports are tried where one was taken meanwhile. */
+  /** Starts a node and waits until it is healthy. Retries with other ports, in case another process took one first. */
   static async launch(kind: Kind, settings: NodeSettings): Promise<KindNode> {
     for (let attempt = 1; ; attempt += 1) {
       const node = new KindNode(kind, settings, await freePorts(2));
@@ -125,7 +127,7 @@ export class KindNode extends NodeProcess {
     }
   }
 
-  /** What reports call it. */
+  /** The name used in reports. */
   get name(): string {
     return `${this.id} (${this.kind.label})`;
   }
@@ -134,12 +136,12 @@ export class KindNode extends NodeProcess {
     return new URL(this.url);
   }
 
-  /** Starts it (again) under the same id and ports, and resolves when it is healthy. */
+  /** Starts or restarts the node with the same id and ports, and waits until it is healthy. */
   async restart(peers: readonly string[]): Promise<void> {
     await STARTS.pass(() => this.start(this.#optionsFor(peers)));
   }
 
-  /** The same, but it resolves at once. */
+  /** Like `restart`, but doesn't wait for the node to become healthy. */
   async launch(peers: readonly string[]): Promise<void> {
     await this.spawn(this.#optionsFor(peers));
   }
@@ -170,7 +172,7 @@ export class KindNode extends NodeProcess {
     return keys ?? [];
   }
 
-  /** The enclave of each listed peer, by id. */
+  /** Maps the id of each listed peer to its enclave. */
   async enclaves(): Promise<ReadonlyMap<string, string>> {
     return new Map((await this.peers()).map(({ id, enclave }) => [id, enclave || 'default']));
   }
@@ -183,7 +185,7 @@ export interface ClusterOptions {
   readonly environment?: Readonly<Record<string, string>>;
 }
 
-/** Nodes of mixed kinds; each is seeded with all that were started before it. */
+/** A cluster of mixed implementations. Each node uses all earlier nodes as its seeds. */
 export class Cluster {
   readonly nodes: KindNode[] = [];
   readonly #options: ClusterOptions;
@@ -201,7 +203,7 @@ export class Cluster {
     return node;
   }
 
-  /** Resolves with the time it took until every one of `nodes` listed all the others. */
+  /** Waits until each of `nodes` lists all the others, and returns the elapsed milliseconds. */
   untilComplete(timeoutMs: number, nodes: readonly KindNode[] = this.nodes): Promise<number> {
     return untilComplete(nodes, timeoutMs, true);
   }

@@ -25,13 +25,13 @@ interface Parenthood {
   readonly subject: Subject;
   readonly nursery: Nursery;
   readonly strict: boolean;
-  /** Members that the node can name as alternatives: one of its enclave, one of another. */
+  /** Members that the node can offer as alternative parents: one in its enclave and one in another. */
   readonly peers: readonly [Recorder, Recorder];
 }
 
 const MAX_ALTERNATIVES = 5;
 
-/** A node of the kind that takes so many children, with two recorders as its peers. */
+/** Runs `probe` against a new node that accepts `maxChildren` children and has two recorders as peers. */
 async function withParent(
   arena: Arena,
   kind: Kind,
@@ -59,17 +59,17 @@ async function withParent(
   }
 }
 
-/** What is wrong with a goodbye that names where else to go. */
+/** Checks the reason and the alternative parents in a goodbye frame. */
 function noteGoodbye(found: Deviations, frame: WireFrame, reason: string, [near]: Parenthood['peers']): void {
   const { reason: said, alternative_parents: named } = frame.payload;
   expectEqual(said, reason, 'reason');
-  expect(Array.isArray(named), `alternative_parents is no array: ${show(named)}`);
+  expect(Array.isArray(named), `alternative_parents is not an array: ${show(named)}`);
   const [first] = named;
-  found.unless(named.length <= MAX_ALTERNATIVES, `${named.length} alternatives`);
+  found.unless(named.length <= MAX_ALTERNATIVES, `too many alternatives: ${named.length}`);
   found.unless(named.every(isWellFormed), `alternatives without an id or an address: ${show(named)}`);
   found.unless(
     isObject(first) && first['id'] === near.id && first['http_port'] === near.info.http_port,
-    `the peer of the enclave is not the first alternative: ${show(first)}`,
+    `the peer in the same enclave is not the first alternative: ${show(first)}`,
   );
 }
 
@@ -79,7 +79,7 @@ function isWellFormed(alternative: unknown): boolean {
   return typeof id === 'string' && id !== '' && typeof address === 'string' && Number.isInteger(port);
 }
 
-/** Says hello to a node that has no room. */
+/** Sends a hello to a full node and checks how it refuses. */
 async function noteRefusal(found: Deviations, { subject, peers }: Parenthood, child: ChildRecorder): Promise<void> {
   child.hello();
   const { answerMs } = subject.timing;
@@ -91,9 +91,9 @@ async function noteRefusal(found: Deviations, { subject, peers }: Parenthood, ch
 }
 
 export const parentsGroup = group<Arena>(
-  'Parents that are full, or leave',
+  'Parents that are full or shutting down',
   {
-    'parent.no-room-at-all: With REPRAM_MAX_CHILDREN=0 a hello gets the goodbye "at capacity" with alternatives, closed with 1000 (WebSocket attachment)':
+    'parent.no-room-at-all: With REPRAM_MAX_CHILDREN=0, a hello gets an "at capacity" goodbye with alternatives and close code 1000 (WebSocket attachment)':
       checkOfEachKind((arena, kind) =>
         withParent(arena, kind, 0, async (parenthood) => {
           const child = await parenthood.nursery.dial('refused').catch(errorText);
@@ -103,7 +103,7 @@ export const parentsGroup = group<Arena>(
           return found.verdict(parenthood.strict);
         }),
       ),
-    'parent.full: With REPRAM_MAX_CHILDREN=1 the second child is refused the same way, the first stays, and its place is free later (WebSocket attachment)':
+    'parent.full: With REPRAM_MAX_CHILDREN=1, a second child is refused, the first stays attached, and its slot is freed when it leaves (WebSocket attachment)':
       checkOfEachKind((arena, kind) =>
         withParent(arena, kind, 1, async (parenthood) => {
           const { nursery, subject, strict } = parenthood;
@@ -113,13 +113,13 @@ export const parentsGroup = group<Arena>(
           await noteRefusal(found, parenthood, await nursery.dial('second'));
           await first.socket.pinged(subject.timing.answerMs);
           first.leave();
-          await first.socket.untilEnded('of the child that left', subject.timing.answerMs);
+          await first.socket.untilEnded('after the child left', subject.timing.answerMs);
           const third = await nursery.attach('third').catch(() => undefined);
-          found.unless(third !== undefined, 'the place of a child that left is not free');
+          found.unless(third !== undefined, 'the slot was not freed after the child left');
           return found.verdict(strict);
         }),
       ),
-    'parent.shutdown: On SIGTERM each child gets the goodbye "shutdown" with alternatives once, and is closed with 1001 (WebSocket attachment)':
+    'parent.shutdown: On SIGTERM, each child gets one "shutdown" goodbye with alternatives and close code 1001 (WebSocket attachment)':
       checkOfEachKind((arena, kind) =>
         withParent(arena, kind, 10, async (parenthood) => {
           const { nursery, node, subject, strict, peers } = parenthood;
@@ -135,13 +135,13 @@ export const parentsGroup = group<Arena>(
             const closing = await socket.untilEnded('after the goodbye', answerMs);
             found.unless(closing.code === 1001, `closed with ${closing.code}`);
             const goodbyes = socket.frames.since(0, ({ type }) => type === 'goodbye').length;
-            found.unless(goodbyes === 1, `${goodbyes} goodbyes`);
+            found.unless(goodbyes === 1, `received ${goodbyes} goodbyes instead of one`);
           }
           await stopping;
           return found.verdict(strict);
         }),
       ),
-    'parent.shutdown-writes: What a child sends between the goodbye and the end reaches the mesh (none: nodes in the field give no time)':
+    'parent.shutdown-writes: A write that a child sends between the goodbye and the close reaches the mesh (none: older nodes have no grace period)':
       checkOfEachKind((arena, kind) =>
         withParent(arena, kind, 10, async ({ nursery, node, subject, strict, peers: [home] }) => {
           const child = await nursery.attach('last-words').catch(errorText);

@@ -6,26 +6,31 @@ import { ARENA_MIN_TTL_S, type Arena } from './arena.js';
 import type { Cluster, KindNode } from './nodes.js';
 
 export const formationGroup = group<Arena>('Formation', {
-  'cluster.complete: Nodes started one after the other, each seeded with those before, all list each other (Bootstrap; Messages: SYNC)':
+  'cluster.complete: Nodes that start one at a time, seeded with the earlier ones, all list each other (Bootstrap; Messages: SYNC)':
     async (arena) => {
       const cluster = await arena.main();
       const names = cluster.nodes.map((node) => node.name).join(', ');
       const formedMs = Math.round(arena.formedMs);
       return passed(`${names}: ${formedMs} ms after the last start`, { nodes: cluster.nodes.length, formedMs });
     },
-  'cluster.enclaves-listed: Every node lists every other under its enclave (Messages: enclave)': async (arena) => {
+  'cluster.enclaves-listed: Every node lists each peer with the correct enclave (Messages: enclave)': async (arena) => {
     const { nodes } = await arena.main();
     for (const node of nodes) {
       for (const [id, enclave] of await node.enclaves()) {
         const other = nodes.find((candidate) => candidate.id === id);
-        expect(other === undefined || enclave === other.settings.enclave, `${node.name} has ${id} in ${enclave}`);
+        expect(
+          other === undefined || enclave === other.settings.enclave,
+          `${node.name} lists ${id} in the wrong enclave ${enclave}`,
+        );
       }
     }
   },
 });
 
 export const replicationGroup = group<Arena>('Replication', {
-  'cluster.write-each-read-all: A write on any node is 201 and readable on all (Messages: PUT)': async (arena) => {
+  'cluster.write-each-read-all: A write on any node returns 201 and is readable on all nodes (Messages: PUT)': async (
+    arena,
+  ) => {
     const { nodes } = await arena.main();
     let slowestMs = 0;
     for (const node of nodes) {
@@ -37,7 +42,9 @@ export const replicationGroup = group<Arena>('Replication', {
     }
     return passed(`readable everywhere within ${Math.round(slowestMs)} ms`, { slowestMs: Math.round(slowestMs) });
   },
-  'cluster.values: Binary, empty and large values arrive unchanged from any node (Messages: data)': async (arena) => {
+  'cluster.values: Binary, empty and large values replicate unchanged from any node (Messages: data)': async (
+    arena,
+  ) => {
     const { nodes } = await arena.main();
     const values: [string, Buffer][] = [
       ['binary', Buffer.from(Array.from({ length: 256 }, (_, index) => index))],
@@ -53,7 +60,7 @@ export const replicationGroup = group<Arena>('Replication', {
       }
     }
   },
-  'cluster.keys: Keys with spaces, percent signs and UTF-8 mean the same on every node (Client API: PUT)': async (
+  'cluster.keys: Keys with spaces, percent signs and UTF-8 are readable on every node (Client API: PUT)': async (
     arena,
   ) => {
     const { nodes } = await arena.main();
@@ -63,7 +70,7 @@ export const replicationGroup = group<Arena>('Replication', {
       await arena.untilReadable(nodes, key, 'odd');
     }
   },
-  'cluster.head: HEAD agrees on every node: length, original TTL and, to two seconds, the time left (Client API: HEAD)':
+  'cluster.head: HEAD returns the same length, original TTL and roughly the same remaining TTL on every node (Client API: HEAD)':
     async (arena) => {
       const { nodes } = await arena.main();
       for (const node of nodes) {
@@ -93,16 +100,16 @@ export const replicationGroup = group<Arena>('Replication', {
         if (listed !== sorted) throw new Error(`listed ${listed}, expected ${sorted}`);
         return true;
       };
-      await eventually(isListed, `the listing of ${node.name}`, 5000);
+      await eventually(isListed, `${node.name} to list the keys`, 5000);
     }
   },
-  'cluster.expiry: A value is gone from every node when its TTL has passed (Client API: GET)': async (arena) => {
+  'cluster.expiry: A value disappears from every node when it expires (Client API: GET)': async (arena) => {
     const { nodes } = await arena.main();
     const [first] = nodes;
     const key = arena.key('expiry');
     await first?.write(key, 'brief', ARENA_MIN_TTL_S);
     await arena.untilReadable(nodes, key, 'brief');
-    // Peers start the TTL when the message arrives, so a second later than the origin at the most.
+    // Peers start the TTL when the message arrives, which is at most a second later than on the origin.
     const isGone = async (): Promise<boolean> => {
       const answers = await Promise.all(nodes.map((node) => node.read(key)));
       return answers.every((answer) => answer.status === 404);
@@ -112,10 +119,13 @@ export const replicationGroup = group<Arena>('Replication', {
 });
 
 const ATTEMPTS = 4;
-/** Both writes have to fall into what is left of the second after this. */
+/** If more than this much of the current second has passed, wait for the next one so that both writes fit in. */
 const EARLY_MS = 150;
 
-/** Writes on one node and then on another within one wire second; false where the second ended in between. */
+/**
+ * Writes on `first` and then on `second` within the same wire timestamp. Returns false if the second rolled over in
+ * between.
+ */
 async function overwriteWithinSecond(arena: Arena, key: string, first: KindNode, second: KindNode): Promise<boolean> {
   const { nodes } = await arena.main();
   const intoSecondMs = Date.now() % 1000;
@@ -128,7 +138,7 @@ async function overwriteWithinSecond(arena: Arena, key: string, first: KindNode,
 }
 
 export const overwritesGroup = group<Arena>('Overwriting', {
-  'cluster.overwrite-same-second: A write replaces the one made on another node in the same second, on every node (Messages: timestamp)':
+  'cluster.overwrite-same-second: On every node, a write replaces one made on another node in the same second (Messages: timestamp)':
     async (arena) => {
       const { nodes } = await arena.main();
       for (const first of nodes) {
@@ -139,7 +149,7 @@ export const overwritesGroup = group<Arena>('Overwriting', {
             key = arena.key(`over-${first.id}-${second.id}-${attempt}`);
             within = await overwriteWithinSecond(arena, key, first, second);
           }
-          expect(within, `the two writes never fell into one second`);
+          expect(within, `could not fit both writes into the same second`);
           await arena.untilReadable(nodes, key, 'new').catch((error: Error) => {
             throw new Error(`${first.name}, then ${second.name}: ${error.message}`);
           });
@@ -147,7 +157,9 @@ export const overwritesGroup = group<Arena>('Overwriting', {
       }
       return passed(`${nodes.length * (nodes.length - 1)} ordered pairs`);
     },
-  'cluster.overwrite-later: So it does seconds later, with another length and TTL (Messages: PUT)': async (arena) => {
+  'cluster.overwrite-later: A write of a different length replaces one made a second earlier (Messages: PUT)': async (
+    arena,
+  ) => {
     const { nodes } = await arena.main();
     const key = arena.key('over-later');
     for (const node of nodes) {
@@ -162,36 +174,37 @@ export const overwritesGroup = group<Arena>('Overwriting', {
 const QUIET_MS = 1500;
 
 export const enclavesGroup = group<Arena>('Enclaves', {
-  'cluster.enclave-apart: A node in another enclave shares the topology and none of the data (Messages: enclave)':
-    async (arena) => {
-      const main = await arena.main();
-      const { nodes } = main;
-      const others = arena.newCluster({ prefix: `wc-${arena.run}-apart` });
-      const settings = { enclave: 'apart', peers: nodes.map((node) => node.endpoint) };
-      const outsider = await others.add(arena.kindAt(nodes.length), settings);
-      try {
-        await main.untilComplete(arena.options.topologyTimeoutMs, [...nodes, outsider]);
-        for (const node of nodes) {
-          expectEqual((await node.enclaves()).get(outsider.id), 'apart', `enclave of the outsider on ${node.name}`);
-          expectEqual((await outsider.enclaves()).get(node.id), 'default', `enclave of ${node.name} on the outsider`);
-          await node.write(arena.key(`inside-${node.id}`), 'inside');
-        }
-        await outsider.write(arena.key('outside'), 'outside');
-        await quiet(QUIET_MS);
-        for (const node of nodes) {
-          const inside = await outsider.read(arena.key(`inside-${node.id}`));
-          expectEqual(inside.status, 404, `a write on ${node.name} read on the outsider`);
-          const outside = await node.read(arena.key('outside'));
-          expectEqual(outside.status, 404, `a write on the outsider read on ${node.name}`);
-        }
-        return passed(`outsider: ${outsider.kind.label}`);
-      } finally {
-        await others.stop();
+  'cluster.enclave-apart: A node in another enclave shares the topology but no data (Messages: enclave)': async (
+    arena,
+  ) => {
+    const main = await arena.main();
+    const { nodes } = main;
+    const others = arena.newCluster({ prefix: `wc-${arena.run}-apart` });
+    const settings = { enclave: 'apart', peers: nodes.map((node) => node.endpoint) };
+    const outsider = await others.add(arena.kindAt(nodes.length), settings);
+    try {
+      await main.untilComplete(arena.options.topologyTimeoutMs, [...nodes, outsider]);
+      for (const node of nodes) {
+        expectEqual((await node.enclaves()).get(outsider.id), 'apart', `enclave of the outsider on ${node.name}`);
+        expectEqual((await outsider.enclaves()).get(node.id), 'default', `enclave of ${node.name} on the outsider`);
+        await node.write(arena.key(`inside-${node.id}`), 'inside');
       }
-    },
+      await outsider.write(arena.key('outside'), 'outside');
+      await quiet(QUIET_MS);
+      for (const node of nodes) {
+        const inside = await outsider.read(arena.key(`inside-${node.id}`));
+        expectEqual(inside.status, 404, `GET on the outsider for a key written on ${node.name}`);
+        const outside = await node.read(arena.key('outside'));
+        expectEqual(outside.status, 404, `GET on ${node.name} for a key written on the outsider`);
+      }
+      return passed(`outsider: ${outsider.kind.label}`);
+    } finally {
+      await others.stop();
+    }
+  },
 });
 
-/** Not ASCII: the secret is used as UTF-8 bytes. */
+/** Deliberately not ASCII, to check that nodes use the secret's UTF-8 bytes. */
 const SECRET = 'wire-compat sécret ☃';
 const INTRUSION_MS = 2000;
 
@@ -206,7 +219,7 @@ async function formWithSecret(arena: Arena, prefix: string): Promise<Cluster> {
 export const secretsGroup = group<Arena>(
   'Shared secret',
   {
-    'cluster.secret-shared: Nodes with one secret, not ASCII, form a cluster and replicate (Transport: X-Repram-Signature)':
+    'cluster.secret-shared: Nodes that share a non-ASCII secret form a cluster and replicate (Transport: X-Repram-Signature)':
       async (arena) => {
         const cluster = await formWithSecret(arena, 'secret');
         try {
@@ -220,7 +233,7 @@ export const secretsGroup = group<Arena>(
           await cluster.stop();
         }
       },
-    'cluster.secret-wrong: A node with another secret, or none, is kept out: not listed, and its writes stay its own (Transport: X-Repram-Signature)':
+    'cluster.secret-wrong: A node with a wrong or missing secret is not listed, and its writes do not replicate (Transport: X-Repram-Signature)':
       async (arena) => {
         const cluster = await formWithSecret(arena, 'guarded');
         const outside = arena.newCluster({ prefix: `wc-${arena.run}-intruder` });
@@ -235,7 +248,7 @@ export const secretsGroup = group<Arena>(
             for (const intruder of outside.nodes) {
               expect(!listed.has(intruder.id), `${node.name} lists ${intruder.name}`);
               const read = await node.read(arena.key(`by-${intruder.id}`));
-              expectEqual(read.status, 404, `the write of ${intruder.name} on ${node.name}`);
+              expectEqual(read.status, 404, `GET on ${node.name} for a key written on ${intruder.name}`);
             }
           }
           return passed();

@@ -22,25 +22,25 @@ import { type Arena, checkOfEachKind } from './arena.js';
 import type { Cluster, Kind, KindNode } from './nodes.js';
 
 const ENCLAVE = 'wire-compat';
-/** For a node to find a parent: it may be in a pause between two rounds of trying. */
+/** How long a node may take to find a parent. Allows for a backoff between two rounds of attempts. */
 const ATTACH_MS = 15_000;
 
 interface BenchSettings {
   readonly form?: FrameForm;
   readonly secret?: string;
   readonly selects?: string;
-  /** Further members that each welcome names, by id. Nobody can reach them. */
+  /** Ids of extra, unreachable members to list in each welcome. */
   readonly others?: readonly string[];
 }
 
-/** A node that was started as a transient, and the recorders that stand in as its parents. */
+/** A node started as a transient, together with the recorders that act as its parents. */
 export class TransientBench {
   readonly kind: Kind;
   readonly strict: boolean;
   readonly #arena: Arena;
   readonly #settings: BenchSettings;
   readonly #cluster: Cluster;
-  /** Bounded by the two or three a check opens. */
+  /** Stays small: a check opens only two or three. */
   readonly #parents: ParentRecorder[] = [];
 
   constructor(arena: Arena, kind: Kind, settings: BenchSettings = {}) {
@@ -80,27 +80,29 @@ export class TransientBench {
     return recorder;
   }
 
-  /** Starts the node; its seeds are `parents`, in this order. */
+  /** Starts the node with `parents` as its seeds, in that order. */
   start(parents: readonly ParentRecorder[]): Promise<KindNode> {
     return this.#cluster.add(this.kind, { peers: parents.map(({ endpoint }) => endpoint) });
   }
 
-  /** The node is killed: how one takes leave is judged elsewhere, and takes seconds. */
+  /** Kills the node, because a graceful shutdown takes seconds and is checked elsewhere. */
   async close(): Promise<void> {
     await Promise.all(this.#cluster.nodes.map((node) => node.kill()));
     await Promise.all(this.#parents.map((parent) => parent.close()));
   }
 }
 
-/** A member that a parent may name, and nobody can reach. */
+/** An unreachable member for a parent to list. */
 function silent(id: string): WireNodeInfo {
   return { id, address: '192.0.2.1', port: 9, http_port: 9, enclave: ENCLAVE };
 }
 
-/** For something that must not happen. */
+/** How long to wait when checking that something does not happen. */
 const QUIET_MS = 700;
 
-/** A node that opens no WebSocket, whatever REPRAM_INBOUND says, has no such mode. */
+/**
+ * The verdict for a node that never opens a WebSocket despite REPRAM_INBOUND=false. Such a node has no transient mode.
+ */
 function withoutMode({ strict }: TransientBench, why: string): Verdict {
   return lacking(strict, `does not attach to a parent: ${why}`);
 }
@@ -115,7 +117,7 @@ interface Attached {
   readonly visit: Visit & { readonly hello: WireFrame };
 }
 
-/** A transient of the kind that has been attached to a recorder. */
+/** Starts a transient of the given kind, waits for it to attach to a recorder, and runs `probe`. */
 async function whenAttached(
   arena: Arena,
   kind: Kind,
@@ -134,7 +136,7 @@ async function whenAttached(
   }
 }
 
-/** A rule that is held against a transient of each kind which has been attached. */
+/** Makes a check that runs against an attached transient of each kind. */
 function transientCheck(
   probe: (attached: Attached) => Promise<Verdict | undefined>,
   settings: BenchSettings = {},
@@ -142,7 +144,7 @@ function transientCheck(
   return checkOfEachKind((arena, kind) => whenAttached(arena, kind, settings, probe));
 }
 
-/** Writes through the node and yields the frame that went up, and the status of the answer. */
+/** Writes through the node. Returns the message that reached the parent and a promise for the HTTP response. */
 async function writeUp({ arena, bench, node, parent, visit }: Attached, name: string) {
   const key = arena.key(`transient-${name}`);
   const answering = node.write(key, name);
@@ -155,7 +157,7 @@ const HELLO_FIELDS = ['node_id', 'enclave', 'address', 'http_port', 'capabilitie
 function expectHello({ node, visit: { hello } }: Attached): void {
   const { payload } = hello;
   const names = Object.keys(payload).filter((name) => name !== 'x');
-  expectEqual(names.join(), HELLO_FIELDS.join(), 'fields of the hello, in their order');
+  expectEqual(names.join(), HELLO_FIELDS.join(), 'hello fields in order');
   expectEqual(payload['node_id'], node.id, 'node_id');
   expectEqual(payload['enclave'], ENCLAVE, 'enclave');
   expectEqual(typeof payload['address'], 'string', 'type of the address');
@@ -164,12 +166,12 @@ function expectHello({ node, visit: { hello } }: Attached): void {
   expect(isObject(capabilities) && capabilities['inbound'] === 'false', `capabilities: ${show(capabilities)}`);
 }
 
-/** It signs what it says, and hears a parent that signs in this form. */
+/** Checks that the transient signs its frames and accepts frames that the parent signs in the given form. */
 async function talkSigned(arena: Arena, kind: Kind, form: FrameForm): Promise<Verdict | undefined> {
   const selects = form === 'cbor' ? { selects: CBOR_SUBPROTOCOL } : {};
   return whenAttached(arena, kind, { form, secret: SECRET, ...selects }, async (attached) => {
     const { bench, node, parent, visit } = attached;
-    if (form === 'cbor' && !visit.hello.isBinary) return deviation(bench.strict, 'it does not speak CBOR');
+    if (form === 'cbor' && !visit.hello.isBinary) return deviation(bench.strict, 'does not speak CBOR');
     const { answering } = await writeUp(attached, `signed-<${form}>`);
     expectEqual((await answering).status, 201, `status of a write under a parent that signs as ${form}`);
     const key = arena.key(`transient-signed-${form}`);
@@ -184,7 +186,7 @@ async function talkSigned(arena: Arena, kind: Kind, form: FrameForm): Promise<Ve
 export const transientsGroup = group<Arena>(
   'Transients',
   {
-    'transient.hello: With REPRAM_INBOUND=false it opens /v1/ws at a seed and says a hello as recorded, in JSON where no subprotocol is selected (WebSocket attachment)':
+    'transient.hello: With REPRAM_INBOUND=false, the node opens /v1/ws on a seed and sends a hello like the recorded one, in JSON if no subprotocol is selected (WebSocket attachment)':
       transientCheck(async (attached) => {
         expectHello(attached);
         const { bench, visit } = attached;
@@ -194,7 +196,7 @@ export const transientsGroup = group<Arena>(
         await visit.socket.pinged(bench.attachMs);
         return passed(visit.offered.length === 0 ? undefined : `offers ${visit.offered.join(' and ')}`);
       }),
-    'transient.writes: A client write goes up as a put frame from the node, and is 201 after the ACKs of a quorum of the nodes in the welcome (WebSocket attachment)':
+    'transient.writes: A client write goes to the parent as a put frame, and returns 201 once a quorum of the nodes in the welcome has ACKed (WebSocket attachment)':
       transientCheck(
         async (attached) => {
           const { parent, node, bench } = attached;
@@ -204,15 +206,15 @@ export const transientsGroup = group<Arena>(
           expectEqual(message?.type, 'PUT', 'type');
           expectEqual(message?.from, node.id, 'from');
           expectEqual(message?.data, Buffer.from('quorum').toString('base64'), 'data');
-          expect((message?.message_id ?? '') !== '', 'no message_id');
+          expect((message?.message_id ?? '') !== '', 'message_id is missing');
           const { status } = await answering;
-          if (status === 202) return deviation(bench.strict, '202 although two of three nodes have acknowledged');
+          if (status === 202) return deviation(bench.strict, 'returned 202 although two of three nodes acknowledged');
           expectEqual(status, 201, 'status');
           return passed();
         },
         { others: ['silent-1', 'silent-2'] },
       ),
-    'transient.no-quorum: Without such a quorum it is 202: ACKs of one node, however many, of strangers, and of the node itself make none (WebSocket attachment)':
+    'transient.no-quorum: A write without a quorum returns 202; repeated ACKs and ACKs from unknown nodes or the node itself do not count (WebSocket attachment)':
       transientCheck(
         async (attached) => {
           const { parent, node, bench } = attached;
@@ -227,23 +229,24 @@ export const transientsGroup = group<Arena>(
             parent.conduct.acknowledges = () => ids;
             const { answering, key } = await writeUp(attached, name);
             const { status } = await answering;
-            found.unless(status === 202, `ACKs by ${name}: ${status}`);
-            expectEqual((await node.read(key)).status, 200, `GET after ACKs by ${name}`);
+            found.unless(status === 202, `ACK case ${name}: status ${status}`);
+            expectEqual((await node.read(key)).status, 200, `GET in ACK case ${name}`);
           }
           return found.verdict(bench.strict);
         },
         { others: ['silent-1', 'silent-2'] },
       ),
-    'transient.takes-writes: A PUT that comes down is stored, and does not go up again (WebSocket attachment)':
-      transientCheck(async ({ arena, node, parent, visit }) => {
+    'transient.takes-writes: A PUT from the parent is stored and not sent back (WebSocket attachment)': transientCheck(
+      async ({ arena, node, parent, visit }) => {
         const key = arena.key('transient-down');
         visit.socket.send('put', parent.message('PUT', { from: 'far-away', key, data: 'AP+AAQ==', ttl: 600 }));
         await arena.untilReadable([node], key, Buffer.from([0, 255, 128, 1]));
         await quiet(QUIET_MS);
-        expectEqual(visit.socket.frames.since(0, putOf(key)).length, 0, 'PUTs that came back');
+        expectEqual(visit.socket.frames.since(0, putOf(key)).length, 0, 'PUTs sent back to the parent');
         return passed();
-      }),
-    'transient.moves: On a goodbye it moves to the node that is named, before the old socket closes, and what comes on that is heard (WebSocket attachment)':
+      },
+    ),
+    'transient.moves: After a goodbye, the node attaches to the suggested parent before closing the old socket, and still applies writes from that socket (WebSocket attachment)':
       transientCheck(async ({ arena, bench, node, parent, visit }) => {
         const next = await bench.parent('next');
         parent.conduct.alternatives = [next.info];
@@ -257,12 +260,12 @@ export const transientsGroup = group<Arena>(
         const { closing } = visit.socket;
         found.unless(closing === undefined || closing.atMs >= arrival.atMs, 'the old socket was closed first');
         await arena.untilReadable([node], key, 'x');
-        const closed = await visit.socket.untilEnded('that was left', bench.attachMs).catch(() => undefined);
-        found.unless(closed?.code === 1000, `the old socket: ${closed === undefined ? 'stays' : closed.code}`);
-        expectEqual((await node.write(arena.key('transient-moved'), 'x')).status, 201, 'a write at the new parent');
+        const closed = await visit.socket.untilEnded('after the move', bench.attachMs).catch(() => undefined);
+        found.unless(closed?.code === 1000, `the old socket: ${closed === undefined ? 'still open' : closed.code}`);
+        expectEqual((await node.write(arena.key('transient-moved'), 'x')).status, 201, 'write through the new parent');
         return found.verdict(bench.strict);
       }),
-    'transient.redirected: Refused with "at capacity", it goes to an alternative that the goodbye names (WebSocket attachment)':
+    'transient.redirected: When refused with "at capacity", the node attaches to an alternative from the goodbye (WebSocket attachment)':
       checkOfEachKind(async (arena, kind) => {
         const bench = new TransientBench(arena, kind);
         try {
@@ -274,17 +277,21 @@ export const transientsGroup = group<Arena>(
           if (typeof refused === 'string') return withoutMode(bench, refused);
           const arrival = await free.visit(0, bench.attachMs).catch(errorText);
           if (typeof arrival === 'string') return deviation(bench.strict, arrival);
-          expectEqual((await node.write(arena.key('transient-redirected'), 'x')).status, 201, 'a write there');
+          expectEqual(
+            (await node.write(arena.key('transient-redirected'), 'x')).status,
+            201,
+            'write through the alternative parent',
+          );
           return passed(`after ${Math.round(arrival.atMs - refused.atMs)} ms`);
         } finally {
           await bench.close();
         }
       }),
-    'transient.cut: When its parent dies without goodbye it goes to another, and sends what is not acknowledged again under its message id (WebSocket attachment)':
+    'transient.cut: If the parent dies without a goodbye, the node attaches to another and resends unacknowledged writes with the same message id (WebSocket attachment)':
       transientCheck(async (attached) => {
         const { arena, bench, node, parent, visit } = attached;
         const second = await bench.parent('second');
-        // It learns of the second as of any node that joins.
+        // Announce the second parent like any node that joins.
         visit.socket.send('topology_sync', parent.message('SYNC', { node_info: second.info }));
         parent.conduct.acknowledges = () => [];
         const { message, key } = await writeUp(attached, 'unacknowledged');
@@ -292,20 +299,19 @@ export const transientsGroup = group<Arena>(
         await parent.close();
         const cutMs = performance.now();
         const arrival = await second.visit(0, bench.attachMs).catch(errorText);
-        if (typeof arrival === 'string')
-          return deviation(bench.strict, `known defect: it does not come back: ${arrival}`);
+        if (typeof arrival === 'string') return deviation(bench.strict, `known defect: does not reattach: ${arrival}`);
         const id = message?.message_id ?? '';
         const again = await arrival.socket.frames
-          .waitFor('it again', 0, bench.attachMs, under(id, 'put'))
+          .waitFor('the resent PUT', 0, bench.attachMs, under(id, 'put'))
           .catch(() => undefined);
-        if (again === undefined) return deviation(bench.strict, 'what was not acknowledged is not sent again');
-        expectEqual(again.message?.key, key, 'key of what is sent again');
-        expectEqual(again.message?.data, message?.data, 'data of what is sent again');
+        if (again === undefined) return deviation(bench.strict, 'does not resend unacknowledged writes');
+        expectEqual(again.message?.key, key, 'key of the resent PUT');
+        expectEqual(again.message?.data, message?.data, 'data of the resent PUT');
         expectEqual((await node.write(arena.key('transient-after-cut'), 'x')).status, 201, 'the next write');
         const backMs = Math.round(arrival.atMs - cutMs);
-        return passed(`back after ${backMs} ms`, { backMs });
+        return passed(`reattached after ${backMs} ms`, { backMs });
       }),
-    'transient.returns: When its only parent dies and is started again seconds later, it comes back (WebSocket attachment)':
+    'transient.returns: If its only parent dies and restarts seconds later, the node reattaches (WebSocket attachment)':
       transientCheck(async ({ bench, parent }) => {
         await parent.close();
         await quiet(2 * QUIET_MS);
@@ -313,33 +319,32 @@ export const transientsGroup = group<Arena>(
         const back = await again.visit(0, bench.attachMs).catch(errorText);
         return typeof back === 'string' ? deviation(bench.strict, `known defect: ${back}`) : passed();
       }),
-    'transient.not-itself: Its own address among the seeds is no parent: it goes on to the next (WebSocket attachment)':
+    'transient.not-itself: The node skips its own address in the seed list and tries the next seed (WebSocket attachment)':
       transientCheck(async ({ bench, node, parent }) => {
         await node.kill();
         await node.restart([node.endpoint, parent.endpoint]);
         const arrival = await parent.visit(1, bench.attachMs).catch(errorText);
         return typeof arrival === 'string' ? deviation(bench.strict, `known defect: ${arrival}`) : passed();
       }),
-    'transient.unknown-frames: Frame types and fields it does not know are ignored, and a parent that sends garbage is left (WebSocket attachment)':
+    'transient.unknown-frames: The node ignores unknown frame types and fields, and reconnects if the parent sends garbage (WebSocket attachment)':
       transientCheck(async (attached) => {
         const { arena, bench, node, parent, visit } = attached;
         visit.socket.send('zz-unknown', { zz: [1, { deep: null }] });
         const key = arena.key('transient-unknown');
         visit.socket.send('put', { zz: [], ...parent.message('PUT', { key, data: 'eA==', ttl: 600 }) });
         await arena.untilReadable([node], key, 'x');
-        expect(visit.socket.isOpen, 'it has left');
+        expect(visit.socket.isOpen, 'the node disconnected after an unknown frame type or field');
         visit.socket.sendRaw('{not json');
         const arrival = await parent.visit(1, bench.attachMs).catch(errorText);
         await eventually(() => node.hasExited || node.isUp(), 'the node to be healthy', bench.attachMs);
-        if (node.hasExited) return deviation(bench.strict, 'known in the field: it ends after a frame of garbage');
+        if (node.hasExited) return deviation(bench.strict, 'known defect: exits after a garbage frame');
         return typeof arrival === 'string' ? deviation(bench.strict, `after garbage: ${arrival}`) : passed();
       }),
-    'transient.cbor: Where the parent selects repram.tree.1 it speaks CBOR: hello, put, and what comes down (WebSocket attachment)':
+    'transient.cbor: If the parent selects repram.tree.1, the node uses CBOR for the hello and for puts in both directions (WebSocket attachment)':
       transientCheck(
         async (attached) => {
           const { arena, bench, node, parent, visit } = attached;
-          if (!visit.offered.includes(CBOR_SUBPROTOCOL))
-            return deviation(bench.strict, 'it does not offer repram.tree.1');
+          if (!visit.offered.includes(CBOR_SUBPROTOCOL)) return deviation(bench.strict, 'does not offer repram.tree.1');
           expectHello(attached);
           expectEqual(visit.hello.isBinary, true, 'whether the hello is binary');
           const { answering, message } = await writeUp(attached, 'cbor');
@@ -352,13 +357,13 @@ export const transientsGroup = group<Arena>(
         },
         { form: 'cbor', selects: CBOR_SUBPROTOCOL },
       ),
-    'transient.signed-typescript: With a secret it signs every frame, for both kinds of reader, and takes what a TypeScript node signs (WebSocket attachment)':
+    'transient.signed-typescript: With a secret, the node signs every frame so that Go and TypeScript nodes can verify it, and accepts frames signed by a TypeScript node (WebSocket attachment)':
       checkOfEachKind((arena, kind) => talkSigned(arena, kind, 'typescript')),
-    'transient.signed-go: With a secret it signs every frame, for both kinds of reader, and takes what a Go node signs (WebSocket attachment)':
+    'transient.signed-go: With a secret, the node signs every frame so that Go and TypeScript nodes can verify it, and accepts frames signed by a Go node (WebSocket attachment)':
       checkOfEachKind((arena, kind) => talkSigned(arena, kind, 'go')),
-    'transient.signed-cbor: With a secret it signs every frame, for both kinds of reader, and takes what a node of ours signs (WebSocket attachment)':
+    'transient.signed-cbor: With a secret, the node signs every CBOR frame and accepts frames signed by repram-node (WebSocket attachment)':
       checkOfEachKind((arena, kind) => talkSigned(arena, kind, 'cbor')),
-    'transient.impostor: It does not attach to a parent with another secret, and goes on to the next (WebSocket attachment)':
+    'transient.impostor: The node skips a parent with a different secret and tries the next seed (WebSocket attachment)':
       transientCheck(
         async ({ arena, bench, node, parent }) => {
           const other = await bench.parent('impostor', 0, { secret: `${SECRET}x` });
@@ -371,7 +376,11 @@ export const transientsGroup = group<Arena>(
             socket.send('put', other.message('PUT', { key, data: 'eA==', ttl: 600 }));
           }
           await quiet(QUIET_MS);
-          expectEqual((await node.read(arena.key('transient-impostor'))).status, 404, 'a write of the impostor');
+          expectEqual(
+            (await node.read(arena.key('transient-impostor'))).status,
+            404,
+            'GET for a key sent by the impostor',
+          );
           return passed();
         },
         { secret: SECRET },

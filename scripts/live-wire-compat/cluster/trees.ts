@@ -21,14 +21,14 @@ import { type Arena, distinctKinds, sumUp } from './arena.js';
 import type { Cluster, Kind, KindNode } from './nodes.js';
 import { TransientBench } from './transients.js';
 
-/** What a kind can be in a tree; text says why it cannot. */
+/** The tree roles that a kind supports: `true`, or the reason why it can't take the role. */
 interface Modes {
   readonly kind: Kind;
   readonly parent: true | string;
   readonly transient: true | string;
 }
 
-/** Three substrates and a transient under the first of them, or why there is no such tree. */
+/** Three substrates with a transient attached to the first, or the reason why that tree can't be built. */
 interface Tree {
   readonly parentKind: Kind;
   readonly childKind: Kind;
@@ -45,7 +45,7 @@ interface Planted {
 const SUBSTRATES = 3;
 const WRITE_MS = 20_000;
 
-/** What each kind can be. */
+/** Probes which roles each kind supports. */
 const modesOfKinds = remembered((arena: Arena): Promise<readonly Modes[]> => {
   const modes = distinctKinds(arena).map(async (kind): Promise<Modes> => {
     const [parent, transient] = await Promise.all([canBeParent(arena, kind), canBeTransient(arena, kind)]);
@@ -79,7 +79,7 @@ async function canBeTransient(arena: Arena, kind: Kind): Promise<true | string> 
   }
 }
 
-/** A tree for each kind as the parent and each as the transient. */
+/** Builds one tree for every combination of parent kind and transient kind. */
 const plantTrees = remembered(async (arena: Arena): Promise<readonly Tree[]> => {
   const modes = await modesOfKinds(arena);
   return Promise.all(modes.flatMap((parent) => modes.map((child) => plant(arena, parent, child))));
@@ -89,9 +89,10 @@ async function plant(arena: Arena, parent: Modes, child: Modes): Promise<Tree> {
   const [parentKind, childKind] = [parent.kind, child.kind];
   const name = `${childKind.label} under ${parentKind.label}`;
   const about = { parentKind, childKind, name };
-  if (parent.parent !== true) return { ...about, planted: `${parentKind.label} takes no children: ${parent.parent}` };
+  if (parent.parent !== true)
+    return { ...about, planted: `${parentKind.label} does not accept children: ${parent.parent}` };
   if (child.transient !== true)
-    return { ...about, planted: `${childKind.label} attaches to nobody: ${child.transient}` };
+    return { ...about, planted: `${childKind.label} does not attach to a parent: ${child.transient}` };
   const index = arena.options.kinds.indexOf(parentKind) * arena.options.kinds.length;
   const prefix = `wc-${arena.run}-tree-${index + arena.options.kinds.indexOf(childKind)}`;
   const cluster = arena.newCluster({ prefix });
@@ -108,19 +109,19 @@ async function plant(arena: Arena, parent: Modes, child: Modes): Promise<Tree> {
   return { ...about, planted: { cluster, substrates, transient } };
 }
 
-/** A write on the node is 201: it is attached, and what it says goes on. */
+/** Waits until a write on the node returns 201, which shows that it is attached and its writes are forwarded. */
 async function untilWritesPass(arena: Arena, node: KindNode, what: string): Promise<number> {
   const passes = async (): Promise<boolean> => {
     const { status } = await node.write(arena.key(what), 'x');
-    if (status !== 201) throw new Error(`answered ${status}`);
+    if (status !== 201) throw new Error(`status ${status}`);
     return true;
   };
-  return eventually(passes, `a write on ${node.name} is 201 (${what})`, WRITE_MS);
+  return eventually(passes, `a write on ${node.name} to return 201 (${what})`, WRITE_MS);
 }
 
 const QUIET_MS = 1000;
 
-/** A rule that is held against a tree of each two kinds, all of them side by side. */
+/** Makes a check that runs against every tree in parallel. */
 function treeCheck(run: (arena: Arena, tree: Tree, planted: Planted) => Promise<Verdict | undefined>): Run<Arena> {
   return async (arena) => {
     const judged = (await plantTrees(arena)).map(async (tree) => {
@@ -133,7 +134,7 @@ function treeCheck(run: (arena: Arena, tree: Tree, planted: Planted) => Promise<
   };
 }
 
-/** The parent goes, is started again at the end, and meanwhile the transient has another. */
+/** Takes the parent down and checks that the transient finds another one. Restarts the parent afterwards. */
 async function withoutParent(
   arena: Arena,
   { name, childKind }: Tree,
@@ -158,10 +159,13 @@ async function withoutParent(
 }
 
 function backText(backMs: number): string {
-  return `a write is 201 again after ${Math.round(backMs)} ms`;
+  return `writes return 201 again after ${Math.round(backMs)} ms`;
 }
 
-/** One of the substrates is the parent now, whose clients' writes may be kept from its child. The others' have to arrive. */
+/**
+ * Checks that writes on each substrate reach the transient. One miss is only a deviation, because some older nodes
+ * don't forward their own clients' writes to their children.
+ */
 async function whoReaches(
   arena: Arena,
   transient: KindNode,
@@ -175,24 +179,23 @@ async function whoReaches(
     await node.write(key, 'after');
     const isThere = await arena.becomesReadable([transient], key, 'after');
     if (isThere) reached += 1;
-    found.unless(isThere, `what clients write on ${node.name} does not reach the transient`);
+    found.unless(isThere, `client writes on ${node.name} do not reach the transient`);
   }
-  expect(reached >= substrates.length - 1, 'writes do not reach the transient any more');
+  expect(reached >= substrates.length - 1, 'writes no longer reach the transient');
   return found;
 }
 
 const kill = (parent: KindNode): Promise<void> => parent.kill();
 const stop = (parent: KindNode): Promise<void> => parent.stop();
 
-export const treesGroup = group<Arena>('Trees of each two kinds', {
-  'tree.writes-up: A write on a transient is 201 and readable on every substrate (WebSocket attachment)': treeCheck(
-    async (arena, { name }, { transient, substrates }) => {
+export const treesGroup = group<Arena>('Trees for each pair of kinds', {
+  'tree.writes-up: A write on a transient returns 201 and is readable on every substrate (WebSocket attachment)':
+    treeCheck(async (arena, { name }, { transient, substrates }) => {
       const key = arena.key(`up-${name}`);
       expectEqual((await transient.write(key, Buffer.from([0, 255, 128]))).status, 201, 'PUT on the transient');
       const elapsedMs = await arena.untilReadable([transient, ...substrates], key, Buffer.from([0, 255, 128]));
       return passed(`within ${Math.round(elapsedMs)} ms`);
-    },
-  ),
+    }),
   'tree.writes-down: A write on any substrate is readable on the transient (WebSocket attachment)': treeCheck(
     async (arena, { name, parentKind }, { transient, substrates }) => {
       const found = new Deviations();
@@ -200,14 +203,14 @@ export const treesGroup = group<Arena>('Trees of each two kinds', {
         const key = arena.key(`down-${index}-${name}`);
         expectEqual((await node.write(key, 'down')).status, 201, `PUT on ${node.name}`);
         const isThere = await arena.becomesReadable([transient], key, 'down');
-        // Only what clients write on the parent itself is known to be kept from the children of some.
-        expect(isThere || index === 0, `what is written on ${node.name} does not reach the transient`);
-        found.unless(isThere, 'known defect: what clients write on the parent does not reach its child');
+        // The only known defect is that some nodes don't forward their own clients' writes to their children.
+        expect(isThere || index === 0, `writes on ${node.name} do not reach the transient`);
+        found.unless(isThere, 'known defect: client writes on the parent do not reach its child');
       }
       return found.verdict(arena.isStrictFor(parentKind));
     },
   ),
-  'tree.overwrites: The later of a write on a transient and one on a substrate is what every node has (WebSocket attachment)':
+  'tree.overwrites: When a transient and a substrate write the same key, the later write wins on every node (WebSocket attachment)':
     treeCheck(async (arena, { name }, { transient, substrates }) => {
       const [, second] = substrates;
       const key = arena.key(`tree-over-${name}`);
@@ -228,17 +231,17 @@ export const treesGroup = group<Arena>('Trees of each two kinds', {
       return found.verdict(arena.isStrictFor(parentKind) && arena.isStrictFor(childKind));
     },
   ),
-  'tree.parent-stopped: When its parent is stopped, a transient has another, writes through it and gets writes (WebSocket attachment)':
+  'tree.parent-stopped: When its parent stops, a transient finds another parent and keeps sending and receiving writes (WebSocket attachment)':
     treeCheck((arena, tree, planted) => withoutParent(arena, tree, planted, stop)),
-  'tree.parents-killed: After kill -9 of each substrate in turn, a transient has another parent, writes through it and gets writes (WebSocket attachment)':
+  'tree.parents-killed: After kill -9 of each substrate in turn, a transient finds another parent and keeps sending and receiving writes (WebSocket attachment)':
     treeCheck(async (arena, tree, planted) => {
       const verdicts: [string, Verdict][] = [];
-      // Whoever is its parent by now is among them.
+      // We don't know which substrate is the parent at this point, so kill each in turn.
       for (const victim of planted.substrates) {
         const substrates = [victim, ...planted.substrates.filter((node) => node !== victim)];
         const verdict = await withoutParent(arena, tree, { ...planted, substrates }, kill);
         verdicts.push([victim.id, verdict]);
-        // One that is known not to come back would not the next time either.
+        // A node with a known reattachment defect would fail the remaining rounds too.
         if (verdict.kind === 'noted') break;
       }
       return sumUp(verdicts);

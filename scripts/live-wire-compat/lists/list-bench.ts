@@ -16,24 +16,24 @@ interface Ran {
   readonly stderr: string;
 }
 
-/** Something that publishes until it is stopped. */
+/** A command that publishes a root list until it is stopped. */
 interface Publisher {
-  /** What it said of itself. */
+  /** The command's startup output. */
   readonly stdout: string;
   stop(): Promise<void>;
 }
 
-/** Whatever makes, checks and publishes root lists: the `omega` commands of a node. */
+/** The `omega` commands of a node, which create, verify and publish root lists. */
 interface ListTool {
   run(...args: readonly string[]): Promise<Ran>;
-  /** Resolves once it has said where it publishes and by which key. */
+  /** Resolves once the command has printed its address and key. */
   publish(...args: readonly string[]): Promise<Publisher>;
 }
 
 const ANSWER_TIMEOUT_MS = 20_000;
 const SAID_ALL = /^key /m;
 
-/** `COMMAND omega …` in a process of its own each time. */
+/** Runs each `COMMAND omega …` call in a new process. */
 export class ListCommands implements ListTool {
   readonly #words: readonly string[];
 
@@ -57,7 +57,7 @@ export class ListCommands implements ListTool {
       const more = child.stdout === null ? ended : once(child.stdout, 'data');
       await Promise.race([more, ended]);
       if (child.exitCode !== null || child.signalCode !== null) {
-        throw new Error(`omega ${args[0]} ended with ${child.exitCode ?? child.signalCode}: ${said.stderr}`);
+        throw new Error(`omega ${args[0]} exited with ${child.exitCode ?? child.signalCode}: ${said.stderr}`);
       }
     }
     clearTimeout(timer);
@@ -81,28 +81,30 @@ export class ListCommands implements ListTool {
   }
 }
 
-/** A node of a public network that finds its root list in a file. */
+/** A node on a public network that reads its root list from a file. */
 interface ListedNode {
-  /** host:port, as a list names it. */
+  /** The node's host:port, as it appears in a root list. */
   readonly endpoint: string;
-  /** The status of the answer to somebody who wants to join through it. */
+  /** Sends a bootstrap request and returns the HTTP status. */
   bootstrapStatus(): Promise<number>;
-  /** Stops it, and starts it again at the same place. */
+  /** Restarts the node on the same port. */
   restart(): Promise<void>;
 }
 
 interface ListBenchParts {
   readonly tool: ListTool;
-  /** Healthy when it resolves. It is stopped with the bench. */
+  /** Resolves once the node is healthy. The node is stopped together with the bench. */
   readonly startNode: (environment: Readonly<Record<string, string>>) => Promise<ListedNode>;
 }
 
-/** Roots that nobody dials, in an order that is not sorted: by code unit, digits come before `[`, and that before letters. */
+/**
+ * Roots that are never dialled, deliberately unsorted. In code unit order, digits come first, then `[`, then letters.
+ */
 export const NODES: readonly string[] = ['b.example:8080', '[2001:db8::1]:8081', '10.0.0.1:8082', 'a.example:8080'];
 
 const LIFETIME_S = 3600;
 
-/** What the checks of root lists share: a folder, a key of their own, and the commands under test. */
+/** The shared context of the root list checks: a temporary folder, a fresh key and the commands under test. */
 export class ListBench {
   readonly tool: ListTool;
   readonly startNode: ListBenchParts['startNode'];
@@ -127,40 +129,40 @@ export class ListBench {
     return { version: 'omega-v1', expires: nowSeconds() + LIFETIME_S, nodes };
   }
 
-  /** Writes a file into the folder; its path. */
+  /** Writes a file into the temporary folder and returns its path. */
   async file(name: string, text: string): Promise<string> {
     const path = join(this.folder, name);
     await writeFile(path, text, { mode: 0o600 });
     return path;
   }
 
-  /** Whether the tool takes a line to be good, trusting this key. */
+  /** Whether `omega verify` accepts the line with the given public key. */
   async takes(line: string, publicKey: string = this.key.publicKey): Promise<boolean> {
     const { code, stdout, stderr } = await this.tool.run('verify', '--pubkey', publicKey, '--', line);
-    expect(code === 0 || code === 1, `verify ended with ${code}: ${show(stderr)}`);
-    expect((code === 0) === (stdout !== ''), `verify ended with ${code} and said ${show(stdout)}`);
+    expect(code === 0 || code === 1, `verify exited with ${code}: ${show(stderr)}`);
+    expect((code === 0) === (stdout !== ''), `verify exited with ${code} but printed ${show(stdout)}`);
     return code === 0;
   }
 
   async expectTaken(line: string, what: string): Promise<void> {
-    expect(await this.takes(line), `${what} is refused: ${show(line)}`);
+    expect(await this.takes(line), `verify rejected ${what}: ${show(line)}`);
   }
 
   async expectRefused(line: string, what: string): Promise<void> {
-    expect(!(await this.takes(line)), `${what} is taken: ${show(line)}`);
+    expect(!(await this.takes(line)), `verify accepted ${what}: ${show(line)}`);
   }
 
-  /** Has the tool sign; the line. */
+  /** Runs `omega sign` and returns the signed line. */
   async signed(keyFile: string, nodes: readonly string[] = NODES): Promise<string> {
     const flags = ['--key-file', keyFile, '--nodes', nodes.join(','), '--lifetime', `${LIFETIME_S}s`];
     const { code, stdout, stderr } = await this.tool.run('sign', ...flags);
     expectEqual(code, 0, `sign (${stderr.trim()})`);
-    expect(/^[^\n]+\n$/.test(stdout), `sign prints more than a line: ${show(stdout)}`);
+    expect(/^[^\n]+\n$/.test(stdout), `sign did not print exactly one line: ${show(stdout)}`);
     return stdout.trimEnd();
   }
 }
 
-/** A joiner that nobody can reach: it is evicted again, or goes with the node. */
+/** An unreachable joiner. It needs no cleanup: the node evicts it or is stopped first. */
 const JOINER = { node_id: 'wire-compat-joiner', address: '127.0.0.1', gossip_port: 1, http_port: 1 };
 
 /** A started process as the checks of root lists see it. */

@@ -16,33 +16,33 @@ import {
 import { type ListBench, NODES } from './list-bench.js';
 
 const KEY_BYTES = 32;
-/** Between the clock that signed and the one that looks. */
+/** Allowed difference between the signer's clock reading and ours. */
 const TOLERANCE_S = 60;
 
-export const signingGroup = group<ListBench>('Lists that it signs', {
-  'omega.keygen: A private key is base64 of seed and public key in a file of mode 0600; the public key is base64 of 32 bytes (Signed root list)':
+export const signingGroup = group<ListBench>('Signing lists', {
+  'omega.keygen: keygen writes the seed and public key as base64 to a file with mode 0600, and prints the 32-byte public key as base64 (Signed root list)':
     async (bench) => {
       const path = join(bench.folder, 'generated.key');
       const { code, stdout, stderr } = await bench.tool.run('keygen', '--out', path);
       expectEqual(code, 0, `keygen (${stderr.trim()})`);
-      expectEqual((await stat(path)).mode & 0o777, 0o600, 'mode of the file');
+      expectEqual((await stat(path)).mode & 0o777, 0o600, 'file mode');
       const text = await readFile(path, 'utf8');
       const bytes = Buffer.from(text, 'base64');
       expectEqual(bytes.length, 2 * KEY_BYTES, 'bytes in the file');
       const key = new ListKey(bytes.subarray(0, KEY_BYTES));
-      expectEqual(bytes.subarray(KEY_BYTES).toString('base64'), key.publicKey, 'the public half in the file');
-      expectEqual(stdout.trim(), key.publicKey, 'the public key that is printed');
-      expect(!(stdout + stderr).includes(text.trim().slice(0, 40)), 'the private key is printed');
+      expectEqual(bytes.subarray(KEY_BYTES).toString('base64'), key.publicKey, 'public key in the file');
+      expectEqual(stdout.trim(), key.publicKey, 'printed public key');
+      expect(!(stdout + stderr).includes(text.trim().slice(0, 40)), 'keygen printed the private key');
     },
-  'omega.signed: A list that it signs verifies here: by node:crypto, over v, exp and the nodes sorted by code unit (Signed root list)':
+  'omega.signed: A signed list verifies with node:crypto over v, exp and the nodes sorted by code unit (Signed root list)':
     async (bench) => {
       for (const kind of ['pair', 'seed'] as const) {
         const line = await bench.signed(await bench.file(`${kind}.key`, bench.key.fileText(kind)));
-        expectEqual(faultOfLine(line, bench.key.publicKey), undefined, `a list signed by a ${kind} file`);
+        expectEqual(faultOfLine(line, bench.key.publicKey), undefined, `a list signed with a ${kind} key file`);
       }
-      return passed('by a file of seed and public key, and by one of the seed alone');
+      return passed('tested key files with and without the public key');
     },
-  'omega.canonical: The line has v, exp, nodes and sig in this order, the nodes sorted, and expires when it should (Signed root list)':
+  'omega.canonical: The line has v, exp, nodes and sig in that order, with sorted nodes and the requested expiry (Signed root list)':
     async (bench) => {
       const line = await bench.signed(await bench.file('pair.key', bench.key.fileText('pair')));
       const fields = readLine(line);
@@ -52,11 +52,13 @@ export const signingGroup = group<ListBench>('Lists that it signs', {
       const { expires } = bench.content();
       expect(Math.abs(content.expires - expires) <= TOLERANCE_S, `exp ${content.expires}, expected about ${expires}`);
     },
-  'omega.long: A list of a hundred nodes verifies as well, there and here (Signed root list)': async (bench) => {
+  'omega.long: A list of 100 nodes verifies whether the node or the harness signs it (Signed root list)': async (
+    bench,
+  ) => {
     const nodes = Array.from({ length: 100 }, (_, index) => `node-${index}.example:8080`);
     const line = await bench.signed(await bench.file('pair.key', bench.key.fileText('pair')), nodes);
-    expectEqual(faultOfLine(line, bench.key.publicKey), undefined, 'a list signed there');
-    await bench.expectTaken(bench.key.line(bench.content(nodes)), 'a list signed here');
+    expectEqual(faultOfLine(line, bench.key.publicKey), undefined, 'a list signed by the node');
+    await bench.expectTaken(bench.key.line(bench.content(nodes)), 'a list signed by the harness');
     return passed(`${line.length} bytes`);
   },
 });
@@ -68,22 +70,25 @@ const ORDERS: readonly (readonly ListField[])[] = [
   ['nodes', 'sig', 'v', 'exp'],
 ];
 
-/** So many bits of a line are turned, spread over all of it. */
+/** The number of single-bit flips to try, spread across the line. */
 const TURNED_BITS = 24;
 
-/** A line with one bit turned. Two bytes that no argument can carry are passed over. */
+/**
+ * Yields copies of the line with one bit flipped. Skips flips that produce a NUL byte, which can't be passed as an
+ * argument.
+ */
 function* turned(line: string): Generator<readonly [number, string]> {
   const bytes = Buffer.from(line);
   for (let index = 0; index < TURNED_BITS; index += 1) {
     const at = Math.floor((index * bytes.length) / TURNED_BITS);
     const changed = Buffer.from(bytes);
-    // Never the topmost: half of a character of UTF-8 would not arrive as it was sent.
+    // Never flip the top bit: the result would be invalid UTF-8 and wouldn't reach the command unchanged.
     changed[at] = (changed[at] ?? 0) ^ (1 << (index % 7));
     if (changed[at] !== 0) yield [at, changed.toString('latin1')];
   }
 }
 
-/** Lines that are signed, each over what it says, and break one rule of the text. */
+/** Signed lines that each break one syntax rule. */
 function malformed(bench: ListBench): Readonly<Record<string, string>> {
   const content = bench.content();
   const { expires } = content;
@@ -101,18 +106,18 @@ function malformed(bench: ListBench): Readonly<Record<string, string>> {
     );
   return {
     ...Object.fromEntries(LIST_FIELDS.map((name) => [`a list without ${name}`, without(name)])),
-    'a list with exp twice': `${good};exp=${expires}`,
-    'a list with nodes twice': `nodes=evil.example:1;${good}`,
+    'a list with a duplicate exp field': `${good};exp=${expires}`,
+    'a list with a duplicate nodes field': `nodes=evil.example:1;${good}`,
     'a list with an unknown field': `${good};x=1`,
-    'a list with an empty field at its end': `${good};`,
-    'a list with a field in upper case': good.replace('exp=', 'EXP='),
+    'a list with a trailing empty field': `${good};`,
+    'a list with an upper-case field name': good.replace('exp=', 'EXP='),
     'a list with a space': good.replace(';exp', '; exp'),
-    'an exp with a zero before it': spelled(`0${expires}`),
+    'an exp with a leading zero': spelled(`0${expires}`),
     'an exp with a sign': spelled(`+${expires}`),
     'an exp with a fraction': spelled(`${expires}.0`),
     'an exp with an exponent': spelled('9e12'),
-    'an exp that is negative': spelled('-1'),
-    'a list of no nodes': bench.key.line({ ...content, nodes: [''] }),
+    'a negative exp': spelled('-1'),
+    'a list with no nodes': bench.key.line({ ...content, nodes: [''] }),
     'a list with an empty node': bench.key.line({ ...content, nodes: [...NODES, ''] }),
     'a node without a port': bench.key.line({ ...content, nodes: ['a.example'] }),
     'a node with port 0': bench.key.line({ ...content, nodes: ['a.example:0'] }),
@@ -123,8 +128,8 @@ function malformed(bench: ListBench): Readonly<Record<string, string>> {
   };
 }
 
-export const verifyingGroup = group<ListBench>('Lists that it verifies', {
-  'omega.foreign: A list signed here by node:crypto is good: its fields in any order, its nodes sorted or not (Signed root list)':
+export const verifyingGroup = group<ListBench>('Verifying lists', {
+  'omega.foreign: A list signed with node:crypto is accepted, with its fields and nodes in any order (Signed root list)':
     async (bench) => {
       for (const order of ORDERS) await bench.expectTaken(bench.key.line(bench.content(), order), order.join(' '));
       const sorted = [...NODES].sort();
@@ -132,34 +137,33 @@ export const verifyingGroup = group<ListBench>('Lists that it verifies', {
       await bench.expectTaken(bench.key.line(bench.content(NODES.slice(0, 1))), 'a list of one node');
       return passed(`${ORDERS.length + 2} lists`);
     },
-  'omega.tampered: A list with one bit turned, anywhere, is refused, and so is one with a node more, fewer or another expiry (Signed root list)':
+  'omega.tampered: A list with a flipped bit, an added or removed node, or a changed expiry is rejected (Signed root list)':
     async (bench) => {
       const content = bench.content();
       const line = bench.key.line(content);
       let count = 0;
       for (const [at, changed] of turned(line)) {
-        await bench.expectRefused(changed, `a list with a bit of byte ${at} turned`);
+        await bench.expectRefused(changed, `a list with a flipped bit in byte ${at}`);
         count += 1;
       }
       const signature = bench.key.signature(signedText(content));
       const altered = (fields: Partial<ListContent>): string =>
         `${signedText({ ...content, ...fields })};sig=${signature}`;
-      await bench.expectRefused(altered({ nodes: [...NODES, 'evil.example:1'] }), 'a list with a node more');
-      await bench.expectRefused(altered({ nodes: NODES.slice(1) }), 'a list with a node fewer');
+      await bench.expectRefused(altered({ nodes: [...NODES, 'evil.example:1'] }), 'a list with an added node');
+      await bench.expectRefused(altered({ nodes: NODES.slice(1) }), 'a list with a removed node');
       await bench.expectRefused(altered({ expires: content.expires + 1 }), 'a list with a later expiry');
       return passed(`${count + 3} lists`);
     },
-  'omega.untrusted: A list signed by another key, expired, or of another version is refused (Signed root list)': async (
-    bench,
-  ) => {
-    const content = bench.content();
-    await bench.expectRefused(ListKey.fresh().line(content), 'a list signed by another key');
-    await bench.expectRefused(bench.key.line({ ...content, expires: nowSeconds() }), 'a list that expires now');
-    await bench.expectRefused(bench.key.line({ ...content, expires: nowSeconds() - 3600 }), 'an expired list');
-    await bench.expectRefused(bench.key.line({ ...content, version: 'omega-v2' }), 'a list of version omega-v2');
-    await bench.expectRefused(bench.key.line({ ...content, version: '' }), 'a list of no version');
-  },
-  'omega.strict: A field twice, unknown or missing, another spelling of exp, no nodes, bad base64: each is refused though signed (Signed root list)':
+  'omega.untrusted: A list is rejected if it has expired, has another version or is signed by another key (Signed root list)':
+    async (bench) => {
+      const content = bench.content();
+      await bench.expectRefused(ListKey.fresh().line(content), 'a list signed by another key');
+      await bench.expectRefused(bench.key.line({ ...content, expires: nowSeconds() }), 'a list that expires now');
+      await bench.expectRefused(bench.key.line({ ...content, expires: nowSeconds() - 3600 }), 'an expired list');
+      await bench.expectRefused(bench.key.line({ ...content, version: 'omega-v2' }), 'a list of version omega-v2');
+      await bench.expectRefused(bench.key.line({ ...content, version: '' }), 'a list with an empty version');
+    },
+  'omega.strict: A signed list is rejected if it has a duplicate, unknown or missing field, a non-canonical exp, no nodes or bad base64 (Signed root list)':
     async (bench) => {
       const lines = Object.entries(malformed(bench));
       for (const [what, line] of lines) await bench.expectRefused(line, what);
@@ -169,11 +173,11 @@ export const verifyingGroup = group<ListBench>('Lists that it verifies', {
 
 const DOMAIN = 'net.example';
 const WRITTEN_WITHIN_MS = 5000;
-/** Of a DNS string, in bytes. */
+/** The maximum length of a DNS string. */
 const SEGMENT_BYTES = 255;
 
-export const publishingGroup = group<ListBench>('Lists that it publishes, caches and follows', {
-  'omega.dns: _bootstrap.<domain> is omega=<name>, and the TXT of that name, its strings joined, a list that verifies here (Signed root list)':
+export const publishingGroup = group<ListBench>('Publishing, caching and using lists', {
+  'omega.dns: _bootstrap.<domain> contains omega=<name>, and the joined TXT strings of that name form a valid list (Signed root list)':
     async (bench) => {
       const nodes = Array.from({ length: 20 }, (_, index) => `node-${index}.example:8080`);
       const keyFile = await bench.file('served.key', bench.key.fileText('pair'));
@@ -188,17 +192,17 @@ export const publishingGroup = group<ListBench>('Lists that it publishes, caches
         const [, name = ''] = /^omega=(.+)$/.exec(pointers.join('\n')) ?? [];
         expect(pointers.length === 1 && name !== '', `_bootstrap.${DOMAIN}: ${show(pointers)}`);
         const [strings = [], ...more] = await resolver.resolveTxt(name);
-        expectEqual(more.length, 0, `further TXT records at ${name}`);
-        expect(strings.length > 1, 'a long list is one string');
+        expectEqual(more.length, 0, `extra TXT records at ${name}`);
+        expect(strings.length > 1, 'the long list was not split into several strings');
         const longest = Math.max(...strings.map((text) => text.length));
-        expect(longest <= SEGMENT_BYTES, `a string of ${longest} bytes`);
+        expect(longest <= SEGMENT_BYTES, `a TXT string is too long: ${longest} bytes`);
         expectEqual(faultOfLine(strings.join(''), bench.key.publicKey), undefined, 'the list');
         return passed(`${strings.length} strings`);
       } finally {
         await publisher.stop();
       }
     },
-  'omega.cache-read: A cache file as others write it is read, and verified: a changed one is not good (Signed root list)':
+  "omega.cache-read: A cache file in the older nodes' format is read and verified, and a modified one is rejected (Signed root list)":
     async (bench) => {
       const content = bench.content();
       const signature = bench.key.signature(signedText(content));
@@ -210,11 +214,11 @@ export const publishingGroup = group<ListBench>('Lists that it publishes, caches
         return shown?.verdict ?? stderr;
       };
       const good = await verdict(content.nodes);
-      expect(good.startsWith('good'), `a good cache file: ${show(good)}`);
+      expect(good.startsWith('good'), `verdict for a valid cache file: ${show(good)}`);
       const bad = await verdict(['evil.example:1']);
-      expect(bad.startsWith('BAD_SIGNATURE'), `a changed cache file: ${show(bad)}`);
+      expect(bad.startsWith('BAD_SIGNATURE'), `verdict for a modified cache file: ${show(bad)}`);
     },
-  'omega.root: A public node that is not on the list answers bootstrap 403; once it is on it, 200; it caches the list, 0600 (Bootstrap; Signed root list)':
+  'omega.root: A public node answers bootstrap with 403 until it is on the list, then with 200, and caches the list with mode 0600 (Bootstrap; Signed root list)':
     async (bench) => {
       const content = bench.content();
       const cache = join(bench.folder, 'node-cache');
@@ -225,12 +229,12 @@ export const publishingGroup = group<ListBench>('Lists that it publishes, caches
         REPRAM_OMEGA_PUBKEY: bench.key.publicKey,
         REPRAM_CACHE_DIR: cache,
       });
-      expectEqual(await node.bootstrapStatus(), 403, 'bootstrap of a node that is not on the list');
+      expectEqual(await node.bootstrapStatus(), 403, 'bootstrap through a node that is not on the list');
       const nodes = [...content.nodes, node.endpoint];
       await bench.file('list', `${bench.key.line({ ...content, nodes })}\n`);
       await node.restart();
       const isRoot = async (): Promise<boolean> => (await node.bootstrapStatus()) === 200;
-      await eventually(isRoot, 'bootstrap of a node that is on the list: 200', WRITTEN_WITHIN_MS);
+      await eventually(isRoot, 'bootstrap through a listed node to return 200', WRITTEN_WITHIN_MS);
       const path = join(cache, 'root-list.json');
       const isCached = async (): Promise<boolean> => {
         const kept = JSON.parse(await readFile(path, 'utf8')) as Record<string, unknown>;
@@ -239,7 +243,7 @@ export const publishingGroup = group<ListBench>('Lists that it publishes, caches
         expectEqual(faultOfLine(line, bench.key.publicKey), undefined, 'the list in the cache');
         return Number(kept['expires']) === content.expires;
       };
-      await eventually(isCached, 'the newer list in the cache', WRITTEN_WITHIN_MS);
+      await eventually(isCached, 'the newer list to be cached', WRITTEN_WITHIN_MS);
       expectEqual((await stat(path)).mode & 0o777, 0o600, 'mode of the cache file');
     },
 });

@@ -7,7 +7,7 @@ import { CBOR_SUBPROTOCOL, decodeFrame, encodeFrame, type FrameForm, type WireFr
 import { type JsonObject, newMessage, type WireMessage, type WireNodeInfo } from '../wire/message.js';
 import { Inbox } from './recorder.js';
 
-/** The path of the tree on every node. */
+/** The WebSocket path at which children attach. */
 export const TREE_PATH = '/v1/ws';
 
 const SOCKET_OPTIONS = { perMessageDeflate: false, maxPayload: 64 * 1024 * 1024 } as const;
@@ -18,14 +18,14 @@ interface Closing {
 }
 
 interface FrameSocketOptions {
-  /** How what is sent is written. */
+  /** The encoding of outgoing frames. */
   readonly form: FrameForm;
   readonly secret?: string;
-  /** Called with every frame that was read, after it was written down. */
+  /** Called for each decoded frame, after it is recorded. */
   readonly onFrame?: (frame: WireFrame) => void;
 }
 
-/** One end of a WebSocket of the tree: writes down what comes, and sends what a check asks for. */
+/** One end of a WebSocket between parent and child. Records incoming frames and lets checks send their own. */
 class FrameSocket {
   readonly frames = new Inbox<WireFrame>();
   readonly ended: Promise<Closing>;
@@ -55,7 +55,7 @@ class FrameSocket {
     return this.#closing;
   }
 
-  /** Messages that were no frames. */
+  /** The number of messages that couldn't be decoded as frames. */
   get unreadable(): number {
     return this.#unreadable;
   }
@@ -65,21 +65,21 @@ class FrameSocket {
     this.sendRaw(encodeFrame(form, type, { ...payload }, secret));
   }
 
-  /** Sends a WebSocket message as it is. One that cannot be sent is dropped: the socket has ended then. */
+  /** Sends a raw WebSocket message. Send errors are ignored, since they only mean that the socket has closed. */
   sendRaw(data: string | Uint8Array): void {
     this.#ws.send(data, () => undefined);
   }
 
-  /** Resolves when a WebSocket ping has been answered. */
+  /** Sends a WebSocket ping and waits for the pong. */
   async pinged(timeoutMs: number): Promise<void> {
     const answered = new Promise<void>((resolve) => this.#ws.once('pong', () => resolve()));
     this.#ws.ping(undefined, undefined, () => undefined);
-    await within('the answer to a WebSocket ping', timeoutMs, answered);
+    await within('a WebSocket pong', timeoutMs, answered);
   }
 
-  /** How the socket ended; fails where it does not within the time. */
+  /** Waits for the socket to close and returns how it closed. Rejects on timeout. */
   async untilEnded(what: string, timeoutMs: number): Promise<Closing> {
-    return within(`the end of the socket ${what}`, timeoutMs, this.ended);
+    return within(`the socket to close ${what}`, timeoutMs, this.ended);
   }
 
   close(code: number): void {
@@ -104,7 +104,7 @@ class FrameSocket {
 async function within<T>(what: string, timeoutMs: number, promise: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => reject(new Error(`${what}: not within ${timeoutMs} ms`)), timeoutMs);
+    timer = setTimeout(() => reject(new Error(`timed out after ${timeoutMs} ms waiting for ${what}`)), timeoutMs);
   });
   try {
     return await Promise.race([promise, late]);
@@ -123,7 +123,7 @@ interface ChildOptions {
 
 const HANDSHAKE_MS = 5000;
 
-/** Stands in as a node that nobody can dial: attaches to the node under test, and says what a check asks for. */
+/** A fake transient that attaches to the node under test and sends frames on behalf of a check. */
 export class ChildRecorder {
   readonly socket: FrameSocket;
   readonly id: string;
@@ -135,7 +135,7 @@ export class ChildRecorder {
     this.socket = socket;
   }
 
-  /** An open socket on which nothing was said yet. Fails where the node takes none. */
+  /** Opens a socket without sending anything. Rejects if the node refuses the upgrade. */
   static async dial(options: ChildOptions): Promise<ChildRecorder> {
     const { url, form, secret } = options;
     const protocols = form === 'cbor' ? [CBOR_SUBPROTOCOL] : [];
@@ -151,40 +151,39 @@ export class ChildRecorder {
     return new ChildRecorder(options, socket);
   }
 
-  /** Says hello in the order of fields that was recorded; `fields` go over them. */
+  /** Sends a hello with its fields in the same order as in the recordings. `fields` overrides the defaults. */
   hello(fields: JsonObject = {}): void {
     const { id: node_id, enclave } = this;
     const capabilities = { inbound: 'false' };
     this.socket.send('hello', { node_id, enclave, address: '192.0.2.1', http_port: 1, capabilities, ...fields });
   }
 
-  /** Says hello and resolves with the welcome. Fails as soon as the socket ends without one. */
+  /** Sends a hello and returns the welcome. Rejects as soon as the socket closes without one. */
   async attach(timeoutMs: number, fields: JsonObject = {}): Promise<WireFrame> {
     this.hello(fields);
-    const what = `the welcome of ${this.id}`;
+    const what = `the welcome for ${this.id}`;
     const refused = this.socket.ended.then(({ code }) => {
       throw new Error(`${what}: closed with ${code}`);
     });
     const welcome = this.socket.frames.waitFor(what, 0, timeoutMs, ({ type }) => type === 'welcome');
-    // Whichever loses the race is nobody's concern.
+    // Prevent an unhandled rejection from the promise that loses the race.
     welcome.catch(() => undefined);
     refused.catch(() => undefined);
     return Promise.race([welcome, refused]);
   }
 
-  /** A message from this child. */
   message(type: string, fields?: Partial<WireMessage>): WireMessage {
     return newMessage(type, this.id, fields);
   }
 
-  /** Sends a write up; yields its message id. */
+  /** Sends a write to the parent and returns its message id. */
   put(key: string, value: string, ttl = 600): string {
     const message = this.message('PUT', { key, data: Buffer.from(value).toString('base64'), ttl });
     this.socket.send('put', message);
     return message.message_id;
   }
 
-  /** Goes, as a child does. */
+  /** Leaves gracefully, as a real child would. */
   leave(): void {
     this.socket.send('goodbye', { reason: 'leaving', alternative_parents: [] });
     this.socket.close(1000);
@@ -196,26 +195,26 @@ export interface ParentOptions {
   readonly enclave: string;
   readonly form: FrameForm;
   readonly secret?: string;
-  /** The subprotocol it selects, where the child offers it. */
+  /** The subprotocol to select if the child offers it. */
   readonly selects?: string;
 }
 
-/** How a recorder behaves as a parent; changed by checks while it runs. */
+/** How the recorder behaves as a parent. Checks can change this at any time. */
 interface ParentConduct {
-  /** What it answers to a hello. */
+  /** The response to a hello. */
   answer: 'welcome' | 'goodbye' | 'nothing';
-  /** Whom a goodbye names. */
+  /** The alternative parents to list in a goodbye. */
   alternatives: readonly WireNodeInfo[];
-  /** Whom a welcome names besides itself. */
+  /** The other members to list in a welcome. */
   others: readonly WireNodeInfo[];
-  /** Who acknowledges a write, by id. */
+  /** Returns the ids of the nodes that should acknowledge a write. */
   acknowledges: (message: WireMessage) => readonly string[];
 }
 
-/** One socket that a node has opened. */
+/** One connection from the node under test. */
 export interface Visit {
   readonly socket: FrameSocket;
-  /** The subprotocols offered. */
+  /** The subprotocols that the node offered. */
   readonly offered: readonly string[];
   readonly atMs: number;
 }
@@ -223,11 +222,11 @@ export interface Visit {
 const ADDRESS = '127.0.0.1';
 const REFUSAL_LINGER_MS = 500;
 
-/** Stands in as a node that can be dialled: takes the node under test as its child, and writes down what it says. */
+/** A fake substrate that accepts the node under test as a child and records the frames it sends. */
 export class ParentRecorder {
   readonly info: WireNodeInfo;
   readonly conduct: ParentConduct;
-  /** In the order in which they were opened. Bounded by how often the node comes while a check runs. */
+  /** In the order they were opened. Stays small, because a recorder only lives for one check. */
   readonly visits: Visit[] = [];
   readonly #options: ParentOptions;
   readonly #server: Server;
@@ -252,7 +251,7 @@ export class ParentRecorder {
     });
   }
 
-  /** Listens on `port`, by default one of the system's choice. */
+  /** Listens on `port`, or on any free port by default. */
   static async open(options: ParentOptions, port = 0): Promise<ParentRecorder> {
     const server = createServer();
     await once(server.listen(port, ADDRESS), 'listening');
@@ -267,17 +266,17 @@ export class ParentRecorder {
     return `${ADDRESS}:${this.info.http_port}`;
   }
 
-  /** The visit with this number, the first being 0, once it has said hello. */
+  /** Waits for the connection with this zero-based index and for its hello. */
   async visit(number: number, timeoutMs: number): Promise<Visit & { readonly hello: WireFrame }> {
-    const what = `socket ${number + 1} at ${this.id}`;
+    const what = `connection ${number + 1} to ${this.id}`;
     await eventually(() => this.visits[number], what, timeoutMs, 5);
     const value = this.visits[number] as Visit;
     const hello = await value.socket.frames.waitFor(`a frame on ${what}`, 0, timeoutMs, () => true);
-    if (hello.type !== 'hello') throw new Error(`the first frame on ${what} is ${JSON.stringify(hello.type)}`);
+    if (hello.type !== 'hello')
+      throw new Error(`the first frame on ${what} is ${JSON.stringify(hello.type)}, not a hello`);
     return { ...value, hello };
   }
 
-  /** A message from this parent. */
   message(type: string, fields?: Partial<WireMessage>): WireMessage {
     return newMessage(type, this.id, fields);
   }
@@ -289,7 +288,7 @@ export class ParentRecorder {
     socket.send('goodbye', { reason, alternative_parents: alternatives });
   }
 
-  /** Cuts every socket, and listens no more. */
+  /** Drops all connections and stops listening. */
   async close(): Promise<void> {
     for (const { socket } of this.visits) socket.terminate();
     this.#server.closeAllConnections();
@@ -298,7 +297,7 @@ export class ParentRecorder {
 
   #visited(ws: WebSocket, request: IncomingMessage): void {
     const { secret } = this.#options;
-    // Who does not speak the subprotocol is not sent it: nodes in the field end when they are.
+    // Send CBOR only if it was negotiated, because older nodes crash on it.
     const form = this.#options.form === 'cbor' && ws.protocol === '' ? 'typescript' : this.#options.form;
     const socket: FrameSocket = new FrameSocket(ws, {
       form,
@@ -329,7 +328,7 @@ export class ParentRecorder {
     socket.send('welcome', { topology, your_position: { depth: 1, parent_id: this.id } });
   }
 
-  /** What a node may ask before it dials: who this is, and to join. */
+  /** Answers the HTTP requests that a node may send before it attaches, such as health checks and bootstrap. */
   #serve(request: IncomingMessage, response: ServerResponse): void {
     request.resume();
     const { id, enclave } = this.info;

@@ -23,10 +23,10 @@ interface Waiter<Entry> {
 
 const MAX_KEPT = 50_000;
 
-/** Everything that came to one recorder, or over one socket, in order. Holds at most 50,000: later ones are not kept. */
+/** Records what one recorder or socket receives, in order. Only the first 50,000 entries are stored. */
 export class Inbox<Entry> {
   readonly #entries: Entry[] = [];
-  /** Bounded by the checks that wait, one or two at a time. */
+  /** Stays small: only one or two checks wait at a time. */
   readonly #waiters = new Set<Waiter<Entry>>();
 
   add(entry: Entry): void {
@@ -36,7 +36,7 @@ export class Inbox<Entry> {
     }
   }
 
-  /** A place to look on from. */
+  /** Returns the current position, for use with `since` and `waitFor`. */
   mark(): number {
     return this.#entries.length;
   }
@@ -45,7 +45,7 @@ export class Inbox<Entry> {
     return this.#entries.slice(mark).filter(matches);
   }
 
-  /** The first match at or after `mark`, waiting for it if need be. */
+  /** Returns the first match at or after `mark`, waiting for one if necessary. */
   async waitFor(what: string, mark: number, timeoutMs: number, matches: (entry: Entry) => boolean): Promise<Entry> {
     const [already] = this.since(mark, matches);
     if (already !== undefined) return already;
@@ -60,45 +60,45 @@ export class Inbox<Entry> {
       };
       const timer = setTimeout(() => {
         this.#waiters.delete(waiter);
-        reject(new Error(`${what}: did not come within ${timeoutMs} ms`));
+        reject(new Error(`timed out after ${timeoutMs} ms waiting for ${what}`));
       }, timeoutMs);
       this.#waiters.add(waiter);
     });
   }
 }
 
-/** Frames that carry a message under this id. */
+/** Matches frames whose message has this id. */
 export function under(messageId: string, type?: string): (frame: WireFrame) => boolean {
   return (frame) => frame.message?.message_id === messageId && (type === undefined || frame.type === type);
 }
 
-/** PUT frames for this key. */
+/** Matches PUT frames for this key. */
 export function putOf(key: string): (frame: WireFrame) => boolean {
   return ({ type, message }) => type === 'put' && message?.key === key;
 }
 
-/** How a recorder behaves as a peer; changed by checks while it runs. */
+/** How the recorder behaves as a peer. Checks can change this at any time. */
 interface Conduct {
-  /** Whether requests are answered at all; where not, the connection stays open. */
+  /** If false, POST requests get no response and their connections stay open. */
   answers: boolean;
   /** Whether a PUT is answered with an ACK. */
   acknowledges: boolean;
   /** Whether a PING is answered with a PONG. */
   pongs: boolean;
-  /** The HTTP status of the answer to a message. Only a message answered 200 is acted upon. */
+  /** The HTTP status to return for a message. The message is processed only if this is 200. */
   status(message: WireMessage): number;
-  /** Called with every message that was answered 200. */
+  /** Called for each message that was answered with 200. */
   onMessage(message: WireMessage): void;
 }
 
 const MAX_ENTRIES = 10_000;
 
-/** Where nodes can be reached, as far as they told. At most 10,000. */
+/** Maps node ids to the addresses they advertised. Learns at most 10,000 entries. */
 class AddressBook {
   readonly #urls = new Map<string, URL>();
   readonly #given = new Set<string>();
 
-  /** What nodes say about themselves and each other never replaces an address that was given. */
+  /** An advertised address never replaces one set with `give`. */
   learn(info: WireNodeInfo): void {
     if (this.#given.has(info.id)) return;
     const host = info.address.includes(':') ? `[${info.address}]` : info.address;
@@ -128,7 +128,7 @@ class AddressBook {
 interface RecorderOptions {
   readonly id: string;
   readonly enclave: string;
-  /** The address it advertises. */
+  /** The address to advertise. */
   readonly address: string;
   readonly secret?: string;
 }
@@ -140,14 +140,17 @@ export interface Received {
   readonly path: string;
   readonly raw: string;
   readonly message?: WireMessage;
-  /** Undefined where the recorder has no secret to verify with. */
+  /** Undefined if the recorder has no secret to verify with. */
   readonly signatureValid?: boolean;
 }
 
-/** Stands in as a peer: takes what nodes send it, answers as its conduct says, and sends what a check asks for. */
+/**
+ * A fake peer. It records the requests that nodes send, responds according to `conduct`, and sends messages on behalf
+ * of a check.
+ */
 export class Recorder {
   readonly inbox = new Inbox<WireMessage>();
-  /** Every request, whether a message or not. Bounded by what a run sends. */
+  /** All POST requests, including those that aren't gossip messages. Grows only for the length of a run. */
   readonly requests: Received[] = [];
   readonly book: AddressBook = new AddressBook();
   readonly conduct: Conduct = {
@@ -176,7 +179,7 @@ export class Recorder {
     });
   }
 
-  /** Listens on a port of the system's choice. */
+  /** Listens on any free port. */
   static async open(options: RecorderOptions): Promise<Recorder> {
     const server = createServer();
     await once(server.listen(0, options.address), 'listening');
@@ -187,7 +190,6 @@ export class Recorder {
     return this.info.id;
   }
 
-  /** A message from this recorder. */
   message(type: string, fields?: Partial<WireMessage>): WireMessage {
     return newMessage(type, this.id, fields);
   }
@@ -196,7 +198,7 @@ export class Recorder {
     return this.post(node, '/v1/gossip/message', JSON.stringify(message));
   }
 
-  /** Posts text as it is, signed where there is a secret. */
+  /** Posts the body verbatim, signed if the recorder has a secret. */
   post(node: URL, path: string, body: string): Promise<Answer> {
     const headers = { 'Content-Type': 'application/json', ...signatureHeaders(this.#options.secret, body) };
     return patientExchange(node, { method: 'POST', path, headers, body });

@@ -8,16 +8,16 @@ import { isObject, parseNodeInfo, parseObject, type WireMessage } from '../wire/
 import { childCheck, type Nursery } from './nursery.js';
 import type { Subject } from './subject.js';
 
-/** What is wrong with a welcome, by the rules every node keeps. */
+/** Asserts the welcome rules that all implementations follow, and returns the node ids in its topology. */
 function expectWelcome(subject: Subject, { payload, isBinary }: WireFrame, wantsBinary: boolean): readonly string[] {
   expectEqual(isBinary, wantsBinary, 'whether the welcome is binary');
   const { topology, your_position: position } = payload;
-  expect(Array.isArray(topology), `topology is no array: ${show(topology)}`);
+  expect(Array.isArray(topology), `topology is not an array: ${show(topology)}`);
   const syncs = topology.filter(isObject);
   for (const sync of syncs) {
-    expectEqual(sync['type'], 'SYNC', 'type in the topology');
-    expectEqual(sync['from'], subject.nodeId, 'from in the topology');
-    expectEqual(sync['message_id'], '', 'message_id in the topology');
+    expectEqual(sync['type'], 'SYNC', '"type" of a topology entry');
+    expectEqual(sync['from'], subject.nodeId, '"from" of a topology entry');
+    expectEqual(sync['message_id'], '', '"message_id" of a topology entry');
   }
   expect(isObject(position), `your_position: ${show(position)}`);
   expectEqual(position['depth'], 1, 'depth');
@@ -26,7 +26,7 @@ function expectWelcome(subject: Subject, { payload, isBinary }: WireFrame, wants
 }
 
 export const childrenGroup = group<Subject>('Children', {
-  'child.welcome: A hello is answered with a welcome: SYNCs without message ids of the parent and its peers, and the position (WebSocket attachment)':
+  "child.welcome: A hello is answered with a welcome that has the child's position and SYNCs with empty message ids for the parent and its peers (WebSocket attachment)":
     childCheck(async (nursery) => {
       const { subject } = nursery;
       const home = await subject.peer('home');
@@ -35,12 +35,12 @@ export const childrenGroup = group<Subject>('Children', {
       expect(ids.includes(subject.nodeId), `the parent is not in ${show(ids)}`);
       expect(ids.includes(home.id), `${home.id} is not in ${show(ids)}`);
       const found = new Deviations();
-      found.unless(!ids.includes(''), 'nodes without an id or an address in the topology');
-      found.unless(new Set(ids).size === ids.length, 'nodes twice in the topology');
+      found.unless(!ids.includes(''), 'the topology has nodes without an id or address');
+      found.unless(new Set(ids).size === ids.length, 'the topology has duplicate nodes');
       return found.verdict(subject.strict, `${ids.length} nodes`);
     }),
-  /** The commonest node in the field: a TypeScript one inside an agent's MCP server, with no port of its own. */
-  'child.embedded: A node that announces port 0 is told the members, is no member, and reads and writes as a child (WebSocket attachment)':
+  /** The most common older node: a TypeScript node embedded in an agent's MCP server, with no port of its own. */
+  'child.embedded: A node that announces port 0 gets the member list, does not become a member, and can read and write as a child (WebSocket attachment)':
     childCheck(async (nursery) => {
       const { subject } = nursery;
       const { answerMs } = subject.timing;
@@ -51,7 +51,7 @@ export const childrenGroup = group<Subject>('Children', {
       const given = await home.post(subject.url, '/v1/bootstrap', JSON.stringify(request));
       const refusal = subject.refusalOf(given);
       if (refusal !== undefined) return skipped(refusal);
-      expectEqual(given.status, 200, 'status of the bootstrap');
+      expectEqual(given.status, 200, 'bootstrap status');
       const peers = parseObject(given.text)?.['peers'];
       const listed = (Array.isArray(peers) ? peers : []).map(parseNodeInfo);
       for (const id of [subject.nodeId, home.id]) {
@@ -63,7 +63,7 @@ export const childrenGroup = group<Subject>('Children', {
       await child.attach(answerMs, noAddress);
       const key = subject.key('embedded');
       await child.socket.frames.waitFor('the ACK', 0, answerMs, under(child.put(key, 'a note'), 'ack'));
-      expectEqual((await subject.read(key)).text, 'a note', 'value of the note');
+      expectEqual((await subject.read(key)).text, 'a note', 'value written by the child');
       await subject.store(subject.key('for-embedded'), 'an answer');
       const found = new Deviations();
       const hears = child.socket.frames.waitFor('it', 0, answerMs, putOf(subject.key('for-embedded')));
@@ -72,10 +72,10 @@ export const childrenGroup = group<Subject>('Children', {
         () => false,
       );
       found.unless(isHeard, 'known defect: client writes do not reach children');
-      found.unless(!(await subject.lists(child.id)), 'it is in /v1/topology');
+      found.unless(!(await subject.lists(child.id)), 'the child is listed in /v1/topology');
       return found.verdict(subject.strict);
     }),
-  'child.ping: A WebSocket ping is answered, and a ping frame with a pong frame (WebSocket attachment)': childCheck(
+  'child.ping: The node answers both WebSocket pings and ping frames (WebSocket attachment)': childCheck(
     async (nursery) => {
       const { subject } = nursery;
       const child = await nursery.attach('child');
@@ -85,12 +85,12 @@ export const childrenGroup = group<Subject>('Children', {
         .waitFor('the pong', 0, subject.timing.answerMs, ({ type }) => type === 'pong')
         .catch(() => undefined);
       if (pong === undefined) return deviation(subject.strict, 'a ping frame gets no pong frame');
-      expectEqual(pong.message?.from, subject.nodeId, 'from of the pong');
+      expectEqual(pong.message?.from, subject.nodeId, '"from" of the pong');
       return passed();
     },
   ),
-  'child.unknown-frames: Frame types the node does not know, and fields it does not know, are ignored (WebSocket attachment)':
-    childCheck(async (nursery) => {
+  'child.unknown-frames: Unknown frame types and fields are ignored (WebSocket attachment)': childCheck(
+    async (nursery) => {
       const { subject } = nursery;
       const child = await nursery.attach('child');
       child.socket.send('zz-unknown', { zz: [1, { deep: null }] });
@@ -98,10 +98,11 @@ export const childrenGroup = group<Subject>('Children', {
       const put = child.message('PUT', { key: subject.key('tree-unknown'), data: 'eA==', ttl: 600 });
       child.socket.send('put', { zz: { deep: [] }, ...put });
       await child.socket.frames.waitFor('the ACK', 0, subject.timing.answerMs, under(put.message_id, 'ack'));
-      expect(child.socket.isOpen, 'the socket ended');
-    }),
-  'child.topology-sync: A node that joins later is made known to a child by a topology_sync frame (WebSocket attachment)':
-    childCheck(async (nursery) => {
+      expect(child.socket.isOpen, 'the socket was closed');
+    },
+  ),
+  'child.topology-sync: Children get a topology_sync frame when a node joins (WebSocket attachment)': childCheck(
+    async (nursery) => {
       const { subject } = nursery;
       const child = await nursery.attach('child');
       const late = await subject.join(await subject.open(`late-${Date.now()}`, 'elsewhere'));
@@ -110,26 +111,27 @@ export const childrenGroup = group<Subject>('Children', {
           return type === 'topology_sync' && message?.node_info?.id === late.id;
         })
         .catch(() => undefined);
-      if (news === undefined) return deviation(subject.strict, 'children are not told of nodes that join');
-      expectEqual(news.message?.type, 'SYNC', 'type of the message');
+      if (news === undefined) return deviation(subject.strict, 'children are not notified when a node joins');
+      expectEqual(news.message?.type, 'SYNC', 'message type');
       return passed();
-    }),
-  'child.goodbye: A child that says goodbye is let go: the node closes its socket, and its id can be used at once (WebSocket attachment)':
+    },
+  ),
+  "child.goodbye: After a child's goodbye, the node closes the socket and the id can be reused immediately (WebSocket attachment)":
     childCheck(async (nursery) => {
       const { subject } = nursery;
       const child = await nursery.attach('comes-back');
       child.socket.send('goodbye', { reason: 'leaving', alternative_parents: [] });
       const closing = await child.socket
-        .untilEnded('of a child that left', subject.timing.answerMs)
+        .untilEnded('after the child left', subject.timing.answerMs)
         .catch(() => undefined);
-      // A child in the field closes its socket itself.
+      // Older children close the socket themselves.
       child.socket.terminate();
       await child.socket.ended;
       const again = await nursery.attach('comes-back');
       await again.socket.pinged(subject.timing.answerMs);
-      return closing === undefined ? deviation(subject.strict, 'the socket stays') : passed();
+      return closing === undefined ? deviation(subject.strict, 'the socket stays open') : passed();
     }),
-  'child.cut: A child whose socket is cut can attach again under its id (WebSocket attachment)': childCheck(
+  'child.cut: A child that loses its connection can reattach with the same id (WebSocket attachment)': childCheck(
     async (nursery) => {
       const { subject } = nursery;
       const child = await nursery.attach('cut');
@@ -139,15 +141,16 @@ export const childrenGroup = group<Subject>('Children', {
       return passed(`after ${Math.round(elapsedMs)} ms`);
     },
   ),
-  'child.not-listed: A child is no member: it is not in /v1/topology, and nobody dials it (WebSocket attachment)':
-    childCheck(async (nursery) => {
+  'child.not-listed: A child is not a member and does not appear in /v1/topology (WebSocket attachment)': childCheck(
+    async (nursery) => {
       const { subject } = nursery;
       const child = await nursery.attach('child');
       await quiet(subject.timing.quietMs);
       const isListed = await subject.lists(child.id);
       return isListed ? deviation(subject.strict, 'children are listed as peers') : passed();
-    }),
-  'child.cbor: A child that offers repram.tree.1 is spoken to in CBOR: welcome, ACK, PUT, pong and topology_sync (WebSocket attachment)':
+    },
+  ),
+  'child.cbor: A child that offers repram.tree.1 receives welcome, ACK, PUT, pong and topology_sync as CBOR (WebSocket attachment)':
     childCheck(async (nursery) => {
       const { subject } = nursery;
       const home = await subject.peer('home');
@@ -159,7 +162,7 @@ export const childrenGroup = group<Subject>('Children', {
       const { frames } = dialled.socket;
       const id = dialled.put(subject.key('cbor-up'), 'cbor ü');
       const ack = await frames.waitFor('the ACK', 0, answerMs, under(id, 'ack'));
-      expectEqual(ack.message?.to, dialled.id, 'to of the ACK');
+      expectEqual(ack.message?.to, dialled.id, '"to" of the ACK');
       expectEqual((await subject.read(subject.key('cbor-up'))).text, 'cbor ü', 'the value on the node');
       const put = home.message('PUT', { key: subject.key('cbor-down'), data: 'AP+AAQ==', ttl: 600 });
       await home.deliver(subject.url, put);
@@ -175,7 +178,7 @@ export const childrenGroup = group<Subject>('Children', {
       );
       return passed();
     }),
-  'child.subprotocol: A subprotocol the node does not know is not selected; beside it, repram.tree.1 is (WebSocket attachment)':
+  'child.subprotocol: An unknown subprotocol is never selected, and repram.tree.1 is selected if both are offered (WebSocket attachment)':
     childCheck(async ({ subject }) => {
       const { answerMs } = subject.timing;
       const found = new Deviations();
@@ -197,10 +200,10 @@ export const childrenGroup = group<Subject>('Children', {
 const isPut = (messageId: string) => (message: WireMessage) =>
   message.type === 'PUT' && message.message_id === messageId;
 
-/** An enclave with one member, so that the fan-out there is not random. */
+/** An enclave with a single member, so that its fan-out isn't random. */
 const APART = 'tree-elsewhere';
 
-/** How many PUTs for `key` each has been sent, once nothing more can be under way. */
+/** Waits for traffic to settle, then counts the PUTs for `key` that each child received. */
 async function copiesOf(subject: Subject, key: string, children: readonly ChildRecorder[]): Promise<readonly number[]> {
   await quiet(subject.timing.quietMs);
   return children.map(({ socket }) => socket.frames.since(0, putOf(key)).length);
@@ -217,15 +220,15 @@ async function attachBoth(nursery: Nursery, enclave: string): Promise<[ChildReco
   return [await nursery.attach('writer', { enclave }), await nursery.attach('sibling', { enclave })];
 }
 
-export const childWritesGroup = group<Subject>('Writes of and to children', {
-  "child.write-acked: A child's PUT is stored, and acknowledged at once under its message id, to the child (WebSocket attachment)":
+export const childWritesGroup = group<Subject>('Writes to and from children', {
+  "child.write-acked: A child's PUT is stored and immediately acknowledged to the child with the same message id (WebSocket attachment)":
     childCheck(async (nursery) => {
       const { subject } = nursery;
       const child = await nursery.attach('child');
       const key = subject.key('tree-acked');
       const id = child.put(key, 'by a child');
       const { answerMs } = subject.timing;
-      const ack = await child.socket.frames.waitFor('the ACK of the parent', 0, answerMs, (frame) => {
+      const ack = await child.socket.frames.waitFor("the parent's ACK", 0, answerMs, (frame) => {
         return under(id, 'ack')(frame) && frame.message?.from === subject.nodeId;
       });
       expectEqual(ack.message?.type, 'ACK', 'type');
@@ -234,7 +237,7 @@ export const childWritesGroup = group<Subject>('Writes of and to children', {
       expectEqual(read.status, 200, 'GET');
       expectEqual(read.text, 'by a child', 'value');
     }),
-  "child.write-relayed: A child's PUT reaches HTTP peers once, from the node, under its message id, and their ACKs come down (WebSocket attachment)":
+  "child.write-relayed: The node relays a child's PUT once to HTTP peers, as its own and with the same message id, and forwards their ACKs to the child (WebSocket attachment)":
     childCheck(async (nursery) => {
       const { subject } = nursery;
       const home = await subject.peer('home');
@@ -247,16 +250,18 @@ export const childWritesGroup = group<Subject>('Writes of and to children', {
       const copy = await home.inbox.waitFor('the PUT at the peer', mark, answerMs, isPut(id));
       expectEqual(copy.from, subject.nodeId, 'from');
       expectEqual(copy.key, subject.key('tree-relayed'), 'key');
-      const ack = await child.socket.frames.waitFor('the ACK of the peer', 0, answerMs, (frame) => {
+      const ack = await child.socket.frames.waitFor("the peer's ACK", 0, answerMs, (frame) => {
         return under(id, 'ack')(frame) && frame.message?.from === home.id;
       });
       await quiet(subject.timing.quietMs);
       expectEqual(home.inbox.since(mark, isPut(id)).length, 1, 'PUTs at the peer');
-      // The field passes the ACK on as it came: to the node.
+      // Older nodes forward the ACK unchanged, so it is still addressed to the parent.
       const { to } = ack.message ?? {};
-      return to === child.id ? passed() : deviation(subject.strict, `ACKs of peers come down to ${to}`);
+      return to === child.id
+        ? passed()
+        : deviation(subject.strict, `forwarded ACKs are addressed to ${to}, not to the child`);
     }),
-  "child.write-siblings: A child's PUT reaches another child of its enclave once, and does not come back (WebSocket attachment)":
+  "child.write-siblings: A child's PUT reaches another child in its enclave once and is not sent back to the writer (WebSocket attachment)":
     childCheck(async (nursery) => {
       const { subject } = nursery;
       const [writer, reader] = [await nursery.attach('writer'), await nursery.attach('reader')];
@@ -264,7 +269,7 @@ export const childWritesGroup = group<Subject>('Writes of and to children', {
       const id = writer.put(key, 'x');
       await reader.socket.frames.waitFor('the PUT at the sibling', 0, subject.timing.answerMs, under(id, 'put'));
       const [back, copies] = await copiesOf(subject, key, [writer, reader]);
-      expectEqual(back, 0, 'PUTs that came back');
+      expectEqual(back, 0, 'PUTs sent back to the writer');
       expectEqual(copies, 1, 'PUTs at the sibling');
     }),
   'child.client-write: A client PUT on the node reaches its child exactly once (WebSocket attachment)': childCheck(
@@ -280,7 +285,7 @@ export const childWritesGroup = group<Subject>('Writes of and to children', {
       return copies === 1 ? passed() : deviation(subject.strict, 'known defect: client writes do not reach children');
     },
   ),
-  "child.mesh-write: A peer's PUT reaches the children of the enclave once, and those of another not (WebSocket attachment)":
+  "child.mesh-write: A peer's PUT reaches children in the same enclave once and no children in other enclaves (WebSocket attachment)":
     childCheck(async (nursery) => {
       const { subject } = nursery;
       const near = await nursery.attach('near');
@@ -289,10 +294,10 @@ export const childWritesGroup = group<Subject>('Writes of and to children', {
       const id = await deliverFromPeer(subject, key);
       await near.socket.frames.waitFor('the PUT', 0, subject.timing.answerMs, under(id, 'put'));
       const [copies, strayed] = await copiesOf(subject, key, [near, far]);
-      expectEqual(copies, 1, 'PUTs at the child of the enclave');
-      expectEqual(strayed, 0, 'PUTs at the child of another enclave');
+      expectEqual(copies, 1, 'PUTs at the child in the same enclave');
+      expectEqual(strayed, 0, 'PUTs at the child in another enclave');
     }),
-  'child.other-enclave: A PUT of a child of another enclave goes to the members and children of that enclave, and to no others (WebSocket attachment)':
+  'child.other-enclave: A PUT from a child in another enclave goes only to the members and children of that enclave (WebSocket attachment)':
     childCheck(async (nursery) => {
       const { subject } = nursery;
       const [home, foreigner] = [await subject.peer('home'), await subject.peer('tree-elsewhere', APART)];
@@ -308,15 +313,15 @@ export const childWritesGroup = group<Subject>('Writes of and to children', {
       const copies = (peer: typeof home, mark: number): number => peer.inbox.since(mark, isPut(id)).length;
       found.unless(
         copies(foreigner, marks[1]) === 1,
-        `${copies(foreigner, marks[1])} copies at the member of its enclave`,
+        `${copies(foreigner, marks[1])} copies at the member in the writer's enclave`,
       );
       found.unless(copies(home, marks[0]) === 0, 'sent to a member of another enclave');
-      found.unless(atSibling === 1, `${atSibling} copies at the child of its enclave`);
+      found.unless(atSibling === 1, `${atSibling} copies at the child in the writer's enclave`);
       found.unless(atNear === 0, 'sent to a child of another enclave');
       found.unless((await subject.read(key)).status === 404, 'readable on a node of another enclave');
       return found.verdict(subject.strict);
     }),
-  'child.write-repeated: A PUT that a child sends again, on another socket, is acknowledged again and changes nothing (WebSocket attachment)':
+  'child.write-repeated: A PUT that a child resends on a new socket is acknowledged again but not applied again (WebSocket attachment)':
     childCheck(async (nursery) => {
       const { subject } = nursery;
       const { answerMs } = subject.timing;

@@ -11,7 +11,7 @@ const FIELD_METRICS = [
 ] as const;
 
 export const identityGroup = group<Subject>('Identity and state', {
-  'identity.health: /v1/health names the node, its network and its enclave (Client API: /v1/health)': async (
+  "identity.health: /v1/health returns the node's id, network and enclave (Client API: /v1/health)": async (
     subject,
   ) => {
     const fields = await subject.json('/v1/health');
@@ -21,17 +21,17 @@ export const identityGroup = group<Subject>('Identity and state', {
     expect(typeof fields['enclave'] === 'string' && fields['enclave'] !== '', `enclave: ${show(fields['enclave'])}`);
     return passed(`${subject.nodeId}, ${subject.network}, enclave ${subject.enclave}`);
   },
-  'identity.status: /v1/status adds uptime and memory (Client API: /v1/status)': async (subject) => {
+  'identity.status: /v1/status also returns uptime and memory (Client API: /v1/status)': async (subject) => {
     const fields = await subject.json('/v1/status');
     expectEqual(fields['status'], 'healthy', 'status');
     expectEqual(fields['node_id'], subject.nodeId, 'node_id');
     expectEqual(fields['enclave'], subject.enclave, 'enclave');
     expectEqual(fields['network'], subject.network, 'network');
-    expect(fields['uptime'] !== undefined, 'no uptime');
+    expect(fields['uptime'] !== undefined, 'uptime is missing');
     expect(isObject(fields['memory']), `memory: ${show(fields['memory'])}`);
     return passed(`uptime ${show(fields['uptime'])}`);
   },
-  'identity.topology: /v1/topology lists peers with id, address, http_port and enclave, and not the node itself (Client API: /v1/topology)':
+  'identity.topology: /v1/topology lists peers with id, address, http_port and enclave, and omits the node itself (Client API: /v1/topology)':
     async (subject) => {
       const recorder = await subject.peer('home');
       const fields = await subject.json('/v1/topology');
@@ -39,26 +39,25 @@ export const identityGroup = group<Subject>('Identity and state', {
       expectEqual(fields['enclave'], subject.enclave, 'enclave');
       const peers = await subject.topology();
       const listed = peers.filter((peer) => peer.id === recorder.id);
-      expectEqual(listed.length, 1, 'entries of the recorder');
+      expectEqual(listed.length, 1, 'entries for the recorder');
       expectEqual(listed[0]?.address, recorder.info.address, 'address of the recorder');
       expectEqual(listed[0]?.http_port, recorder.info.http_port, 'http_port of the recorder');
       expectEqual(listed[0]?.enclave, recorder.info.enclave, 'enclave of the recorder');
       expect(!peers.some((peer) => peer.id === subject.nodeId), 'the node lists itself');
       return passed(`${peers.length} peers`);
     },
-  'identity.metrics: /v1/metrics is Prometheus text with the names the field knows (Client API: /v1/metrics)': async (
-    subject,
-  ) => {
-    const answer = await subject.get('/v1/metrics');
-    expectOneOf(answer.status, [200, 404], 'status');
-    if (answer.status === 404) return deviation(subject.strict, 'no metrics (404), as the TypeScript node');
-    const found = new Deviations();
-    for (const name of FIELD_METRICS)
-      found.unless(new RegExp(`^${name}[ {]`, 'm').test(answer.text), `${name} missing`);
-    const type = String(answer.headers['content-type']);
-    expect(type.startsWith('text/plain'), `Content-Type ${show(type)}`);
-    return found.verdict(subject.strict);
-  },
+  "identity.metrics: /v1/metrics returns Prometheus text with the older nodes' metric names (Client API: /v1/metrics)":
+    async (subject) => {
+      const answer = await subject.get('/v1/metrics');
+      expectOneOf(answer.status, [200, 404], 'status');
+      if (answer.status === 404) return deviation(subject.strict, 'no metrics (404), like the TypeScript node');
+      const found = new Deviations();
+      for (const name of FIELD_METRICS)
+        found.unless(new RegExp(`^${name}[ {]`, 'm').test(answer.text), `${name} missing`);
+      const type = String(answer.headers['content-type']);
+      expect(type.startsWith('text/plain'), `Content-Type ${show(type)}`);
+      return found.verdict(subject.strict);
+    },
 });
 
 function missingHeaders({ headers }: Answer): string[] {
@@ -75,7 +74,7 @@ function missingHeaders({ headers }: Answer): string[] {
 }
 
 export const headersGroup = group<Subject>('Headers, CORS and methods', {
-  'headers.security: The security headers and X-REPRAM-Node are on data and control answers, hits and misses (Client API: headers on every answer)':
+  'headers.security: Data and control responses have the security headers and X-REPRAM-Node, even for a missing key (Client API: headers on every answer)':
     async (subject) => {
       const key = subject.key('headers');
       const answers: [string, Answer][] = [
@@ -92,14 +91,14 @@ export const headersGroup = group<Subject>('Headers, CORS and methods', {
       }
       return passed(`X-REPRAM-Node ${subject.implementation}`);
     },
-  'headers.everywhere: The same headers are on unknown paths, wrong methods, preflights and refused gossip (Client API: headers on every answer)':
+  'headers.everywhere: Responses to unknown paths, wrong methods, preflights and rejected gossip have the security headers too (Client API: headers on every answer)':
     async (subject) => {
       const post = { method: 'POST', path: '/v1/gossip/message', body: '{not json' };
       const answers: [string, Answer][] = [
         ['unknown path', await subject.get('/nope')],
         ['wrong method', await subject.request({ method: 'DELETE', path: dataPath('x') })],
         ['OPTIONS', await subject.request({ method: 'OPTIONS', path: dataPath('x') })],
-        ['refused gossip', await subject.request(post)],
+        ['rejected gossip', await subject.request(post)],
       ];
       const found = new Deviations();
       for (const [name, answer] of answers) {
@@ -108,7 +107,7 @@ export const headersGroup = group<Subject>('Headers, CORS and methods', {
       }
       return found.verdict(subject.strict);
     },
-  'cors.preflight: OPTIONS answers 200, echoes any origin, and names methods, headers and a max-age of 3600 (Client API: OPTIONS)':
+  "cors.preflight: OPTIONS returns 200 with the request's origin, the allowed methods and headers, and a max-age of 3600 (Client API: OPTIONS)":
     async (subject) => {
       const origin = `http://origin-${subject.run}.example`;
       const headers = {
@@ -121,15 +120,15 @@ export const headersGroup = group<Subject>('Headers, CORS and methods', {
       expectEqual(answer.headers['access-control-allow-origin'], origin, 'Access-Control-Allow-Origin');
       const methods = String(answer.headers['access-control-allow-methods'] ?? '');
       expect(/\bGET\b/.test(methods) && /\bPUT\b/.test(methods), `Access-Control-Allow-Methods: ${show(methods)}`);
-      expect(Boolean(answer.headers['access-control-allow-headers']), 'no Access-Control-Allow-Headers');
+      expect(Boolean(answer.headers['access-control-allow-headers']), 'Access-Control-Allow-Headers is missing');
       expectEqual(answer.headers['access-control-max-age'], '3600', 'Access-Control-Max-Age');
     },
-  'cors.simple [info]: A GET from another origin is allowed too (Client API: OPTIONS)': async (subject) => {
+  'cors.simple [info]: A cross-origin GET is allowed (Client API: OPTIONS)': async (subject) => {
     const origin = `http://origin-${subject.run}.example`;
     const answer = await subject.request({ path: '/v1/health', headers: { Origin: origin } });
     expectEqual(answer.headers['access-control-allow-origin'], origin, 'Access-Control-Allow-Origin');
   },
-  'methods.wrong: A wrong method is 405 with Allow (Client API: wrong method)': async (subject) => {
+  'methods.wrong: A wrong method returns 405 with an Allow header (Client API: wrong method)': async (subject) => {
     const found = new Deviations();
     for (const [method, path] of [
       ['POST', dataPath('x')],
@@ -139,12 +138,12 @@ export const headersGroup = group<Subject>('Headers, CORS and methods', {
     ] as const) {
       const answer = await subject.request({ method, path });
       expectOneOf(answer.status, [405, 404], `${method} ${path}`);
-      found.unless(answer.status === 405, `${method} ${path} is 404, as the TypeScript node`);
+      found.unless(answer.status === 405, `${method} ${path} returns 404, like the TypeScript node`);
       found.unless(answer.status !== 405 || Boolean(answer.headers.allow), `${method} ${path}: 405 without Allow`);
     }
     return found.verdict(subject.strict);
   },
-  'methods.unknown-path: An unknown path is 404 (Client API)': async (subject) => {
+  'methods.unknown-path: An unknown path returns 404 (Client API)': async (subject) => {
     for (const path of ['/nope', '/v1', '/v2/data/x']) expectEqual((await subject.get(path)).status, 404, path);
   },
 });
@@ -156,7 +155,7 @@ interface Limited {
   readonly text: string;
 }
 
-/** Asks for /v1/health as fast as it can until one answer is 429; undefined where none of `most` is. */
+/** Floods /v1/health until a response is 429. Returns undefined if that doesn't happen within `most` requests. */
 async function burstUntil429(url: URL, most: number): Promise<Limited | undefined> {
   let sent = 0;
   while (sent < most) {
@@ -172,12 +171,13 @@ async function burstUntil429(url: URL, most: number): Promise<Limited | undefine
 const MOST_REQUESTS = 1000;
 
 export const limitsGroup = group<Subject>('Limits', {
-  'limits.rate: Too many requests from one address are answered 429 `Rate limit exceeded`, and served again later (Client API: rate limit)':
+  'limits.rate: Too many requests from one address get 429 `Rate limit exceeded`, and later requests succeed again (Client API: rate limit)':
     async (subject) => {
       const limited = await burstUntil429(subject.url, MOST_REQUESTS);
-      if (limited === undefined) return skipped(`no 429 within ${MOST_REQUESTS} requests: no limit, or a high one`);
+      if (limited === undefined)
+        return skipped(`no 429 after ${MOST_REQUESTS} requests; the rate limit is off or too high to test`);
       expectEqual(limited.text.trim(), 'Rate limit exceeded', 'body of the 429');
-      expect(await subject.isAlive(), 'not served again within 20 s');
+      expect(await subject.isAlive(), 'the node did not serve requests again within 20 s');
       return passed(`after ${limited.sent} requests`, { requests: limited.sent });
     },
 });

@@ -7,48 +7,48 @@ import type { Subject } from './subject.js';
 
 type Bytes = Uint8Array;
 
-/** More than the largest value takes as base64, twice over. */
+/** More than twice the size of the largest value in base64. */
 const FAR_TOO_LONG = 64 * 1024 * 1024;
 
 function text(payload: Uint8Array | string): Bytes {
   return frame(OPCODE.text, payload);
 }
 
-/** Raw bytes after the handshake, none of which an honest child sends. */
+/** Raw bytes to send after the handshake. A well-behaved child never sends any of these. */
 const GARBAGE: readonly (readonly [string, Bytes])[] = [
-  ['text that is no JSON', text('{not json')],
+  ['invalid JSON', text('{not json')],
   ['an empty message', text('')],
   ['an array', text('[]')],
   ['null', text('null')],
-  ['no type', text('{"payload":{}}')],
-  ['a type that is no text', text('{"type":{},"payload":{}}')],
+  ['a frame without a type', text('{"payload":{}}')],
+  ['a type that is not a string', text('{"type":{},"payload":{}}')],
   ['a PUT without a payload', text('{"type":"put"}')],
   ['a PUT whose payload is an array', text('{"type":"put","payload":[]}')],
   ['a PUT without fields', text('{"type":"put","payload":{}}')],
-  ['nested a hundred thousand deep', text(`{"type":"put","payload":${'['.repeat(100_000)}`)],
-  ['bytes that are no UTF-8', text(Buffer.from([0x7b, 0xff, 0xfe, 0x7d]))],
+  ['arrays nested 100,000 deep', text(`{"type":"put","payload":${'['.repeat(100_000)}`)],
+  ['invalid UTF-8', text(Buffer.from([0x7b, 0xff, 0xfe, 0x7d]))],
   ['random bytes', frame(OPCODE.binary, Buffer.from('9f61ff00c1d2e3', 'hex'))],
   ['a frame without a mask', frame(OPCODE.text, '{}', { masked: false })],
-  ['an opcode that is reserved', frame(5, 'x')],
+  ['a reserved opcode', frame(5, 'x')],
   ['reserved bits', frame(OPCODE.text, '{}', { reserved: 0x70 })],
-  ['a long ping', frame(OPCODE.ping, Buffer.alloc(126))],
+  ['an oversized ping', frame(OPCODE.ping, Buffer.alloc(126))],
   ['HTTP', Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n')],
 ];
 
 const OVERSIZED: readonly (readonly [string, Bytes])[] = [
-  ['text of 64 MiB', frame(OPCODE.text, '{"type":"put"', { length: FAR_TOO_LONG })],
-  ['bytes of 64 MiB', frame(OPCODE.binary, 'x', { length: FAR_TOO_LONG })],
-  ['eight exabytes', frame(OPCODE.text, 'x', { length: Number.MAX_SAFE_INTEGER })],
+  ['a 64 MiB text frame', frame(OPCODE.text, '{"type":"put"', { length: FAR_TOO_LONG })],
+  ['a 64 MiB binary frame', frame(OPCODE.binary, 'x', { length: FAR_TOO_LONG })],
+  ['a frame of 2^53 - 1 bytes', frame(OPCODE.text, 'x', { length: Number.MAX_SAFE_INTEGER })],
 ];
 
-/** What begins and does not go on. */
+/** Frames that are never completed. */
 const HALF_FRAMES: readonly (readonly [string, Bytes])[] = [
   ['nothing', Buffer.alloc(0)],
   ['half a header', frame(OPCODE.text, 'x', { length: 300 }).subarray(0, 4)],
   ['half a frame', frame(OPCODE.text, '{"type":"put","pay', { length: 300 })],
 ];
 
-/** A hello under an id that nobody else has. */
+/** Builds a hello frame with a unique id. */
 function helloBytes({ run, enclave, secret }: Subject): Bytes {
   nextStranger += 1;
   const payload = {
@@ -63,7 +63,7 @@ function helloBytes({ run, enclave, secret }: Subject): Bytes {
 
 let nextStranger = 0;
 
-/** A hello under an id that is somebody's is refused by a goodbye. */
+/** Checks that a hello with an id that is already in use is refused with a goodbye. */
 async function noteRefusal(found: Deviations, subject: Subject, child: ChildRecorder, what: string): Promise<void> {
   child.hello();
   await noteEnd(found, subject, child, what, 1008);
@@ -72,7 +72,7 @@ async function noteRefusal(found: Deviations, subject: Subject, child: ChildReco
   found.unless(types.includes('goodbye'), `${what}: no goodbye`);
 }
 
-/** Whether the node ends the connection on which these bytes come. */
+/** Sends the bytes on a new connection and returns whether the node closes it. */
 async function ends(subject: Subject, bytes: Bytes, afterHello: boolean, timeoutMs: number): Promise<boolean> {
   const raw = RawWebSocket.open(subject.url);
   try {
@@ -88,15 +88,15 @@ async function ends(subject: Subject, bytes: Bytes, afterHello: boolean, timeout
   }
 }
 
-/** Whether hello was said before, and how to say so. */
+/** Whether to send a hello first, and the label for that case. */
 type Stage = readonly [boolean, string];
 
 const STAGES: readonly Stage[] = [
   [false, 'before the hello'],
-  [true, 'after it'],
+  [true, 'after the hello'],
 ];
 
-/** So many hellos on one socket, each under an id of its own. */
+/** Makes a check that sends `count` hellos with different ids on one socket. */
 const hellos = (count: number) =>
   childCheck((nursery) =>
     besideHonest(nursery, async (found) => {
@@ -106,47 +106,53 @@ const hellos = (count: number) =>
     }),
   );
 
-/** Both stages of one input at a time: whoever gets no answer to its close waits a second before it cuts the socket. */
+/**
+ * Tests both stages of an input in parallel, because a node waits a second for a reply to its close frame before it
+ * drops the socket.
+ */
 const hostileFrames = (inputs: readonly (readonly [string, Bytes])[]) =>
   childCheck((nursery) =>
     besideHonest(nursery, async (found) => {
       const { subject } = nursery;
       const probe = async (name: string, bytes: Bytes, [afterHello, when]: Stage): Promise<void> => {
         const hasEnded = await ends(subject, bytes, afterHello, promptMs(subject));
-        found.unless(hasEnded, `${name} ${when}: the socket stays`);
+        found.unless(hasEnded, `${name} ${when}: the socket stays open`);
       };
       for (const [name, bytes] of inputs) {
         await Promise.all(STAGES.map((stage) => probe(name, bytes, stage)));
-        expect(await subject.isAlive(), `the node does not answer any more after ${name}`);
+        expect(await subject.isAlive(), `the node stopped responding after ${name}`);
       }
     }),
   );
 
-export const childGuardsGroup = group<Subject>('Careless and hostile children', {
-  'child.id-of-a-child: A hello under the id of a live child is refused, and that child keeps its place (WebSocket attachment)':
+export const childGuardsGroup = group<Subject>('Buggy and hostile children', {
+  'child.id-of-a-child: A hello with the id of a live child is refused, and that child stays attached (WebSocket attachment)':
     childCheck((nursery) =>
       besideHonest(nursery, async (found, honest) => {
         const rival = await nursery.dial('rival', { id: honest.id });
-        await noteRefusal(found, nursery.subject, rival, 'the rival');
-        // Where it was let in, it has to go, or what is sent to the honest child goes to it.
+        await noteRefusal(found, nursery.subject, rival, 'after a hello with a duplicate id');
+        // If the rival was accepted, disconnect it. Otherwise it would receive the honest child's frames.
         rival.socket.terminate();
         await rival.socket.ended;
         if (honest.socket.isOpen) return undefined;
-        return deviation(nursery.subject.strict, 'known in the field: the rival takes the place of the honest child');
+        return deviation(
+          nursery.subject.strict,
+          'known defect: a hello with a duplicate id replaces the attached child',
+        );
       }),
     ),
-  "child.id-of-the-node: A hello under the node's own id, or a peer's, is refused (WebSocket attachment)": childCheck(
-    (nursery) =>
+  'child.id-of-the-node: A hello with the id of the node or one of its peers is refused (WebSocket attachment)':
+    childCheck((nursery) =>
       besideHonest(nursery, async (found) => {
         const home = await nursery.subject.peer('home');
         for (const id of [nursery.subject.nodeId, home.id]) {
           const claimant = await nursery.dial('claimant', { id });
-          await noteRefusal(found, nursery.subject, claimant, `hello as ${id}`);
+          await noteRefusal(found, nursery.subject, claimant, `after a hello as ${id}`);
           claimant.socket.terminate();
         }
       }),
-  ),
-  'child.gossip-before-hello: Gossip before the hello ends the socket, and does nothing (WebSocket attachment)':
+    ),
+  'child.gossip-before-hello: Gossip sent before the hello is ignored and closes the socket (WebSocket attachment)':
     childCheck((nursery) =>
       besideHonest(nursery, async (found) => {
         const { subject } = nursery;
@@ -157,9 +163,9 @@ export const childGuardsGroup = group<Subject>('Careless and hostile children', 
         found.unless((await subject.read(key)).status === 404, 'the write was stored');
       }),
     ),
-  'child.two-hellos: A second hello ends the socket (WebSocket attachment)': hellos(2),
-  'child.many-hellos: 150 hellos under 150 ids on one socket end it (WebSocket attachment)': hellos(150),
-  'child.hostile-hello: A hello that names no id ends the socket; one with a strange address or port does no harm (WebSocket attachment)':
+  'child.two-hellos: A second hello closes the socket (WebSocket attachment)': hellos(2),
+  'child.many-hellos: Sending 150 hellos with different ids closes the socket (WebSocket attachment)': hellos(150),
+  'child.hostile-hello: A hello without a valid id closes the socket, and one with an invalid address or port does no harm (WebSocket attachment)':
     childCheck(async (nursery) => {
       const { subject } = nursery;
       const found = new Deviations();
@@ -170,15 +176,20 @@ export const childGuardsGroup = group<Subject>('Careless and hostile children', 
       }
       const odd = await nursery.dial('odd');
       odd.hello({ address: '../../etc', http_port: -1, capabilities: null });
-      await odd.socket.untilEnded('of the odd hello', subject.timing.quietMs).catch(() => undefined);
-      expect(await subject.isAlive(), 'the node does not answer any more');
-      if (await subject.lists(odd.id)) return deviation(subject.strict, 'a strange hello has become a member');
-      return found.verdict(subject.strict, odd.socket.isOpen ? 'odd address: taken' : 'odd address: refused');
+      await odd.socket
+        .untilEnded('after a hello with an invalid address', subject.timing.quietMs)
+        .catch(() => undefined);
+      expect(await subject.isAlive(), 'the node stopped responding');
+      if (await subject.lists(odd.id))
+        return deviation(subject.strict, 'a child with an invalid address became a member');
+      return found.verdict(
+        subject.strict,
+        odd.socket.isOpen ? 'invalid address: accepted' : 'invalid address: refused',
+      );
     }),
-  'child.garbage: Frames that are no frames end the socket (WebSocket attachment)': hostileFrames(GARBAGE),
-  'child.oversized: A frame larger than any node may send ends the socket (WebSocket attachment)':
-    hostileFrames(OVERSIZED),
-  'child.wrong-encoding: A CBOR frame where JSON is spoken, or JSON where CBOR is, ends the socket (WebSocket attachment)':
+  'child.garbage: Malformed frames close the socket (WebSocket attachment)': hostileFrames(GARBAGE),
+  'child.oversized: A frame above the size limit closes the socket (WebSocket attachment)': hostileFrames(OVERSIZED),
+  'child.wrong-encoding: A CBOR frame on a JSON socket, or a JSON frame on a CBOR socket, closes the socket (WebSocket attachment)':
     childCheck((nursery) =>
       besideHonest(nursery, async (found) => {
         const { subject } = nursery;
@@ -195,7 +206,7 @@ export const childGuardsGroup = group<Subject>('Careless and hostile children', 
         await noteEnd(found, subject, dialled, 'after JSON on a CBOR socket');
       }),
     ),
-  'child.half-frames: A frame that is not completed, or a hello that never comes, ends the socket in time (WebSocket attachment)':
+  'child.half-frames: The socket times out if a frame is never completed or the hello never arrives (WebSocket attachment)':
     childCheck((nursery) =>
       besideHonest(nursery, async (found) => {
         const { subject } = nursery;
@@ -203,7 +214,7 @@ export const childGuardsGroup = group<Subject>('Careless and hostile children', 
         await Promise.all(
           probes.map(async ({ name, bytes, stage: [afterHello, when] }) => {
             const hasEnded = await ends(subject, bytes, afterHello, subject.timing.silenceMs);
-            found.unless(hasEnded, `${name} ${when}: the socket stays`);
+            found.unless(hasEnded, `${name} ${when}: the socket stays open`);
           }),
         );
       }),

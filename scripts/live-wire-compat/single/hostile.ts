@@ -3,7 +3,7 @@ import { rawExchange, statusOf } from '../http.js';
 import { signatureHeaders } from '../wire/message.js';
 import type { Subject } from './subject.js';
 
-/** Inputs that ended, or would end, a careless node. Each is `[name, what is sent]`. */
+/** An input that could crash a careless node, as `[name, payload]`. */
 type Named = readonly [string, string];
 
 const info = { id: 'ghost', address: '127.0.0.1', port: 1, http_port: 1 };
@@ -125,28 +125,28 @@ const HOSTILE_TARGETS: readonly string[] = [
   '/v1/health?%',
 ];
 
-/** Whole requests, sent on a raw socket. */
+/** Complete requests, sent on a raw socket. */
 function hostileRequests(): readonly Named[] {
   const host = 'Host: x\r\nConnection: close\r\n';
   const post = 'POST /v1/gossip/message HTTP/1.1\r\n';
   return [
-    ['no HTTP', 'hello?\r\n\r\n'],
+    ['data that is not HTTP', 'hello?\r\n\r\n'],
     ['TLS', '\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03'],
-    ['no Host', 'GET /v1/health HTTP/1.1\r\nConnection: close\r\n\r\n'],
-    ['a bad Host', 'GET /v1/health HTTP/1.1\r\nHost: a b:c\r\nConnection: close\r\n\r\n'],
-    ['an empty Host', 'GET /v1/health HTTP/1.1\r\nHost:\r\nConnection: close\r\n\r\n'],
-    ['a Host of brackets', 'GET /v1/health HTTP/1.1\r\nHost: [[\r\nConnection: close\r\n\r\n'],
-    ['two Hosts', `GET /v1/health HTTP/1.1\r\nHost: y\r\n${host}\r\n`],
+    ['a missing Host header', 'GET /v1/health HTTP/1.1\r\nConnection: close\r\n\r\n'],
+    ['an invalid Host header', 'GET /v1/health HTTP/1.1\r\nHost: a b:c\r\nConnection: close\r\n\r\n'],
+    ['an empty Host header', 'GET /v1/health HTTP/1.1\r\nHost:\r\nConnection: close\r\n\r\n'],
+    ['a Host header with only brackets', 'GET /v1/health HTTP/1.1\r\nHost: [[\r\nConnection: close\r\n\r\n'],
+    ['two Host headers', `GET /v1/health HTTP/1.1\r\nHost: y\r\n${host}\r\n`],
     ['HTTP/9.9', `GET / HTTP/9.9\r\n${host}\r\n`],
     ['a huge header', `GET / HTTP/1.1\r\n${host}X: ${'x'.repeat(200_000)}\r\n\r\n`],
-    ['two lengths', `${post}${host}Content-Length: 1\r\nContent-Length: 2\r\n\r\nxx`],
-    ['a negative length', `${post}${host}Content-Length: -1\r\n\r\n`],
-    ['a length that lies', `${post}${host}Content-Length: 50\r\n\r\n{}`],
-    ['a length without end', `${post}${host}Content-Length: 99999999999999999999\r\n\r\n{}`],
-    ['a length of 100 GB', `${post}${host}Content-Length: 107374182400\r\n\r\n{}`],
+    ['two Content-Length headers', `${post}${host}Content-Length: 1\r\nContent-Length: 2\r\n\r\nxx`],
+    ['a negative Content-Length', `${post}${host}Content-Length: -1\r\n\r\n`],
+    ['a Content-Length larger than the body', `${post}${host}Content-Length: 50\r\n\r\n{}`],
+    ['an overflowing Content-Length', `${post}${host}Content-Length: 99999999999999999999\r\n\r\n{}`],
+    ['a Content-Length of 100 GB', `${post}${host}Content-Length: 107374182400\r\n\r\n{}`],
     ['bad chunks', `${post}${host}Transfer-Encoding: chunked\r\n\r\nzz\r\n{}\r\n`],
     ['a bad upgrade', `GET /v1/ws HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n`],
-    ['an upgrade to nothing', `GET /nope HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n`],
+    ['an upgrade on an unknown path', `GET /nope HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n`],
     [
       'an upgrade with a bad target',
       `GET //[ HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n`,
@@ -159,17 +159,17 @@ function hostileRequests(): readonly Named[] {
 
 interface Probe {
   readonly name: string;
-  /** Undefined where the connection ended without an answer. */
+  /** Undefined if the connection closed without a response. */
   readonly status: number | undefined;
 }
 
-/** Every input gets an answer below 500, and the node lives on after each. */
+/** Checks that no input causes a 5xx response and that the node is still up after each one. */
 async function judge(subject: Subject, probes: AsyncIterable<Probe>): Promise<ReturnType<Deviations['verdict']>> {
   const found = new Deviations();
   let count = 0;
   for await (const { name, status } of probes) {
     count += 1;
-    expect(await subject.isAlive(), `the node does not answer any more after ${name}`);
+    expect(await subject.isAlive(), `the node stopped responding after ${name}`);
     found.unless(status === undefined || status < 500, `${name}: ${status}`);
   }
   return found.verdict(subject.strict, `${count} inputs`, { inputs: count });
@@ -209,11 +209,11 @@ async function* sockets(subject: Subject): AsyncIterable<Probe> {
 }
 
 export const hostileGroup = group<Subject>('Hostile input', {
-  'hostile.messages: No gossip message ends the node or is answered 5xx (Transport)': (subject) =>
+  'hostile.messages: Malformed gossip messages cause no crash or 5xx (Transport)': (subject) =>
     judge(subject, posts(subject, '/v1/gossip/message', HOSTILE_MESSAGES)),
-  'hostile.bootstraps: No bootstrap request ends the node or is answered 5xx (Bootstrap)': (subject) =>
+  'hostile.bootstraps: Malformed bootstrap requests cause no crash or 5xx (Bootstrap)': (subject) =>
     judge(subject, posts(subject, '/v1/bootstrap', HOSTILE_BOOTSTRAPS)),
-  'hostile.bootstrap-refused: A bootstrap request that is no object, or names no node, is 400 (recorded: bootstrap [])':
+  'hostile.bootstrap-refused: A bootstrap request that is not an object or has no node id returns 400 (recorded: bootstrap [])':
     async (subject) => {
       const found = new Deviations();
       for await (const { name, status } of posts(subject, '/v1/bootstrap', [
@@ -225,7 +225,7 @@ export const hostileGroup = group<Subject>('Hostile input', {
       }
       return found.verdict(subject.strict);
     },
-  'hostile.ghosts: Malformed nodes have not become members (Bootstrap)': async (subject) => {
+  'hostile.ghosts: Nodes with a malformed id or port do not become members (Bootstrap)': async (subject) => {
     const peers = await subject.topology();
     const ghost = peers.find(
       ({ id, http_port: port }) => id === '' || !Number.isInteger(port) || port < 1 || port > 65_535,
@@ -234,8 +234,7 @@ export const hostileGroup = group<Subject>('Hostile input', {
     found.unless(ghost === undefined, `listed: ${show(ghost)}`);
     return found.verdict(subject.strict);
   },
-  'hostile.targets: No request target ends the node or is answered 5xx (Client API)': (subject) =>
+  'hostile.targets: Malformed request targets cause no crash or 5xx (Client API)': (subject) =>
     judge(subject, targets(subject)),
-  'hostile.sockets: No bytes on a socket end the node or are answered 5xx (Transport)': (subject) =>
-    judge(subject, sockets(subject)),
+  'hostile.sockets: Malformed HTTP causes no crash or 5xx (Transport)': (subject) => judge(subject, sockets(subject)),
 });

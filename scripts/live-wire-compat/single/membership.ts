@@ -6,7 +6,7 @@ import { faultByOldRules } from '../wire/message.js';
 import type { Subject } from './subject.js';
 
 export const livenessGroup = group<Subject>('Liveness', {
-  'liveness.pong: A PING from a known peer is answered with a PONG by a separate POST, with the node_info of the answerer (Messages: PING)':
+  "liveness.pong: A PING from a known peer gets a PONG with the node's node_info in a separate POST (Messages: PING)":
     async (subject) => {
       const recorder = await subject.peer('home');
       const mark = recorder.inbox.mark();
@@ -30,29 +30,26 @@ export const livenessGroup = group<Subject>('Liveness', {
     const pongs = recorder.inbox.since(mark, (message) => message.type === 'PONG');
     expectEqual(pongs.filter((message) => message.from === subject.nodeId).length, 3, 'PONGs');
   },
-  'liveness.stranger: A PING from a stranger gets no PONG and does not make it a member (Messages: PING)': async (
-    subject,
-  ) => {
-    const recorder = await subject.peer('home');
-    const from = `wc-${subject.run}-ping-stranger`;
-    const mark = recorder.inbox.mark();
-    const answer = await recorder.deliver(subject.url, recorder.message('PING', { from, to: subject.nodeId }));
-    expectEqual(answer.status, 200, 'status');
-    await quiet(subject.timing.quietMs);
-    const pongs = recorder.inbox.since(mark, (message) => message.type === 'PONG' && message.to === from);
-    expectEqual(pongs.length, 0, 'PONGs');
-    expect(!(await subject.lists(from)), 'the stranger is listed');
-  },
-  'liveness.stray-pong: A PONG nobody asked for is answered 200 and answered no further (Messages: PING)': async (
-    subject,
-  ) => {
+  'liveness.stranger: A PING from an unknown node gets no PONG and does not make the sender a member (Messages: PING)':
+    async (subject) => {
+      const recorder = await subject.peer('home');
+      const from = `wc-${subject.run}-ping-stranger`;
+      const mark = recorder.inbox.mark();
+      const answer = await recorder.deliver(subject.url, recorder.message('PING', { from, to: subject.nodeId }));
+      expectEqual(answer.status, 200, 'status');
+      await quiet(subject.timing.quietMs);
+      const pongs = recorder.inbox.since(mark, (message) => message.type === 'PONG' && message.to === from);
+      expectEqual(pongs.length, 0, 'PONGs');
+      expect(!(await subject.lists(from)), 'the unknown sender is listed as a peer');
+    },
+  'liveness.stray-pong: An unsolicited PONG returns 200 and triggers no reply (Messages: PING)': async (subject) => {
     const recorder = await subject.peer('home');
     const mark = recorder.inbox.mark();
     const message = recorder.message('PONG', { to: subject.nodeId, node_info: recorder.info });
     expectEqual((await recorder.deliver(subject.url, message)).status, 200, 'status');
     await quiet(subject.timing.quietMs);
     const pongs = recorder.inbox.since(mark, (candidate) => candidate.type === 'PONG');
-    expectEqual(pongs.length, 0, 'PONGs in return');
+    expectEqual(pongs.length, 0, 'PONGs in reply');
   },
   'liveness.busy-peer: A peer that answers PINGs with 429 for five seconds is not evicted (Client API: rate limit)':
     async (subject) => {
@@ -70,7 +67,7 @@ export const livenessGroup = group<Subject>('Liveness', {
     },
 });
 
-/** SYNCs about itself that a node may send a new peer: one in answer, and one of its own accord. */
+/** How many SYNCs about itself a node may send to a new peer: one reply and one unprompted. */
 const ALLOWED_SELF_SYNCS = 2;
 const MAX_STORM_ROUNDS = 25;
 
@@ -79,7 +76,7 @@ function isSelfSync(subject: Subject): (message: WireMessage) => boolean {
     message.type === 'SYNC' && message.from === subject.nodeId && message.node_info?.id === subject.nodeId;
 }
 
-/** As a node in the field does: answers "this is me" with "this is me". */
+/** Imitates an older node by answering each self-announcing SYNC with its own. Returns how many the node sent. */
 async function echoSyncs(subject: Subject, echo: Recorder): Promise<number> {
   const isSelf = isSelfSync(subject);
   let rounds = 0;
@@ -106,7 +103,9 @@ async function tellsOf(subject: Subject, teller: Recorder, name: string): Promis
 }
 
 export const topologySyncGroup = group<Subject>('Topology', {
-  'sync.introduces: A SYNC that says "this is me" makes its sender a member (Messages: SYNC)': async (subject) => {
+  'sync.introduces: A SYNC in which the sender announces itself makes the sender a member (Messages: SYNC)': async (
+    subject,
+  ) => {
     const newcomer = await subject.open('by-sync', 'elsewhere');
     const message = newcomer.message('SYNC', { node_info: newcomer.info });
     expectEqual((await newcomer.deliver(subject.url, message)).status, 200, 'status');
@@ -115,46 +114,45 @@ export const topologySyncGroup = group<Subject>('Topology', {
     expectEqual(listed?.http_port, newcomer.info.http_port, 'http_port');
     expectEqual(listed?.enclave, 'elsewhere', 'enclave');
   },
-  'sync.answered: It is answered with one SYNC for each node known, the answerer included (Messages: SYNC)': async (
-    subject,
-  ) => {
-    await subject.peer('home');
-    const asker = await subject.peer('asker', 'elsewhere');
-    const before = await subject.topology();
-    const mark = asker.inbox.mark();
-    await asker.deliver(subject.url, asker.message('SYNC', { node_info: asker.info }));
-    await asker.inbox.waitFor('the SYNC of the answerer', mark, subject.timing.answerMs, isSelfSync(subject));
-    await quiet(subject.timing.quietMs);
-    const after = new Set((await subject.topology()).map((peer) => peer.id));
-    const told = asker.inbox
-      .since(mark, (message) => message.type === 'SYNC' && message.from === subject.nodeId)
-      .map((message) => message.node_info?.id);
-    for (const { id } of before.filter((peer) => peer.id !== asker.id && after.has(peer.id))) {
-      expect(told.includes(id), `nothing about ${id}, which is in /v1/topology`);
-    }
-    const timesTold = (id: string | undefined): number => told.filter((other) => other === id).length;
-    const excessive = told.filter((id) => timesTold(id) > (id === subject.nodeId ? ALLOWED_SELF_SYNCS : 1));
-    expect(excessive.length === 0, `too many SYNCs about ${show([...new Set(excessive)])}`);
-    return passed(`${told.length} SYNCs`);
-  },
-  'sync.storm: A peer that answers every SYNC with its own is answered once an interval (the storm trap) (Messages: SYNC, trap)':
+  'sync.answered: A self-announcing SYNC is answered with one SYNC per known node, including the responder (Messages: SYNC)':
+    async (subject) => {
+      await subject.peer('home');
+      const asker = await subject.peer('asker', 'elsewhere');
+      const before = await subject.topology();
+      const mark = asker.inbox.mark();
+      await asker.deliver(subject.url, asker.message('SYNC', { node_info: asker.info }));
+      await asker.inbox.waitFor("the node's SYNC about itself", mark, subject.timing.answerMs, isSelfSync(subject));
+      await quiet(subject.timing.quietMs);
+      const after = new Set((await subject.topology()).map((peer) => peer.id));
+      const told = asker.inbox
+        .since(mark, (message) => message.type === 'SYNC' && message.from === subject.nodeId)
+        .map((message) => message.node_info?.id);
+      for (const { id } of before.filter((peer) => peer.id !== asker.id && after.has(peer.id))) {
+        expect(told.includes(id), `no SYNC for ${id}, although /v1/topology lists it`);
+      }
+      const timesTold = (id: string | undefined): number => told.filter((other) => other === id).length;
+      const excessive = told.filter((id) => timesTold(id) > (id === subject.nodeId ? ALLOWED_SELF_SYNCS : 1));
+      expect(excessive.length === 0, `too many SYNCs about ${show([...new Set(excessive)])}`);
+      return passed(`${told.length} SYNCs`);
+    },
+  'sync.storm: A peer that answers every SYNC with its own gets only one reply per interval, which prevents a storm (Messages: SYNC, trap)':
     async (subject) => {
       const echo = await subject.peer('echo', 'elsewhere');
       const syncs = await echoSyncs(subject, echo);
-      expect(syncs >= 1, 'the first SYNC is not answered');
+      expect(syncs >= 1, 'the first SYNC got no reply');
       if (syncs <= ALLOWED_SELF_SYNCS) return passed(`${syncs} answers`, { answers: syncs });
       return deviation(subject.strict, `known defect: ${syncs} answers in ${subject.timing.quietMs * 2} ms`, {
         answers: syncs,
       });
     },
-  'sync.hearsay: A SYNC about somebody else makes that node a member and is not answered (Messages: SYNC)': async (
+  'sync.hearsay: A SYNC about a third node makes that node a member and gets no reply (Messages: SYNC)': async (
     subject,
   ) => {
     const teller = await subject.peer('teller', 'elsewhere');
-    // A node may start a SYNC of its own at any moment: an answer is what comes both times.
+    // A node may send an unprompted SYNC at any time, so count it as a reply only if it happens twice.
     const first = await tellsOf(subject, teller, 'hearsay-1');
     const second = first === 0 ? 0 : await tellsOf(subject, teller, 'hearsay-2');
-    expect(first === 0 || second === 0, 'hearsay was answered');
+    expect(first === 0 || second === 0, 'the node replied to a SYNC about a third node');
   },
   'sync.about-the-node: A SYNC about the node itself does not make it its own peer (Messages: SYNC)': async (
     subject,
@@ -170,7 +168,7 @@ export const topologySyncGroup = group<Subject>('Topology', {
 const MESSAGES = '/v1/gossip/message';
 const PATHS: ReadonlySet<string> = new Set([MESSAGES, '/v1/bootstrap']);
 
-/** One peer dies and one falls silent: what a node tells others, and asks of them, it tells and asks now. */
+/** Closes one peer and makes another unresponsive, to provoke the messages that a node sends about failures. */
 async function loseTwoPeers(subject: Subject): Promise<void> {
   const mortal = await subject.join(await subject.open('mortal', 'elsewhere'));
   const mute = await subject.join(await subject.open('mute', 'elsewhere'));
@@ -182,34 +180,40 @@ async function loseTwoPeers(subject: Subject): Promise<void> {
   await mute.close();
 }
 
-/** The silence of a peer that never answered is no news, and nobody is asked about it. A node in the field may not probe it yet. */
+/**
+ * Waits for the first probe, because a node doesn't consult others about a peer that never answered. Timing out is
+ * fine: an older node may not probe this soon.
+ */
 async function untilProbed({ timing }: Subject, { inbox }: Recorder): Promise<void> {
   await inbox.waitFor('PING', 0, timing.answerMs, ({ type }) => type === 'PING').catch(() => {});
-  // Other nodes have heard of it, and probe it as well.
+  // Give the other nodes time to learn about the peer and probe it too.
   await quiet(timing.quietMs);
 }
 
-/** A node in the field may take longer than is waited for: what it has sent by then is all that can be judged. */
+/** Timing out is fine: an older node may take longer to evict, and then we check only what it has sent so far. */
 async function untilGone(subject: Subject, { id }: Recorder): Promise<void> {
   await eventually(async () => !(await subject.lists(id)), 'eviction', subject.timing.answerMs, 50).catch(() => {});
 }
 
 function faultOf({ path, raw }: Received): string | undefined {
   if (!PATHS.has(path)) return `a request to ${path}`;
-  // What is too long to be kept is a write with a large value.
+  // `raw` is empty if the body was too long to record, which only happens for writes with large values.
   return path === MESSAGES && raw !== '' ? faultByOldRules(raw) : undefined;
 }
 
 export const oldPeersGroup = group<Subject>('Older peers', {
-  'peers.old-protocol: Peers that announce no extension are sent the messages of old, and nothing else, even when a peer dies (Messages: type)':
+  'peers.old-protocol: Peers that announce no extensions receive only wire v1 messages, even when a peer dies (Messages: type)':
     async (subject) => {
       await subject.peer('home');
       await subject.peer('observer', 'elsewhere');
       await loseTwoPeers(subject);
       const received = subject.recorders.flatMap((recorder) => recorder.requests);
       const faults = new Set(received.map(faultOf).filter((fault) => fault !== undefined));
-      expect(faults.size === 0, `sent to peers that cannot know it: ${[...faults].slice(0, 5).join('; ')}`);
-      expect(received.length > 0, 'the peers were sent nothing at all');
+      expect(
+        faults.size === 0,
+        `older peers received requests they don't support: ${[...faults].slice(0, 5).join('; ')}`,
+      );
+      expect(received.length > 0, 'the peers received no requests');
       return passed(`${received.length} messages`);
     },
 });

@@ -8,21 +8,21 @@ import type { Subject } from './subject.js';
 interface ChildSettings {
   readonly enclave?: string;
   readonly form?: FrameForm;
-  /** Instead of the id that the name gives. */
+  /** Overrides the id derived from the name. */
   readonly id?: string;
 }
 
 /** The children that one check attaches to the node under test. */
 export class Nursery {
   readonly subject: Subject;
-  /** Bounded by the few a check opens. */
+  /** Stays small: a check opens only a few. */
   readonly #children: ChildRecorder[] = [];
 
   constructor(subject: Subject) {
     this.subject = subject;
   }
 
-  /** A socket on which nothing was said yet. */
+  /** Opens a socket without sending a hello. */
   async dial(name: string, settings: ChildSettings = {}): Promise<ChildRecorder> {
     const { url, run, enclave, secret } = this.subject;
     const child = await ChildRecorder.dial({
@@ -45,7 +45,7 @@ export class Nursery {
     return { child, welcome: await child.attach(this.subject.timing.answerMs) };
   }
 
-  /** The sockets are gone when it resolves, so that the ids can be used again. */
+  /** Waits until all sockets are closed, so that the ids can be reused. */
   async close(): Promise<void> {
     for (const { socket } of this.#children) socket.terminate();
     await Promise.all(this.#children.map(({ socket }) => socket.ended));
@@ -54,11 +54,11 @@ export class Nursery {
 
 export type ChildRun = (nursery: Nursery) => Promise<Verdict | undefined>;
 
-/** A rule that only a node which takes children can keep. */
+/** Makes a check that applies only to nodes that accept children. */
 export function childCheck(run: ChildRun): Run<Subject> {
   return async (subject) => {
     const refusal = await refusalOfChildren(subject);
-    if (refusal !== undefined) return lacking(subject.strict, `takes no children: ${refusal}`);
+    if (refusal !== undefined) return lacking(subject.strict, `does not accept children: ${refusal}`);
     const nursery = new Nursery(subject);
     try {
       return await run(nursery);
@@ -68,7 +68,7 @@ export function childCheck(run: ChildRun): Run<Subject> {
   };
 }
 
-/** Why the node takes no children; undefined where it does. */
+/** Returns the reason why the node doesn't accept children, or undefined if it does. */
 const refusalOfChildren = remembered(async (subject: Subject): Promise<string | undefined> => {
   const nursery = new Nursery(subject);
   try {
@@ -82,8 +82,8 @@ const refusalOfChildren = remembered(async (subject: Subject): Promise<string | 
 });
 
 /**
- * How long a node may take to end a socket for what came on it, in milliseconds: less than one without a hello has, and
- * than one which is silent, so that it is not ended for that.
+ * How long a node may take to close a socket after bad input. Shorter than its hello and idle timeouts, so that those
+ * can't be the cause of the close.
  */
 const PROMPT_MS = 4000;
 
@@ -91,7 +91,10 @@ export function promptMs({ timing }: Subject): number {
   return Math.min(PROMPT_MS, timing.answerMs);
 }
 
-/** An honest child is attached while `probe` runs; it must notice nothing of it, unless that gives a verdict of its own. */
+/**
+ * Runs `probe` while a well-behaved child is attached, then checks that the child was unaffected. Skips that check if
+ * `probe` returns a verdict.
+ */
 export async function besideHonest(
   nursery: Nursery,
   probe: (found: Deviations, honest: ChildRecorder) => Promise<Verdict | undefined>,
@@ -102,16 +105,16 @@ export async function besideHonest(
   try {
     const verdict = await probe(found, honest);
     if (verdict !== undefined) return verdict;
-    expect(await subject.isAlive(), 'the node does not answer any more');
+    expect(await subject.isAlive(), 'the node stopped responding');
     await expectUnmoved(subject, honest);
     return found.verdict(subject.strict);
   } catch (error) {
     if (subject.strict || (await subject.isAlive())) throw error;
-    return noted(`known in the field: the process ends after a frame of garbage (${errorText(error)})`);
+    return noted(`known defect: the process exits after a garbage frame (${errorText(error)})`);
   }
 }
 
-/** It is attached, is heard and hears. */
+/** Asserts that the child is still attached and can send and receive writes. */
 async function expectUnmoved(subject: Subject, child: ChildRecorder): Promise<void> {
   const { answerMs } = subject.timing;
   expect(child.socket.isOpen, 'the honest child lost its socket');
@@ -126,16 +129,19 @@ async function expectUnmoved(subject: Subject, child: ChildRecorder): Promise<vo
   await child.socket.frames.waitFor('a PUT for the honest child', mark, answerMs, under(put.message_id, 'put'));
 }
 
-/** Frames of a node with a secret: each has to be signed, and should be for both kinds of reader. */
+/**
+ * Checks the signatures of frames from a node with a secret. Each frame must be valid over the raw bytes or the
+ * re-serialised payload, and should be valid over both.
+ */
 export function noteSignatures(found: Deviations, frames: readonly WireFrame[]): void {
   for (const { type, signature } of frames) {
-    expect(signature?.sent === true || signature?.printed === true, `a ${type} frame without a valid signature`);
-    found.unless(signature?.sent === true, `${type}: not over the bytes as sent`);
-    found.unless(signature?.printed === true, `${type}: not over the printed payload`);
+    expect(signature?.sent === true || signature?.printed === true, `a ${type} frame has no valid signature`);
+    found.unless(signature?.sent === true, `${type}: the signature does not match the raw bytes`);
+    found.unless(signature?.printed === true, `${type}: the signature does not match the re-serialised payload`);
   }
 }
 
-/** The socket has to end; how, where `code` is given. */
+/** Records a deviation unless the socket closes promptly, with close code `code` if one is given. */
 export async function noteEnd(
   found: Deviations,
   subject: Subject,

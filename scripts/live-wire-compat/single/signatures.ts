@@ -17,7 +17,7 @@ import { newMessage, SIGNATURE_HEADER, sign } from '../wire/message.js';
 import { besideHonest, type ChildRun, childCheck, noteEnd, noteSignatures } from './nursery.js';
 import type { Subject } from './subject.js';
 
-/** A rule that only a node with a secret can keep. */
+/** Makes a check that is skipped if the node has no secret. */
 function withSecret(run: (subject: Subject, secret: string) => Promise<Verdict | undefined>): Run<Subject> {
   return async (subject) =>
     subject.secret === undefined ? skipped('no --secret given') : run(subject, subject.secret);
@@ -31,13 +31,13 @@ async function post(subject: Subject, path: string, body: string, signature?: st
   return subject.request({ method: 'POST', path, headers, body });
 }
 
-/** A message that changes nothing: an ACK for a write nobody made. */
+/** Builds a harmless message: an ACK for a write that was never made. */
 function strayAck(subject: Subject, messageId: string): string {
   return JSON.stringify(newMessage('ACK', `wc-${subject.run}-x`, { message_id: messageId }));
 }
 
 export const signaturesGroup = group<Subject>('Signatures', {
-  'signature.missing: An unsigned gossip message or bootstrap is 403 `Missing signature` (Transport: X-Repram-Signature)':
+  'signature.missing: An unsigned gossip message or bootstrap request returns 403 `Missing signature` (Transport: X-Repram-Signature)':
     withSecret(async (subject) => {
       const key = subject.key('unsigned');
       const write = { type: 'PUT', from: 'x', key, data: 'eA==', ttl: 600, timestamp: 1, message_id: key };
@@ -52,16 +52,16 @@ export const signaturesGroup = group<Subject>('Signatures', {
       expectEqual((await subject.read(key)).status, 404, 'GET of the unsigned write');
       expect(!(await subject.lists(key)), 'the unsigned joiner is listed');
     }),
-  'signature.wrong: A signature by another secret, of another body or of no shape is 403 `Invalid signature` (Transport: X-Repram-Signature)':
+  'signature.wrong: A signature that is malformed, uses another secret or covers another body returns 403 `Invalid signature` (Transport: X-Repram-Signature)':
     withSecret(async (subject, secret) => {
       const body = strayAck(subject, 'wrong');
       const good = sign(secret, body);
       const probes: [string, string][] = [
         ['another secret', sign(`${secret}x`, body)],
         ['another body', sign(secret, `${body} `)],
-        ['cut short', good.slice(0, 32)],
+        ['truncated', good.slice(0, 32)],
         ['too long', `${good}00`],
-        ['no hex', 'z'.repeat(64)],
+        ['not hex', 'z'.repeat(64)],
         ['first digit changed', `${good.startsWith('0') ? '1' : '0'}${good.slice(1)}`],
       ];
       for (const [name, signature] of probes) {
@@ -70,7 +70,7 @@ export const signaturesGroup = group<Subject>('Signatures', {
         expectEqual(answer.text.trim(), 'Invalid signature', `body for ${name}`);
       }
     }),
-  'signature.good: A signed message is 200, the signature covering the raw bytes whatever their spacing and fields (Transport: X-Repram-Signature)':
+  'signature.good: A message signed over its raw bytes returns 200, regardless of whitespace or extra fields (Transport: X-Repram-Signature)':
     withSecret(async (subject, secret) => {
       const plain = strayAck(subject, 'good');
       const spaced = `  {\n "zzz" : [1, {"deep": null}],${plain.slice(1)}\n`;
@@ -79,19 +79,18 @@ export const signaturesGroup = group<Subject>('Signatures', {
         expectEqual(answer.status, 200, body === plain ? 'plain' : 'with spaces and unknown fields');
       }
     }),
-  'signature.before-json: An unsigned body that is no JSON is refused for the signature or for the JSON, never taken (Transport: X-Repram-Signature)':
+  'signature.before-json: An unsigned body with invalid JSON is rejected with 403 or 400 (Transport: X-Repram-Signature)':
     withSecret(async (subject) => {
       const answer = await post(subject, '/v1/gossip/message', '{not json');
       expectOneOf(answer.status, [403, 400], 'status');
       return passed(String(answer.status));
     }),
-  'signature.clients-need-none: Clients write and read without a signature (Transport: X-Repram-Signature)': withSecret(
-    async (subject) => {
+  'signature.clients-need-none: Clients can write and read without a signature (Transport: X-Repram-Signature)':
+    withSecret(async (subject) => {
       await subject.store(subject.key('client'), 'x');
       expectEqual((await subject.read(subject.key('client'))).status, 200, 'GET');
-    },
-  ),
-  'signature.outgoing: Everything the node posts is signed (Transport: X-Repram-Signature)': withSecret(
+    }),
+  'signature.outgoing: The node signs every message it sends (Transport: X-Repram-Signature)': withSecret(
     async (subject) => {
       const recorder = await subject.peer('home');
       const mark = recorder.inbox.mark();
@@ -104,7 +103,7 @@ export const signaturesGroup = group<Subject>('Signatures', {
       return passed(`${ours.length} messages`);
     },
   ),
-  'signature.open [info]: A node without a secret takes messages signed by anybody (Transport: X-Repram-Signature)':
+  'signature.open [info]: A node without a secret accepts messages with any signature (Transport: X-Repram-Signature)':
     async (subject) => {
       if (subject.secret !== undefined) return skipped('the node has a secret');
       const body = strayAck(subject, 'open');
@@ -113,28 +112,27 @@ export const signaturesGroup = group<Subject>('Signatures', {
     },
 });
 
-/** A rule of the tree that only a node with a secret can keep. */
+/** Makes a child check that is skipped if the node has no secret. */
 const signedCheck = (run: ChildRun): Run<Subject> => withSecret(childCheck(run));
 
-/** For nodes with a secret. */
-export const childSignaturesGroup = group<Subject>('Signatures of frames', {
-  'child.signature-forms: Signatures over the printed payload and over its bytes as sent, spaced and ordered otherwise, both count (WebSocket attachment)':
+export const childSignaturesGroup = group<Subject>('Frame signatures', {
+  'child.signature-forms: The node accepts signatures over the re-serialised payload (TypeScript), the raw payload bytes (Go) and CBOR (WebSocket attachment)':
     signedCheck(async (nursery) => {
       const { subject } = nursery;
       const { answerMs } = subject.timing;
       for (const form of ['typescript', 'go'] as const) {
         const child = await nursery.attach(`signs-as-${form}`, { form });
         const id = child.put(subject.key(`tree-<${form}> & "ü"`), form);
-        await child.socket.frames.waitFor(`the ACK in the form of ${form}`, 0, answerMs, under(id, 'ack'));
+        await child.socket.frames.waitFor(`the ACK for a ${form}-style frame`, 0, answerMs, under(id, 'ack'));
       }
       const child = await nursery.dial('signs-as-cbor', { form: 'cbor' }).catch(() => undefined);
       if (child === undefined) return deviation(subject.strict, 'the node does not select repram.tree.1');
       await child.attach(answerMs);
       const id = child.put(subject.key('tree-cbor'), 'cbor');
-      await child.socket.frames.waitFor('the ACK in CBOR', 0, answerMs, under(id, 'ack'));
+      await child.socket.frames.waitFor('the ACK for a CBOR frame', 0, answerMs, under(id, 'ack'));
       return passed();
     }),
-  'child.signature-outgoing: Every frame the node sends is signed, for TypeScript readers and Go readers alike (WebSocket attachment)':
+  'child.signature-outgoing: The node signs every frame so that both TypeScript and Go nodes can verify it (WebSocket attachment)':
     signedCheck(async (nursery) => {
       const { subject } = nursery;
       const { answerMs } = subject.timing;
@@ -152,7 +150,7 @@ export const childSignaturesGroup = group<Subject>('Signatures of frames', {
       }
       return found.verdict(subject.strict);
     }),
-  'child.signature-wrong: A hello or frame without a signature, or with a wrong one, ends the socket and does nothing (WebSocket attachment)':
+  'child.signature-wrong: A hello or other frame with a missing or wrong signature is ignored and closes the socket (WebSocket attachment)':
     signedCheck((nursery) =>
       besideHonest(nursery, async (found) => {
         const { subject } = nursery;
@@ -163,12 +161,12 @@ export const childSignaturesGroup = group<Subject>('Signatures of frames', {
           const stranger = await nursery.dial('unsigned');
           const payload = { node_id: stranger.id, enclave: stranger.enclave, address: '', http_port: 1 };
           stranger.socket.sendRaw(encodeFrame('typescript', 'hello', payload, secret));
-          await noteEnd(found, subject, stranger, `after an ${name} hello`);
+          await noteEnd(found, subject, stranger, `after the ${name} hello`);
           const child = await nursery.attach('signed-first');
           const key = subject.key(`tree-${name}`);
           const put = child.message('PUT', { key, data: 'eA==', ttl: 600 });
           child.socket.sendRaw(encodeFrame('typescript', 'put', { ...put }, secret));
-          await noteEnd(found, subject, child, `after an ${name} PUT`);
+          await noteEnd(found, subject, child, `after the ${name} PUT`);
           expectEqual((await subject.read(key)).status, 404, `GET of the ${name} write`);
         }
       }),

@@ -7,13 +7,13 @@ import { isObject, type JsonObject, parseObject } from '../wire/message.js';
 
 /** How long checks wait, in milliseconds. */
 interface Timing {
-  /** For something that must happen. */
+  /** Timeout for an expected event. */
   readonly answerMs: number;
-  /** For something that must not. */
+  /** How long to watch for an event that must not happen. */
   readonly quietMs: number;
-  /** For the answer to a write that stays without a quorum. */
+  /** Timeout for the response to a write that gets no quorum. */
   readonly writeMs: number;
-  /** For the end of a WebSocket on which nothing more comes. */
+  /** Timeout for the node to close an idle WebSocket. */
   readonly silenceMs: number;
 }
 
@@ -22,12 +22,12 @@ const DEFAULT_TIMING: Timing = { answerMs: 8000, quietMs: 700, writeMs: 30_000, 
 export interface SubjectOptions {
   readonly url: URL;
   readonly secret?: string;
-  /** Whether what is known to differ in the field counts as a failure. */
+  /** Whether known deviations of older nodes count as failures. */
   readonly strict: boolean;
-  /** The address recorders advertise; by default the one this machine faces the node with. */
+  /** The address that recorders advertise. Defaults to the local address of a connection to the node. */
   readonly recorderAddress?: string;
   readonly timing?: Timing;
-  /** Starts the node again at the same place, where a check has ended it. */
+  /** Restarts the node on the same ports if a check has crashed it. */
   readonly restart?: () => Promise<void>;
 }
 
@@ -36,10 +36,13 @@ interface TtlBounds {
   readonly max: number;
 }
 
-/** Up to so many enclave peers get each write; of more, some are chosen at random. */
+/** With up to this many enclave peers, all of them receive each write. With more, a random subset does. */
 const FULL_FAN_OUT = 10;
 
-/** The node under test, and the recorders that stand in as its peers. */
+/**
+ * The node under test and the recorders that act as its peers. Single-node checks receive this as their context, and
+ * use it to send client requests and to join fake peers to the node.
+ */
 export class Subject {
   readonly url: URL;
   readonly strict: boolean;
@@ -50,7 +53,7 @@ export class Subject {
   readonly network: string;
   /** The value of X-REPRAM-Node, for the report. */
   readonly implementation: string;
-  /** Random: keys and ids of one run meet those of no other. */
+  /** A random run id that keeps keys and node ids from colliding with those of other runs. */
   readonly run: string = randomBytes(4).toString('hex');
   readonly #address: string;
   readonly #restart: (() => Promise<void>) | undefined;
@@ -71,13 +74,15 @@ export class Subject {
     this.#restart = options.restart;
   }
 
-  /** Fails where nothing that looks like a node answers at the URL. */
+  /** Reads the node's identity from /v1/health. Rejects if the URL doesn't answer like a REPRAM node. */
   static async meet(options: SubjectOptions): Promise<Subject> {
     const address = options.recorderAddress ?? (await addressFacing(options.url));
     const health = await patientExchange(options.url, { path: '/v1/health' });
     const identity = parseObject(health.text);
     if (health.status !== 200 || identity === undefined) {
-      throw new Error(`${options.url.origin}/v1/health answered ${health.status} ${show(health.text)}: not a node`);
+      throw new Error(
+        `not a REPRAM node: ${options.url.origin}/v1/health returned ${health.status} ${show(health.text)}`,
+      );
     }
     return new Subject(options, address, health, identity);
   }
@@ -94,11 +99,11 @@ export class Subject {
     const answer = await this.get(path);
     expectEqual(answer.status, 200, `GET ${path}`);
     const object = parseObject(answer.text);
-    expect(object !== undefined, `GET ${path}: no JSON object: ${show(answer.text)}`);
+    expect(object !== undefined, `GET ${path}: expected a JSON object, got ${show(answer.text)}`);
     return object;
   }
 
-  /** A key of this run; `name` may hold anything. */
+  /** Prefixes `name` with the run id. `name` may contain any characters. */
   key(name: string): string {
     return `wc-${this.run}-${name}`;
   }
@@ -113,7 +118,7 @@ export class Subject {
     });
   }
 
-  /** Writes where the rule under test is not the quorum: 201 and 202 are both fine. */
+  /** Writes a value and accepts both 201 and 202, for checks that aren't about the quorum. */
   async store(key: string, body: Uint8Array | string, headers: Record<string, string> = {}, query = ''): Promise<void> {
     const answer = await this.put(key, body, headers, query);
     expect(answer.status === 201 || answer.status === 202, `PUT ${show(key)}: ${answer.status} ${show(answer.text)}`);
@@ -123,20 +128,20 @@ export class Subject {
     return this.get(dataPath(key));
   }
 
-  /** The seconds of X-Original-TTL of a stored key. */
+  /** Returns a stored key's X-Original-TTL in seconds. */
   async originalTtl(key: string): Promise<number> {
     const answer = await this.read(key);
     expectEqual(answer.status, 200, `GET ${show(key)}`);
     return Number(answer.headers['x-original-ttl']);
   }
 
-  /** The node's clamp, read from what becomes of a TTL of one second and of one of three years. */
+  /** Finds the node's TTL limits by writing values with TTLs of one second and about three years. */
   ttlBounds(): Promise<TtlBounds> {
     this.#bounds ??= this.#readBounds();
     return this.#bounds;
   }
 
-  /** So many seconds, or what the node makes of them. */
+  /** Clamps `seconds` to the node's TTL limits. */
   async clampedTtl(seconds: number): Promise<number> {
     const { min, max } = await this.ttlBounds();
     return Math.min(Math.max(seconds, min), max);
@@ -144,7 +149,7 @@ export class Subject {
 
   async topology(): Promise<readonly ListedPeer[]> {
     const { peers } = await this.json('/v1/topology');
-    expect(Array.isArray(peers), `GET /v1/topology: peers is no array: ${show(peers)}`);
+    expect(Array.isArray(peers), `GET /v1/topology: peers is not an array: ${show(peers)}`);
     return peers.filter(isObject).map((peer) => ({
       id: String(peer['id'] ?? ''),
       address: String(peer['address'] ?? ''),
@@ -157,7 +162,7 @@ export class Subject {
     return (await this.topology()).some((peer) => peer.id === id);
   }
 
-  /** A recorder that has joined; one for each name, kept to the end of the run. */
+  /** Returns the recorder with this name, joining it to the node on first use. It stays up until the end of the run. */
   peer(name: string, enclave: string = this.enclave): Promise<Recorder> {
     const known = this.#peers.get(name);
     if (known !== undefined) return known;
@@ -167,12 +172,11 @@ export class Subject {
     return joining;
   }
 
-  /** All there are, of this run. */
   get recorders(): readonly Recorder[] {
     return this.#opened;
   }
 
-  /** A recorder the node has not heard of. */
+  /** Opens a recorder without joining it to the node. */
   async open(name: string, enclave: string = this.enclave): Promise<Recorder> {
     const recorder = await Recorder.open({
       id: `wc-${this.run}-${name}`,
@@ -185,7 +189,7 @@ export class Subject {
     return recorder;
   }
 
-  /** Joins by bootstrap; by SYNC where a public node that is no root refuses that. */
+  /** Joins via bootstrap. Falls back to a SYNC if the node is public and refuses because it isn't a root. */
   async join(recorder: Recorder): Promise<Recorder> {
     const answer = await recorder.bootstrap(this.url);
     if (this.refusalOf(answer) !== undefined) {
@@ -197,16 +201,16 @@ export class Subject {
     return recorder;
   }
 
-  /** Why it refused a joiner, as a node may; undefined where it did not. */
+  /** Returns the reason if the response is a legitimate refusal of a bootstrap request, otherwise undefined. */
   refusalOf({ status }: Answer): string | undefined {
-    return status === 403 && this.network === 'public' ? 'public, not on the root list: 403' : undefined;
+    return status === 403 && this.network === 'public' ? '403: the node is public and not on the root list' : undefined;
   }
 
   async untilListed(id: string): Promise<void> {
-    await eventually(() => this.lists(id), `${id} in /v1/topology`, this.timing.answerMs, 50);
+    await eventually(() => this.lists(id), `${id} to appear in /v1/topology`, this.timing.answerMs, 50);
   }
 
-  /** The recorders in the node's own enclave, and whether it has other peers there. */
+  /** Returns the recorders in the node's enclave and the number of other peers there. */
   async enclavePeers(): Promise<{ readonly recorders: readonly Recorder[]; readonly others: number }> {
     const recorders = this.#opened.filter((recorder) => recorder.info.enclave === this.enclave);
     const ids = new Set(recorders.map((recorder) => recorder.id));
@@ -214,7 +218,7 @@ export class Subject {
     return { recorders, others: peers.filter((peer) => !ids.has(peer.id)).length };
   }
 
-  /** Why it is left to chance who gets a write; undefined where everybody does. */
+  /** Returns a reason to skip the check if the fan-out is random, or undefined if every peer receives each write. */
   async chanceOfFanOut(): Promise<string | undefined> {
     const { recorders, others } = await this.enclavePeers();
     const isFull = recorders.length + others <= FULL_FAN_OUT;
@@ -229,7 +233,7 @@ export class Subject {
     }
   }
 
-  /** A node that a check has ended is there again for those that follow, and knows its peers. */
+  /** If a check crashed the node, restarts it and rejoins its peers so that later checks can run. */
   async revive(): Promise<void> {
     if (this.#restart === undefined || (await this.isAlive())) return;
     await this.#restart();
@@ -248,14 +252,14 @@ export class Subject {
     return { min: await this.#minTtl(), max: await this.originalTtl(this.key('ttl-max')) };
   }
 
-  /** With a minimum of one second the value may be gone before it is read: then that is the answer. */
+  /** If the minimum is one second, the value may expire before we read it, so a 404 means 1. */
   async #minTtl(): Promise<number> {
     const answer = await this.read(this.key('ttl-min'));
     return answer.status === 404 ? 1 : Number(answer.headers['x-original-ttl']);
   }
 }
 
-/** Every byte that RFC 3986 does not call unreserved is escaped, the slash too. */
+/** Percent-encodes the key, including any slashes. */
 export function dataPath(key: string): string {
   return `/v1/data/${encodeURIComponent(key)}`;
 }

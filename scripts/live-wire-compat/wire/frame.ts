@@ -4,10 +4,13 @@ import { isObject, isSignedBy, type JsonObject, messageFrom, parseObject, sign, 
 const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\],:]/gs;
 const DEPTHS: Readonly<Record<string, number>> = { '{': 1, '[': 1, '}': -1, ']': -1 };
 
-/** Longer text is not looked through: no check reads a signature of one. */
+/** Longer frames aren't scanned, because no check verifies their signatures. */
 const MAX_CHARACTERS = 1024 * 1024;
 
-/** The value of a member of a JSON object as it stands in the text, which has to be JSON; undefined where there is none. */
+/**
+ * Returns the raw source text of a member's value, or undefined if the member is missing. `text` must be a valid JSON
+ * object.
+ */
 function rawMember(text: string, name: string): string | undefined {
   for (const [literal, value] of members(text)) {
     if (JSON.parse(literal) === name) return value;
@@ -15,7 +18,7 @@ function rawMember(text: string, name: string): string | undefined {
   return undefined;
 }
 
-/** The name and the value of each member, both as they stand. */
+/** Yields the raw source text of each member's name and value. */
 function* members(text: string): Iterable<readonly [string, string]> {
   if (text.length > MAX_CHARACTERS) return;
   let name = '';
@@ -30,7 +33,7 @@ function* members(text: string): Iterable<readonly [string, string]> {
   }
 }
 
-/** The tokens of the object itself: those of nested ones are left out, as is the bracket it begins with. */
+/** Yields the object's top-level tokens, without its opening brace. */
 function* outermost(text: string): Iterable<{ readonly token: string; readonly index: number }> {
   let depth = 0;
   for (const { 0: token, index } of text.matchAll(TOKEN)) {
@@ -40,26 +43,28 @@ function* outermost(text: string): Iterable<{ readonly token: string; readonly i
   }
 }
 
-/** The subprotocol under which frames are CBOR. */
+/** The WebSocket subprotocol that selects CBOR frames. */
 export const CBOR_SUBPROTOCOL = 'repram.tree.1';
 
-/** What is bytes in truth; JSON has base64 in their place. All other byte strings in a payload are text. */
+/**
+ * Fields that hold binary data, which JSON carries as base64. All other CBOR byte strings in a payload are UTF-8 text.
+ */
 const BYTE_FIELDS: ReadonlySet<string> = new Set(['data', 'body']);
 
 const codec = new Encoder({ useRecords: false, mapsAsObjects: true, variableMapSize: true, tagUint8Array: false });
 
-/** A payload as CBOR: the same fields as in JSON, text as byte strings, bytes as they are. */
+/** Encodes a payload as CBOR with the same fields as in JSON. Both text and binary data become byte strings. */
 function encodePayload(payload: JsonObject): Uint8Array {
   return Buffer.from(codec.encode(toCbor(payload)));
 }
 
-/** Undefined where the bytes are no map. */
+/** Returns undefined if the bytes aren't a CBOR map. */
 function decodePayload(bytes: Uint8Array): JsonObject | undefined {
   const value = toJson(decodeMap(bytes));
   return isObject(value) ? value : undefined;
 }
 
-/** `{ t, p, s? }`. */
+/** Encodes `{ t, p, s? }`: the type, the payload and an optional signature. */
 function encodeEnvelope(type: string, payload: Uint8Array, signature: string | undefined): Uint8Array {
   const signed = signature === undefined ? {} : { s: Buffer.from(signature, 'hex') };
   return Buffer.from(codec.encode({ t: type, p: payload, ...signed }));
@@ -107,23 +112,26 @@ function mapFields(object: JsonObject, convert: (value: unknown, name: string) =
 }
 
 /**
- * How a frame is written.
- * - `typescript`: JSON, the signature over the payload as `JSON.stringify` prints it.
- * - `go`: JSON with other spacing, escapes and order of fields, the signature over the payload's bytes as sent.
- * - `cbor`: what the subprotocol `repram.tree.1` stands for.
+ * How a frame is encoded and signed.
+ * - `typescript`: JSON, signed over the `JSON.stringify` output of the payload.
+ * - `go`: JSON with different spacing, escapes and field order, signed over the raw payload bytes.
+ * - `cbor`: the format of the `repram.tree.1` subprotocol.
  */
 export type FrameForm = 'typescript' | 'go' | 'cbor';
 
-/** A frame of the tree, as it was read. */
+/** A decoded frame from a connection between parent and child. */
 export interface WireFrame {
   readonly type: string;
   readonly payload: JsonObject;
-  /** Where the payload is a gossip message. */
+  /** Set if the payload is a gossip message. */
   readonly message?: WireMessage;
   readonly isBinary: boolean;
-  /** The text of a JSON frame of up to 4096 characters. */
+  /** The text of a JSON frame. Empty for binary frames and for frames longer than 4096 characters. */
   readonly raw: string;
-  /** Undefined where there is no secret to verify with. `printed` is how TypeScript nodes verify, `sent` how Go nodes do. */
+  /**
+   * Whether the signature is valid as TypeScript nodes verify it (`printed`) and as Go nodes do (`sent`). Undefined
+   * without a secret.
+   */
   readonly signature?: { readonly printed: boolean; readonly sent: boolean };
 }
 
@@ -146,7 +154,7 @@ export function encodeFrame(
   return `{ "type": "${type}",${signature === undefined ? '' : ` "signature": "${signature}",`}\n "payload": ${text} }`;
 }
 
-/** Undefined where the data is no frame. */
+/** Returns undefined if the data isn't a valid frame. */
 export function decodeFrame(data: string | Uint8Array, secret: string | undefined): WireFrame | undefined {
   return typeof data === 'string' ? decodeText(data, secret) : decodeBinary(data, secret);
 }
@@ -177,7 +185,10 @@ function frameOf(frame: Omit<WireFrame, 'message'>): WireFrame {
   return message === undefined ? frame : { ...frame, message };
 }
 
-/** As Go prints it, but for the order of the fields: that is the other way round, so that no reader can rely on one. */
+/**
+ * Serialises with Go's escaping. Also reverses the field order and adds whitespace, to catch receivers that rely on
+ * either.
+ */
 function goText(payload: JsonObject): string {
   const reversed = Object.fromEntries(Object.entries(payload).reverse());
   return JSON.stringify(reversed, null, 1).replace(/[<>&]/g, (sign) => `\\u00${sign.charCodeAt(0).toString(16)}`);

@@ -1,6 +1,6 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 
-/** Wire v1 messages as the runner reads and writes them: JSON, nothing assumed about fields that a rule does not name. */
+/** Reads and writes wire v1 JSON messages for the harness. Makes no assumptions about fields that no rule mentions. */
 
 export interface WireNodeInfo {
   readonly id: string;
@@ -28,7 +28,7 @@ export function isObject(value: unknown): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Undefined where the text is not a JSON object. */
+/** Returns undefined if the text isn't a JSON object. */
 export function parseObject(text: string): JsonObject | undefined {
   try {
     const value: unknown = JSON.parse(text);
@@ -38,13 +38,13 @@ export function parseObject(text: string): JsonObject | undefined {
   }
 }
 
-/** Undefined where the text is no message: see `messageFrom`. */
+/** Returns undefined if the text isn't a message. See `messageFrom`. */
 export function parseMessage(text: string): WireMessage | undefined {
   const fields = parseObject(text);
   return fields && messageFrom(fields);
 }
 
-/** Undefined where the fields make no message: no type, no sender. Other fields are taken where they have the right type. */
+/** Returns undefined if the type or sender is missing. Other fields are ignored if they have the wrong type. */
 export function messageFrom(fields: JsonObject): WireMessage | undefined {
   if (typeof fields['type'] !== 'string' || typeof fields['from'] !== 'string') return undefined;
   const { to, key, data, ttl, timestamp, message_id: messageId } = fields;
@@ -81,7 +81,7 @@ export function nowSeconds(): number {
 
 let made = 0;
 
-/** `fields` over type, sender, time and an id that no other message of this process has. */
+/** Creates a message with the current time and a unique id. `fields` overrides the defaults. */
 export function newMessage(type: string, from: string, fields: Partial<WireMessage> = {}): WireMessage {
   made += 1;
   const messageId = `${from}-${process.pid}-${Date.now()}-${made}`;
@@ -90,7 +90,7 @@ export function newMessage(type: string, from: string, fields: Partial<WireMessa
 
 export const SIGNATURE_HEADER = 'x-repram-signature';
 
-/** Hex HMAC-SHA256 over the raw body, the secret taken as UTF-8 bytes. */
+/** Returns the hex HMAC-SHA256 of the raw body, keyed with the secret's UTF-8 bytes. */
 export function sign(secret: string, body: Uint8Array | string): string {
   return createHmac('sha256', Buffer.from(secret, 'utf8')).update(body).digest('hex');
 }
@@ -101,15 +101,15 @@ export function isSignedBy(secret: string, body: Uint8Array, signature: string |
   return expected.length === given.length && timingSafeEqual(expected, given);
 }
 
-/** The header a sender adds: none where there is no secret. */
+/** Returns the signature header, or no headers if there is no secret. */
 export function signatureHeaders(secret: string | undefined, body: Uint8Array | string): Record<string, string> {
   return secret === undefined ? {} : { [SIGNATURE_HEADER]: sign(secret, body) };
 }
 
-/** The types of message that nodes in the field know. */
+/** The message types that older nodes know. */
 const OLD_TYPES: ReadonlySet<string> = new Set(['PUT', 'GET', 'PING', 'PONG', 'SYNC', 'ACK']);
 
-/** What a node may add under `x`, but says only to nodes that have added it themselves. */
+/** Fields under `x` that may be sent only to nodes that have sent `x` themselves. */
 const ONLY_AMONG_NEWER = ['news', 'accused', 'digest'] as const;
 
 type Rule = (value: unknown) => boolean;
@@ -136,25 +136,25 @@ const NODE_INFO_FIELDS: Readonly<Record<string, Rule>> = {
 };
 
 /**
- * Why a node in the field cannot read a message, or must not be sent it: its decoders ignore fields they do not know,
- * and refuse the message where one they know has another type. `undefined` where nothing is wrong.
+ * Returns why a message must not be sent to an older node, or `undefined` if it is fine. Older nodes ignore unknown
+ * fields, but reject a message if a known field has the wrong type.
  */
 export function faultByOldRules(text: string): string | undefined {
   const message = parseObject(text);
-  if (message === undefined) return 'no JSON object';
+  if (message === undefined) return 'not a JSON object';
   const { type, from, node_info: info, x } = message;
-  if (typeof type !== 'string' || !OLD_TYPES.has(type)) return `type ${JSON.stringify(type)}`;
+  if (typeof type !== 'string' || !OLD_TYPES.has(type)) return `unknown type ${JSON.stringify(type)}`;
   if (typeof from !== 'string' || from === '') return `${type} without a sender`;
   const wrong = wrongField(message, FIELDS);
-  if (wrong !== undefined) return `${type} with ${wrong} ${JSON.stringify(message[wrong]).slice(0, 40)}`;
-  if (info !== undefined && !isObject(info)) return `${type} whose node_info is no object`;
+  if (wrong !== undefined) return `${type} with invalid ${wrong} ${JSON.stringify(message[wrong]).slice(0, 40)}`;
+  if (info !== undefined && !isObject(info)) return `${type} whose node_info is not an object`;
   const wrongInfo = info && wrongField(info, NODE_INFO_FIELDS);
-  if (wrongInfo !== undefined) return `${type} with node_info.${wrongInfo}`;
+  if (wrongInfo !== undefined) return `${type} with invalid node_info.${wrongInfo}`;
   const told = isObject(x) ? ONLY_AMONG_NEWER.find((field) => x[field] !== undefined) : undefined;
   return told && `${type} with x.${told}`;
 }
 
-/** A field that is there and has another type than nodes in the field decode it as. */
+/** Returns the first field that is present but has a type that older nodes can't decode. */
 function wrongField(object: JsonObject, rules: Readonly<Record<string, Rule>>): string | undefined {
   return Object.keys(rules).find((field) => object[field] !== undefined && !rules[field]?.(object[field]));
 }

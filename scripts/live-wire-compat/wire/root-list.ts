@@ -1,13 +1,12 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, sign, verify } from 'node:crypto';
 import { nowSeconds } from './message.js';
 
-/** What stands before the 32 bytes of an Ed25519 key in DER: PKCS #8 for a seed, SPKI for a public key (RFC 8410). */
+/** DER prefixes for the 32 bytes of an Ed25519 key: PKCS #8 for a seed and SPKI for a public key (RFC 8410). */
 const SEED_PREFIX = Buffer.from('302e020100300506032b657004220420', 'hex');
 const PUBLIC_PREFIX = Buffer.from('302a300506032b6570032100', 'hex');
 const KEY_BYTES = 32;
 const SIGNATURE_BYTES = 64;
 
-/** What a root list says. */
 export interface ListContent {
   readonly version: string;
   readonly expires: number;
@@ -17,17 +16,20 @@ export interface ListContent {
 export type ListField = 'v' | 'exp' | 'nodes' | 'sig';
 export const LIST_FIELDS: readonly ListField[] = ['v', 'exp', 'nodes', 'sig'];
 
-/** The bytes that are signed, as text. */
+/** Returns the text that the signature covers. */
 export function signedText({ version, expires, nodes }: ListContent): string {
   return `v=${version};exp=${expires};nodes=${[...nodes].sort(byCodeUnit).join(',')}`;
 }
 
-/** The four fields of a list; a text where it is none, saying why. Not the node's own code: it reads what that wrote. */
+/**
+ * Parses the four fields of a list, or returns an error message. Deliberately independent of the node's parser, since
+ * it checks the node's output.
+ */
 export function readLine(line: string): Readonly<Record<ListField, string>> | string {
   const fields = new Map<string, string>();
   for (const part of line.split(';')) {
     const [, name = '', value = ''] = /^(v|exp|nodes|sig)=(.*)$/s.exec(part) ?? [];
-    if (name === '') return `${JSON.stringify(part)} is no field of a list`;
+    if (name === '') return `${JSON.stringify(part)} is not a root list field`;
     if (fields.has(name)) return `${name} appears twice`;
     fields.set(name, value);
   }
@@ -36,12 +38,12 @@ export function readLine(line: string): Readonly<Record<ListField, string>> | st
   return Object.fromEntries(fields) as Record<ListField, string>;
 }
 
-/** What is wrong with a line for whoever trusts `publicKey`; `undefined` where nothing is. */
+/** Verifies a line against `publicKey`. Returns the problem, or `undefined` if the line is valid. */
 export function faultOfLine(line: string, publicKey: string): string | undefined {
   const fields = readLine(line);
   if (typeof fields === 'string') return fields;
-  if (fields.v !== 'omega-v1') return `version ${JSON.stringify(fields.v)}`;
-  if (!/^(0|[1-9]\d*)$/.test(fields.exp)) return `exp ${JSON.stringify(fields.exp)}`;
+  if (fields.v !== 'omega-v1') return `unsupported version ${JSON.stringify(fields.v)}`;
+  if (!/^(0|[1-9]\d*)$/.test(fields.exp)) return `invalid exp ${JSON.stringify(fields.exp)}`;
   if (fields.nodes === '') return 'no nodes';
   const content = { version: fields.v, expires: Number(fields.exp), nodes: fields.nodes.split(',') };
   if (content.expires <= nowSeconds()) return `expired at ${content.expires}`;
@@ -49,7 +51,7 @@ export function faultOfLine(line: string, publicKey: string): string | undefined
   if (signature.toString('base64') !== fields.sig || signature.length !== SIGNATURE_BYTES) {
     return 'sig is not 64 bytes in standard base64';
   }
-  return isSigned(signedText(content), signature, publicKey) ? undefined : 'the signature is not of this key';
+  return isSigned(signedText(content), signature, publicKey) ? undefined : 'the signature does not match this key';
 }
 
 function isSigned(text: string, signature: Uint8Array, publicKey: string): boolean {
@@ -57,9 +59,9 @@ function isSigned(text: string, signature: Uint8Array, publicKey: string): boole
   return verify(null, Buffer.from(text), createPublicKey({ key: der, format: 'der', type: 'spki' }), signature);
 }
 
-/** A private key of a root list. */
+/** A private key for signing root lists. */
 export class ListKey {
-  /** Base64, as nodes are given it. */
+  /** In base64, the form that nodes are configured with. */
   readonly publicKey: string;
   readonly #seed: Buffer;
 
@@ -74,7 +76,7 @@ export class ListKey {
     return new ListKey(der.subarray(-KEY_BYTES));
   }
 
-  /** What the file of a private key holds: seed and public key, or the seed alone. */
+  /** Returns the contents of a private key file: the seed and the public key, or only the seed. */
   fileText(kind: 'pair' | 'seed'): string {
     const half = kind === 'pair' ? [Buffer.from(this.publicKey, 'base64')] : [];
     return `${Buffer.concat([this.#seed, ...half]).toString('base64')}\n`;
@@ -84,7 +86,10 @@ export class ListKey {
     return sign(null, Buffer.from(text), this.#key()).toString('base64');
   }
 
-  /** The line of a list, its fields in the order given. The nodes are written as they come, and signed sorted. */
+  /**
+   * Builds a signed line with its fields in the given order. The nodes are written as given, but the signature covers
+   * them in sorted order.
+   */
   line(content: ListContent, order: readonly ListField[] = LIST_FIELDS): string {
     const values: Readonly<Record<ListField, string>> = {
       v: content.version,
