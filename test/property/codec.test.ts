@@ -72,7 +72,7 @@ const TYPES = [
 ];
 const KINDS = ['alive', 'suspect', 'dead', 'heard', 'left', 'removed'];
 
-/** JSON values in which the protocol's own names and awkward scalars turn up often. */
+/** JSON values that often contain the protocol's field names and edge-case scalars. */
 const { value: shapes } = fc.letrec<{ value: unknown; object: unknown }>((tie) => ({
   value: fc.oneof(
     { maxDepth: 3 },
@@ -88,7 +88,7 @@ const { value: shapes } = fc.letrec<{ value: unknown; object: unknown }>((tie) =
     .map((entries) => Object.fromEntries(entries)),
 }));
 
-/** Values are decoded into buffers. */
+/** The decoder returns values as Buffers. */
 const asDecoded = (message) => {
   if (message.type === 'PUTS') return { ...message, puts: message.puts.map(asDecoded) };
   return 'data' in message ? { ...message, data: Buffer.from(message.data) } : message;
@@ -97,7 +97,7 @@ const asDecoded = (message) => {
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 describe('codec', () => {
-  test.prop([messages], { numRuns: 500 })('decodes what it encodes to the same message', (message) => {
+  test.prop([messages], { numRuns: 500 })('round-trips any message', (message) => {
     const result = decodeMessage(encodeMessage(message));
     expect(result).toEqual({
       ok: true,
@@ -105,13 +105,13 @@ describe('codec', () => {
     });
   });
 
-  test.prop([fc.uint8Array({ maxLength: 2000 })])('is total on arbitrary bytes', (body) => {
+  test.prop([fc.uint8Array({ maxLength: 2000 })])('never throws on arbitrary bytes', (body) => {
     for (const decode of [decodeMessage, decodeBootstrapRequest, decodeBootstrapAnswer]) {
       expect(typeof decode(body).ok).toBe('boolean');
     }
   });
 
-  test.prop([shapes], { numRuns: 1000 })('is total on JSON of nearly the right shape', (value) => {
+  test.prop([shapes], { numRuns: 1000 })('never throws on JSON of nearly the right shape', (value) => {
     const body = bytes(JSON.stringify(value));
     for (const decode of [decodeMessage, decodeBootstrapRequest, decodeBootstrapAnswer]) {
       const result = decode(body);
@@ -120,7 +120,7 @@ describe('codec', () => {
   });
 
   test.prop([messages, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 })], { numRuns: 1000 })(
-    'is total on valid messages with bytes changed, and what it still accepts survives a round trip',
+    'never throws on a corrupted message, and round-trips it if it is still valid',
     (message, changes) => {
       const body = Uint8Array.from(encodeMessage(message));
       for (const [at, byte] of changes) body[at % body.length] = byte;
@@ -131,7 +131,7 @@ describe('codec', () => {
   );
 
   test.prop([messages, fc.double({ min: 0, max: 1, maxExcluded: true })])(
-    'rejects a message cut short',
+    'rejects a truncated message',
     (message, share) => {
       const body = encodeMessage(message);
       expect(decodeMessage(body.subarray(0, Math.floor(body.length * share)))).toEqual({
@@ -146,11 +146,11 @@ describe('codec', () => {
       { nodeId: names, address: hosts, gossipPort: ports, httpPort: ports, enclave: names, extension: extensions },
       { requiredKeys: ['nodeId', 'address', 'gossipPort', 'httpPort', 'enclave'] },
     ),
-  ])('decodes the bootstrap requests it encodes', (request) => {
+  ])('round-trips bootstrap requests', (request) => {
     expect(decodeBootstrapRequest(encodeBootstrapRequest(request))).toEqual({ ok: true, request });
   });
 
-  test.prop([fc.array(nodeInfos, { maxLength: 8 })])('decodes the bootstrap answers it encodes', (peers) => {
+  test.prop([fc.array(nodeInfos, { maxLength: 8 })])('round-trips bootstrap answers', (peers) => {
     expect(decodeBootstrapAnswer(encodeBootstrapAnswer({ peers }))).toEqual({
       ok: true,
       answer: { peers },
@@ -159,15 +159,15 @@ describe('codec', () => {
   });
 });
 
-describe('news', () => {
+describe('membership updates', () => {
   const written = (news: Parameters<typeof updateJson>[0]): unknown => JSON.parse(JSON.stringify(updateJson(news)));
 
-  test.prop([membershipUpdates], { numRuns: 500 })('reads as what was written', (news) => {
+  test.prop([membershipUpdates], { numRuns: 500 })('survive a round trip', (news) => {
     expect(readUpdate(written(news))).toEqual(news);
   });
 
   test.prop([fc.array(fc.oneof(shapes, membershipUpdates.map(written)), { maxLength: 8 })], { numRuns: 1000 })(
-    'costs no more than the item that is malformed, and what is read survives a round trip',
+    'are skipped individually if malformed, and the rest survive a round trip',
     (entries) => {
       const read = readUpdates(entries);
       expect(read).toEqual(entries.map(readUpdate).filter((news) => news !== undefined));
@@ -177,14 +177,14 @@ describe('news', () => {
 });
 
 describe('base64', () => {
-  test.prop([fc.uint8Array({ maxLength: 200 })])('agrees with the platform both ways', (value) => {
+  test.prop([fc.uint8Array({ maxLength: 200 })])('encodes and decodes like Buffer', (value) => {
     const text = Buffer.from(value).toString('base64');
     expect(encodeBase64(value)).toBe(text);
     expect(decodeBase64(text, value.length)).toEqual(Buffer.from(value));
   });
 
   test.prop([fc.oneof(fc.base64String(), fc.string(), fc.stringMatching(/^[\w+/=\s-]{0,12}$/))], { numRuns: 1000 })(
-    'takes a text only if it is the canonical encoding of what it yields',
+    'accepts only the canonical encoding',
     (text) => {
       const canonical = Buffer.from(text, 'base64').toString('base64') === text;
       expect(decodeBase64(text, 1000) !== undefined).toBe(canonical);
@@ -200,7 +200,7 @@ describe('message ids', () => {
   });
 
   test.prop([version, fc.stringMatching(/^[\da-f]{16}$/), names])(
-    'give back the version whoever passed them on',
+    'yield the original version, no matter which node forwarded them',
     (stamped, instance, from) => {
       const messageId = formatMessageId(stamped, instance);
       const timestampS = Math.floor(stamped.ms / 1000);
@@ -210,7 +210,7 @@ describe('message ids', () => {
   );
 
   test.prop([fc.record({ from: names, timestampS: fc.nat(), messageId: fc.string() })])(
-    'never fail to give some version near the timestamp',
+    'always yield a version within a second of the timestamp',
     (stamp) => {
       const { version: derived } = versionOf(stamp);
       expect(Math.abs(Math.floor(derived.ms / 1000) - stamp.timestampS)).toBeLessThanOrEqual(1);

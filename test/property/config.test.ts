@@ -22,25 +22,25 @@ describe('configuration', () => {
     ),
     fc.dictionary(fc.constantFrom(...flagNames), fc.oneof(anyValue, fc.boolean())),
     anyValue,
-  ])('of any text resolves or says why in printable lines, and never throws', (env, flags, toml) => {
+  ])('resolves any input or reports printable problems, and never throws', (env, flags, toml) => {
     const result = resolveConfig({ env, flags: { ...flags, config: 'f.toml' }, readFile: () => toml });
     for (const line of [...result.warnings, ...(result.ok ? [] : result.problems)]) expect(line).toBe(printable(line));
     if (!result.ok) expect(result.problems.length).toBeGreaterThan(0);
   });
 
-  test.prop([fc.integer({ min: 0, max: 100 * 3_600_000 })])('a duration is printed so that it is read back', (ms) => {
-    expect(parseDuration(formatDuration(ms))).toBe(ms);
-  });
+  test.prop([fc.integer({ min: 0, max: 100 * 3_600_000 })])(
+    'round-trips a duration through formatting and parsing',
+    (ms) => {
+      expect(parseDuration(formatDuration(ms))).toBe(ms);
+    },
+  );
 
-  test.prop([anyValue])('a suggestion is always a name that exists', (name) => {
+  test.prop([anyValue])('suggests only names that exist', (name) => {
     for (const suggestion of similarNames(name, variables)) expect(variables).toContain(suggestion);
   });
 
-  test.prop([fc.string({ unit: 'binary' })])(
-    'printable text stays as it is when it is made printable again',
-    (text) => {
-      expect(printable(printable(text))).toBe(printable(text));
-      expect(printable(text)).not.toMatch(/[\p{Cc}\p{Bidi_Control}\p{Cs}\u2028\u2029]/u);
-    },
-  );
+  test.prop([fc.string({ unit: 'binary' })])('printable() is idempotent and leaves no control characters', (text) => {
+    expect(printable(printable(text))).toBe(printable(text));
+    expect(printable(text)).not.toMatch(/[\p{Cc}\p{Bidi_Control}\p{Cs}\u2028\u2029]/u);
+  });
 });

@@ -14,7 +14,7 @@ const around = { beforeMs: fc.constantFrom(0, 0.4, 1, 30), afterMs: fc.constantF
 const outcome = fc.constantFrom('quorum', 'quorum', 'pending', 'unknown', 'refused');
 const pass = fc.record({ kind: fc.constant('pass'), ms: fc.constantFrom(0.3, 1, 5, 40, 400, 900, 1000) });
 
-/** `told`: how much of versions and expiry the history tells. */
+/** @param told whether the history records a write's version and exact expiry */
 function commands(told: fc.Arbitrary<boolean>, restarts: boolean): fc.Arbitrary<Command[]> {
   const choices = {
     ttlSeconds: fc.constantFrom(1, 2, 8),
@@ -45,7 +45,7 @@ const skews = fc.oneof(
 
 describe('the history of a correct cluster', () => {
   test.prop([knowledge.chain((told) => commands(told, true)), skews], { numRuns: 2000 })(
-    'shows no violation, however writes travel, clocks differ and nodes restart, and whatever of it is known',
+    'has no violations under any delivery order, clock skew, restarts or missing metadata',
     (steps, skewsMs) => {
       const cluster = new RegisterCluster(skewsMs);
       for (const step of steps) cluster.run(step);
@@ -56,31 +56,31 @@ describe('the history of a correct cluster', () => {
   );
 });
 
-/** A fully known history of nodes whose clocks are right. */
+/** A history with complete metadata and no clock skew. */
 interface Known {
   readonly reads: readonly ReadOperation[];
   readonly writes: readonly WriteOperation[];
 }
 
-/** The values, `null` for none, that this read cannot have returned, found by plain search. */
+/** Finds by brute force the values that this read cannot have returned. `null` stands for "not found". */
 type Corruption = (history: Known, read: ReadOperation) => readonly (string | null)[];
 
 const CORRUPTIONS: Readonly<Record<string, Corruption>> = {
   'a value that was never written': () => ['never written'],
-  'a value that was refused': ({ writes }) => valuesOf(writes.filter((write) => write.outcome === 'refused')),
+  'a value whose write was rejected': ({ writes }) => valuesOf(writes.filter((write) => write.outcome === 'refused')),
   'a value that was not written yet': ({ writes }, read) =>
     valuesOf(writes.filter((write) => write.invokedMs > read.completedMs)),
   'a value that has expired': ({ writes }, read) =>
     valuesOf(writes.filter((write) => expiryOf(write) <= Math.floor(read.invokedMs))),
-  'an older value than the process has shown or acknowledged': (history, read) => {
+  'a value older than one the process already returned or acknowledged': (history, read) => {
     const shown = shownBefore(history, read);
     return valuesOf(history.writes.filter((write) => shown.some((newer) => isOlder(write, newer))));
   },
-  'a value that the process had, and then had not': (history, read) =>
+  'a value that reappears after the process reported it missing': (history, read) =>
     earlierAtProcess(history, read)
       .filter((empty) => empty.value === undefined)
       .flatMap((empty) => valuesOf(shownBefore(history, empty))),
-  'nothing, although the process has shown or acknowledged a value and nothing newer can have expired': (
+  'no value, although the process already returned or acknowledged a value that cannot have expired': (
     history,
     read,
   ) => {
@@ -91,7 +91,7 @@ const CORRUPTIONS: Readonly<Record<string, Corruption>> = {
   },
 };
 
-describe('a single read that contradicts the others is found:', () => {
+describe('the checker detects a single read that returns', () => {
   for (const [name, corruption] of Object.entries(CORRUPTIONS)) {
     test.prop([commands(fc.constant(true), false), fc.nat(), fc.nat()], { numRuns: 300 })(
       name,
@@ -107,7 +107,7 @@ describe('a single read that contradicts the others is found:', () => {
   }
 });
 
-/** The history with one read changed, where there is one to which the corruption applies. */
+/** Returns the history with one read corrupted, or `undefined` if the corruption applies to no read. */
 function corrupt(operations: readonly Operation[], corruption: Corruption, whichRead: number, whichValue: number) {
   const possible = operations.flatMap((read) => {
     if (read.kind !== 'read') return [];
@@ -131,7 +131,7 @@ function earlierAtProcess({ reads }: Known, read: ReadOperation): ReadOperation[
   return reads.filter((earlier) => earlier.node === read.node && earlier.completedMs < read.invokedMs);
 }
 
-/** What the process had shown or acknowledged by the time the read began. */
+/** The writes that the process had returned or acknowledged before the read started. */
 function shownBefore(history: Known, read: ReadOperation): WriteOperation[] {
   const values = new Set(earlierAtProcess(history, read).map((earlier) => earlier.value));
   return history.writes.filter((write) => {

@@ -28,7 +28,7 @@ type Event =
 
 const ids = fc.constantFrom(...IDS);
 
-/** Of two processes at most, each of which raises its incarnation: restarts and refutations. */
+/** Two instances and several incarnations per id, to cover both restarts and refutations. */
 const learning = fc.record({
   do: fc.constant('learn' as const),
   id: ids,
@@ -84,10 +84,10 @@ function apply(table: MemberTable, clock: VirtualClock, event: Event): void {
 
 function checkMember(before: Member | undefined, after: Member, event: Event): void {
   const [was, is] = [before?.extension?.incarnation ?? -1, after.extension?.incarnation ?? -1];
-  expect(is, 'an incarnation never goes down').toBeGreaterThanOrEqual(was);
-  expect(after.refusals, 'refusals are failed probes').toBeLessThanOrEqual(after.failedProbes);
+  expect(is, 'an incarnation never decreases').toBeGreaterThanOrEqual(was);
+  expect(after.refusals, 'every refusal counts as a failed probe').toBeLessThanOrEqual(after.failedProbes);
   if (isLive(after)) expect(after.refusals).toBeLessThan(REFUSALS_TO_EVICT);
-  if (isGone(after)) expect(after.verified, 'who has gone counts for no quorum').toBe(false);
+  if (isGone(after)) expect(after.verified, 'a departed member does not count toward a quorum').toBe(false);
   if (before !== undefined) checkChange(before, after, event, is > was);
   if (after.verified && before?.verified !== true) expect([after.introduced, after.reachable]).toEqual([true, true]);
 }
@@ -95,23 +95,26 @@ function checkMember(before: Member | undefined, after: Member, event: Event): v
 function checkChange(before: Member, after: Member, event: Event, renewed: boolean): void {
   const isAnother = renewed && after.extension?.instance !== before.extension?.instance;
   if (isLive(before) && after.state === 'dead') {
-    expect(['probeFailed', 'markDead'], 'nobody is evicted by what others say').toContain(event.do);
-    expect(after.failedProbes, 'nobody is evicted without a failed probe of this node').toBeGreaterThan(0);
+    expect(['probeFailed', 'markDead'], 'hearsay never evicts a member').toContain(event.do);
+    expect(after.failedProbes, 'eviction requires a failed probe by this node').toBeGreaterThan(0);
   }
   if (after.failedProbes < before.failedProbes) {
     const ends = ['answered', 'vouched', 'learn', 'heard'];
-    expect(ends, 'a row of failed probes is broken by signs of life').toContain(event.do);
+    expect(ends, 'only a sign of life resets the failed probes').toContain(event.do);
     if (event.do === 'learn' && isLive(before) && before.extension !== undefined && renewed && !isAnother) {
-      expect(after.address, 'a refutation wipes out no failed probes').not.toEqual(before.address);
+      expect(after.address, 'a refutation does not reset the failed probes').not.toEqual(before.address);
     }
   }
   if (before.state === 'dead' && isLive(after) && !isAnother) {
-    expect(['learn', 'heard', 'answered'], 'the dead come back by speaking and answering').toContain(event.do);
+    expect(
+      ['learn', 'heard', 'answered'],
+      'a dead member revives only by sending a message and answering one',
+    ).toContain(event.do);
     expect(after.heardMs).toBeGreaterThanOrEqual(before.sinceMs);
     expect([after.introduced, after.reachable]).toEqual([true, true]);
   }
   if (isGone(before) && !isGone(after) && !renewed) {
-    expect(event, 'who has gone comes back only by introducing itself').toMatchObject({
+    expect(event, 'a departed member returns only by introducing itself').toMatchObject({
       do: 'learn',
       evidence: 'direct',
     });
@@ -121,19 +124,21 @@ function checkChange(before: Member, after: Member, event: Event, renewed: boole
 function checkTable(table: MemberTable): void {
   const all = [...table.all()];
   const gone = all.filter(isGone);
-  expect(table.live().length + table.dead().length + gone.length, 'live, dead and gone are all').toBe(all.length);
+  expect(table.live().length + table.dead().length + gone.length, 'every member is live, dead or gone').toBe(
+    all.length,
+  );
   expect(table.live().every(isLive)).toBe(true);
   expect(table.enclavePeers()).toEqual(table.live().filter((member) => member.enclave === SELF.enclave));
   expect(table.replicaCount()).toBe(1 + all.filter((member) => member.verified && !isGone(member)).length);
   expect(all.some((member) => member.id === SELF.id || member.address.host === SELF.address.host)).toBe(false);
   for (const member of all) {
-    if (!isGone(member)) expect(table.tombstones.bars(memberInfo(member)), 'who is barred is no member').toBe(false);
+    if (!isGone(member)) expect(table.tombstones.bars(memberInfo(member)), 'a barred node is not a member').toBe(false);
   }
 }
 
 describe('MemberTable', () => {
   test.prop([fc.array(events, { maxLength: 120 })], { numRuns: 500 })(
-    'keeps its invariants, whatever happens',
+    'keeps its invariants under any sequence of events',
     (all) => {
       const clock = new VirtualClock();
       const table = new MemberTable({ clock, log: new RecordingLog(), metrics: new ReadableMetrics() }, SELF);
@@ -145,7 +150,7 @@ describe('MemberTable', () => {
         checkTable(table);
         const leaves = event.do === 'leave' || event.do === 'replaced' || event.do === 'remove';
         if (leaves) continue;
-        expect(after.replicas, 'only leaving and removal lower the count of replicas').toBeGreaterThanOrEqual(
+        expect(after.replicas, 'only leaving and removal lower the replica count').toBeGreaterThanOrEqual(
           before.replicas,
         );
       }
@@ -154,7 +159,7 @@ describe('MemberTable', () => {
 
   test.prop([fc.array(fc.tuple(fc.nat(2 * MAX_MEMBERS), fc.boolean()), { minLength: 1, maxLength: 200 })], {
     numRuns: 20,
-  })('never lists more than its bound, nor displaces a living member that has spoken', (newcomers) => {
+  })('never exceeds MAX_MEMBERS or displaces a live member it has heard from directly', (newcomers) => {
     const table = new MemberTable(
       { clock: new VirtualClock(), log: new RecordingLog(), metrics: new ReadableMetrics() },
       SELF,

@@ -20,18 +20,21 @@ const plain = (all: readonly Frame[] | undefined) =>
   all?.map(({ id, status, headers, body }) => [id, status, Object.entries(headers), Buffer.from(body).toString('hex')]);
 
 describe('frames', () => {
-  test.prop([frames])('are decoded as they were encoded', (sent) => {
+  test.prop([frames])('survive a round trip', (sent) => {
     expect(plain(decodeFrames(encodeFrames(sent)))).toEqual(plain(sent));
   });
 
-  test.prop([frames, fc.nat()])('that are cut off anywhere are fewer, or none', (sent, at) => {
+  test.prop([frames, fc.nat()])('decode to a prefix or are rejected if truncated', (sent, at) => {
     const whole = encodeFrames(sent);
     const decoded = plain(decodeFrames(whole.subarray(0, at % whole.byteLength)));
     if (decoded !== undefined) expect(decoded).toEqual(plain(sent)?.slice(0, decoded.length));
   });
 
-  test.prop([fc.uint8Array({ maxLength: 64 })])('are decoded from arbitrary bytes, or refused', (bytes) => {
-    const decoded = decodeFrames(Buffer.from(bytes));
-    expect(decoded === undefined || decoded.every(({ body }) => body.byteLength <= bytes.byteLength)).toBe(true);
-  });
+  test.prop([fc.uint8Array({ maxLength: 64 })])(
+    'are decoded or rejected without throwing on arbitrary bytes',
+    (bytes) => {
+      const decoded = decodeFrames(Buffer.from(bytes));
+      expect(decoded === undefined || decoded.every(({ body }) => body.byteLength <= bytes.byteLength)).toBe(true);
+    },
+  );
 });

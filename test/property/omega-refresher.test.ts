@@ -17,7 +17,7 @@ import {
 } from '../support/root-lists.js';
 import { VirtualClock } from '../support/virtual-clock.js';
 
-/** Few lists, made once: signing is the slow part. */
+/** Signing is slow, so a few lists are signed once up front. */
 const LIFETIMES_S = [-60, 60, 600, 3600, 3601, 86_400] as const;
 const GOOD = LIFETIMES_S.map((lifetimeS, i) => signedLine({ expiresS: START_S + lifetimeS, nodes: [`n${i}.test:1`] }));
 const BAD = [
@@ -84,7 +84,7 @@ class Story {
     await this.clock.run(0);
   }
 
-  /** Every trigger has its refresh within two rounds of sources that hang. */
+  /** Checks that every triggered refresh finishes within two rounds, even if the sources hang. */
   async end(): Promise<void> {
     await this.clock.run(25_000);
     expect(this.#pending.every(({ ended }) => ended)).toBe(true);
@@ -110,7 +110,7 @@ class Story {
     const refresher = new RootRefresher(ports, poller, cache);
     let newestS = 0;
     holder.subscribe((list) => {
-      // Of this process; what the former one had seen it knows where the disk worked.
+      // This holds per process. After a restart, the previous list is known only if the cache was written.
       expect(list.expiresS).toBeGreaterThanOrEqual(newestS);
       newestS = list.expiresS;
     });
@@ -129,7 +129,7 @@ class Story {
 }
 
 test.prop([fc.array(step, { minLength: 1, maxLength: 40 })], { numRuns: 200 })(
-  'whatever sources and clocks do, only newer lists that verify are used, and none for longer than it counts',
+  'uses only newer, verified, unexpired lists, whatever the sources and the clock do',
   async (steps) => {
     const story = new Story();
     for (const next of steps) {

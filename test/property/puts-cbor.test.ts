@@ -51,21 +51,21 @@ const messages = fc
     ...(part && { part: { from: part, until: 'x' } }),
   }));
 
-/** Without what only says again what the id says, and with values in one kind of array. */
+/** Drops `writeId`, which repeats the message id, and converts values to plain arrays. */
 const comparable = (message) => ({
   ...message,
   puts: message.puts.map(({ writeId: _, data, ...put }) => ({ ...put, data: [...data] })),
 });
 
-describe('writes as CBOR', () => {
-  it.prop([messages], { numRuns: 500 })('say the same as they do as JSON', (message) => {
+describe('CBOR-encoded writes', () => {
+  it.prop([messages], { numRuns: 500 })('decode to the same message as JSON', (message) => {
     const decoded = decodePutsCbor(encodePutsCbor(message));
     expect(comparable(decoded)).toEqual(comparable(message));
     expect(comparable(decodeMessage(encodeMessage(message)).message)).toEqual(comparable(decoded));
   });
 
   it.prop([messages, fc.nat(), fc.nat(255)], { numRuns: 1000 })(
-    'are refused or read, whatever is changed',
+    'are rejected if truncated or padded, and are rejected or still valid if a byte changes',
     (message, at, byte) => {
       const bytes = encodePutsCbor(message);
       expect(decodePutsCbor(bytes.subarray(0, at % bytes.length))).toBeUndefined();
@@ -78,35 +78,38 @@ describe('writes as CBOR', () => {
     },
   );
 
-  it.prop([fc.uint8Array({ maxLength: 500 })])('are total on arbitrary bytes', (bytes) => {
+  it.prop([fc.uint8Array({ maxLength: 500 })])('never make the decoder throw on arbitrary bytes', (bytes) => {
     decodePutsCbor(Buffer.from([0x86, ...bytes]));
     decodeAckCbor(Buffer.from([0x82, ...bytes]), { puts: [1, 2, 3] });
   });
 
-  it('of an older node go as JSON, since their ids have another form', () => {
+  it('are not used for writes from older nodes, whose ids have a different format', () => {
     const put = { from: 'a', timestampS: 1, messageId: 'k-1', key: 'k', data: Buffer.of(1), ttlSeconds: 1, sentMs: 1 };
     expect(encodePutsCbor({ from: 'a', messageId: 'm', sentMs: 1, puts: [put] })).toBeUndefined();
   });
 });
 
-describe('their acknowledgement', () => {
+describe('a CBOR-encoded ACK', () => {
   const sets = fc.uniqueArray(fc.nat(30), { maxLength: 30 }).map((positions) => positions.sort((a, b) => a - b));
 
-  it.prop([names, sets, fc.nat(10)], { numRuns: 500 })('names the same writes', (from, lacking, more) => {
-    const count = (lacking.at(-1) ?? 0) + 1 + more;
-    const message = { from: 'writer', messageId: 'm', puts: Array.from({ length: count }) };
-    const ack = decodeAckCbor(encodeAckCbor({ from, lacking }, count), message);
-    expect(ack).toMatchObject({ type: 'ACK', from, to: 'writer', messageId: 'm' });
-    expect(ack.lacking ?? []).toEqual(lacking);
-  });
+  it.prop([names, sets, fc.nat(10)], { numRuns: 500 })(
+    'round-trips the list of missing writes',
+    (from, lacking, more) => {
+      const count = (lacking.at(-1) ?? 0) + 1 + more;
+      const message = { from: 'writer', messageId: 'm', puts: Array.from({ length: count }) };
+      const ack = decodeAckCbor(encodeAckCbor({ from, lacking }, count), message);
+      expect(ack).toMatchObject({ type: 'ACK', from, to: 'writer', messageId: 'm' });
+      expect(ack.lacking ?? []).toEqual(lacking);
+    },
+  );
 
-  it.prop([sets, fc.nat()])('carries remarks', (overtaken, clusterMs) => {
+  it.prop([sets, fc.nat()])('round-trips remarks', (overtaken, clusterMs) => {
     const message = { puts: Array.from({ length: 31 }) };
     const ack = decodeAckCbor(encodeAckCbor({ from: 'a', overtaken, clusterMs }, 31), message);
     expect([ack.overtaken ?? [], ack.clusterMs ?? 0]).toEqual([overtaken, clusterMs]);
   });
 
-  it('says nothing of writes that it does not name', () => {
+  it('acknowledges only as many writes as it counts, and is rejected if it counts too many', () => {
     const bytes = encodeAckCbor({ from: 'a' }, 2);
     expect(decodeAckCbor(bytes, { puts: [1, 2, 3, 4] }).lacking).toEqual([2, 3]);
     expect(decodeAckCbor(bytes, { puts: [1] })).toBeUndefined();

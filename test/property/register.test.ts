@@ -19,20 +19,20 @@ const command = fc.oneof(
 );
 const commands = fc.array(command, { minLength: 5, maxLength: 60, size: 'max' }) as fc.Arbitrary<RegisterCommand[]>;
 
-/** Where the search was given up, nothing is claimed. */
+/** Ignores searches that gave up, because they prove nothing. */
 function faultsOf(model: RegisterModel, steps: readonly RegisterCommand[]): readonly RegisterFault[] {
   for (const step of steps) model.run(step);
   return checkRegisters(model.operations, { lateMs: 0, mostWays: 2000 }).filter(({ kind }) => kind !== 'given up');
 }
 
 test.prop([commands], { numRuns: 2000 })(
-  'a register that keeps its promise has no fault, whatever clients are told',
+  'a correct register shows no violation, whichever answers the clients receive',
   (steps) => {
     expect(faultsOf(new RegisterModel(), steps)).toEqual([]);
   },
 );
 
-describe('a register is found out where', () => {
+describe('the checker detects a defective register:', () => {
   test.each(REGISTER_DEFECTS)('%s', (defect) => {
     const samples = fc.sample(commands, { numRuns: 500, seed: 1 });
     const found = samples.filter((steps) => faultsOf(new RegisterModel(defect), steps).length > 0);

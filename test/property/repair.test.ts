@@ -19,7 +19,7 @@ const write = fc.record({
 
 type Write = typeof write extends fc.Arbitrary<infer Value> ? Value : never;
 
-/** Puts each write where it is said to be, and says which version of each key is the newest anywhere. */
+/** Applies each write to the replicas it names, and returns the newest version of each key. */
 function spread(writes: readonly Write[], here: Replica, there: Replica): ReadonlyMap<string, Version> {
   const newest = new Map<string, Version>();
   for (const { key, side, age, logical, origin, length } of writes) {
@@ -35,7 +35,7 @@ function spread(writes: readonly Write[], here: Replica, there: Replica): Readon
 
 describe('an anti-entropy session', () => {
   test.prop([fc.array(write, { maxLength: 60 })], { numRuns: 60 })(
-    'makes two replicas equal, with the newest version of each key, whatever is in them',
+    'leaves both replicas with the newest version of every key',
     async (writes) => {
       const clock = new VirtualClock();
       const [here, there] = [new Replica(clock), new Replica(clock)];

@@ -31,7 +31,7 @@ const FIELDS = [
 ];
 const lenient = new Encoder({ useRecords: false, variableMapSize: true, tagUint8Array: false });
 
-/** What CBOR can say, with the protocol's own names and awkward scalars often. */
+/** CBOR values that often contain the protocol's field names and edge-case scalars. */
 const { value: shapes } = fc.letrec<{ value: unknown; map: unknown }>((tie) => ({
   value: fc.oneof(
     { maxDepth: 4 },
@@ -51,31 +51,31 @@ function decodeAll(bytes: Uint8Array): void {
 }
 
 describe('replica codec', () => {
-  test.prop([replicaRequests], { numRuns: 500 })('decodes what it encodes to the same question', (request) => {
+  test.prop([replicaRequests], { numRuns: 500 })('round-trips any request', (request) => {
     expect(plain(decodeReplicaRequest(encodeReplicaRequest(request), timeOf(request.sentMs)))).toEqual(
       plain({ ok: true, request }),
     );
   });
 
-  test.prop([replicaAnswers], { numRuns: 500 })('decodes what it encodes to the same answer', (answer) => {
+  test.prop([replicaAnswers], { numRuns: 500 })('round-trips any answer', (answer) => {
     expect(plain(decodeReplicaAnswer(encodeReplicaAnswer(answer), answer.op, timeOf(answer.sentMs)))).toEqual(
       plain(answer),
     );
   });
 
-  test.prop([replicaAnswers, fc.constantFrom(...OPS)])('takes no answer to another question', (answer, op) => {
+  test.prop([replicaAnswers, fc.constantFrom(...OPS)])('rejects an answer to a different operation', (answer, op) => {
     const decoded = decodeReplicaAnswer(encodeReplicaAnswer(answer), op, timeOf(answer.sentMs));
     expect(decoded === undefined).toBe(op !== answer.op);
   });
 
-  test.prop([fc.uint8Array({ maxLength: 2000 })])('is total on arbitrary bytes', (bytes) => decodeAll(bytes));
+  test.prop([fc.uint8Array({ maxLength: 2000 })])('never throws on arbitrary bytes', (bytes) => decodeAll(bytes));
 
-  test.prop([shapes], { numRuns: 1000 })('is total on CBOR of nearly the right shape', (value) => {
+  test.prop([shapes], { numRuns: 1000 })('never throws on CBOR of nearly the right shape', (value) => {
     decodeAll(lenient.encode(value));
   });
 
   test.prop([replicaRequests, fc.nat(), fc.nat(255)], { numRuns: 500 })(
-    'is total where a byte of a question is another',
+    'never throws on a request with one byte changed',
     (request, at, byte) => {
       const bytes = Uint8Array.from(encodeReplicaRequest(request));
       bytes[at % bytes.byteLength] = byte;
@@ -83,7 +83,7 @@ describe('replica codec', () => {
     },
   );
 
-  test.prop([replicaRequests, fc.nat()])('takes no question that is cut short', (request, cut) => {
+  test.prop([replicaRequests, fc.nat()])('rejects a truncated request', (request, cut) => {
     const bytes = encodeReplicaRequest(request);
     expect(decodeReplicaRequest(bytes.subarray(0, cut % bytes.byteLength), timeOf(0)).ok).toBe(false);
   });

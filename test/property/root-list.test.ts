@@ -18,7 +18,7 @@ function lineOf(text: string): string {
 
 describe('a signed root list', () => {
   test.prop([times, nodes], { numRuns: 50 })(
-    'verifies again as it is written, read from the wire or the cache',
+    'survives a round trip through the wire format and the cache, and still verifies',
     (expiresS, named) => {
       const list = signRootList({ version: ROOT_LIST_VERSION, expiresS, nodes: named }, KEYS, ed25519);
       const line = formatRootList(list);
@@ -30,35 +30,35 @@ describe('a signed root list', () => {
     },
   );
 
-  test.prop([times, nodes, fc.nat()], { numRuns: 200 })(
-    'is refused with any one bit flipped',
-    (expiresS, named, at) => {
-      const bytes = Buffer.from(signedLine({ expiresS, nodes: named }));
-      const bit = at % (bytes.length * 8);
-      const byte = bit >> 3;
-      bytes.writeUInt8(bytes.readUInt8(byte) ^ (1 << (bit & 7)), byte);
-      // As a resolver gives it: one character a byte.
-      expect(verifier().verify(bytes.toString('latin1'), START_S * 1000).ok).toBe(false);
-      expect(verifier().verify(bytes.toString('utf8'), START_S * 1000).ok).toBe(false);
-    },
-  );
+  test.prop([times, nodes, fc.nat()], { numRuns: 200 })('is rejected if any bit is flipped', (expiresS, named, at) => {
+    const bytes = Buffer.from(signedLine({ expiresS, nodes: named }));
+    const bit = at % (bytes.length * 8);
+    const byte = bit >> 3;
+    bytes.writeUInt8(bytes.readUInt8(byte) ^ (1 << (bit & 7)), byte);
+    // A DNS resolver returns one character per byte.
+    expect(verifier().verify(bytes.toString('latin1'), START_S * 1000).ok).toBe(false);
+    expect(verifier().verify(bytes.toString('utf8'), START_S * 1000).ok).toBe(false);
+  });
 
   test.prop([nodes, fc.shuffledSubarray([0, 1, 2, 3], { minLength: 4 }), fc.integer({ min: 0, max: 3 })], {
     numRuns: 50,
-  })('verifies in any order of its fields, and not with one missing or twice', (named, order, which) => {
-    const fields = signedLine({ nodes: named }).split(';');
-    const reordered = order.map((at) => fields[at] ?? '');
-    const codeOf = (parts: readonly string[]) => {
-      const verdict = verifier().verify(parts.join(';'), START_S * 1000);
-      return verdict.ok ? 'ok' : verdict.code;
-    };
-    expect(codeOf(reordered)).toBe('ok');
-    expect(codeOf(reordered.filter((_, at) => at !== which))).toBe('MISSING_FIELD');
-    expect(codeOf([...reordered, reordered[which] ?? ''])).toBe('DUPLICATE_FIELD');
-    expect(codeOf([...reordered, 'x=1'])).toBe('UNKNOWN_FIELD');
-  });
+  })(
+    'verifies with its fields in any order, but not with a missing, duplicate or unknown field',
+    (named, order, which) => {
+      const fields = signedLine({ nodes: named }).split(';');
+      const reordered = order.map((at) => fields[at] ?? '');
+      const codeOf = (parts: readonly string[]) => {
+        const verdict = verifier().verify(parts.join(';'), START_S * 1000);
+        return verdict.ok ? 'ok' : verdict.code;
+      };
+      expect(codeOf(reordered)).toBe('ok');
+      expect(codeOf(reordered.filter((_, at) => at !== which))).toBe('MISSING_FIELD');
+      expect(codeOf([...reordered, reordered[which] ?? ''])).toBe('DUPLICATE_FIELD');
+      expect(codeOf([...reordered, 'x=1'])).toBe('UNKNOWN_FIELD');
+    },
+  );
 
-  test.prop([nodes, fc.infiniteStream(fc.nat())])('verifies in any order of its nodes', (named, stream) => {
+  test.prop([nodes, fc.infiniteStream(fc.nat())])('verifies with its nodes in any order', (named, stream) => {
     const line = signedLine({ nodes: named });
     const keyed = named.map((text) => ({ text, key: stream.next().value as number }));
     const shuffled = keyed.sort((a, b) => a.key - b.key).map(({ text }) => text);
@@ -66,7 +66,7 @@ describe('a signed root list', () => {
   });
 
   test.prop([fc.string({ unit: 'binary', maxLength: 300 })])(
-    'any text is read or refused, and never throws',
+    'is never parsed from arbitrary text, and parsing never throws',
     (text) => {
       expect(parseRootList(text).ok).toBe(false);
       lineOfCacheFile(text);

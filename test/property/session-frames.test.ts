@@ -43,8 +43,8 @@ const calls: fc.Arbitrary<[number, SessionCall][]> = fc.array(
 const hex = (bytes: Uint8Array = new Uint8Array(0)) => Buffer.from(bytes).toString('hex');
 const plain = (all: readonly Call[]) => all.map(({ body, ...call }) => ({ ...call, body: hex(body) }));
 
-describe('the calls of a session', () => {
-  test.prop([calls])('are read as they were made', (made) => {
+describe('session calls', () => {
+  test.prop([calls])('survive a round trip', (made) => {
     const expected = made.map(([id, { key, ttl: ttlSeconds, body = '', ...call }]) => {
       const text = Buffer.from(key).toString();
       return { id, ...call, ttlSeconds, key: text === '' ? undefined : text, body: hex(Buffer.from(body)) };
@@ -52,13 +52,13 @@ describe('the calls of a session', () => {
     expect(plain(callsIn(encodeCalls(made)))).toEqual(expected);
   });
 
-  test.prop([calls, fc.nat()])('that are cut off anywhere are fewer', (made, at) => {
+  test.prop([calls, fc.nat()])('decode to a prefix if truncated', (made, at) => {
     const whole = encodeCalls(made);
     const read = plain(callsIn(whole.subarray(0, at % (whole.length + 1))));
     expect(read).toEqual(plain(callsIn(whole)).slice(0, read.length));
   });
 
-  test.prop([fc.uint8Array({ maxLength: 64 })])('are read from arbitrary bytes, or not', (bytes) => {
+  test.prop([fc.uint8Array({ maxLength: 64 })])('never make the reader throw on arbitrary bytes', (bytes) => {
     expect(callsIn(bytes).every(({ body }) => body.length <= bytes.length)).toBe(true);
   });
 });
@@ -72,7 +72,7 @@ const entries: fc.Arbitrary<Entry> = fc.record({
   version: fc.record({ ms: fc.nat(), logical: fc.nat(1000), origin: fc.string() }),
 });
 
-/** Some of them make the head of the WebSocket frame longer. */
+/** The larger sizes need a longer WebSocket frame header. */
 const bodies = fc
   .tuple(fc.constantFrom(0, 1, 90, 200, 65_500), fc.nat(255))
   .map(([bytes, fill]) => Buffer.alloc(bytes, fill));
@@ -87,7 +87,7 @@ const answers: fc.Arbitrary<CallAnswer[]> = fc.array(
   { minLength: 1, maxLength: 8 },
 );
 
-/** Without the head of the WebSocket frame (RFC 6455 section 5.2). */
+/** Strips the WebSocket frame header (RFC 6455 section 5.2). */
 function payloadOf(frame: Buffer): Buffer {
   const short = frame[1] as number;
   const [at, bytes] =
@@ -96,8 +96,8 @@ function payloadOf(frame: Buffer): Buffer {
   return frame.subarray(at);
 }
 
-describe('the answers of a session', () => {
-  test.prop([answers])('are read as they were given', (given) => {
+describe('session answers', () => {
+  test.prop([answers])('survive a round trip', (given) => {
     const read = answersIn(payloadOf(encodeAnswers(given, clock)));
     expect(read.isWhole).toBe(true);
     expect(read.answers.map(([id, answer]) => [id, { ...answer, body: hex(answer.body) }])).toMatchObject(
@@ -108,7 +108,7 @@ describe('the answers of a session', () => {
     );
   });
 
-  test.prop([answers, fc.nat()])('that are cut off anywhere are fewer', (given, at) => {
+  test.prop([answers, fc.nat()])('decode to a prefix if truncated', (given, at) => {
     const payload = payloadOf(encodeAnswers(given, clock));
     const read = answersIn(payload.subarray(0, at % payload.length));
     const ids = answersIn(payload).answers.map(([id]) => id);

@@ -12,7 +12,7 @@ import { VirtualClock } from '../support/virtual-clock.js';
 
 const edge = fc.constantFrom(0, 35, 36, 1295, 1296, 0xffffffff);
 
-test.prop([fc.oneof(edge, fc.nat(0xffffffff))])('writes numbers as toString does', (value) => {
+test.prop([fc.oneof(edge, fc.nat(0xffffffff))])('base36 matches toString(36)', (value) => {
   expect(base36(value)).toBe(value.toString(36));
 });
 
@@ -24,7 +24,7 @@ const time = fc.oneof(
 );
 
 test.prop([fc.array(time, { minLength: 2, maxLength: 5 })])(
-  'writes times as toISOString does, in any order',
+  'isoTime matches toISOString for any sequence of times',
   (times) => {
     for (const ms of times) expect(isoTime(ms)).toBe(new Date(ms).toISOString());
   },
@@ -43,8 +43,8 @@ const writes = fc.array(
 const hashedOrigin = ({ version, expiresAtMs, keptUntilMs = 0 }) =>
   version.origin + (keptUntilMs - expiresAtMs >= 1000 ? '+' : '');
 
-describe('the digests that are kept', () => {
-  test.prop([writes])('are those of what is held, whatever was written, overwritten and expired', (steps) => {
+describe('incrementally updated digests', () => {
+  test.prop([writes])('match the stored entries after any writes, overwrites and expiries', (steps) => {
     const clock = new VirtualClock();
     const store = new MemoryStore({ clock, metrics: new ReadableMetrics(), log: new RecordingLog() }, { maxBytes: 0 });
     const keys = new Set<string>();
@@ -55,7 +55,7 @@ describe('the digests that are kept', () => {
       );
       clock.advance(pauseMs);
     }
-    // What expires within the running second stays in the digests: they are exact when a second begins.
+    // Entries stay in the digests until the end of the second in which they expire, so compare at a second boundary.
     clock.advance(999 - (clock.nowMs() % 1000));
     const expected = new Uint32Array(2 * BRANCHES * LEAVES_PER_BRANCH);
     const hash = new EntryHash();
@@ -90,12 +90,12 @@ function folded(digests: Uint32Array): number[] {
   return sum;
 }
 
-/** Slots far apart, so that the links have to grow. */
+/** The slots are far apart, which forces the link arrays to grow. */
 const slot = fc.integer({ min: 0, max: 30 }).map((at) => at ** 3);
 const LISTS = 3;
 
 test.prop([fc.array(fc.tuple(slot, fc.integer({ min: 0, max: LISTS - 1 })))])(
-  'SlotLists hold what was put into them and not taken out, the latest first',
+  'SlotLists contain the slots that were added and not removed, newest first',
   (steps) => {
     const links = new SlotLists();
     const heads = new Array<number>(LISTS).fill(NONE);
@@ -124,7 +124,7 @@ function walk(links: SlotLists, head: number): number[] {
 const text = ({ buffer, offset, length }: ValuePlace): string =>
   Buffer.from(new Uint8Array(buffer, offset, length)).toString('latin1');
 
-/** Values as they should be, beside the pages that hold them. */
+/** Keeps the expected values alongside the pages under test. */
 class Model {
   readonly #pages = new ValuePages();
   readonly #values = new Map<number, string>();
@@ -162,7 +162,7 @@ const steps = fc.array(
 );
 
 describe('ValuePages', () => {
-  test.prop([steps])('hold each value in its slot, and change nothing that somebody reads', (all) => {
+  test.prop([steps])('keep each value in its slot and never overwrite bytes that a reader holds', (all) => {
     const model = new Model();
     for (const [at, { slot, length, what }] of all.entries()) {
       if (what === 'write') model.write(slot, String.fromCharCode(at % 256).repeat(length));
@@ -172,7 +172,7 @@ describe('ValuePages', () => {
     model.check();
   });
 
-  it('take little more memory than what they hold, however often it is replaced by values of other lengths', () => {
+  it('use about twice the size of their values at most, even after many replacements of different lengths', () => {
     const pages = new ValuePages();
     const slots = Array.from({ length: 1000 }, (_, slot) => slot);
     const bytes = (length: number) => new Uint8Array(length);
@@ -192,7 +192,7 @@ const awkward = fc.string({
 const bytewise = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b));
 
 describe('key order', () => {
-  test.prop([awkward, awkward], { numRuns: 2000 })('is that of the UTF-8 bytes', (a, b) => {
+  test.prop([awkward, awkward], { numRuns: 2000 })('matches UTF-8 byte order', (a, b) => {
     const [first, second] = [sortable(a), sortable(b)];
     expect(first < second ? -1 : Number(first !== second)).toBe(bytewise(a, b));
   });

@@ -11,10 +11,10 @@ import { VirtualClock } from '../support/virtual-clock.js';
 
 const CAP = 4 * footprint(1, 200);
 
-/** The store as its contract reads, with no index: a list that is searched. */
+/** A reference implementation of the store's contract: a plain list with no index. */
 class NaiveStore {
   entries: Entry[] = [];
-  /** The newest write of each key, whether it was in time or not. */
+  /** The newest write of each key, even if it had already expired on arrival. */
   readonly newest = new Map<string, Entry>();
 
   put(written: Entry, nowMs: number): PutOutcome {
@@ -27,7 +27,7 @@ class NaiveStore {
       this.newest.set(written.key, written);
       return 'expired';
     }
-    // Room is regained at the end of the second in which a value expires.
+    // Space is reclaimed at the end of the second in which a value expires.
     const inTheWay = others.filter((other) => (Math.floor(other.expiresAtMs / 1000) + 1) * 1000 > nowMs);
     if (size(inTheWay) + size([written]) > CAP) return 'full';
     this.entries = [...others, written];
@@ -153,11 +153,11 @@ function setUp(sweeping: boolean): { model: Model; real: Real } {
 describe('MemoryStore', () => {
   test.prop([fc.commands([puts, puts, reads, lists, steps], { maxCommands: 60 }), fc.boolean()], {
     numRuns: 400,
-  })('does what its contract says, swept or not', (commands, sweeping) => {
+  })('behaves like the reference model, with or without the sweeper', (commands, sweeping) => {
     fc.modelRun(() => setUp(sweeping), commands);
   });
 
-  test.prop([fc.array(fc.tuple(puts, steps), { maxLength: 30 })])('holds nothing once all has expired', (pairs) => {
+  test.prop([fc.array(fc.tuple(puts, steps), { maxLength: 30 })])('is empty once everything has expired', (pairs) => {
     const { model, real } = setUp(true);
     for (const [write, step] of pairs) {
       write.run(model, real);

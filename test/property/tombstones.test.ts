@@ -38,15 +38,15 @@ const steps: fc.Arbitrary<readonly Step[]> = fc.array(
 const open = (clock: VirtualClock = new VirtualClock()): Tombstones =>
   new Tombstones({ clock, metrics: new ReadableMetrics() });
 
-/** The highest incarnation that is barred of processes that nobody removed; -1 where none is, not even a node without one. */
+/** Returns the highest barred incarnation for an instance that no tombstone names, or -1 if nothing is barred. */
 function bar(among: Tombstones, id: string): number {
   const barred = [0, 1, 2, 3, 4].filter((incarnation) => among.bars(infoOf(id, { incarnation })));
-  expect(barred, 'whatever is below the incarnation is barred').toEqual([0, 1, 2, 3, 4].slice(0, barred.length));
+  expect(barred, 'all lower incarnations are barred too').toEqual([0, 1, 2, 3, 4].slice(0, barred.length));
   expect(among.bars(infoOf(id))).toBe(barred.length > 0);
   return barred.length - 1;
 }
 
-/** A set of tombstones beside those it has heard of, clamped. */
+/** Checks a tombstone set against all tombstones it has received, with their expiry clamped. */
 class Watched {
   readonly clock: VirtualClock = new VirtualClock();
   readonly #set: Tombstones = open(this.clock);
@@ -59,9 +59,9 @@ class Watched {
     else this.#hear(step);
     for (const [at, id] of IDS.entries()) {
       const after = bar(this.#set, id);
-      expect(after, 'only what has not expired bars').toBeLessThanOrEqual(this.#highest(id));
+      expect(after, 'only an unexpired tombstone bars a node').toBeLessThanOrEqual(this.#highest(id));
       const hasWaited = step !== 'expire' && 'waitMs' in step;
-      if (!hasWaited) expect(after, 'only time takes a bar away').toBeGreaterThanOrEqual(before[at] ?? -1);
+      if (!hasWaited) expect(after, 'only the passage of time lifts a bar').toBeGreaterThanOrEqual(before[at] ?? -1);
     }
   }
 
@@ -82,21 +82,18 @@ class Watched {
 }
 
 describe('tombstones', () => {
-  test.prop([steps], { numRuns: 500 })(
-    'bar ever more until they expire, and nothing after that, nor for longer than a day',
-    (sequence) => {
-      const watched = new Watched();
-      for (const step of sequence) watched.do(step);
-      watched.clock.advance(LONGEST_MS);
-      expect(watched.isEmpty).toBe(true);
-    },
-  );
+  test.prop([steps], { numRuns: 500 })('bar a node until they expire, and never for longer than a day', (sequence) => {
+    const watched = new Watched();
+    for (const step of sequence) watched.do(step);
+    watched.clock.advance(LONGEST_MS);
+    expect(watched.isEmpty).toBe(true);
+  });
 
   test.prop([
     fc
       .array(tombstones, { maxLength: 12 })
       .chain((all) => fc.tuple(fc.constant(all), fc.shuffledSubarray(all, { minLength: all.length }))),
-  ])('are the same in whatever order, and however often, they are heard of', ([all, other]) => {
+  ])('converge regardless of order and duplicates', ([all, other]) => {
     const [one, two] = [open(), open()];
     for (const tombstone of all) one.set(tombstone);
     for (const tombstone of [...other, ...all]) two.set(tombstone);

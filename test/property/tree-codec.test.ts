@@ -17,7 +17,9 @@ const FIELDS = [
 const WORDS = [...TYPES, 'PUT', 'ACK', 'PING', 'SYNC', 'true', 'false', 'replica', 'read', 'ok', 'a', '', 'AA=='];
 const lenient = new Encoder({ useRecords: false, variableMapSize: true, tagUint8Array: false });
 
-/** What CBOR can say, with the protocol's own names and awkward scalars often; and JSON, where bytes are turned into text. */
+/**
+ * CBOR values that often contain the protocol's field names and edge-case scalars. `textual` converts them for JSON.
+ */
 const { value: shapes, map: maps } = fc.letrec<{ value: unknown; map: Record<string, unknown> }>((tie) => ({
   value: fc.oneof(
     { maxDepth: 4 },
@@ -34,7 +36,7 @@ const { value: shapes, map: maps } = fc.letrec<{ value: unknown; map: Record<str
 
 const types = fc.constantFrom<unknown>(...TYPES, 'later', 7);
 
-/** A result is one of three, and what was read says the same once it is written and read again. */
+/** Checks that the data is malformed, unsigned or valid, and that a valid frame survives a round trip. */
 function expectSound(kind: 'json' | 'cbor', data: string | Uint8Array): void {
   for (const signer of Object.values(SIGNERS)) {
     const codec = createFrameCodec(kind, signer);
@@ -50,15 +52,15 @@ function frameIn(result: FrameResult): DecodedFrame | undefined {
   return result.ok ? result.frame : undefined;
 }
 
-/** What may come of a signed frame that was changed: nothing at all, the same frame, or one that is ignored. */
+/** A corrupted signed frame must be rejected, ignored, or decoded to the original frame. */
 function expectSame(result: FrameResult, frame: Frame): void {
   const read = frameIn(result);
   if (read !== undefined && read.type !== 'unknown') expect(plain(read)).toEqual(plain(frame));
 }
 
-describe.each(['json', 'cbor'] as const)('the %s codec of the tree', (kind) => {
+describe.each(['json', 'cbor'] as const)("the tree's %s codec", (kind) => {
   test.prop([frames, fc.constantFrom('open' as const, 'signed' as const)], { numRuns: 500 })(
-    'decodes what it encodes to the same frame',
+    'round-trips any frame',
     (frame, mode) => {
       const sent = createFrameCodec(kind, SIGNERS[mode]).encode(frame);
       expect(plain(createFrameCodec(kind, SIGNERS[mode]).decode(sent))).toEqual(plain({ ok: true, frame }));
@@ -66,11 +68,11 @@ describe.each(['json', 'cbor'] as const)('the %s codec of the tree', (kind) => {
   );
 
   test.prop([fc.oneof(fc.uint8Array({ maxLength: 500 }), fc.string({ unit: 'binary' }), fc.json())], { numRuns: 500 })(
-    'is total on arbitrary data',
+    'never throws on arbitrary data',
     (data) => expectSound(kind, data),
   );
 
-  test.prop([types, maps], { numRuns: 1000 })('is total on payloads of nearly the right shape', (type, payload) => {
+  test.prop([types, maps], { numRuns: 1000 })('never throws on payloads of nearly the right shape', (type, payload) => {
     const data =
       kind === 'json'
         ? JSON.stringify({ type, payload: textual(payload) })
@@ -78,12 +80,12 @@ describe.each(['json', 'cbor'] as const)('the %s codec of the tree', (kind) => {
     expectSound(kind, data);
   });
 
-  test.prop([shapes], { numRuns: 500 })('is total on frames of nearly the right shape', (frame) => {
+  test.prop([shapes], { numRuns: 500 })('never throws on frames of nearly the right shape', (frame) => {
     expectSound(kind, kind === 'json' ? (JSON.stringify(textual(frame)) ?? '') : lenient.encode(frame));
   });
 
   test.prop([frames, fc.nat(), fc.nat(255)], { numRuns: 500 })(
-    'is total where a byte is another',
+    'never throws on a frame with one byte changed',
     (frame, at, byte) => {
       const bytes = Uint8Array.from(Buffer.from(createFrameCodec(kind, OPEN).encode(frame)));
       bytes[at % bytes.byteLength] = byte;
@@ -92,7 +94,7 @@ describe.each(['json', 'cbor'] as const)('the %s codec of the tree', (kind) => {
   );
 
   test.prop([frames, fc.nat(), fc.nat(7)], { numRuns: 500 })(
-    'takes no signed frame for another one where a bit was flipped',
+    'never decodes a signed frame to a different frame if a bit is flipped',
     (frame, at, bit) => {
       const bytes = Uint8Array.from(Buffer.from(createFrameCodec(kind, SIGNERS.signed).encode(frame)));
       const index = at % bytes.byteLength;
@@ -103,7 +105,7 @@ describe.each(['json', 'cbor'] as const)('the %s codec of the tree', (kind) => {
     },
   );
 
-  test.prop([frames, fc.nat()])('takes no frame that is cut short', (frame, cut) => {
+  test.prop([frames, fc.nat()])('rejects a truncated frame', (frame, cut) => {
     const sent = createFrameCodec(kind, OPEN).encode(frame);
     expect(createFrameCodec(kind, OPEN).decode(sent.slice(0, cut % sent.length))).toEqual({
       ok: false,
@@ -112,8 +114,8 @@ describe.each(['json', 'cbor'] as const)('the %s codec of the tree', (kind) => {
   });
 });
 
-describe('every bit of a signed frame of each type', () => {
-  test.each(SAMPLES)('counts in a $type', (frame) => {
+describe('flipping any bit of a signed frame', () => {
+  test.each(SAMPLES)('never turns a $type into a different frame', (frame) => {
     for (const kind of ['json', 'cbor'] as const) {
       const codec = createFrameCodec(kind, SIGNERS.signed);
       const sent = Buffer.from(codec.encode(frame));
@@ -126,12 +128,12 @@ describe('every bit of a signed frame of each type', () => {
   });
 });
 
-describe('the payload that is signed', () => {
+describe('the signed payload', () => {
   const whitespace = fc.stringMatching(/^[ \t\r\n]{0,3}$/);
   const members = fc.array(fc.tuple(fc.oneof(fc.constantFrom('payload', 'type', 'a'), fc.string()), fc.jsonValue()));
 
   test.prop([members, whitespace, fc.constantFrom(undefined, 1, '\t')], { numRuns: 1000 })(
-    'is the text of the one that JSON.parse takes',
+    'is the text of the property that JSON.parse would use',
     (entries, space, indent) => {
       const text = entries
         .map(
@@ -147,22 +149,25 @@ describe('the payload that is signed', () => {
     },
   );
 
-  test.prop([frames], { numRuns: 500 })('is what JSON.stringify prints, as nodes in the field verify', (frame) => {
-    const text = createFrameCodec('json', SIGNERS.signed).encode(frame) as string;
-    const { payload, signature } = JSON.parse(text) as { payload: unknown; signature: string };
-    expect(SIGNERS.signed.verify(Buffer.from(JSON.stringify(payload)), signature)).toBe('ok');
-    expect(memberText(text, 'payload')).toBe(JSON.stringify(payload));
-  });
+  test.prop([frames], { numRuns: 500 })(
+    'matches the output of JSON.stringify, which is what deployed nodes verify',
+    (frame) => {
+      const text = createFrameCodec('json', SIGNERS.signed).encode(frame) as string;
+      const { payload, signature } = JSON.parse(text) as { payload: unknown; signature: string };
+      expect(SIGNERS.signed.verify(Buffer.from(JSON.stringify(payload)), signature)).toBe('ok');
+      expect(memberText(text, 'payload')).toBe(JSON.stringify(payload));
+    },
+  );
 
   test.prop([
     fc.string({ unit: fc.constantFrom('"', '\\', '{', '}', '[', ']', ':', ',', ' ', 'payload', 'a') }),
     fc.nat(3),
-  ])('is looked for to an end in any text', (text) => {
+  ])('is located without hanging or throwing on any text', (text) => {
     expect(['string', 'undefined']).toContain(typeof memberText(text, 'payload'));
   });
 });
 
-/** The same with text for bytes, as JSON has none. */
+/** Replaces byte arrays with base64, because JSON has no binary type. */
 function textual(value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('base64');
   if (Array.isArray(value)) return value.map(textual);

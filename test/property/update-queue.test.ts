@@ -20,7 +20,9 @@ const ids = fc.constantFrom('a', 'b', 'c');
 const incarnations = fc.nat(2);
 const signs = fc.constantFrom(0, 100, 249, 250, 1000);
 
-/** Few nodes, incarnations and accusers, so that items meet; claims differ in nothing else. */
+/**
+ * Uses few nodes, incarnations and accusers so that updates collide. All other fields of an accusation are constant.
+ */
 const items: fc.Arbitrary<MembershipUpdate> = fc.oneof(
   fc
     .tuple(ids, incarnations)
@@ -60,20 +62,20 @@ const steps: fc.Arbitrary<readonly Step[]> = fc.array(
   { maxLength: 60 },
 );
 
-/** What an item says, but for how long ago. */
+/** Identifies an update, ignoring `silentMs`. */
 const nameOf = (update: MembershipUpdate): string => JSON.stringify({ ...update, silentMs: 0 });
 const standing = (update: MembershipUpdate): string => `${update.kind} ${subjectOf(update).incarnation}`;
 
-/** A queue beside what must hold of it. */
+/** Wraps a queue and checks its invariants. */
 class Watched {
   readonly clock: VirtualClock = new VirtualClock();
   readonly queue: UpdateQueue = new UpdateQueue(
     { clock: this.clock, metrics: new ReadableMetrics() },
     { liveCount: () => LIVE },
   );
-  /** How often each item was told since it was last queued. */
+  /** How often each update has been sent since it was last queued. */
   readonly #told = new Map<string, number>();
-  /** The latest status queued of each node. */
+  /** The latest status queued for each node. */
   readonly #latest = new Map<string, MembershipUpdate>();
   readonly #untold = new Map<string, MembershipUpdate>();
 
@@ -89,7 +91,7 @@ class Watched {
     const taken = this.queue.take(maxItems, maxBytes);
     expect(taken.length).toBeLessThanOrEqual(maxItems);
     expect(taken.reduce((sum, update) => sum + updateBytes(update) + 1, 0)).toBeLessThanOrEqual(maxBytes);
-    expect(new Set(taken.map(nameOf)).size, 'nothing twice in one message').toBe(taken.length);
+    expect(new Set(taken.map(nameOf)).size, 'a message contains no duplicates').toBe(taken.length);
     for (const update of taken) this.#tell(update);
   }
 
@@ -105,15 +107,15 @@ class Watched {
     const { id } = subjectOf(update);
     const latest = this.#latest.get(id);
     if (update.kind === 'heard' || latest === undefined) return;
-    expect(standing(update), 'what is overtaken is not told').toBe(standing(latest));
+    expect(standing(update), 'a superseded update is not sent').toBe(standing(latest));
     const untold = this.#untold.get(id);
     if (untold !== undefined && nameOf(untold) === nameOf(update)) this.#untold.delete(id);
   }
 }
 
-describe('the queue of updates', () => {
+describe('the update queue', () => {
   test.prop([steps], { numRuns: 500 })(
-    'tells nothing more often than the limit, nothing overtaken, and the latest status of each node at last',
+    "respects the retransmit limit, drops superseded updates, and eventually sends each node's latest status",
     (sequence) => {
       const watched = new Watched();
       for (const step of sequence) {
@@ -131,7 +133,7 @@ describe('the queue of updates', () => {
     fc
       .array(items, { maxLength: 25 })
       .chain((all) => fc.tuple(fc.constant(all), fc.shuffledSubarray(all, { minLength: all.length }))),
-  ])('holds the same in whatever order updates came', ([all, other]) => {
+  ])('has the same contents regardless of arrival order', ([all, other]) => {
     expect(held(other)).toEqual(held(all));
   });
 });

@@ -10,7 +10,7 @@ import { SeededRng } from '../support/ports.js';
 
 const bucketCounts = fc.integer({ min: 0, max: 7 }).map((exponent) => 2 ** exponent);
 
-/** One of two nodes that exchange what they know, and where it keeps that. */
+/** One of two nodes that exchange views. */
 class Side {
   readonly id: string;
   readonly view: View;
@@ -27,7 +27,7 @@ class Side {
     for (const other of removed) this.#bury({ id: other, incarnation: 1, removedAtMs: 1, expiresAtMs: 2, by: id });
   }
 
-  /** Takes in what another answers to the digest of this one, having learnt of this one by its question. */
+  /** Sends this node's digest to `other` and applies the answer. The request also introduces this node to `other`. */
   ask(other: Side): ViewAnswer {
     other.#learn(this.id);
     const answer = other.view.answer(this.id, this.view.digest());
@@ -56,7 +56,7 @@ const someIds = (prefix: string) =>
     { maxLength: 40 },
   );
 
-describe('digests of views', () => {
+describe('view digests', () => {
   test.prop([fc.uniqueArray(nodeInfos, { selector: ({ id }) => id }), bucketCounts, fc.infiniteStream(fc.nat())])(
     'do not depend on the order in which nodes became known',
     (infos, buckets, order) => {
@@ -70,7 +70,7 @@ describe('digests of views', () => {
   );
 
   test.prop([fc.uniqueArray(nodeInfos, { selector: ({ id }) => id, minLength: 1 }), bucketCounts, fc.nat()])(
-    'differ where one node is missing',
+    'differ if one node is missing',
     (infos, buckets, at) => {
       const entries = infos.map((info) => nodeEntry(info, info));
       expect(digestOf(entries.toSpliced(at % entries.length, 1), buckets)).not.toEqual(digestOf(entries, buckets));
@@ -78,9 +78,9 @@ describe('digests of views', () => {
   );
 });
 
-describe('an exchange of views', () => {
+describe('a view exchange', () => {
   test.prop([someIds('n'), someIds('n'), someIds('r'), someIds('r')])(
-    'of one request each way leaves both with the union, and the next one tells nothing',
+    'gives both nodes the union after one request each way, and the next exchange is empty',
     (knownToA, knownToB, removedByA, removedByB) => {
       const a = new Side('a', knownToA, removedByA);
       const b = new Side('b', knownToB, removedByB);
@@ -95,7 +95,7 @@ describe('an exchange of views', () => {
   );
 
   test.prop([fc.integer({ min: 500, max: 900 })], { numRuns: 5 })(
-    'is bounded, and repeated ones get through all: a third each, in any order',
+    'is limited in size, and converges within 12 rounds for a large cluster',
     (size) => {
       const b = new Side(
         'b',

@@ -14,7 +14,7 @@ import { VIRTUAL_START_MS, VirtualClock } from '../../support/virtual-clock.js';
 const HOUR_MS = 3_600_000;
 const YEAR_MS = 365 * 24 * HOUR_MS;
 
-/** Two nodes whose machines believe in different times. */
+/** Two nodes whose wall clocks differ by `apartMs`. */
 function pair(apartMs: number) {
   const [here, there] = [new VirtualClock(), new VirtualClock(VIRTUAL_START_MS + apartMs)];
   return {
@@ -24,8 +24,8 @@ function pair(apartMs: number) {
   };
 }
 
-describe('the time by which lifetimes count', () => {
-  it.each([HOUR_MS, -HOUR_MS, YEAR_MS, -YEAR_MS])('does not jump where the wall clock is set by %i ms', (ms) => {
+describe('the clock used for TTLs', () => {
+  it.each([HOUR_MS, -HOUR_MS, YEAR_MS, -YEAR_MS])('does not jump if the wall clock is changed by %i ms', (ms) => {
     const machine = new VirtualClock();
     const clock = new ClusterClock(machine);
     machine.advance(1000);
@@ -34,11 +34,11 @@ describe('the time by which lifetimes count', () => {
     expect([clock.nowMs(), clock.wallMs()]).toEqual([VIRTUAL_START_MS + 1500, VIRTUAL_START_MS + 1500 + ms]);
   });
 
-  it('has no moment before 1970, which no message could name, where the machine believes it is then', () => {
+  it("stays well after 1970 even if the machine's clock is near zero, because messages cannot carry negative times", () => {
     expect(new ClusterClock(new VirtualClock(5000)).nowMs()).toBeGreaterThan(HOUR_MS);
   });
 
-  it('does not follow the cluster', () => {
+  it('does not follow the cluster time', () => {
     const clock = new ClusterClock(new VirtualClock());
     clock.follow({ ms: VIRTUAL_START_MS + YEAR_MS, logical: 0 });
     expect([clock.nowMs(), clock.clusterMs()]).toEqual([VIRTUAL_START_MS, VIRTUAL_START_MS + YEAR_MS]);
@@ -47,7 +47,7 @@ describe('the time by which lifetimes count', () => {
 
 describe('versions', () => {
   it.each([HOUR_MS, -HOUR_MS, YEAR_MS, -YEAR_MS, 3, 0])(
-    'follow the order of writing where clocks are %i ms apart, once the two have met',
+    'are ordered by write time once two nodes have met, even with clocks %i ms apart',
     (apartMs) => {
       const { here, there, advance } = pair(apartMs);
       here.follow({ ms: there.clusterMs(), logical: 0 });
@@ -70,7 +70,7 @@ describe('versions', () => {
     { maxLength: 60 },
   );
 
-  it.prop([steps])('are above all that was given or followed before, however the wall clock is set', (all) => {
+  it.prop([steps])('exceed every version issued or seen before, however the wall clock changes', (all) => {
     const machine = new VirtualClock();
     const clock = new ClusterClock(machine);
     let last = clock.version('n');
@@ -86,7 +86,7 @@ describe('versions', () => {
   });
 
   it.each([0, MAX_LOGICAL])(
-    'differ, and newcomers follow, where a member has named the latest time there is: %i',
+    'stay distinct, and new nodes still follow, after a member reports the latest allowed time (logical %i)',
     (logical) => {
       const { here, there, advance } = pair(HOUR_MS);
       here.follow({ ms: LATEST_MS, logical });
@@ -99,12 +99,12 @@ describe('versions', () => {
     },
   );
 
-  it('fit a message, also where they replace the last one that does', () => {
+  it('fit in a message even when replacing the largest version that fits', () => {
     const last = { ms: MAX_TIMESTAMP_MS, logical: MAX_LOGICAL };
     expect(new ClusterClock(new VirtualClock()).version('n', last)).toEqual({ ...last, origin: 'n' });
   });
 
-  it('replace one that is too far ahead to be followed, and leave the clock where it is', () => {
+  it('can replace a version that is too far ahead to follow, without moving the clock', () => {
     const clock = new ClusterClock(new VirtualClock());
     const held = { ms: LATEST_MS + 1, logical: 7, origin: 'm' };
     clock.follow(held);

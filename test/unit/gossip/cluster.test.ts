@@ -3,7 +3,7 @@ import type { SimNode } from '../../sim/world/node.js';
 import { startMany, World } from '../../sim/world/world.js';
 
 const SEED = 20_261_120;
-/** Slow enough for what is sent at once to arrive in any order. */
+/** Enough jitter for messages sent together to arrive in any order. */
 const DELAYS = { delay: { kind: 'uniform', minMs: 0, maxMs: 10 } } as const;
 
 let world: World;
@@ -15,28 +15,28 @@ beforeEach(() => {
 
 const OUTCOMES = { 201: 'quorum', 202: 'pending', 503: 'overloaded', 507: 'full' } as const;
 
-/** How a write has ended after `waitMs`. */
+/** Writes a key and returns the outcome after `waitMs`. */
 async function write(node: SimNode, key: string, waitMs = 100): Promise<string | undefined> {
   const operation = world.clients.put(node, key, 600);
   await world.run(waitMs);
   return operation.status && OUTCOMES[operation.status];
 }
 
-/** What becomes of everything that one node sends to another from now on. */
+/** Sets the fault for all later traffic from one node to another. `undefined` clears it. */
 function setPath(from: SimNode, to: SimNode, path: 'silent' | 'refused' | 'reset' | undefined): void {
   world.network.setLink(from.machine, to.machine, path && { path });
 }
 
 async function three(): Promise<[SimNode, SimNode, SimNode]> {
   const [a, b, c] = await startMany(world, 3);
-  if (a === undefined || b === undefined || c === undefined) throw new Error('three nodes');
+  if (a === undefined || b === undefined || c === undefined) throw new Error('expected three nodes');
   return [a, b, c];
 }
 
 const members = (node: SimNode) => node.core.gossip.members;
 
 describe('Gossip over a network', () => {
-  it('a restart with its clock set back, and no seed to ask, is told by whom it probes', async () => {
+  it('a node that restarts without seeds and with its clock set back learns its old incarnation by probing', async () => {
     const [a, b, c] = await three();
     void world.leave(a);
     await world.run(100);
@@ -52,14 +52,14 @@ describe('Gossip over a network', () => {
     expect(again.self.incarnation).toBeGreaterThan(a.self.incarnation);
   });
 
-  it('a restart with its clock set back is told by whom it probes where the former goodbye comes late', async () => {
+  it("a node that restarts with its clock set back rejoins even if its predecessor's goodbye arrives late", async () => {
     const [a, b, c] = await three();
     void world.leave(a);
     await world.run(100);
     world.kill(b);
     world.kill(c);
     world.jumpClock(a, -60_000);
-    // These have never heard of the former process, nor of its goodbye.
+    // These nodes have never heard of the previous process or its goodbye.
     const d = world.startNode({ id: 'd' });
     const e = world.startNode({ id: 'e', seeds: [d.address] });
     const again = world.startNode({ id: a.id, address: a.address, seeds: [d.address] });
@@ -77,7 +77,7 @@ describe('Gossip over a network', () => {
     expect(again.self.incarnation).toBeGreaterThan(a.self.incarnation);
   });
 
-  it('two live processes of one id do not conflict for ever', async () => {
+  it('two live processes with the same id eventually stop displacing each other', async () => {
     const [a, b] = await three();
     const moves: string[] = [];
     members(a).subscribe(({ kind, member }) => void (kind === 'moved' && moves.push(member.id)));
@@ -89,7 +89,7 @@ describe('Gossip over a network', () => {
   });
 
   it.each(['kill', 'leave'] as const)(
-    'duplicate id that is gone (%s), leaves its place to the other',
+    'the original node is restored after a duplicate with its id stops (%s)',
     async (going) => {
       const [a, b] = await three();
       const other = world.startNode({ id: b.id, seeds: [a.address] });
@@ -102,7 +102,7 @@ describe('Gossip over a network', () => {
   );
 
   it.each([7, 8, 10])(
-    'duplicate id that is started %i times, and is gone then, leaves its place to the other',
+    'the original node is restored after a duplicate with its id is started and killed %i times',
     async (times) => {
       const [a, b, c] = await three();
       for (let started = 0; started < times; started++) {
@@ -117,7 +117,7 @@ describe('Gossip over a network', () => {
     },
   );
 
-  it('seeds that are replaced at once found no cluster of their own', async () => {
+  it('seeds that are replaced at the same time do not form a separate cluster', async () => {
     const [a, b, c] = await three();
     for (const node of [a, b]) void world.leave(node);
     await world.runUntil(() => a.process.hasEnded && b.process.hasEnded, 1000);
@@ -129,7 +129,7 @@ describe('Gossip over a network', () => {
     expect(c.peers).toEqual(['a2', 'b2', d.id]);
   });
 
-  it('seeds that come up later end separate groups', async () => {
+  it('seeds that start late merge the separate groups', async () => {
     const [a, b] = [
       { host: '10.9.0.1', port: 8080 },
       { host: '10.9.0.2', port: 8080 },
@@ -146,7 +146,7 @@ describe('Gossip over a network', () => {
     for (const node of [c, d, ...late]) expect(node.peers).toHaveLength(3);
   });
 
-  it('a chain and a ring of seeds that start at once become one cluster', async () => {
+  it('nodes whose seeds form a chain or a ring become one cluster when started together', async () => {
     const addresses = Array.from({ length: 12 }, (_, i) => ({ host: `10.8.0.${i}`, port: 8080 }));
     for (const isRing of [false, true]) {
       const nodes = addresses.map((address, i) => {
@@ -159,7 +159,7 @@ describe('Gossip over a network', () => {
     }
   });
 
-  it('a killed node is evicted within four seconds, and writes go on', async () => {
+  it('a killed node is evicted within four seconds, and writes keep succeeding', async () => {
     const [a, b, c] = await three();
     world.kill(c);
     expect(await write(a, 'during')).toBe('quorum');
@@ -168,7 +168,7 @@ describe('Gossip over a network', () => {
     expect(await write(a, 'after')).toBe('quorum');
   });
 
-  it('a node that stood still for long helps to find a silent one as soon as it is back', async () => {
+  it('a node that resumes after a long pause helps detect an unresponsive node right away', async () => {
     const [a, b, c] = await three();
     world.stall(b, 20_000);
     await world.run(25_000);
@@ -181,9 +181,9 @@ describe('Gossip over a network', () => {
     expect([a.peers, b.peers]).toEqual([['n2'], ['n1']]);
   });
 
-  it('a write is repeated where the answer was lost with the ACK in it', async () => {
+  it('a write is retried if the answer that carried its ACK was lost', async () => {
     const [a, b, c] = await three();
-    // The answer is lost before the path is back, and the write repeated after that.
+    // A fixed delay ensures that the answer is lost before the link recovers, and the retry comes after.
     world.network.setBase({ delay: { kind: 'uniform', minMs: 1, maxMs: 1 } });
     setPath(a, c, 'refused');
     setPath(b, a, 'reset');
@@ -192,7 +192,7 @@ describe('Gossip over a network', () => {
     expect(b.metrics.value('repram_writes_repeated_total')).toBe(1);
   });
 
-  it('a node that is said to have left, and has not, is back everywhere, though nobody tells it', async () => {
+  it('a node that is wrongly marked as left rejoins everywhere without being notified', async () => {
     const [a, b, c] = await three();
     for (const node of [a, b]) members(node).leave('n3', c.self.incarnation);
     expect([a.peers, b.peers]).toEqual([['n2'], ['n1']]);

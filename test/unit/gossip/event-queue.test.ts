@@ -23,7 +23,7 @@ const add = (...kinds: readonly string[]): void => {
 const delivered = () => Promise.resolve();
 
 describe('EventQueue', () => {
-  it('events are delivered in order after the call', async () => {
+  it('delivers events in order, after the call has returned', async () => {
     listen('a');
     listen('b');
     add('1', '2');
@@ -34,7 +34,7 @@ describe('EventQueue', () => {
     expect(seen).toEqual(['a 1', 'b 1', 'a 2', 'b 2', 'a 3', 'b 3']);
   });
 
-  it('an event that a listener causes comes after those that are there already', async () => {
+  it('delivers an event added by a listener after the events already queued', async () => {
     queue.subscribe(({ kind }) => kind === '1' && add('3'));
     listen('a');
     add('1', '2');
@@ -42,7 +42,7 @@ describe('EventQueue', () => {
     expect(seen).toEqual(['a 1', 'a 2', 'a 3']);
   });
 
-  it('exception of a listener costs the others nothing, and is logged', async () => {
+  it("logs a listener's exception and still calls the other listeners", async () => {
     queue.subscribe(({ kind }) => {
       if (kind === '1') throw new Error('broken');
     });
@@ -51,7 +51,7 @@ describe('EventQueue', () => {
     await delivered();
     expect(seen).toEqual(['a 1', 'a 2']);
     expect(log.lines).toMatchObject([
-      { level: 'error', message: 'a listener to events failed', fields: { events: 'tests', reason: 'broken' } },
+      { level: 'error', message: 'an event listener threw an error', fields: { events: 'tests', reason: 'broken' } },
     ]);
   });
 });

@@ -28,7 +28,7 @@ const replyOf = (receipt: Receipt) => (receipt.kind === 'ok' ? receipt.reply : u
 const toldTo = (host: string) => bench.transport.of('NEWS', host).flatMap(({ message }) => message.updates);
 
 describe('Removal', () => {
-  it('of a member is told it, and the others, and the old peers are not', async () => {
+  it('is announced to the removed member and the other members, but not to older nodes', async () => {
     const tombstone = bench.gossip.remove('a');
     await bench.clock.run(1000);
     const nowMs = bench.clock.nowMs() - 1000;
@@ -46,7 +46,7 @@ describe('Removal', () => {
     expect([bench.member('a').state, bench.events]).toEqual(['removed', [['removed', 'a']]]);
   });
 
-  it('of a member ends its connections before it is told and afterwards, not meanwhile', async () => {
+  it("closes the member's connections before and after notifying it, but not in between", async () => {
     const forgottenAtSend: number[] = [];
     bench.transport.onSend = (to, message) => {
       if (to.host === 'a.test' && message.type === 'NEWS') forgottenAtSend.push(bench.transport.forgotten.length);
@@ -60,23 +60,23 @@ describe('Removal', () => {
     ]);
   });
 
-  it('of an old peer that says that it is there is not answered with who is', async () => {
+  it('stops SYNC replies to a removed older node', async () => {
     bench.gossip.remove('old');
     bench.gossip.receive({ type: 'SYNC', from: 'old', timestampS: 1, messageId: '', nodeInfo: infoOf('old') });
     await bench.clock.run(0);
     expect(bench.transport.of('SYNC', 'old.test')).toEqual([]);
   });
 
-  it('of an old peer names no process, nor that of ours in whose place it came', () => {
+  it('records no instance for an older node, even if it replaced a repram-node process', () => {
     bench.gossip.members.learn(infoOf('a', { address: 'elsewhere.test' }), 'direct');
     expect([bench.gossip.remove('old')?.instance, bench.gossip.remove('a')?.instance]).toEqual([undefined, undefined]);
   });
 
-  it('of an unknown node is none', () => {
+  it('does nothing for an unknown node or this node itself', () => {
     expect([bench.gossip.remove('nobody'), bench.gossip.remove(SELF.id)]).toEqual([undefined, undefined]);
   });
 
-  it('a removed member that goes on asking is told that it was removed', () => {
+  it('is reported to a removed member that keeps probing', () => {
     const tombstone = bench.gossip.remove('a');
     const other = bench.gossip.remove('old');
     expect(replyOf(bench.gossip.receive(pingOf(ours('a'))))).toMatchObject({
@@ -89,7 +89,7 @@ describe('Removal', () => {
     expect(bench.gossip.receive(pingOf(infoOf('old'), { from: 'x' }))).toEqual({ kind: 'ok' });
   });
 
-  it('the word of a removed member is not heard', () => {
+  it('makes this node ignore updates from the removed member', () => {
     bench.gossip.remove('a');
     const updates = [{ kind: 'left', id: 'b', incarnation: 5 } as const];
     bench.gossip.receive({ type: 'NEWS', from: 'a', timestampS: 1, messageId: '', updates });
@@ -97,7 +97,7 @@ describe('Removal', () => {
     expect(bench.member('b').state).toBe('alive');
   });
 
-  it('a removed node with its clock behind is told of the conflict, also where it was never known', () => {
+  it('reports the incarnation conflict to a new process whose clock is behind, even if its id was never a member here', () => {
     const tombstone = { ...tombstoneOf('stranger', 50), instance: 'former' };
     bench.gossip.members.remove(tombstone);
     const behind = { ...ours('stranger'), extension: { incarnation: 4, instance: 'next' } };
@@ -112,7 +112,7 @@ describe('Removal', () => {
     expect(bench.gossip.joinAdmission.receive({ ...request, extension: known })).toEqual({ kind: 'refused' });
   });
 
-  it('of the largest incarnation locks nobody out', () => {
+  it('at the largest incarnation does not lock out the next process', () => {
     const largest = Number.MAX_SAFE_INTEGER;
     const as = (instance: string, incarnation: number) => ({ ...ours('a'), extension: { incarnation, instance } });
     bench.gossip.receive(pingOf(as('former', largest)));
@@ -139,7 +139,7 @@ describe('Removal', () => {
       });
     };
 
-    it('stops probing, and tells the operator', async () => {
+    it('stops probing and logs an error', async () => {
       const tombstone = tombstoneOf(SELF.id, SELF.incarnation);
       learn(tombstone);
       learn(tombstone);
@@ -151,14 +151,14 @@ describe('Removal', () => {
       expect(bench.log.messages('error')).toHaveLength(1);
     });
 
-    it('still answers', () => {
+    it('does not stop it from answering probes', () => {
       learn(tombstoneOf(SELF.id, SELF.incarnation));
       expect(replyOf(bench.gossip.receive(pingOf(ours('b'))))).toMatchObject({ type: 'PONG', to: 'b' });
     });
   });
 });
 
-it('a member that dies is logged with the cause', async () => {
+it('an eviction is logged with its cause', async () => {
   bench.transport.onSend = (to, message) => (to.host === 'a.test' ? { kind: 'refused' } : answerOf(to, message));
   bench.gossip.start();
   await bench.clock.run(30_000);

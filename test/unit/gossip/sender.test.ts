@@ -19,7 +19,7 @@ describe('Sender', () => {
   beforeEach(() => {
     clock = new VirtualClock();
     transport = new ScriptedTransport(clock);
-    // The least jitter: each pause is half of its full length.
+    // Minimum jitter, so each backoff is half its maximum.
     const rng = { next: () => 0 };
     const world = { clock: new ClusterClock(clock), transport, rng };
     ({ members, sender } = new Peers({ ...world, log: new RecordingLog(), metrics: new ReadableMetrics() }, SELF));
@@ -31,7 +31,10 @@ describe('Sender', () => {
   const ACK = { type: 'ACK', from: 'a', to: 'self', timestampS: 1, messageId: 'm', key: 'k' } as const;
   const BUSY: SendOutcome = { kind: 'busy', retryAfterMs: undefined };
 
-  /** Sends to `a`, whose answers are as given, the last again and again; how it ended, when, and when it was tried. */
+  /**
+   * Sends a write to `a`, which answers with `outcomes` and repeats the last. Returns the result and the time of each
+   * attempt.
+   */
   async function send(outcomes: readonly SendOutcome[], withinMs = 5000) {
     let turn = 0;
     transport.onSend = () => outcomes[Math.min(turn++, outcomes.length - 1)] ?? { kind: 'ok' };
@@ -45,7 +48,7 @@ describe('Sender', () => {
     return { ...ended, triedMs: transport.sent.map((sent) => sent.atMs) };
   }
 
-  it('a busy member is asked again with backoff, until it takes the message', async () => {
+  it('retries a busy member with backoff until it accepts the message', async () => {
     expect(await send([BUSY, BUSY, BUSY, { kind: 'ok' }])).toEqual({
       kind: 'ok',
       atMs: 350,
@@ -53,21 +56,21 @@ describe('Sender', () => {
     });
   });
 
-  it('Retry-After is heeded', async () => {
+  it('honours Retry-After', async () => {
     expect(await send([{ kind: 'busy', retryAfterMs: 2000 }, { kind: 'ok' }])).toMatchObject({ triedMs: [0, 2000] });
   });
 
-  it('a Retry-After beyond the deadline ends it at once', async () => {
+  it('gives up immediately if Retry-After is past the deadline', async () => {
     expect(await send([{ kind: 'busy', retryAfterMs: 5000 }])).toEqual({ kind: 'busy', atMs: 0, triedMs: [0] });
   });
 
-  it('a reset is tried once more', async () => {
+  it('retries once after a reset', async () => {
     expect(await send([{ kind: 'reset' }, { kind: 'ok' }])).toMatchObject({ kind: 'ok', triedMs: [0, 20] });
     transport.sent.length = 0;
     expect(await send([{ kind: 'reset' }])).toMatchObject({ kind: 'reset', triedMs: [60_000, 60_020] });
   });
 
-  it('who stood still beyond the deadline does not send again what was true before', async () => {
+  it('does not resend a stale message after stalling past the deadline', async () => {
     const standsStillMs = 20_000;
     transport.onSend = () => clock.sleep(standsStillMs).then(() => ({ kind: 'timeout' }));
     const member = members.get('a');
@@ -84,17 +87,17 @@ describe('Sender', () => {
     { kind: 'overflow' },
     { kind: 'misdirected' },
     { kind: 'rejected', status: 507 },
-  ])('$kind is final', async (outcome) => {
+  ])('does not retry after $kind', async (outcome) => {
     expect(await send([outcome])).toEqual({ kind: outcome.kind, atMs: 0, triedMs: [0] });
     expect(members.get('a')?.reachable).toBe(false);
   });
 
-  it('answer proves that the address answers, and brings the reply', async () => {
+  it('marks the member reachable on an answer, and delivers the reply', async () => {
     await send([{ kind: 'ok', reply: ACK }]);
     expect([members.get('a')?.reachable, replies]).toEqual([true, [ACK]]);
   });
 
-  it('a SYNC that is taken proves nothing: another node may have come up there', async () => {
+  it('does not mark the member reachable for an accepted SYNC, because another node may be at the address', async () => {
     const member = members.get('a');
     if (member === undefined) throw new Error('no member a');
     members.probeFailed('a', true);
@@ -105,20 +108,23 @@ describe('Sender', () => {
 
   it.each([
     ['a PING', { type: 'PING', to: 'a' }, true],
-    ['anything else', { type: 'NEWS', updates: [] }, false],
-  ] as const)('refused as stale proves that the member is there only of: %s', async (_what, parts, reachable) => {
-    const member = members.get('a');
-    if (member === undefined) throw new Error('no member a');
-    transport.onSend = () => ({ kind: 'stale' });
-    await sender.once(member, { from: 'self', timestampS: 1, messageId: '', ...parts }, 500);
-    expect(member.reachable).toBe(reachable);
-  });
+    ['another message', { type: 'NEWS', updates: [] }, false],
+  ] as const)(
+    'treats a stale rejection as proof of reachability only for a PING: %s',
+    async (_what, parts, reachable) => {
+      const member = members.get('a');
+      if (member === undefined) throw new Error('no member a');
+      transport.onSend = () => ({ kind: 'stale' });
+      await sender.once(member, { from: 'self', timestampS: 1, messageId: '', ...parts }, 500);
+      expect(member.reachable).toBe(reachable);
+    },
+  );
 
   it.each([
-    ['the member', ['a', 'b'], true],
-    ['whoever came up there, though it lists the member', ['b', 'a'], false],
-    ['nobody', [], false],
-  ])('list of nodes proves that there is whom it begins with: %s', async (_whom, ids, reachable) => {
+    ['the member comes first', ['a', 'b'], true],
+    ['another node comes first', ['b', 'a'], false],
+    ['the list is empty', [], false],
+  ])('treats a node list as proof of reachability only for its first entry: %s', async (_whom, ids, reachable) => {
     const member = members.get('a');
     if (member === undefined) throw new Error('no member a');
     transport.onSend = () => ({ kind: 'ok', nodes: ids.map((id) => infoOf(id)) });
@@ -127,12 +133,12 @@ describe('Sender', () => {
     expect([member.reachable, replies]).toEqual([reachable, []]);
   });
 
-  it('reply of another node proves nothing of the member', async () => {
+  it('does not mark the member reachable for a reply from another node', async () => {
     await send([{ kind: 'ok', reply: { ...ACK, from: 'b' } }]);
     expect(members.get('a')?.reachable).toBe(false);
   });
 
-  it('answer from an address the member has left proves nothing, though its reply counts', async () => {
+  it("delivers a reply from a member's old address, but does not mark the member reachable", async () => {
     const member = members.get('a');
     if (member === undefined) throw new Error('no member a');
     transport.onSend = async () => {

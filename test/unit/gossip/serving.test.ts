@@ -21,7 +21,7 @@ test.each([
   [['drain', 'remove'], 'draining', true],
   [['move', 'remove'], 'moved', false],
   [['remove', 'move'], 'moved', false],
-])('after %j, clients are refused with %s', (events, refusal, isDraining) => {
+])('after %j, clients are rejected with %s', (events, refusal, isDraining) => {
   const serving = new Serving(new RecordingLog());
   for (const event of events) REPORT[event](serving);
   expect([serving.refusal, serving.isDraining]).toEqual([refusal, isDraining]);

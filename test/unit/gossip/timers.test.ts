@@ -2,7 +2,7 @@ import { describe, expect, it, test } from 'vitest';
 import { backoffMs, fullJitterMs, Turns, within } from '../../../src/gossip/timers.js';
 import { settle, VirtualClock } from '../../support/virtual-clock.js';
 
-test('one piece is done in each turn, and whoever asks again comes last', () => {
+test('Turns runs one task per turn, and puts a requeued task last', () => {
   const clock = new VirtualClock();
   const turns = new Turns({ clock });
   const done: string[] = [];
@@ -25,7 +25,7 @@ test('one piece is done in each turn, and whoever asks again comes last', () => 
 });
 
 describe('within', () => {
-  it('in time gives what the promise does, and leaves no timer', async () => {
+  it("returns the promise's value if it is in time, and leaves no timer", async () => {
     const clock = new VirtualClock();
     const waited = within(
       clock,
@@ -36,7 +36,7 @@ describe('within', () => {
     expect([await waited, clock.pendingTimers]).toEqual(['value', 0]);
   });
 
-  it('too late gives nothing, and what comes then is ignored', async () => {
+  it('returns undefined on timeout, and ignores the late value', async () => {
     const clock = new VirtualClock();
     let result: unknown = 'none yet';
     void within(
@@ -62,7 +62,7 @@ describe('backoffMs', () => {
     [4, 800, 1600],
     [5, 1000, 2000],
     [1000, 1000, 2000],
-  ])('before repetition %i lies in [%i, %i) ms', (attempt, fromMs, belowMs) => {
+  ])('for attempt %i is in [%i, %i) ms', (attempt, fromMs, belowMs) => {
     const edges = [0, 1 - Number.EPSILON].map((drawn) => backoffMs({ next: () => drawn }, attempt, options));
     expect(edges[0]).toBe(fromMs);
     expect(edges[1]).toBeCloseTo(belowMs);
@@ -76,7 +76,7 @@ describe('fullJitterMs', () => {
     [7, 32_000],
     [8, 60_000],
     [5000, 60_000],
-  ])('attempt %d waits between nothing and %d ms', (attempt, mostMs) => {
+  ])('for attempt %d is between 0 and %d ms', (attempt, mostMs) => {
     const options = { baseMs: 250, capMs: 60_000 };
     const edges = [0, 0.5, 1 - Number.EPSILON].map((drawn) => fullJitterMs({ next: () => drawn }, attempt, options));
     expect(edges.map(Math.round)).toEqual([0, mostMs / 2, mostMs]);

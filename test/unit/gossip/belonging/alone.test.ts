@@ -25,25 +25,25 @@ describe('the report on why a node is alone', () => {
     expect(report()).toBeUndefined();
   });
 
-  it('says that all other nodes are in other enclaves', async () => {
+  it('reports that all other nodes are in other enclaves', async () => {
     await bench.verify(infoOf('far', { enclave: 'far' }));
     expect(report()).toMatchObject({ cause: 'enclave', detail: expect.stringContaining('default') });
   });
 
-  it('says that the others have died, unless a seed rejects the node', async () => {
+  it('reports that the other nodes died, unless a seed rejects this node', async () => {
     await bench.verify(infoOf('a'));
     await evict(bench.gossip.members, 'a');
     seeds.list = [seedOf('a')];
     expect(report()).toMatchObject({ cause: 'lost' });
     note('a', foundClosed('secret'));
-    expect(report()).toEqual({ cause: 'secret', detail: 'a.test:8080 turns it away: why' });
+    expect(report()).toEqual({ cause: 'secret', detail: 'rejected by a.test:8080: why' });
   });
 
-  it('repeats what the seeds answered', () => {
+  it('reflects what the seeds answered', () => {
     seeds.list = [SELF.address, seedOf('a'), seedOf('b')];
     expect(report()).toMatchObject({ cause: 'no-answer' });
     note('b', foundClosed('cluster'));
-    expect(report()).toEqual({ cause: 'cluster', detail: 'b.test:8080 turns it away: why' });
+    expect(report()).toEqual({ cause: 'cluster', detail: 'rejected by b.test:8080: why' });
     note('a', { state: 'itself' });
     expect(report()).toMatchObject({ cause: 'cluster' });
     note('b', { state: 'itself' });
@@ -56,7 +56,7 @@ describe('the report on why a node is alone', () => {
     expect(report()).toEqual({ cause: 'cluster', detail: 'a.test:8080 belongs to another cluster, c2' });
   });
 
-  it('says that no parent has accepted a node that cannot be dialled', () => {
+  it('reports that no parent has accepted a transient', () => {
     bench.gossip.belonging.attachment = () => ({ isAttached: false, objection: 'no room' });
     expect(report()).toEqual({ cause: 'unattached', detail: 'no node has accepted it: no room' });
     bench.gossip.belonging.attachment = () => ({ isAttached: true });
@@ -64,7 +64,7 @@ describe('the report on why a node is alone', () => {
   });
 });
 
-it('a node warns once that it is alone, and only if that lasts and no other warning covers it', async () => {
+it('a node warns once if it stays alone and no other warning covers it', async () => {
   bench.gossip.belonging.start();
   seeds.list = [seedOf('a')];
   await bench.clock.run(3 * CHECK_MS);
@@ -73,5 +73,7 @@ it('a node warns once that it is alone, and only if that lasts and no other warn
   await bench.clock.run(CHECK_MS);
   expect(bench.log.messages('warn')).toEqual([]);
   await bench.clock.run(5 * CHECK_MS);
-  expect(bench.log.messages('warn')).toEqual([expect.stringMatching(/^this node is alone: no other node is in its/)]);
+  expect(bench.log.messages('warn')).toEqual([
+    expect.stringMatching(/^this node is alone: no other node is in enclave/),
+  ]);
 });

@@ -39,19 +39,23 @@ it('identities rank by higher epoch, then by lower id, and an empty id ranks las
   expect(outranks(NO_IDENTITY, cluster('', 9))).toBe(false);
 });
 
-describe('excludes', () => {
+describe('Identity.excludes', () => {
   it.each<[string, NodeInfo, Member | undefined]>([
-    ['a stranger from another cluster', nodeIn('other'), undefined],
-    ['a stranger that has no cluster yet', nodeIn(''), undefined],
+    ['an unknown node from another cluster', nodeIn('other'), undefined],
+    ['an unknown node that has no cluster yet', nodeIn(''), undefined],
     ["a new process from another cluster with a member's id", nodeIn('other', 'second'), memberOf(nodeIn('m'))],
     ['a member that left and joined another cluster', nodeIn('other'), memberOf(nodeIn('m'), { state: 'left' })],
-    ['a node at another address than the older node reported', nodeIn('other'), memberOf(infoOf('n', { httpPort: 1 }))],
-  ])('keeps out %s', (_, info, known) => {
+    [
+      'a node whose address differs from the one an older node reported',
+      nodeIn('other'),
+      memberOf(infoOf('n', { httpPort: 1 })),
+    ],
+  ])('rejects %s', (_, info, known) => {
     expect(identity.excludes(info, known)).toBe(true);
   });
 
   it.each<[string, NodeInfo, Member | undefined]>([
-    ['a stranger with the same id and another epoch', nodeIn('m'), undefined],
+    ['an unknown node with the same cluster id and a different epoch', nodeIn('m'), undefined],
     ['a node of an earlier release', infoOf('n', { incarnation: 1 }), undefined],
     ['a node of another implementation', infoOf('n'), undefined],
     ['a member whose identity has changed', nodeIn('other'), memberOf(nodeIn('m'))],
@@ -63,17 +67,17 @@ describe('excludes', () => {
 });
 
 describe("a member's identity", () => {
-  it('is ignored if it ranks lower, or is missing', async () => {
+  it('is ignored if it ranks lower or is missing', async () => {
     for (const theirs of [undefined, NO_IDENTITY, cluster('a', 1), cluster('z', 2)]) identity.seen(theirs);
     expect([self.identity, await delivered()]).toEqual([OURS, []]);
   });
 
-  it('is taken if it ranks higher, and listeners get the previous id', async () => {
+  it('is adopted if it ranks higher, and listeners receive the previous id', async () => {
     identity.seen(cluster('z', 3));
     expect([self.identity, await delivered()]).toEqual([cluster('z', 3), ['m']]);
   });
 
-  it('reports a higher epoch of the same id, which means that another cluster has joined', async () => {
+  it('notifies listeners of a higher epoch with the same id, which means another cluster has joined', async () => {
     identity.seen(cluster('m', 5));
     expect([self.identity, await delivered()]).toEqual([cluster('m', 5), ['m']]);
   });
@@ -86,8 +90,12 @@ describe('joining another cluster', () => {
       cluster('other', 7),
       cluster('other', 8),
     ],
-    ['with a higher epoch if it ranks lower, so that the members follow', cluster('other'), cluster('other', 3)],
-  ])('takes its identity %s', async (_, theirs, expected) => {
+    [
+      "with a higher epoch if it ranks lower, so that this node's members follow",
+      cluster('other'),
+      cluster('other', 3),
+    ],
+  ])("adopts that cluster's identity %s", async (_, theirs, expected) => {
     const close = identity.open(theirs);
     expect([identity.offered, self.identity]).toEqual([expected, OURS]);
     identity.seen(theirs);
@@ -103,7 +111,7 @@ describe('joining another cluster', () => {
     expect(identity.excludes(nodeIn('other'), undefined)).toBe(true);
   });
 
-  it('blocks a join to a third cluster until the last request has ended', () => {
+  it('blocks joining a third cluster until the last request has finished', () => {
     for (const close of [identity.open(cluster('other')), identity.open(cluster('other'))]) {
       expect(identity.open(cluster('third'))).toBeUndefined();
       close?.();

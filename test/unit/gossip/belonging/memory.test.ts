@@ -68,7 +68,7 @@ it('warns once about an unwritable disk, and retries after each round until the 
   file.fault = undefined;
   expect([await rounds(3), written().at(-1)]).toEqual([1, 'a']);
   expect(bench.log.lines.filter(({ level }) => level === 'warn')).toMatchObject([
-    { message: expect.stringContaining('cannot save the cluster members'), fields: { reason: 'the disk is full' } },
+    { message: expect.stringContaining('cannot save the member list'), fields: { reason: 'the disk is full' } },
   ]);
   bench.gossip.stop();
 });
@@ -86,7 +86,7 @@ it.each([
   [undefined, 'blue', true],
   ['blue', undefined, true],
   ['blue', 'green', false],
-])('keeps the former cluster if --cluster was %s and is now %s: %s', (name, cluster, isKept) => {
+])('--cluster changes from %s to %s; keeps the saved cluster: %s', (name, cluster, isKept) => {
   const former = { identity: IDENTITY, name, ...SETTINGS, enclave: 'default', members: [] };
   const restarted = new ClusterMemory(
     log,
@@ -97,7 +97,7 @@ it.each([
   expect(restarted.former).toBe(isKept ? former : undefined);
 });
 
-it('forgets the former cluster if --network has changed', () => {
+it('forgets the saved cluster if --network has changed', () => {
   const former = { identity: IDENTITY, ...SETTINGS, network: 'public', enclave: 'default', members: [] };
   expect(new ClusterMemory(log, self, new FakeClusterFile(former), SETTINGS).former).toBeUndefined();
 });

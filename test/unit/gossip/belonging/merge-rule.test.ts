@@ -65,66 +65,86 @@ describe('joinsCluster', () => {
   type Row = readonly [name: string, situation: Situation, other: OtherCluster, joins: boolean];
 
   const working: readonly Row[] = [
-    ['stays out of a cluster that holds most of its seeds', { seeds: MOST_SEEDS }, STRANGER, false],
-    ['stays out of a cluster that only knows it', { seeds: MOST_SEEDS }, KNOWS, false],
-    ['stays out of a cluster that wants it but is not a seed', { seeds: NOT_A_SEED }, WANTS, false],
+    ['does not join a cluster that contains most of its seeds', { seeds: MOST_SEEDS }, STRANGER, false],
+    ['does not join a cluster that merely knows it', { seeds: MOST_SEEDS }, KNOWS, false],
+    ['does not join a cluster that wants it but is not at a seed', { seeds: NOT_A_SEED }, WANTS, false],
   ];
 
   const TABLE: Readonly<Record<BelongingState, readonly Row[]>> = {
     seeking: [
       ['joins the only cluster at its seeds', { seeds: ONE_SEED }, STRANGER, true],
-      ['stays out of a cluster that is not a seed', { seeds: NOT_A_SEED }, WANTS, false],
-      ['waits a moment for a slow seed', { seeds: { a: THEIRS, b: undefined }, hasAsked: false }, STRANGER, false],
-      ['waits a moment for a name lookup', { seeds: ONE_SEED, areComplete: false, hasAsked: false }, STRANGER, false],
+      ['does not join a cluster that is not at a seed', { seeds: NOT_A_SEED }, WANTS, false],
+      ['waits briefly for a slow seed', { seeds: { a: THEIRS, b: undefined }, hasAsked: false }, STRANGER, false],
+      ['waits briefly for a DNS lookup', { seeds: ONE_SEED, areComplete: false, hasAsked: false }, STRANGER, false],
       ['does not wait if all seeds have answered', { seeds: ONE_SEED, hasAsked: false }, STRANGER, true],
       ['stops waiting for a slow seed', { seeds: { a: THEIRS, b: undefined } }, STRANGER, true],
       ['does not pick between two clusters', { seeds: { a: THEIRS, b: rival() } }, STRANGER, false],
       ['picks the cluster that knows it', { seeds: { a: THEIRS, b: rival() } }, KNOWS, true],
       ['picks the cluster with most of its seeds', { seeds: { ...MOST_SEEDS, c: rival() } }, STRANGER, true],
-      ['ignores a provisional rival', { seeds: { a: THEIRS, b: rival({ isProvisional: true }) } }, PROVISIONAL, true],
       [
-        'prefers a provisional cluster that knows it to one that does not',
+        'ignores a competing provisional cluster',
+        { seeds: { a: THEIRS, b: rival({ isProvisional: true }) } },
+        PROVISIONAL,
+        true,
+      ],
+      [
+        'does not join a provisional cluster if another provisional cluster knows it',
         { seeds: { a: THEIRS, b: rival({ isProvisional: true, knowsYou: true }) } },
         PROVISIONAL,
         false,
       ],
     ],
     returning: [
-      ['stays out of a cluster at one of three seeds', { seeds: ONE_SEED }, STRANGER, false],
-      ['stays out of a cluster at half of its seeds', { seeds: HALF_THE_SEEDS }, STRANGER, false],
+      ['does not join a cluster at one of three seeds', { seeds: ONE_SEED }, STRANGER, false],
+      ['does not join a cluster at half of its seeds', { seeds: HALF_THE_SEEDS }, STRANGER, false],
       ['joins a cluster at most of its seeds', { seeds: MOST_SEEDS }, STRANGER, true],
       ['joins a cluster that lists most of its seeds as members', { seeds: LISTS_MOST_SEEDS }, STRANGER, true],
-      ["joins a cluster at a former member's address that knows it", { seeds: NOT_A_SEED }, KNOWS, true],
-      ["stays out of a stranger at a former member's address", { seeds: NOT_A_SEED }, STRANGER, false],
+      ["joins a cluster that knows it and runs at a former member's address", { seeds: NOT_A_SEED }, KNOWS, true],
+      ["does not join an unrelated cluster at a former member's address", { seeds: NOT_A_SEED }, STRANGER, false],
       ['first gives its own cluster time to answer', { seeds: MOST_SEEDS, hasListened: false }, KNOWS, false],
     ],
     provisional: [
       ['joins a cluster at any seed', { seeds: ONE_SEED }, STRANGER, true],
-      ['stays out of a cluster that is not a seed', { seeds: NOT_A_SEED }, KNOWS, false],
+      ['does not join a cluster that is not at a seed', { seeds: NOT_A_SEED }, KNOWS, false],
       ['needs more than one seed if it remembers a cluster', { seeds: ONE_SEED, remembers: true }, STRANGER, false],
-      ['leaves a remembered cluster for most of its seeds', { seeds: MOST_SEEDS, remembers: true }, STRANGER, true],
-      ['leaves a remembered cluster for one that knows it', { seeds: ONE_SEED, remembers: true }, KNOWS, true],
+      [
+        'leaves a remembered cluster for a cluster at most of its seeds',
+        { seeds: MOST_SEEDS, remembers: true },
+        STRANGER,
+        true,
+      ],
+      ['leaves a remembered cluster for a cluster that knows it', { seeds: ONE_SEED, remembers: true }, KNOWS, true],
     ],
     minority: [
       ['joins a cluster at the only seed that is running', { seeds: { a: THEIRS, b: VACANT } }, STRANGER, true],
-      ['stays out of a cluster at one seed while the others are silent', { seeds: ONE_SEED }, STRANGER, false],
       [
-        'joins most of its seeds even if it is a seed itself',
+        'does not join a cluster at one seed while the other seeds are unresponsive',
+        { seeds: ONE_SEED },
+        STRANGER,
+        false,
+      ],
+      [
+        'joins a cluster at most of its seeds even if it is a seed itself',
         { seeds: { a: THEIRS, b: THEIRS, self: undefined } },
         STRANGER,
         true,
       ],
-      ["joins a cluster at a former member's address that knows it", { seeds: NOT_A_SEED }, KNOWS, true],
-      ["stays out of a stranger at a former member's address", { seeds: NOT_A_SEED }, STRANGER, false],
-      ['stays out of a cluster that ran next to its own', { seeds: MOST_SEEDS, isSeparate: true }, KNOWS, false],
+      ["joins a cluster that knows it and runs at a former member's address", { seeds: NOT_A_SEED }, KNOWS, true],
+      ["does not join an unrelated cluster at a former member's address", { seeds: NOT_A_SEED }, STRANGER, false],
+      [
+        'does not join a cluster that it has seen running separately',
+        { seeds: MOST_SEEDS, isSeparate: true },
+        KNOWS,
+        false,
+      ],
     ],
     member: working,
     unattached: working,
     transient: working,
   };
 
-  describe.each(BELONGING_STATES)('a node that is %s', (state) => {
-    it('joins a seed whose cluster is configured for it too', () => {
+  describe.each(BELONGING_STATES)('a node in state %s', (state) => {
+    it("joins a seed's cluster that is also configured to join it", () => {
       const facts = factsOf(state, { seeds: ONE_SEED, hasListened: false, isSeparate: true });
       expect(joinsCluster(facts, seedOf('a'), WANTS)).toBe(true);
     });
@@ -136,16 +156,16 @@ describe('joinsCluster', () => {
 });
 
 it.each<[string, readonly string[], boolean]>([
-  ['joins a seed whose nodes all run on its former machines', ['a', 'b'], true],
-  ['stays out if one of them runs elsewhere', ['a', 'b', 'c'], false],
-  ['stays out of a single node', ['a'], false],
+  ['joins a cluster whose nodes all run on its former machines', ['a', 'b'], true],
+  ['does not join a cluster that has a node on another machine', ['a', 'b', 'c'], false],
+  ['does not join a single node', ['a'], false],
 ])('a working cluster %s', (_, theirs, joins) => {
   const facts = factsOf('member', { seeds: ONE_SEED, members: [infoOf('a'), infoOf('b')] });
   const nodes = theirs.map((id) => infoOf(id));
   expect(joinsCluster(facts, seedOf('a'), STRANGER, nodes)).toBe(joins);
 });
 
-/** What node `id` with these seeds says when it calls this node. */
+/** The links that node `id`, configured with these seeds, sends when it contacts this node. */
 function linksOf(id: string, seeds: readonly string[]): JoinerLinks {
   const found = Object.fromEntries(seeds.map((seed) => [seed, undefined]));
   return linksTo(factsOf('member', { id, seeds: found }), SELF.address);
@@ -156,7 +176,7 @@ describe('joinsCaller', () => {
   const AS_A_SEED: JoinerLinks = { isSeed: true, seedDigests: [] };
   const REPLACES_A_SEED: JoinerLinks = { ...AS_A_SEED, expects: 'previous' };
 
-  it('says yes only while the node is seeking or provisional', () => {
+  it('accepts only while the node is seeking or provisional', () => {
     const willing = BELONGING_STATES.filter((state) => joinsCaller(factsOf(state), EXPECTS_IT) !== 'no');
     expect(willing).toEqual(['seeking', 'provisional']);
   });
@@ -172,10 +192,16 @@ describe('joinsCaller', () => {
     ['no', "it is the caller's seed and may have other seeds", 'seeking', { areComplete: false }, AS_A_SEED],
     ['no', "it is the caller's seed and has its own values", 'provisional', { holdsValues: true }, AS_A_SEED],
     ['yes', "it may be the caller's seed with a new id", 'provisional', { holdsValues: true }, REPLACES_A_SEED],
-    ['no', "its id was chosen, and the caller's seed had another", 'seeking', { hasChosenId: true }, REPLACES_A_SEED],
+    [
+      'no',
+      "its id is configured and the caller's seed had a different id",
+      'seeking',
+      { hasChosenId: true },
+      REPLACES_A_SEED,
+    ],
     ['yes', 'its values arrived while it was seeking', 'seeking', { holdsValues: true }, AS_A_SEED],
     ['later', 'its own seeds may still start', 'seeking', { seeds: { b: SILENT }, hasListened: false }, EXPECTS_IT],
-    ['yes', 'its own seeds stayed silent', 'seeking', { seeds: { b: SILENT } }, EXPECTS_IT],
+    ['yes', 'its own seeds never answered', 'seeking', { seeds: { b: SILENT } }, EXPECTS_IT],
     ['no', 'one of its seeds has admitted it', 'seeking', { seeds: { b: { state: 'met' } } }, EXPECTS_IT],
     ['no', 'one of its seeds is in a cluster', 'seeking', { seeds: { b: rival() } }, EXPECTS_IT],
     [
@@ -185,7 +211,7 @@ describe('joinsCaller', () => {
       { seeds: { self: undefined, b: SILENT }, hasListened: false },
       linksOf('x', ['self', 'b']),
     ],
-  ])('says %s if %s', (answer, _, state, situation, links) => {
+  ])('returns %s if %s', (answer, _, state, situation, links) => {
     expect(joinsCaller(factsOf(state, situation), links)).toBe(answer);
   });
 });
@@ -194,7 +220,7 @@ describe('describeCluster', () => {
   const JOINER = infoOf('x', { extension: { incarnation: 1, instance: 'x1', identity: STRANGER.identity } });
   const UNRELATED = linksOf('x', ['self', 'y']);
 
-  it('names the identity, and says whether the cluster is provisional', () => {
+  it('reports the identity and whether the cluster is provisional', () => {
     expect(describeCluster(factsOf('member'), JOINER, UNRELATED)).toEqual(otherCluster('c1'));
     expect(describeCluster(factsOf('provisional'), JOINER, UNRELATED).isProvisional).toBe(true);
   });
@@ -209,7 +235,7 @@ describe('describeCluster', () => {
   it.each<[string, Situation]>([
     ['was a member at the same address', { members: [infoOf('x')] }],
     ['is at the address of a seed', { seeds: { x: SILENT, b: SILENT } }],
-  ])('only knows a joiner that %s', (_, situation) => {
+  ])('knows but does not want a joiner that %s', (_, situation) => {
     const described = describeCluster(factsOf('member', situation), JOINER, UNRELATED);
     expect(described).toMatchObject({ knowsYou: true, wantsYou: false });
   });
@@ -226,7 +252,7 @@ describe('describeCluster', () => {
   });
 });
 
-it('linksTo says whether the address is a seed, and which member ran there last', () => {
+it('linksTo reports whether the address is a seed, and which member ran there last', () => {
   const members = [infoOf('before', { address: 'b.test' }), infoOf('after', { address: 'b.test' })];
   const facts = factsOf('member', { seeds: { a: SILENT }, members });
   expect(linksTo(facts, seedOf('a'))).toMatchObject({ isSeed: true, expects: undefined });

@@ -69,7 +69,7 @@ describe('the reachability check', () => {
     expect([told, check.isUndialable]).toEqual([0, false]);
   });
 
-  it('is waited for after a failed dial-back, for a limited time', async () => {
+  it('makes callers wait for a limited time after a failed dial-back', async () => {
     let settled = 0;
     const wait = (): void => void check.settled().then(() => settled++);
     wait();
@@ -98,8 +98,8 @@ beforeEach(async () => {
 
 const warnings = (): number => bench.log.messages('warn').filter((line) => line === UNREACHED_WARNING).length;
 
-describe('a node that reaches others', () => {
-  it('is warned once a minute while nobody reaches it', async () => {
+describe('a node that can reach its peers', () => {
+  it('warns once a minute while no peer can reach it', async () => {
     await bench.verify(infoOf('a', { incarnation: 5 }));
     bench.gossip.start();
     await bench.clock.run(2 * LOOK_MS - 1);
@@ -113,7 +113,7 @@ describe('a node that reaches others', () => {
     expect(warnings()).toBe(3);
   });
 
-  it('is not warned once it is reached', async () => {
+  it('does not warn if a peer reaches it', async () => {
     await bench.verify(infoOf('a', { incarnation: 5 }));
     bench.gossip.start();
     for (let i = 0; i < 10; i++) {
@@ -123,7 +123,7 @@ describe('a node that reaches others', () => {
     expect(warnings()).toBe(0);
   });
 
-  it('is not warned if its members are older nodes, which rarely probe', async () => {
+  it('does not warn if its members are older nodes, which rarely probe', async () => {
     await bench.verify(infoOf('old'));
     bench.gossip.start();
     await bench.clock.run(10 * LOOK_MS);

@@ -22,7 +22,7 @@ beforeEach(() => {
 const join = (...ids: readonly string[]): Promise<void> => meet(members, ...ids.map((id) => infoOf(id)));
 const listed = (): string[] => roster.entries.map(({ id }) => id);
 
-it('lists the verified members of all enclaves, and no hearsay', async () => {
+it('lists the verified members of all enclaves and ignores hearsay', async () => {
   await meet(members, infoOf('a'), infoOf('b', { enclave: 'far' }));
   members.learn(infoOf('rumour'), 'hearsay');
   expect(roster.entries).toEqual([entryOf('a'), entryOf('b', 'far')]);
@@ -52,7 +52,7 @@ it('hasMajoritySince counts only the members that answered after that time', asy
   expect(roster.hasMajoritySince(sinceMs)).toBe(true);
 });
 
-it('drops a member at once if it says goodbye or is removed', async () => {
+it('drops a member immediately if it leaves or is removed', async () => {
   await join('a', 'b');
   members.leave('a');
   members.remove(tombstoneFor(newMember(infoOf('b'), 'direct', 0), clock.nowMs(), 'self'));
@@ -88,7 +88,7 @@ describe('prune', () => {
     expect(listed()).toEqual(['a', 'b']);
   });
 
-  it('drops a member whose address a stranger took, if a majority is left', async () => {
+  it('drops a member whose address another node took over, if a majority remains', async () => {
     await join('a', 'b');
     members.replaced('b');
     await clock.run(0);
@@ -96,7 +96,7 @@ describe('prune', () => {
     expect(listed()).toEqual(['a']);
   });
 
-  it('keeps such members if no majority is left', async () => {
+  it('keeps members whose addresses were taken over, if no majority remains', async () => {
     await join('a', 'b');
     for (const id of ['a', 'b']) members.replaced(id);
     await clock.run(0);

@@ -23,7 +23,7 @@ it('knows nothing about a seed before the first answer, unless the seed is this 
   expect([A, SELF.address].map((seed) => book.stateOf(seed))).toEqual([undefined, 'itself']);
 });
 
-describe('a refusal', () => {
+describe('a rejection by a seed', () => {
   async function answers(outcome: BootstrapOutcome): Promise<void> {
     bench.transport.onBootstrap = () => outcome;
     await bench.gossip.joiner.join([A]);
@@ -42,7 +42,7 @@ describe('a refusal', () => {
     expect([book.stateOf(A), book.refusalOf(A), book.isTurnedAway]).toEqual([state, undefined, false]);
   });
 
-  it('ends when a member runs at that address, and does not come back when the member dies', async () => {
+  it('is cleared when a member runs at that address, and stays cleared when the member dies', async () => {
     book.note(A, foundClosed('secret'));
     await meet(bench.gossip.members, infoOf('a'));
     expect([book.stateOf(A), book.isTurnedAway]).toEqual(['met', false]);
@@ -50,7 +50,7 @@ describe('a refusal', () => {
     expect([book.stateOf(A), book.isTurnedAway]).toEqual([undefined, false]);
   });
 
-  it('does not end if this node has only heard of a member at that address', () => {
+  it('is not cleared by hearsay about a member at that address', () => {
     book.note(A, foundClosed('secret'));
     bench.gossip.members.learn(infoOf('a'), 'hearsay');
     expect(book.stateOf(A)).toBe('closed');
@@ -63,8 +63,8 @@ describe('a refusal', () => {
   });
 });
 
-describe('a resting seed', () => {
-  it('is not asked until its rest is over', () => {
+describe('a seed in backoff', () => {
+  it('is not contacted until the backoff has elapsed', () => {
     book.note(A, { state: 'met' }, 1000);
     bench.clock.advance(999);
     expect(book.unmet([A, B])).toEqual([B]);
@@ -74,9 +74,9 @@ describe('a resting seed', () => {
 
   it.each([
     ['evicted', () => void evict(bench.gossip.members, 'b')],
-    ['said to have left', () => bench.gossip.members.leave('b')],
+    ['reported to have left', () => bench.gossip.members.leave('b')],
     ['removed', () => bench.gossip.remove('b')],
-  ])('is asked again when a member is %s, because the seed may be another name for that member', async (_, lose) => {
+  ])('is contacted again when a member is %s, because the seed may be an alias of that member', async (_, lose) => {
     const [alias, own] = [seedOf('alias'), seedOf('me')];
     await meet(bench.gossip.members, infoOf('b'));
     book.note(alias, { state: 'met' }, 1000);
@@ -101,7 +101,7 @@ describe('a name with several addresses', () => {
     expect([book.stateOf(TWO), book.unmet([ONE, TWO])]).toEqual([undefined, [TWO]]);
   });
 
-  it('is met at the address that a member announces', async () => {
+  it('counts as met at the address that a member announces', async () => {
     await meet(bench.gossip.members, infoOf('a', { address: '10.0.0.2' }));
     expect([book.stateOf(ONE), book.stateOf(TWO), book.unmet([ONE, TWO])]).toEqual([undefined, 'met', [ONE]]);
   });
@@ -113,7 +113,7 @@ describe('a name with several addresses', () => {
     ['vacant', 'met', [ONE_V6, TWO_V6]],
     ['vacant', 'itself', [ONE_V6, TWO_V6]],
     ['silent', 'vacant', [ONE_V6, TWO_V6]],
-  ] as const)('counts only the family with the better answers: IPv4 is %s, IPv6 is %s', (v4, v6, counted) => {
+  ] as const)('counts only the address family with the better answers: IPv4 is %s, IPv6 is %s', (v4, v6, counted) => {
     book.note(ONE, { state: v4 });
     book.note(ONE_V6, { state: v6 });
     expect(book.onePerMachine([A, ...DUAL_STACK])).toEqual([A, ...counted]);
@@ -123,7 +123,7 @@ describe('a name with several addresses', () => {
     expect(book.onePerMachine([ONE_V6, TWO_V6])).toEqual([ONE_V6, TWO_V6]);
   });
 
-  it('is asked once at each address of the family that does not count', () => {
+  it('is contacted only once at each address of the ignored address family', () => {
     expect(book.unmet(DUAL_STACK)).toEqual(DUAL_STACK);
     for (const seed of DUAL_STACK) book.note(seed, { state: 'vacant' });
     expect(book.unmet(DUAL_STACK)).toEqual([ONE, TWO]);

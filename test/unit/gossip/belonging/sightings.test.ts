@@ -32,17 +32,17 @@ function seeFor(ms: number, id: string, isWorking = true): void {
   see(id, isWorking);
 }
 
-it('ignores a short encounter, which every merge has', () => {
+it('ignores a brief sighting, which happens in every merge', () => {
   seeFor(LASTING_MS - 1, 'c2');
   expect([sightings.recent, sightings.isSeparate('c2'), gauge(), log.lines]).toEqual([[], false, 0, []]);
 });
 
-it('does not add up two short encounters that are far apart', () => {
+it('does not combine two brief sightings that are far apart', () => {
   seeFor(RECENT_MS + 1, 'c2');
   expect([sightings.recent, log.lines]).toEqual([[], []]);
 });
 
-it('warns once about a lasting encounter, and lists the latest address', () => {
+it('warns once about a persistent sighting, and lists the latest address', () => {
   seeFor(LASTING_MS, 'c2');
   sightings.saw('c2', seedOf('y'), 'ours', true);
   expect([sightings.recent, gauge()]).toEqual([[{ id: 'c2', address: seedOf('y') }], 1]);
@@ -72,7 +72,7 @@ it('does not mark a cluster as separate if this node has no majority', () => {
   expect([sightings.isSeparate('c2'), gauge()]).toEqual([false, 1]);
 });
 
-it('does not mark a cluster as separate until a majority has answered during the encounter', () => {
+it('does not mark a cluster as separate until a majority has answered during the sighting', () => {
   majorityMs = clock.monotonicMs();
   seeFor(LASTING_MS, 'c2');
   expect(sightings.isSeparate('c2')).toBe(false);
@@ -87,7 +87,7 @@ it('forgets a cluster that this node has joined', () => {
   expect([sightings.recent, sightings.isSeparate('c2')]).toEqual([[], false]);
 });
 
-it('keeps the 16 clusters that were seen last', () => {
+it('keeps the 16 most recently seen clusters', () => {
   seeFor(LASTING_MS, 'first');
   seeFor(LASTING_MS, 'second');
   see('first');

@@ -18,7 +18,7 @@ import { GossipBench, IDENTITY, infoOf } from '../../../support/gossip-bench.js'
 /** `undefined`: the seed hasn't answered yet. */
 type Known = Readonly<Record<string, Finding | 'itself' | 'vacant' | 'silent' | 'met' | undefined>>;
 
-const WRONG_SECRET = foundClosed('secret', 'it has another cluster secret');
+const WRONG_SECRET = foundClosed('secret', 'it has a different cluster secret');
 
 const member = (id: string, enclave = 'default'): NodeInfo =>
   infoOf(id, { enclave, extension: { incarnation: 2, instance: id } });
@@ -48,7 +48,7 @@ function seedsAre(known: Known): void {
 
 const meets = (...infos: readonly NodeInfo[]): Promise<void> => meet(bench.gossip.members, ...infos);
 const doubt = (): string | undefined => bench.gossip.belonging.doubt;
-const started = (): string[] => bench.log.messages('info').filter((line) => line.startsWith('this node begins'));
+const started = (): string[] => bench.log.messages('info').filter((line) => line.startsWith('starting a'));
 
 function settles(): boolean {
   bench.gossip.belonging.look();
@@ -61,7 +61,7 @@ async function everSettles(): Promise<boolean> {
 }
 
 describe('a node that remembers no cluster', () => {
-  test('arrives when it meets a settled node of its enclave, even if another seed is silent', async () => {
+  test('becomes a member when it meets a settled node of its enclave, even if another seed is unresponsive', async () => {
     seedsAre({ a: 'met', b: 'silent' });
     await meets(member('a'));
     expect(doubt()).toBeUndefined();
@@ -69,16 +69,16 @@ describe('a node that remembers no cluster', () => {
     expect([started(), bench.log.messages('warn')]).toEqual([[], []]);
   });
 
-  test('does not arrive while a running seed has its id', async () => {
-    seedsAre({ a: 'met', b: foundClosed('id-taken', 'it bears the same node id') });
+  test('does not become a member while a running seed has the same id', async () => {
+    seedsAre({ a: 'met', b: foundClosed('id-taken', 'it has the same node id') });
     await meets(member('a'));
-    expect([settles(), doubt()]).toEqual([false, 'b.test:8080 turns it away: it bears the same node id']);
-    // That seed was restarted with its own id.
+    expect([settles(), doubt()]).toEqual([false, 'rejected by b.test:8080: it has the same node id']);
+    // The seed restarts with a unique id.
     await meets(member('b'));
     expect(settles()).toBe(true);
   });
 
-  test('does not arrive if it has only heard of a member', async () => {
+  test('does not become a member on hearsay alone', async () => {
     seedsAre({ a: 'met' });
     bench.gossip.members.learn(member('a'), 'hearsay');
     expect(await everSettles()).toBe(false);
@@ -86,18 +86,18 @@ describe('a node that remembers no cluster', () => {
 
   test.each<[string, Known]>([
     ['it has no seeds', {}],
-    ['it is its only seed', { self: 'itself' }],
+    ['its only seed is itself', { self: 'itself' }],
     ['no process listens at any seed', { self: 'itself', a: 'vacant', b: 'vacant' }],
-  ])('starts a cluster after listening for calls if %s', async (_, known) => {
+  ])('starts a new cluster after waiting to be contacted if %s', async (_, known) => {
     seedsAre(known);
     await bench.clock.run(LISTEN_MS - 1);
     expect(settles()).toBe(false);
     await bench.clock.run(1);
     expect([settles(), bench.gossip.belonging.state]).toEqual([true, 'provisional']);
-    expect(bench.log.messages('info')).toEqual(['this node begins a cluster']);
+    expect(bench.log.messages('info')).toEqual(['starting a cluster']);
   });
 
-  test('starts a cluster at once if all its seeds are looking for one too', async () => {
+  test('starts a new cluster immediately if all its seeds are also looking for one', async () => {
     seedsAre({ self: 'itself', a: 'met', b: 'vacant' });
     await meets(newcomer('a'));
     expect(settles()).toBe(false);
@@ -105,7 +105,7 @@ describe('a node that remembers no cluster', () => {
     expect(settles()).toBe(true);
   });
 
-  test('starts a cluster with most of its seeds if one machine stays silent', async () => {
+  test('starts a new cluster with most of its seeds if one seed stays unresponsive', async () => {
     seedsAre({ self: 'itself', a: 'met', b: 'silent' });
     await meets(newcomer('a'));
     expect(settles()).toBe(false);
@@ -116,15 +116,15 @@ describe('a node that remembers no cluster', () => {
   test.each([
     ['rejects it', WRONG_SECRET],
     ['has not answered yet', undefined],
-  ])('does not start a cluster with most of its seeds if another one %s', async (_, found) => {
+  ])('does not start a cluster with most of its seeds if the remaining seed %s', async (_, found) => {
     seedsAre({ self: 'itself', a: 'met', b: found });
     await meets(newcomer('a'));
     expect(await everSettles()).toBe(false);
   });
 
   test.each([
-    ['is silent', 'silent', 'there may be a cluster at b.test:8080, which does not answer'],
-    ['was not asked yet', undefined, undefined],
+    ['is unresponsive', 'silent', 'there may be a cluster at b.test:8080, but that seed does not answer'],
+    ['has not been contacted yet', undefined, undefined],
   ] as const)('keeps waiting if a seed %s', async (_, found, why) => {
     seedsAre({ a: 'vacant', b: found });
     expect(await everSettles()).toBe(false);
@@ -134,16 +134,16 @@ describe('a node that remembers no cluster', () => {
   test('does not suggest "begin" if a seed rejects it', async () => {
     seedsAre({ a: 'vacant', b: WRONG_SECRET });
     expect(await everSettles()).toBe(false);
-    expect(doubt()).toBe('b.test:8080 turns it away: it has another cluster secret');
+    expect(doubt()).toBe('rejected by b.test:8080: it has a different cluster secret');
   });
 
-  test('keeps waiting if a source has named no seeds', async () => {
+  test('keeps waiting if a seed source lists no nodes', async () => {
     seeds.unnamed = 'DNS (--seed-domain nodes.test)';
     expect(await everSettles()).toBe(false);
-    expect(doubt()).toContain('DNS (--seed-domain nodes.test) names no other node');
+    expect(doubt()).toContain('DNS (--seed-domain nodes.test) lists no other node');
   });
 
-  test('does not start a cluster before every name has been looked up', async () => {
+  test('does not start a cluster until every DNS lookup has finished', async () => {
     seedsAre({ me: 'itself' });
     seeds.areComplete = false;
     expect(await everSettles()).toBe(false);
@@ -151,30 +151,30 @@ describe('a node that remembers no cluster', () => {
     expect(settles()).toBe(true);
   });
 
-  test('does not start a cluster next to a seed that is in one', async () => {
+  test('does not start a cluster if a seed already belongs to one', async () => {
     seedsAre({ a: foundOther(otherCluster('c2')), b: 'vacant' });
     expect(await everSettles()).toBe(false);
   });
 
-  test('names the clusters if its seeds belong to different ones', async () => {
+  test('lists the clusters if its seeds belong to different clusters', async () => {
     seedsAre({ a: foundOther(otherCluster('c2')), b: foundOther(otherCluster('c3')) });
     expect(await everSettles()).toBe(false);
     expect(doubt()).toContain('its seeds belong to different clusters: c2 at a.test:8080, c3 at b.test:8080');
   });
 
-  test('does not start a cluster with a node that waits for its former members', async () => {
+  test('does not start a cluster with a node that is waiting for its former members', async () => {
     seedsAre({ a: 'met' });
     await meets(newcomer('a', 'default', true));
     expect(await everSettles()).toBe(false);
     expect(doubt()).toContain('a is waiting for its former members');
   });
 
-  test('does not start an enclave in a cluster that was there before', async () => {
+  test('does not start an enclave in an existing cluster', async () => {
     seedsAre({ a: 'met' });
     await meets(member('a', 'orders'));
     expect(await everSettles()).toBe(false);
     expect(doubt()).toBe(
-      'no other node is in its enclave, default; the nodes it knows are in orders. ' +
+      'no other node is in enclave default; the known nodes are in orders. ' +
         'To start an enclave here, run "repram-node begin" on this node',
     );
   });
@@ -184,10 +184,10 @@ describe('a node that remembers no cluster', () => {
     await meets(newcomer('a', 'orders'));
     expect(settles()).toBe(false);
     await meets(member('a', 'orders'));
-    expect([settles(), started()]).toEqual([true, ['this node begins an enclave']]);
+    expect([settles(), started()]).toEqual([true, ['starting an enclave']]);
   });
 
-  test('starts an enclave after listening if another node is looking for the same enclave', async () => {
+  test('starts an enclave after a wait if another node is looking for the same enclave', async () => {
     seedsAre({ a: 'met', b: 'met' });
     await meets(member('a', 'orders'), newcomer('b'));
     expect(settles()).toBe(false);
@@ -195,7 +195,7 @@ describe('a node that remembers no cluster', () => {
     expect(settles()).toBe(true);
   });
 
-  test('starts a cluster when an operator says so, and only once', () => {
+  test("starts a cluster at an operator's request, and only once", () => {
     seedsAre({ a: 'silent' });
     const { belonging } = bench.gossip;
     const results = [belonging.begin(), belonging.isSettled, belonging.doubt, belonging.begin()];
@@ -207,18 +207,18 @@ describe('a node that remembers its cluster', () => {
   const remembers = (...ids: readonly string[]): void =>
     open({ identity: IDENTITY, enclave: 'default', members: ids.map((id) => entryOf(id)) });
 
-  test('asks its former members, and waits for them even if no process listens there', async () => {
+  test('contacts its former members, and waits for them even if their ports are closed', async () => {
     remembers('a', 'b', 'c', 'd');
     for (const id of 'abcd') bench.gossip.belonging.book.note(seedOf(id), { state: 'vacant' });
     expect(bench.gossip.belonging.places).toEqual([...'abcd'].map(seedOf));
     expect([await everSettles(), bench.gossip.belonging.state]).toEqual([false, 'returning']);
     expect(doubt()).toBe(
-      'waiting for the members of cluster c1 that --data-dir remembers: a at a.test:8080, b at b.test:8080, ' +
+      'waiting for members of cluster c1 saved in --data-dir: a at a.test:8080, b at b.test:8080, ' +
         'c at c.test:8080 and 1 more. If they are gone for good, run "repram-node begin" on this node',
     );
   });
 
-  test('restarts the cluster at once when all former members are back', async () => {
+  test('restarts the cluster as soon as all former members are back', async () => {
     remembers('a', 'b');
     await meets(newcomer('a'));
     expect(settles()).toBe(false);
@@ -238,7 +238,7 @@ describe('a node that remembers its cluster', () => {
   test.each([
     ['default', true],
     ['defualt', false],
-  ])('restarts its enclave of one node only if the name is unchanged: it was %s', async (enclave, isStarted) => {
+  ])('restarts its single-node enclave only if the name is unchanged (saved name: %s)', async (enclave, isStarted) => {
     open({ identity: IDENTITY, enclave, members: [entryOf('a', 'orders')] });
     await meets(member('a', 'orders'));
     expect(settles()).toBe(isStarted);

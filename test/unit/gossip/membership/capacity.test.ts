@@ -14,7 +14,7 @@ beforeEach(() => {
 afterEach(() => bench.gossip.stop());
 
 describe('Capacities', () => {
-  it('room is forgotten when a member dies, and none is kept of the dead', async () => {
+  it("forgets a member's capacity when it leaves, and ignores later reports", async () => {
     book.said('a', 5);
     bench.gossip.members.leave('a');
     await bench.clock.run(0);
@@ -23,7 +23,7 @@ describe('Capacities', () => {
     expect(book.of('a')).toBeUndefined();
   });
 
-  it('room comes with probes and their answers', async () => {
+  it('exchanges capacities in probes and their replies', async () => {
     bench.gossip.capacities.announce(7);
     bench.transport.onSend = (_to, message) => {
       if (message.type !== 'PING') return { kind: 'ok' };

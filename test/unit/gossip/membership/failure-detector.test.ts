@@ -15,7 +15,7 @@ afterEach(() => bench.gossip.stop());
 const silence = (timeoutMs: number): Promise<SendOutcome> =>
   bench.clock.sleep(timeoutMs).then(() => ({ kind: 'timeout' as const }));
 
-/** Each probe of `a` ends in turn as told, the last one again and again; all others are answered. */
+/** Gives the probes of `a` these outcomes in order, repeating the last. All other nodes answer. */
 function probesOfAEnd(...outcomes: SendOutcome[]): void {
   let turn = 0;
   bench.transport.onSend = (to, message) => {
@@ -29,7 +29,7 @@ const pingsOf = (host: string): number[] => bench.transport.of('PING', host).map
 const failedProbes = () => bench.metrics.value('repram_ping_failures_total');
 
 describe('FailureDetector', () => {
-  it('three refusals in a row evict, half a period apart', async () => {
+  it('evicts a member after three consecutive refusals, half a period apart', async () => {
     await bench.verify(infoOf('a'));
     probesOfAEnd({ kind: 'refused' });
     bench.gossip.start();
@@ -41,7 +41,7 @@ describe('FailureDetector', () => {
     expect(failedProbes()).toBe(3);
   });
 
-  it('a suspect is probed each period, whatever the round', async () => {
+  it('probes a suspect every period, regardless of the rotation', async () => {
     const others = ['b', 'c', 'd', 'e', 'f', 'g', 'h'].map((id) => infoOf(id));
     await bench.verify(infoOf('a'), ...others);
     bench.transport.onSend = (to, message, timeoutMs) =>
@@ -52,7 +52,7 @@ describe('FailureDetector', () => {
     expect(later.slice(0, 2)).toEqual([first + 1000, first + 2000]);
   });
 
-  it('while all is well, one member is probed every other period, each in its turn', async () => {
+  it('probes one member every other period, in rotation, while all are healthy', async () => {
     await bench.verify(infoOf('a'), infoOf('b'), infoOf('c'));
     bench.transport.onSend = answerOf;
     bench.gossip.start();
@@ -60,7 +60,7 @@ describe('FailureDetector', () => {
     for (const id of ['a', 'b', 'c']) expect(pingsOf(`${id}.test`)).toHaveLength(2);
   });
 
-  it('a busy answer does not break the row either', async () => {
+  it('does not reset the failed probes on a busy answer', async () => {
     await bench.verify(infoOf('a'));
     const busy: SendOutcome = { kind: 'busy', retryAfterMs: undefined };
     probesOfAEnd({ kind: 'refused' }, busy, { kind: 'refused' }, busy, { kind: 'refused' });
@@ -69,7 +69,7 @@ describe('FailureDetector', () => {
     expect(bench.member('a').state).toBe('dead');
   });
 
-  it('a member whose connection is lost is probed at once', async () => {
+  it('probes a member immediately if its connection drops', async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
     bench.transport.onSend = answerOf;
     bench.transport.onConnectionLost?.({ host: 'a.test', port: 8080 });
@@ -77,7 +77,7 @@ describe('FailureDetector', () => {
     expect([pingsOf('a.test'), pingsOf('b.test')]).toEqual([[0], []]);
   });
 
-  it('a peer that ends each connection is probed once a period, not without end', async () => {
+  it('does not probe in a tight loop if a peer closes every connection', async () => {
     await bench.verify(infoOf('a'));
     bench.transport.onSend = (to, message) => {
       bench.clock.setTimer(1, () => bench.transport.onConnectionLost?.(to));
@@ -89,7 +89,7 @@ describe('FailureDetector', () => {
     expect(pingsOf('a.test').length).toBeGreaterThanOrEqual(10);
   });
 
-  it('a connection that is lost again within the period is not forgotten: the next tick probes', async () => {
+  it('probes on the next tick if a connection drops twice in one period', async () => {
     await bench.verify(...Array.from({ length: 20 }, (_, i) => infoOf(`n${i}`)), infoOf('a'));
     probesOfAEnd(answerOf({ host: 'a.test', port: 8080 }, { ...PING }), { kind: 'refused' });
     bench.gossip.start();
@@ -102,7 +102,7 @@ describe('FailureDetector', () => {
     expect(bench.member('a').state).toBe('dead');
   });
 
-  it('a member without a PONG is kept, and is introduced to once a SYNC interval', async () => {
+  it('keeps a member that sends no PONG, and sends it one introduction per SYNC interval', async () => {
     await bench.verify(infoOf('a'));
     await bench.clock.run(10);
     bench.transport.onSend = () => ({ kind: 'ok' });
@@ -114,7 +114,7 @@ describe('FailureDetector', () => {
     expect(bench.transport.of('SYNC', 'a.test').map((sent) => sent.atMs)).toEqual([510, 30_510]);
   });
 
-  it('a late PONG by a request of its own is waited for', async () => {
+  it('waits for a PONG that arrives later in a separate request', async () => {
     await bench.verify(infoOf('a'));
     bench.transport.onSend = () => {
       bench.clock.setTimer(400, () => void bench.gossip.receive({ ...PING, type: 'PONG', from: 'a', to: 'self' }));
@@ -125,7 +125,7 @@ describe('FailureDetector', () => {
     expect(bench.transport.of('SYNC')).toEqual([]);
   });
 
-  it('a member at whose address another node answers three times is replaced, and the quorum shrinks', async () => {
+  it('replaces a member and shrinks the quorum after another node answers at its address three times', async () => {
     await bench.verify(infoOf('a', { incarnation: 5 }));
     probesOfAEnd({ kind: 'misdirected' });
     bench.gossip.start();
@@ -135,7 +135,7 @@ describe('FailureDetector', () => {
     expect([bench.member('a').state, bench.gossip.members.replicaCount()]).toEqual(['left', 1]);
   });
 
-  it('a member whose address is taken over after its death is replaced, and the quorum shrinks', async () => {
+  it('replaces a dead member and shrinks the quorum when another node takes over its address', async () => {
     await bench.verify(infoOf('a', { incarnation: 5 }));
     const refused: SendOutcome = { kind: 'refused' };
     probesOfAEnd(refused, refused, refused, refused, { kind: 'misdirected' });
@@ -146,10 +146,10 @@ describe('FailureDetector', () => {
     expect([bench.member('a').state, bench.gossip.members.replicaCount()]).toEqual(['left', 1]);
   });
 
-  describe('a member for which an older node answers at its address', () => {
+  describe('a member whose address an older node has taken over', () => {
     const successor = infoOf('successor', { address: 'a.test' });
 
-    /** Whoever is there takes every message, and speaks for itself alone. */
+    /** The node at that address accepts every message, but only sends a PONG for its own id. */
     const answers: typeof bench.transport.onSend = (_to, message) =>
       message.type === 'PING' && message.to === 'successor'
         ? answerOf({ host: 'successor', port: 1 }, message)
@@ -162,7 +162,7 @@ describe('FailureDetector', () => {
       expect([bench.member('a').state, bench.member('successor').state]).toEqual(['left', 'alive']);
     }
 
-    it('member leaves after a minute of silence', async () => {
+    it('is marked as left after a minute without messages', async () => {
       await bench.verify(infoOf('a'));
       await bench.clock.run(10);
       bench.transport.onSend = answers;
@@ -171,7 +171,7 @@ describe('FailureDetector', () => {
       await expectItToLeaveAfterAMinute();
     });
 
-    it('also where that clears a suspicion', async () => {
+    it("is marked as left even if the successor's replies clear a suspicion", async () => {
       await bench.verify(infoOf('a'));
       probesOfAEnd({ kind: 'refused' });
       bench.gossip.start();
@@ -182,7 +182,7 @@ describe('FailureDetector', () => {
       await expectItToLeaveAfterAMinute();
     });
 
-    it('also where it never spoke here, and the successor was known before', async () => {
+    it('is marked as left even if it is known only by hearsay and the successor was known first', async () => {
       bench.transport.onSend = answers;
       bench.gossip.members.learn(successor, 'direct');
       await bench.clock.run(10);
@@ -192,7 +192,7 @@ describe('FailureDetector', () => {
     });
   });
 
-  it('a PING for another node is refused, and teaches nothing', () => {
+  it('rejects a PING addressed to another node, and learns nothing from it', () => {
     const nodeInfo = infoOf('a', { incarnation: 1 });
     expect(bench.gossip.receive({ ...PING, from: 'a', to: 'somebody-else', nodeInfo })).toEqual({
       kind: 'misdirected',
@@ -200,12 +200,12 @@ describe('FailureDetector', () => {
     expect(bench.gossip.members.get('a')).toBeUndefined();
   });
 
-  it('a stranger without node info gets no PONG', () => {
+  it('sends no PONG to an unknown node that includes no node info', () => {
     expect(bench.gossip.receive({ ...PING, from: 'a' })).toEqual({ kind: 'ok' });
     expect(bench.transport.sent).toEqual([]);
   });
 
-  it('a member that moves during its probe is probed at the new address at once, and no probe has failed', async () => {
+  it('probes the new address immediately if a member moves during a probe, and counts no failure', async () => {
     await bench.verify(infoOf('a'));
     bench.transport.onSend = (to, message, timeoutMs) =>
       to.host === 'b.test' ? answerOf({ ...to, host: 'a' }, message) : silence(timeoutMs);
@@ -217,7 +217,7 @@ describe('FailureDetector', () => {
     expect(bench.member('a').reachable).toBe(true);
   });
 
-  it('many nodes that join are probed a bounded number at a time', async () => {
+  it('limits concurrent probes when many nodes join', async () => {
     bench.transport.onSend = (_to, _message, timeoutMs) => silence(timeoutMs);
     for (let i = 0; i < 200; i++) bench.gossip.members.learn(infoOf(`n${i}`), 'hearsay');
     await bench.clock.run(0);
@@ -227,7 +227,7 @@ describe('FailureDetector', () => {
     expect(bench.transport.of('PING')).toHaveLength(200);
   });
 
-  describe('on a machine that is behind', () => {
+  describe('on an overloaded machine', () => {
     const pings = () => bench.transport.of('PING').length;
     let clock: StallingClock;
 
@@ -244,7 +244,7 @@ describe('FailureDetector', () => {
       return clock.run(0);
     }
 
-    it('newcomers that answer are probed one at a time, until it has caught up', async () => {
+    it('probes new members one at a time until the machine has caught up', async () => {
       bench.transport.onSend = answerOf;
       await meet('quick', 20);
       expect(pings()).toBe(20);
@@ -257,7 +257,7 @@ describe('FailureDetector', () => {
       expect(pings()).toBeGreaterThanOrEqual(21 + MAX_PROBES_IN_FLIGHT);
     });
 
-    it('newcomers that refuse make room for others at once', async () => {
+    it('probes the next new member immediately after a refusal', async () => {
       bench.transport.onSend = (_to, _message, timeoutMs) => silence(timeoutMs);
       await meet('silent', MAX_PROBES_IN_FLIGHT - 1);
       bench.transport.onSend = () => ({ kind: 'refused' });
@@ -266,7 +266,7 @@ describe('FailureDetector', () => {
     });
   });
 
-  it('looks for a member that died long ago about every ten seconds, as long as it is remembered', async () => {
+  it('probes a long-dead member about every ten seconds', async () => {
     await bench.verify(infoOf('a'));
     probesOfAEnd({ kind: 'refused' });
     bench.gossip.start();
@@ -279,7 +279,7 @@ describe('FailureDetector', () => {
     expect(Math.max(...pauses)).toBeLessThanOrEqual(13_500);
   });
 
-  it('probes no more once it is stopped, whatever comes of the probe under way', async () => {
+  it('sends no probes after it is stopped, even if the probe in flight fails', async () => {
     await bench.verify(infoOf('a'));
     probesOfAEnd({ kind: 'refused' });
     bench.transport.onConnectionLost?.({ host: 'a.test', port: 8080 });

@@ -35,21 +35,22 @@ describe('a node that no member knows', () => {
     void bench.gossip.receive({ type: 'NEWS', from, updates: [{ kind: 'alive', info: stranger }], ...base });
 
   test.each([
-    ['asking to join', () => void join(stranger)],
+    ['a join request', () => void join(stranger)],
     ['PING', () => void bench.gossip.receive({ type: 'PING', from: 'new', to: 'self', nodeInfo: stranger, ...base })],
     ['PONG', () => void bench.gossip.receive({ type: 'PONG', from: 'new', to: 'self', nodeInfo: stranger, ...base })],
     ['SYNC', () => void bench.gossip.receive({ type: 'SYNC', from: 'new', nodeInfo: stranger, ...base })],
     [
-      'the word of another one',
+      'a SYNC from another unknown node',
       () => void bench.gossip.receive({ type: 'SYNC', from: 'other', nodeInfo: stranger, ...base }),
     ],
-    ['an update of another one', () => tell('other')],
-  ])('does not get in by %s', (_, introduce) => {
+    ['an update from another unknown node', () => tell('other')],
+  ])('is not admitted through %s', (_, introduce) => {
     introduce();
     expect(isKnown('new')).toBe(false);
   });
 
-  test('is turned away with the reason, and logged once', () => {
+  test('is rejected with a reason and logged once', () => {
+    // Joining nodes match these texts (`TOKEN_FAULTS`), so they must not change.
     expect(join(stranger)).toEqual({ kind: 'uninvited', why: 'there is none' });
     expect(join(stranger, 'rubbish')).toEqual({ kind: 'uninvited', why: 'it is none, or not complete' });
     expect(join(infoOf('older'))).toEqual({ kind: 'uninvited', why: 'there is none' });
@@ -64,7 +65,7 @@ describe('a node that no member knows', () => {
   test.each([
     ['SYNC', () => void bench.gossip.receive({ type: 'SYNC', from: 'a', nodeInfo: stranger, ...base })],
     ['an update', () => tell('a')],
-  ])('is taken in at the word of a member, by %s', (_, introduce) => {
+  ])('is admitted if a member reports it in %s', (_, introduce) => {
     introduce();
     expect(isKnown('new')).toBe(true);
   });
@@ -72,7 +73,7 @@ describe('a node that no member knows', () => {
 
 describe('a member that restarts needs no token', () => {
   test.each([
-    ['while it is listed', () => undefined],
+    ['while it is still live', () => undefined],
     ['after it has died', () => [1, 2, 3].map(() => bench.gossip.members.probeFailed('a', true))],
     ['after it has left', () => bench.gossip.members.leave('a', 1)],
   ])('%s', (_, end) => {
@@ -82,14 +83,14 @@ describe('a member that restarts needs no token', () => {
   });
 });
 
-describe('a new process of a removed id', () => {
-  /** Its clock is behind unless told otherwise. */
+describe('a new process with a removed id', () => {
+  /** By default, its clock is behind the tombstone. */
   const again = (incarnation = 7): NodeInfo => infoOf('a', { incarnation });
   const later = () => again(bench.clock.nowMs() + 1);
 
   beforeEach(() => void bench.gossip.remove('a'));
 
-  test('does not get in by itself, whatever its clock shows, nor at the address of a configured peer', () => {
+  test("is not admitted without a token, whatever its clock shows, even at a configured peer's address", () => {
     expect([join(again()).kind, join(later()).kind]).toEqual(['uninvited', 'uninvited']);
     expect(join({ ...later(), address: 'peer.test' }).kind).toBe('uninvited');
     bench.gossip.receive({ type: 'PING', from: 'a', to: 'self', nodeInfo: later(), ...base });
@@ -97,21 +98,21 @@ describe('a new process of a removed id', () => {
   });
 });
 
-test('a token that can be used once is not used up by a joiner that cannot be taken in', () => {
+test('a single-use token is not consumed by a join that fails for another reason', () => {
   const token = tokenOf(tokens, { once: true });
   expect(join(infoOf('new', { incarnation: 5, address: 'self.test' }), token).kind).toBe('refused');
   expect(join(infoOf('new', { incarnation: 6 }), token).kind).toBe('welcome');
   expect(join(infoOf('other', { incarnation: 6 }), token).kind).toBe('uninvited');
 });
 
-test('a removed process gets in by no token', () => {
+test('a removed process is rejected even with a token', () => {
   bench.gossip.remove('a');
   expect(join(infoOf('a', { incarnation: 1 }), tokenOf(tokens)).kind).toBe('refused');
 });
 
 const blue = (): GossipBench => new GossipBench({ cluster: 'blue' });
 
-/** A node of this implementation, in a cluster of that name. */
+/** A repram-node process with the given cluster name. */
 const of = (id: string, cluster?: string, incarnation = 5): NodeInfo => ({
   ...infoOf(id),
   extension: { incarnation, instance: `${id}${incarnation}`, ...(cluster !== undefined && { cluster }) },
@@ -130,33 +131,33 @@ const pingOf = (nodeInfo: NodeInfo): PingMessage => ({
 const liveOf = ({ gossip }: GossipBench): string[] => gossip.members.live().map(({ id }) => id);
 const warningsOf = ({ log }: GossipBench): string[] => log.messages('warn');
 
-describe('a node of a cluster with a name', () => {
+describe('a node with a cluster name', () => {
   const g = of('g', 'green');
   const sync = { type: 'SYNC', from: 'a', timestampS: 1, messageId: '' } as const;
   const words: readonly [string, Message][] = [
     ['its PING', pingOf(g)],
     ['its SYNC', { ...sync, from: 'g', nodeInfo: g }],
-    ['hearsay of a member', { ...sync, nodeInfo: g }],
-    ['updates of a member', { ...sync, type: 'NEWS', updates: [{ kind: 'alive', info: g }] }],
+    ["a member's SYNC", { ...sync, nodeInfo: g }],
+    ["a member's update", { ...sync, type: 'NEWS', updates: [{ kind: 'alive', info: g }] }],
   ];
 
-  it.each(words)('keeps out one of another name, whatever brings it: %s', async (_what, message) => {
+  it.each(words)('rejects a node with a different cluster name that is introduced by %s', async (_what, message) => {
     const bench = blue();
     await bench.verify(of('a', 'blue'));
     bench.gossip.receive(message);
     bench.gossip.receive(message);
     expect(liveOf(bench)).toEqual(['a']);
-    expect(warningsOf(bench)).toEqual(['a node of another cluster is kept out']);
+    expect(warningsOf(bench)).toEqual(['rejected a node from another cluster']);
   });
 
-  it('refuses its request to join, and says which cluster this is', () => {
+  it('rejects a join request from another cluster, and reports its own cluster name', () => {
     const { nodeId, ...address } = { nodeId: 'g', address: 'g.test', gossipPort: 1, httpPort: 2, enclave: 'default' };
     const request = { nodeId, ...address, wantsReach: true as const, ...(g.extension && { extension: g.extension }) };
     expect(blue().gossip.joinAdmission.receive(request)).toEqual({ kind: 'foreign', cluster: 'blue' });
     expect(blue().gossip.joinAdmission.receive({ ...request, nodeId: 'self' })).toMatchObject({ kind: 'foreign' });
   });
 
-  it('takes in neither its writes nor its questions, though it bears the id of a member', async () => {
+  it("rejects writes and requests from another cluster, even under a member's id", async () => {
     const bench = blue();
     await bench.verify(of('a', 'blue'));
     bench.gossip.receive(putOf('a', 'm1', { cluster: 'green' }));
@@ -175,7 +176,7 @@ describe('a node of a cluster with a name', () => {
     expect(bench.store.get('k')).toBeDefined();
   });
 
-  it('tells it by the answer to a PING who is there: so each lets go of the other, where they were one before', async () => {
+  it('drops a member whose cluster name changed, and reports its own name in the PONG', async () => {
     const bench = blue();
     await bench.verify(of('g'), of('a', 'blue'));
     const receipt = bench.gossip.receive(pingOf(of('g', 'green', 6)));
@@ -184,14 +185,14 @@ describe('a node of a cluster with a name', () => {
     expect(bench.gossip.members.replicaCount()).toBe(2);
   });
 
-  it('lets go of nobody for another node of the same id', async () => {
+  it('keeps a member if a node in another cluster has the same id', async () => {
     const bench = blue();
     await bench.verify(of('a', 'blue'));
     bench.gossip.members.learn({ ...of('a', 'green', 6), address: 'elsewhere.test' }, 'direct');
     expect(liveOf(bench)).toEqual(['a']);
   });
 
-  it('takes in one without a name, and older ones, so that a name can be given node by node', async () => {
+  it('admits unnamed and older nodes, so that a name can be rolled out node by node', async () => {
     const bench = blue();
     await bench.verify(of('a'), infoOf('old'));
     expect(liveOf(bench)).toEqual(['a', 'old']);
@@ -199,11 +200,11 @@ describe('a node of a cluster with a name', () => {
   });
 });
 
-it('a node without a name joins any, and warns where it makes one of two', async () => {
+it('a node without a cluster name joins any cluster, and warns if it bridges two', async () => {
   const bench = new GossipBench();
   await bench.verify(of('a', 'blue'), of('b', 'blue'));
   expect(warningsOf(bench)).toEqual([]);
   await bench.verify(of('g', 'green'));
   expect(liveOf(bench)).toEqual(['a', 'b', 'g']);
-  expect(warningsOf(bench)).toEqual([expect.stringMatching(/^this node has no --cluster/)]);
+  expect(warningsOf(bench)).toEqual([expect.stringMatching(/^this node is bridging several clusters; set --cluster/)]);
 });

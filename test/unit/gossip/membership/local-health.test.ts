@@ -14,7 +14,7 @@ beforeEach(() => {
   health = make(true);
 });
 
-/** A turn of each of `count` members, of which the first `failed` fail. */
+/** Records one probe turn for each of `count` members. The first `failed` turns fail. */
 function turns(count: number, failed: number): void {
   for (let n = 0; n < count; n++) health.turned(`n${n}`, n < failed);
 }
@@ -23,7 +23,7 @@ const score = () => metrics.value('repram_local_health_score');
 const share = () => metrics.value('repram_probe_failure_share');
 
 describe('LocalHealth', () => {
-  it('score is bounded, and each answer takes one off', () => {
+  it('caps the score, and lowers it by one for each answer', () => {
     health.degrade(100);
     expect([score(), health.timeoutFactor]).toEqual([8, 9]);
     for (let answers = 0; answers < 7; answers++) health.answered();
@@ -39,23 +39,23 @@ describe('LocalHealth', () => {
     [20, 10, 3.1],
     [20, 13, 4],
     [20, 20, 4],
-  ])('of %i members %i fail: silence is stretched by %f', (count, failed, factor) => {
+  ])('with %i members of which %i fail, stretches the suspicion timeout by %f', (count, failed, factor) => {
     turns(count, failed);
     expect(health.silenceFactor('another')).toBeCloseTo(factor, 6);
   });
 
-  it('suspect is not excused by its own failures', () => {
+  it("ignores a suspect's own failures when stretching its timeout", () => {
     turns(9, 2);
     expect(health.silenceFactor('n8')).toBeGreaterThan(1);
     expect(health.silenceFactor('n0')).toBe(1);
   });
 
-  it('one of few members that fails is no bad network', () => {
+  it('does not treat one failure in a small cluster as a bad network', () => {
     turns(2, 1);
     expect([share(), health.silenceFactor('n1')]).toEqual([1 / 8, 1]);
   });
 
-  it('the turn of one member counts once, by the last one', () => {
+  it('counts only the latest turn of each member', () => {
     turns(8, 8);
     turns(8, 0);
     expect(share()).toBe(0);
@@ -63,19 +63,19 @@ describe('LocalHealth', () => {
     expect(share()).toBe(1 / 8);
   });
 
-  it('turns of long ago count no more', () => {
+  it('forgets old turns', () => {
     turns(32, 32);
     for (let n = 0; n < 32; n++) health.turned(`later${n}`, false);
     expect(share()).toBe(0);
   });
 
-  it('the turn of a member that is no more counts no more', () => {
+  it('ignores the turns of a forgotten member', () => {
     turns(8, 4);
     for (const id of ['n0', 'n1', 'n2', 'n3']) health.forget(id);
     expect([share(), health.silenceFactor('n7')]).toEqual([0, 1]);
   });
 
-  it('stretches nothing where it is switched off, and still measures', () => {
+  it('still measures when disabled, but stretches no timeouts', () => {
     health = make(false);
     turns(20, 20);
     health.degrade(8);

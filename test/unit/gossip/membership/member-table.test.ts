@@ -20,10 +20,10 @@ beforeEach(() => {
   table.subscribe(({ kind, member }) => void events.push(`${member.id} ${kind}`));
 });
 
-/** Members of ours have an incarnation, older ones have none. */
+/** A repram-node process has an incarnation. An older node has none. */
 const ours = (incarnation = 5) => infoOf('a', { incarnation });
 const old = () => infoOf('a');
-/** The process that `ours` is, under a later incarnation. */
+/** The same process as `ours()`, with a later incarnation. */
 const refutation = (address = 'a.test', incarnation = 6) => ({
   ...infoOf('a', { address }),
   extension: { incarnation, instance: 'a5' },
@@ -51,13 +51,13 @@ const rumour = () => table.learn(ours(), 'hearsay');
 const leave = () => table.leave('a');
 const replaced = () => table.replaced('a');
 
-/** An operator removes `a`: nothing of it up to this incarnation is a member for an hour. */
+/** Removes `a`, which bars it up to this incarnation for an hour. */
 function remove(incarnation: number): boolean {
   const removedAtMs = clock.nowMs();
   return table.remove({ id: 'a', incarnation, removedAtMs, expiresAtMs: removedAtMs + 3_600_000, by: 'b' });
 }
 
-/** Resolves when the listeners have been told of all that has happened. */
+/** Resolves once the listeners have received all pending events. */
 const delivered = () => Promise.resolve();
 
 const stateOf = (id = 'a'): MemberState | undefined => table.get(id)?.state;
@@ -74,35 +74,35 @@ interface Trap {
 
 const TRAPS: readonly Trap[] = [
   {
-    name: 'the word of a dead member alone does not revive it: it may be unreachable',
+    name: 'does not revive a dead member on a message alone, because it may be unreachable',
     given: [() => prove(), () => evict()],
     when: [heard],
     state: 'dead',
     told: ['a spoke'],
   },
   {
-    name: 'a dead member that speaks, then answers, returns',
+    name: 'revives a dead member that sends a message and then answers',
     given: [() => prove(), () => evict()],
     when: [heard, answered],
     state: 'alive',
     told: ['a spoke', 'a returned'],
   },
   {
-    name: 'a dead member that answers, then speaks, returns',
+    name: 'revives a dead member that answers and then sends a message',
     given: [() => prove(), () => evict()],
     when: [answered, heard],
     state: 'alive',
     told: ['a spoke', 'a returned'],
   },
   {
-    name: 'a dead member that introduces itself is probed, and not yet believed',
+    name: 'does not revive a dead member on its introduction alone',
     given: [() => prove(), () => evict()],
     when: [() => table.learn(ours(), 'direct')],
     state: 'dead',
     told: ['a spoke'],
   },
   {
-    name: 'dead member that has moved must answer at its new address',
+    name: 'requires a dead member that has moved to answer at its new address',
     given: [() => prove(), () => evict(), answered],
     when: [() => table.learn(refutation('b.test'), 'hearsay'), heard],
     state: 'dead',
@@ -111,7 +111,7 @@ const TRAPS: readonly Trap[] = [
     told: ['a spoke', 'a spoke'],
   },
   {
-    name: 'a later process of a dead member returns at once, even by hearsay',
+    name: 'revives a dead member immediately for a new process, even on hearsay',
     given: [() => prove(), () => evict()],
     when: [() => table.learn(ours(6), 'hearsay')],
     state: 'alive',
@@ -119,7 +119,7 @@ const TRAPS: readonly Trap[] = [
     told: ['a returned'],
   },
   {
-    name: 'a later process of a suspect begins without failed probes',
+    name: 'resets the failed probes when a suspect restarts',
     given: [() => prove(), refused, refused],
     when: [() => table.learn(ours(6), 'direct'), refused],
     state: 'suspect',
@@ -127,7 +127,7 @@ const TRAPS: readonly Trap[] = [
     told: ['a restarted', 'a suspected'],
   },
   {
-    name: 'a later process at another address is a move',
+    name: 'treats a new process at another address as a move',
     given: [() => prove()],
     when: [() => table.learn(infoOf('a', { incarnation: 6, address: 'b.test' }), 'hearsay')],
     state: 'alive',
@@ -136,7 +136,7 @@ const TRAPS: readonly Trap[] = [
     told: ['a moved'],
   },
   {
-    name: 'hearsay of a former incarnation of a dead member is not even a mention',
+    name: 'ignores hearsay about an earlier incarnation of a dead member',
     given: [() => prove(), () => evict()],
     when: [() => table.learn(ours(4), 'hearsay')],
     state: 'dead',
@@ -144,7 +144,7 @@ const TRAPS: readonly Trap[] = [
     told: [],
   },
   {
-    name: 'older node in its place after goodbye comes back by introducing itself',
+    name: 'admits an older node that introduces itself with the id of a member that left',
     given: [() => prove(), leave],
     when: [() => table.learn(old(), 'direct')],
     state: 'alive',
@@ -152,14 +152,14 @@ const TRAPS: readonly Trap[] = [
     told: ['a joined'],
   },
   {
-    name: 'late word of the same incarnation does not bring back who has left',
+    name: 'does not revive a member that left on a late message from the same incarnation',
     given: [() => prove(), leave],
     when: [() => table.learn(ours(), 'direct'), heard, answered],
     state: 'left',
     told: [],
   },
   {
-    name: 'the next incarnation of who has left comes back',
+    name: 'readmits a member that left if it has a later incarnation',
     given: [() => prove(), leave],
     when: [() => table.learn(ours(6), 'hearsay')],
     state: 'alive',
@@ -167,14 +167,14 @@ const TRAPS: readonly Trap[] = [
     told: ['a returned'],
   },
   {
-    name: 'a member that was replaced by mistake comes back by introducing itself',
+    name: 'readmits a member that was wrongly marked as replaced when it introduces itself',
     given: [() => prove(), replaced],
     when: [() => table.learn(ours(), 'direct')],
     state: 'alive',
     told: ['a joined'],
   },
   {
-    name: 'hearsay does not move a settled member',
+    name: 'does not move a healthy member on hearsay',
     given: [() => prove(old())],
     when: [() => table.learn(infoOf('a', { address: 'b.test' }), 'hearsay')],
     state: 'alive',
@@ -182,7 +182,7 @@ const TRAPS: readonly Trap[] = [
     told: [],
   },
   {
-    name: 'hearsay moves an older suspect',
+    name: 'moves a suspect older node on hearsay',
     given: [() => prove(old()), refused],
     when: [() => table.learn(infoOf('a', { address: 'b.test' }), 'hearsay')],
     state: 'suspect',
@@ -190,7 +190,7 @@ const TRAPS: readonly Trap[] = [
     told: ['a moved'],
   },
   {
-    name: 'hearsay of the same incarnation does not move a suspect',
+    name: 'does not move a suspect on hearsay with the same incarnation',
     given: [() => prove(), refused],
     when: [() => table.learn(infoOf('a', { incarnation: 5, address: 'b.test' }), 'hearsay')],
     state: 'suspect',
@@ -198,7 +198,7 @@ const TRAPS: readonly Trap[] = [
     told: [],
   },
   {
-    name: 'a member that introduces itself elsewhere moves, and must answer there',
+    name: 'moves a member that introduces itself from another address',
     given: [() => prove()],
     when: [() => table.learn(infoOf('a', { incarnation: 5, address: 'b.test' }), 'direct')],
     state: 'alive',
@@ -206,48 +206,48 @@ const TRAPS: readonly Trap[] = [
     told: ['a moved'],
   },
   {
-    name: 'the answer of a suspect breaks the row of failed probes',
+    name: 'resets the failed probes when a suspect answers',
     given: [() => prove(), refused, refused, answered],
     when: [refused, refused],
     state: 'suspect',
   },
   {
-    name: 'silence alone does not evict, however often',
+    name: 'does not evict on timeouts alone, however many',
     given: [() => prove()],
     when: Array.from({ length: 100 }, () => silent),
     state: 'suspect',
     told: ['a suspected'],
   },
   {
-    name: 'a suspect with one failed probe that is marked dead is evicted',
+    name: 'evicts a suspect that has one failed probe and is marked dead',
     given: [() => prove(), accuse, silent],
     when: [markDead],
     state: 'dead',
     told: ['a evicted'],
   },
   {
-    name: 'an accused member is a suspect without a failed probe',
+    name: 'suspects an accused member without a failed probe',
     given: [() => prove()],
     when: [accuse, accuse],
     state: 'suspect',
     told: ['a suspected'],
   },
   {
-    name: 'an accused member that is dead or gone stays so',
+    name: 'ignores accusations against a member that has left',
     given: [() => prove(), leave],
     when: [accuse, markDead],
     state: 'left',
     told: [],
   },
   {
-    name: 'a member that is vouched for is cleared, which breaks the row',
+    name: 'clears a suspect and resets its failed probes when it answers an indirect probe',
     given: [() => prove(), refused, refused],
     when: [vouched, refused, refused],
     state: 'suspect',
     told: ['a cleared', 'a suspected'],
   },
   {
-    name: 'a refutation leaves the row of failed probes as it is',
+    name: 'does not reset the failed probes on a refutation',
     given: [() => prove(), refused, refused],
     when: [() => table.learn(refutation(), 'hearsay'), refused],
     state: 'dead',
@@ -255,7 +255,7 @@ const TRAPS: readonly Trap[] = [
     told: ['a refuted', 'a evicted'],
   },
   {
-    name: 'an answer after a refutation breaks the row',
+    name: 'resets the failed probes on an answer after a refutation',
     given: [() => prove(), refused, refused],
     when: [() => table.learn(refutation(), 'hearsay'), answered, refused, refused],
     state: 'suspect',
@@ -263,7 +263,7 @@ const TRAPS: readonly Trap[] = [
     told: ['a refuted', 'a suspected'],
   },
   {
-    name: 'a dead member must still answer where the same process takes a later incarnation',
+    name: 'requires a dead member to answer even if it raises its incarnation',
     given: [() => prove(), () => evict()],
     when: [() => table.learn(refutation(), 'direct')],
     state: 'dead',
@@ -271,7 +271,7 @@ const TRAPS: readonly Trap[] = [
     told: ['a spoke'],
   },
   {
-    name: 'the removal of a former process leaves the present one alone',
+    name: 'keeps the current process if an earlier one is removed',
     given: [() => prove()],
     when: [() => remove(4)],
     state: 'alive',
@@ -280,7 +280,7 @@ const TRAPS: readonly Trap[] = [
 ];
 
 describe('MemberTable', () => {
-  it('keeps the seat of a process where a former version passes on its refutation without', () => {
+  it("keeps a process's seat if an earlier release forwards its refutation without the seat", () => {
     const seat = { group: 'managers', size: 3, place: 1, since: 1 };
     table.learn({ ...ours(), extension: { incarnation: 5, instance: 'a5', seat } }, 'direct');
     table.learn(refutation(), 'hearsay');
@@ -303,15 +303,27 @@ describe('MemberTable', () => {
   });
 
   it.each<[string, readonly (() => unknown)[], boolean]>([
-    ['one of ours that spoke', [], true],
-    ['an older node that took its place', [() => table.learn(old(), 'direct')], false],
-    ['one of ours, of which an older node passes on word', [() => table.learn(old(), 'hearsay')], true],
-    ['one of ours that spoke without saying who it is', [heard, answered], true],
-    ['an older node, of whose former self others still talk', [() => table.learn(old(), 'direct'), rumour], false],
-    ['one of ours back as itself', [() => table.learn(old(), 'direct'), () => table.learn(ours(), 'direct')], true],
-    ['one of ours back, by hearsay', [() => table.learn(old(), 'direct'), () => table.learn(ours(6), 'hearsay')], true],
-    ['an older node that came after a goodbye', [leave, () => table.learn(old(), 'direct')], false],
-  ])('speaks our extension: %s', (_name, when, expected) => {
+    ['a repram-node process that introduced itself', [], true],
+    ['an older node that replaced it', [() => table.learn(old(), 'direct')], false],
+    ['a repram-node process reported by an older node', [() => table.learn(old(), 'hearsay')], true],
+    ['a repram-node process that sent a message without node info', [heard, answered], true],
+    [
+      'an older node whose predecessor is still being gossiped about',
+      [() => table.learn(old(), 'direct'), rumour],
+      false,
+    ],
+    [
+      'a repram-node process that returns and introduces itself',
+      [() => table.learn(old(), 'direct'), () => table.learn(ours(), 'direct')],
+      true,
+    ],
+    [
+      'a repram-node process that returns by hearsay',
+      [() => table.learn(old(), 'direct'), () => table.learn(ours(6), 'hearsay')],
+      true,
+    ],
+    ['an older node that arrives after a goodbye', [leave, () => table.learn(old(), 'direct')], false],
+  ])('tracks support for the protocol extension: %s', (_name, when, expected) => {
     prove();
     for (const step of when) step();
     const member = table.get('a');
@@ -319,7 +331,7 @@ describe('MemberTable', () => {
     expect(member?.extension?.incarnation).toBeGreaterThanOrEqual(5);
   });
 
-  it('hearsay moves an older suspect that has taken the place of one of ours', () => {
+  it('moves a suspect older node on hearsay, even if it replaced a repram-node process', () => {
     prove();
     table.learn(old(), 'direct');
     refused();
@@ -327,19 +339,19 @@ describe('MemberTable', () => {
     expect(table.get('a')?.address.host).toBe('b.test');
   });
 
-  it('self is no member, nor is whoever claims its address', () => {
+  it("rejects a node with this node's id or address", () => {
     expect(table.learn(infoOf('self', { address: 'elsewhere.test', incarnation: 99 }), 'hearsay')).toBe(false);
     expect(table.learn(infoOf('a', { address: 'self.test' }), 'direct')).toBe(false);
     expect([...table.all()]).toEqual([]);
   });
 
-  it('node that nobody can dial is no member, whoever says so', () => {
+  it('rejects a node that has no reachable address, from any source', () => {
     expect(table.learn(infoOf('a', { httpPort: 0 }), 'direct')).toBe(false);
     expect(table.learn(infoOf('a', { address: '' }), 'hearsay')).toBe(false);
     expect([...table.all()]).toEqual([]);
   });
 
-  it('listener is told afterwards of the state that each change led to', async () => {
+  it('notifies listeners asynchronously, with the state after each change', async () => {
     const states: unknown[] = [];
     table.subscribe(({ kind, member, previous }) => void states.push([kind, previous?.state, member.state]));
     prove();
@@ -351,7 +363,7 @@ describe('MemberTable', () => {
     ]);
   });
 
-  it('eviction does not lower the count of replicas, and leaving does', () => {
+  it('lowers the replica count when a member leaves, but not when it is evicted', () => {
     for (const id of ['a', 'b', 'c']) prove(infoOf(id, { incarnation: 1 }));
     prove(infoOf('foreign', { enclave: 'other' }));
     for (const id of ['a', 'b', 'c']) evict(id);
@@ -362,7 +374,7 @@ describe('MemberTable', () => {
     expect(table.replicaCount()).toBe(2);
   });
 
-  it('the goodbye of an incarnation that was not heard of yet is not undone by the news of it', async () => {
+  it('does not undo a goodbye if the update announcing that incarnation arrives later', async () => {
     prove();
     table.leave('a', 6);
     await delivered();
@@ -378,7 +390,7 @@ describe('MemberTable', () => {
     expect(table.get('a')?.state).toBe('alive');
   });
 
-  it('removal is news once, and bars who is not known yet', () => {
+  it('reports a removal as new only once, and bars a node that is not yet known', () => {
     expect([remove(5), remove(5)]).toEqual([true, false]);
     expect([table.learn(ours(), 'direct'), table.learn(ours(), 'hearsay'), stateOf()]).toEqual([
       false,
@@ -388,7 +400,7 @@ describe('MemberTable', () => {
     expect(metrics.value('repram_members_barred_total')).toBe(2);
   });
 
-  it('holds back who is evicted by mistake for the sixth time within minutes: for 5 s, then for 10 s', () => {
+  it('delays the return after the sixth false eviction by 5 s, and after the seventh by 10 s', () => {
     prove();
     const flap = () => {
       evict();
@@ -408,7 +420,7 @@ describe('MemberTable', () => {
     expect(flap()).toBe('alive');
   });
 
-  it('sixth eviction of a process that was restarted comes back at once', () => {
+  it('never delays the return of a restarted process', () => {
     prove();
     for (let incarnation = 6; incarnation < 14; incarnation++) {
       evict();
@@ -417,7 +429,7 @@ describe('MemberTable', () => {
     }
   });
 
-  it('the dead are remembered for a day, and then forgotten', () => {
+  it('forgets dead members after a day', () => {
     prove();
     evict();
     clock.advance(DEAD_MEMORY_MS - 2);
@@ -428,19 +440,19 @@ describe('MemberTable', () => {
     expect(stateOf()).toBeUndefined();
   });
 
-  describe('full', () => {
+  describe('when full', () => {
     const fill = (from: number) => {
       for (let i = from; i < MAX_MEMBERS; i++) table.learn(infoOf(`m${i}`), 'hearsay');
     };
 
-    it('the rumour that has been gone for longest makes room in a full table', () => {
+    it('drops the unverified member that has been dead the longest', () => {
       fill(0);
       for (const id of ['m7', 'm3']) evict(id);
       expect(table.learn(infoOf('newcomer'), 'hearsay')).toBe(true);
       expect([table.get('m7'), table.get('m3')?.state]).toEqual([undefined, 'dead']);
     });
 
-    it('a flood of rumours does not lower the count of replicas of a full table', () => {
+    it('does not let a flood of hearsay lower the replica count', () => {
       prove();
       evict();
       fill(1);
@@ -449,7 +461,7 @@ describe('MemberTable', () => {
     });
   });
 
-  it('lists are made anew only where who is in them changes', () => {
+  it('rebuilds its cached lists only if their members change', () => {
     prove();
     const lists = () => [table.live(), table.dead(), table.enclavePeers()];
     const before = lists();
@@ -462,7 +474,7 @@ describe('MemberTable', () => {
     for (const [index, list] of before.entries()) expect(after[index], `list ${index}`).toBe(list);
   });
 
-  it('metrics tell the states', () => {
+  it('reports member states in metrics', () => {
     for (const id of ['a', 'b', 'c']) prove(infoOf(id));
     table.probeFailed('a', true);
     evict('b');

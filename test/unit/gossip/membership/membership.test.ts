@@ -28,7 +28,7 @@ const pong = (incarnation: number, instance = 'former'): PongMessage => ({
 });
 
 describe('Membership', () => {
-  it('a PONG that answers a PING tells of a former process: the incarnation is raised above it, and the member probed again', async () => {
+  it('raises its incarnation above a previous process reported in a PONG, and probes the member again', async () => {
     const answers = [pong(5000), pong(5000)];
     bench.transport.onSend = () => ({ kind: 'ok', reply: answers.shift() ?? pong(1) });
     bench.gossip.members.learn(infoOf('a', { incarnation: 2 }), 'direct');
@@ -42,7 +42,7 @@ describe('Membership', () => {
     ['the same', 7, undefined],
     ['later', 8, undefined],
   ])(
-    'PING of a process after the goodbye of a former one, its incarnation %s: it is told where it must take a later one',
+    "reports a conflict to a new process only if it is behind its predecessor's goodbye (incarnation: %s)",
     (_age, own, known) => {
       bench.gossip.members.learn(infoOf('a', { incarnation: 7 }), 'direct');
       bench.gossip.members.leave('a');
@@ -63,7 +63,7 @@ describe('Membership', () => {
     },
   );
 
-  it('goodbye of a former process that came after its successor is told to that, though it bears its instance', () => {
+  it("reports a conflict to a process that was blamed for its predecessor's late goodbye", () => {
     bench.gossip.members.learn(infoOf('a', { incarnation: 7 }), 'direct');
     bench.gossip.members.leave('a', 5000);
     const nodeInfo = { ...infoOf('a'), extension: { incarnation: 7, instance: 'a7' } };
@@ -74,17 +74,20 @@ describe('Membership', () => {
   });
 
   it.each([
-    ['later than its own, as of a goodbye that was not its own', 5000, 5001],
-    ['its own', incarnation, incarnation],
-    ['earlier, before it refuted', incarnation - 1, incarnation],
-  ])('PONG that names the instance of this process, in an incarnation %s', async (_name, known, expected) => {
-    bench.transport.onSend = () => ({ kind: 'ok', reply: pong(known, SELF.instance) });
-    bench.gossip.members.learn(infoOf('a', { incarnation: 2 }), 'direct');
-    await bench.clock.run(100);
-    expect(SELF.incarnation).toBe(expected);
-  });
+    ["later than its own, from a predecessor's goodbye", 5000, 5001],
+    ['equal to its own', incarnation, incarnation],
+    ['earlier, from before a refutation', incarnation - 1, incarnation],
+  ])(
+    'raises its incarnation only if a PONG reports a later one for this instance: %s',
+    async (_name, known, expected) => {
+      bench.transport.onSend = () => ({ kind: 'ok', reply: pong(known, SELF.instance) });
+      bench.gossip.members.learn(infoOf('a', { incarnation: 2 }), 'direct');
+      await bench.clock.run(100);
+      expect(SELF.incarnation).toBe(expected);
+    },
+  );
 
-  it('a PONG that answers a node which leaves raises no incarnation', async () => {
+  it('does not raise its incarnation while leaving', async () => {
     SELF.leaving = true;
     bench.transport.onSend = () => ({ kind: 'ok', reply: pong(5000) });
     bench.gossip.members.learn(infoOf('a', { incarnation: 2 }), 'direct');
@@ -92,7 +95,7 @@ describe('Membership', () => {
     expect(SELF.incarnation).toBe(incarnation);
   });
 
-  it('a former process that is known by several incarnations is a conflict each time, and no duplicate id', async () => {
+  it('does not mistake several incarnations of a previous process for a duplicate id', async () => {
     for (const known of [5000, 5001, 5200]) {
       bench.transport.onSend = () => ({ kind: 'ok', reply: pong(known) });
       bench.gossip.members.learn(infoOf('a', { incarnation: known }), 'direct');
@@ -102,7 +105,7 @@ describe('Membership', () => {
     expect(bench.log.messages('warn')).toEqual([]);
   });
 
-  it('another instance that is ahead after every raise is a duplicate id, not a former process, and left alone', async () => {
+  it('warns of a duplicate id and stops raising its incarnation if another instance stays ahead', async () => {
     for (const known of [5000, 6000, 7000, 8000, 20_000, 30_000, 40_000]) {
       bench.transport.onSend = () => ({ kind: 'ok', reply: pong(known) });
       bench.gossip.members.learn(infoOf('a', { incarnation: known }), 'direct');
@@ -113,7 +116,7 @@ describe('Membership', () => {
     expect(bench.transport.of('PING').length).toBeLessThanOrEqual(24);
   });
 
-  it('the largest incarnation locks nobody out', async () => {
+  it('locks no process out at the largest incarnation', async () => {
     const largest = Number.MAX_SAFE_INTEGER;
     bench.transport.onSend = () => ({ kind: 'ok', reply: pong(largest) });
     bench.gossip.members.learn(infoOf('a', { incarnation: 2 }), 'direct');
@@ -125,16 +128,16 @@ describe('Membership', () => {
     expect(bench.member('b').state).toBe('alive');
   });
 
-  it('a PONG that a stranger posts raises no incarnation', async () => {
+  it('does not raise its incarnation for an unsolicited PONG', async () => {
     for (let i = 0; i < 100; i++) bench.gossip.receive(pong(5000 + i));
     await bench.clock.run(100);
     expect([SELF.incarnation, bench.transport.of('PING')]).toEqual([incarnation, []]);
   });
 
   it.each([
-    ['the present incarnation', 0, incarnation + 1],
-    ['an earlier one, refuted before', -1, incarnation],
-  ])('PING that accuses this node, in %s', (_name, age, expected) => {
+    ['the current incarnation', 0, incarnation + 1],
+    ['an earlier incarnation that was already refuted', -1, incarnation],
+  ])('refutes an accusation in a PING only if it is current: %s', (_name, age, expected) => {
     const ping = { type: 'PING', from: 'a', timestampS: 1, messageId: '', to: SELF.id, wantsReply: true } as const;
     const receipt = bench.gossip.receive({ ...ping, accused: incarnation + age });
     expect(SELF.incarnation).toBe(expected);
@@ -142,13 +145,13 @@ describe('Membership', () => {
     expect(told?.extension?.incarnation).toBe(expected);
   });
 
-  it('a PING of a stranger accuses nobody', () => {
+  it('ignores an accusation in a PING from an unknown node', () => {
     const ping = { type: 'PING', from: 'stranger', timestampS: 1, messageId: '', to: SELF.id } as const;
     bench.gossip.receive({ ...ping, accused: incarnation });
     expect(SELF.incarnation).toBe(incarnation);
   });
 
-  it('an old peer in the place of one of ours is told old messages only, until one of ours is back', async () => {
+  it('sends only wire v1 messages to an older node that replaced a repram-node process, until such a process returns', async () => {
     bench.transport.onSend = answerOf;
     await bench.verify(infoOf('taken', { incarnation: 5 }), infoOf('b', { incarnation: 1 }));
     const introduce = (incarnation?: number) => {

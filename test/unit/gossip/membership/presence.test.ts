@@ -23,10 +23,10 @@ beforeEach(() => {
   peers.members.learn(infoOf('a', { incarnation: 5 }), 'direct');
 });
 
-/** Only the machine of the member can say so: silence, or no way there, may be a partition. */
+/** Only the member's machine can confirm that the process exited. A timeout or a missing route may be a partition. */
 const saysThatItHasEnded = ({ kind, unreachable }) => kind === 'misdirected' || (kind === 'refused' && !unreachable);
 
-/** What is found where the member itself and `helpers` others answer like this. */
+/** Runs the check. The member answers with `outcome` after `afterMs`, and the helpers report `found`. */
 async function find(outcome, afterMs, helpers, found, isDead = false) {
   transport.onSend = () => clock.sleep(afterMs).then(() => outcome);
   if (isDead) for (let i = 0; i < 3; i++) peers.members.probeFailed('a', true);
@@ -45,11 +45,11 @@ describe('PresenceCheck', () => {
     ['refusing', { kind: 'stale' }, 1, 'clock'],
     ['refusing', { kind: 'rejected', status: 403 }, 1, 'status 403'],
     ['unavailable', { kind: 'misdirected' }, 1, 'another node answers at its address'],
-    ['unavailable', { kind: 'refused' }, 1, 'nothing answers there'],
-    ['unavailable', { kind: 'refused', unreachable: true }, 1, 'nothing answers there'],
-    ['unavailable', { kind: 'reset' }, 1, 'nothing answers there'],
-    ['unknown', TIMEOUT, WITHIN_MS, 'no other node could say'],
-  ])('alone finds %s where it gets %j after %i ms', async (presence, outcome, afterMs, detail) => {
+    ['unavailable', { kind: 'refused' }, 1, 'connections to it fail'],
+    ['unavailable', { kind: 'refused', unreachable: true }, 1, 'connections to it fail'],
+    ['unavailable', { kind: 'reset' }, 1, 'connections to it fail'],
+    ['unknown', TIMEOUT, WITHIN_MS, 'no other node could check it'],
+  ])('without helpers, reports %s for %j after %i ms', async (presence, outcome, afterMs, detail) => {
     expect(await find(outcome, afterMs, 0)).toEqual({
       presence,
       detail: expect.stringContaining(detail),
@@ -59,27 +59,32 @@ describe('PresenceCheck', () => {
   });
 
   it.each([
-    ['available', TIMEOUT, { acked: true }, 'it answers others'],
-    ['available', { kind: 'refused' }, { acked: true }, 'it answers others'],
+    ['available', TIMEOUT, { acked: true }, 'it answers other nodes'],
+    ['available', { kind: 'refused' }, { acked: true }, 'it answers other nodes'],
     [
       'unavailable',
       { kind: 'refused' },
       { acked: false, missing: 2 },
-      'nothing answers there, and one other node says',
+      'connections to it fail, as 1 other node confirms',
     ],
-    ['unknown', { kind: 'refused' }, { acked: false, missing: 3 }, 'no other node could say'],
-    ['unknown', TIMEOUT, { acked: false, missing: 0 }, 'silent, and 3 other nodes say the same, which may be a pause'],
-    ['unknown', TIMEOUT, { acked: false, missing: 3 }, 'no other node could say'],
-  ])('with others finds %s where it gets %j and they %j', async (presence, outcome, found, detail) => {
+    ['unknown', { kind: 'refused' }, { acked: false, missing: 3 }, 'no other node could check it'],
+    [
+      'unknown',
+      TIMEOUT,
+      { acked: false, missing: 0 },
+      'not answering, as 3 other nodes confirm; it may only be paused',
+    ],
+    ['unknown', TIMEOUT, { acked: false, missing: 3 }, 'no other node could check it'],
+  ])('with helpers, reports %s for %j if the helpers report %j', async (presence, outcome, found, detail) => {
     expect(await find(outcome, 1, 3, found)).toMatchObject({ presence, detail: expect.stringContaining(detail) });
   });
 
   it.each([
-    ['available', TIMEOUT, { acked: true }, 'it answers others'],
-    ['unavailable', { kind: 'refused' }, { acked: false, missing: 3 }, 'nothing answers there'],
-    ['unavailable', TIMEOUT, { acked: false, missing: 2 }, 'silent, and one other node says the same'],
-    ['unknown', TIMEOUT, { acked: false, missing: 3 }, 'no other node could say'],
-  ])('of a dead member finds %s where it gets %j and others %j', async (presence, outcome, found, detail) => {
+    ['available', TIMEOUT, { acked: true }, 'it answers other nodes'],
+    ['unavailable', { kind: 'refused' }, { acked: false, missing: 3 }, 'connections to it fail'],
+    ['unavailable', TIMEOUT, { acked: false, missing: 2 }, 'not answering, as 1 other node confirms'],
+    ['unknown', TIMEOUT, { acked: false, missing: 3 }, 'no other node could check it'],
+  ])('for a dead member, reports %s for %j if the helpers report %j', async (presence, outcome, found, detail) => {
     expect(await find(outcome, 1, 3, found, true)).toMatchObject({ presence, detail: expect.stringContaining(detail) });
   });
 });

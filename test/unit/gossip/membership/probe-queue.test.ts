@@ -4,7 +4,7 @@ import { ProbeRota } from '../../../../src/gossip/membership/probe-queue.js';
 const PERIOD_MS = 1000;
 const IDS = ['delta', 'alpha', 'echo', 'bravo', 'Charlie'];
 
-/** Whom each of the nodes probes in one period after the other. `suspect` is the one that all suspect. */
+/** Returns each node's probe target for each period. All nodes suspect `suspect`. */
 function targetsOf(ids, { periods, suspect }) {
   const nodes = ids.map((id) => ({
     rota: new ProbeRota(id, PERIOD_MS),
@@ -18,27 +18,27 @@ function targetsOf(ids, { periods, suspect }) {
 }
 
 describe('ProbeRota', () => {
-  it.each([2, 3, 4, 5])('of %i nodes each is probed by exactly one other in every second period', (count) => {
+  it.each([2, 3, 4, 5])('with %i nodes, each node is probed by exactly one other node every second period', (count) => {
     const ids = IDS.slice(0, count);
     const targets = targetsOf(ids, { periods: 2 * count });
     for (const [period, probed] of targets.entries())
       expect(probed.toSorted()).toEqual(period % 2 === 0 ? ids.toSorted() : ids.map(() => undefined));
   });
 
-  it.each([2, 3, 4, 5])('of %i nodes each probes every other one in a round', (count) => {
+  it.each([2, 3, 4, 5])('with %i nodes, each node probes every other node once per round', (count) => {
     const ids = IDS.slice(0, count);
     const targets = targetsOf(ids, { periods: 2 * (count - 1) });
     for (const [i, id] of ids.entries())
       expect(new Set([id, ...targets.map((probed) => probed[i])].filter(Boolean))).toEqual(new Set(ids));
   });
 
-  it('nodes that suspect somebody probe in every period, and nobody twice', () => {
+  it('nodes that have a suspect probe every period, and their targets differ', () => {
     const suspecting = IDS.filter((id) => id !== 'echo').map((id) => IDS.indexOf(id));
     for (const probed of targetsOf(IDS, { periods: 8, suspect: 'echo' }))
       expect(new Set(suspecting.map((i) => probed[i] ?? 'nobody'))).toHaveProperty('size', suspecting.length);
   });
 
-  it('a node that is alone probes nobody', () => {
+  it('a lone node sends no probes', () => {
     expect(targetsOf(['alpha'], { periods: 2 })).toEqual([[undefined], [undefined]]);
   });
 });

@@ -29,7 +29,7 @@ describe('ProbeRound', () => {
   let health: LocalHealth;
   let helpers: readonly Member[];
   let found: IndirectResult;
-  /** Whom others know for a suspect. */
+  /** Ids of the members that are being reported as suspects. */
   let accused: Set<string>;
 
   beforeEach(() => {
@@ -64,7 +64,7 @@ describe('ProbeRound', () => {
     return new ProbeRound(clock, PROFILES.lan, peers, health, indirect, updates);
   }
 
-  /** The result of a round, and how long it took. */
+  /** Returns the result of a round and its duration in milliseconds. */
   async function run(id = 'a'): Promise<readonly [string, number]> {
     const startedMs = clock.monotonicMs();
     let ended: readonly [string, number] = ['unfinished', Number.NaN];
@@ -89,21 +89,21 @@ describe('ProbeRound', () => {
     [{ kind: 'refused' }, 'refused'],
     [{ kind: 'reset' }, 'refused'],
     [{ kind: 'rejected', status: 500 }, 'refused'],
-  ])('of %j is %s, at once', async (outcome, result) => {
+  ])('maps %j to %s immediately', async (outcome, result) => {
     transport.onSend = () => outcome;
     expect(await run()).toEqual([result, 0]);
   });
 
-  it('is silent after the timeout where there are no helpers', async () => {
+  it('returns silent after the timeout if there are no helpers', async () => {
     transport.onSend = (_to, _message, timeoutMs) => silence(timeoutMs);
     expect(await run()).toEqual(['silent', 500]);
   });
 
   it.each<[string, IndirectResult, string, number]>([
-    ['found an answer', { acked: true }, 'vouched', 1],
-    ['found none either', { acked: false, missing: 0 }, 'absent', 1],
-    ['did not even say so', { acked: false, missing: 1 }, 'silent', 2],
-  ])('silent with helpers that %s', async (_name, result, expected, factor) => {
+    ['got an answer', { acked: true }, 'vouched', 1],
+    ['got no answer either', { acked: false, missing: 0 }, 'absent', 1],
+    ['never reported back', { acked: false, missing: 1 }, 'silent', 2],
+  ])('after a timeout, uses the result of helpers that %s', async (_name, result, expected, factor) => {
     helpers = [member('b')];
     found = result;
     transport.onSend = (_to, _message, timeoutMs) => silence(timeoutMs);
@@ -114,14 +114,14 @@ describe('ProbeRound', () => {
   it.each<[string, SendOutcome, string]>([
     ['answer', { kind: 'ok' }, 'answered'],
     ['refusal', { kind: 'refused' }, 'refused'],
-  ])('a late %s comes before what helpers say', async (_name, outcome, expected) => {
+  ])("prefers a late direct %s to the helpers' reports", async (_name, outcome, expected) => {
     helpers = [member('b')];
     found = { acked: true };
     transport.onSend = () => clock.sleep(800).then(() => outcome);
     expect(await run()).toEqual([expected, 800]);
   });
 
-  it('doubt of this node gives members longer five seconds at most', async () => {
+  it('extends the timeout when local health is poor, to at most five seconds', async () => {
     transport.onSend = (_to, _message, timeoutMs) => silence(timeoutMs);
     health.degrade(2);
     expect(await run()).toEqual(['silent', 1500]);
@@ -129,7 +129,7 @@ describe('ProbeRound', () => {
     expect((await run())[1]).toBe(4500);
   });
 
-  it('silence of a proven live member with nobody to ask is a doubt', async () => {
+  it('degrades local health if a verified live member times out and there are no helpers', async () => {
     transport.onSend = (_to, _message, timeoutMs) => silence(timeoutMs + 1);
     await run();
     expect(health.timeoutFactor).toBe(2);
@@ -137,9 +137,9 @@ describe('ProbeRound', () => {
 
   it.each([
     ['dead', 500],
-    // It may have just started.
+    // A node known only by hearsay may have just started, so it gets the longest timeout.
     ['rumoured', 5000],
-  ])('the silence of one that is %s is no fault of this node', async (id, waitedMs) => {
+  ])('does not degrade local health if a %s member times out', async (id, waitedMs) => {
     members.learn(infoOf('rumoured'), 'hearsay');
     members.learn(infoOf('dead'), 'direct');
     members.answered('dead');
@@ -149,15 +149,15 @@ describe('ProbeRound', () => {
     expect(health.timeoutFactor).toBe(1);
   });
 
-  it('answer takes a doubt away', async () => {
+  it('improves local health on an answer', async () => {
     health.degrade(2);
     await run();
     expect(health.timeoutFactor).toBe(2);
   });
 
   it.each<[string, number, string, number]>([
-    ['a standstill of this node is nobody’s silence', 300, 'open', 2],
-    ['little late is no excuse', 90, 'silent', 1],
+    ['does not count a timeout if this node was stalled', 300, 'open', 2],
+    ['counts a timeout if this node was only slightly late', 90, 'silent', 1],
   ])('%s', async (_name, ms, expected, factor) => {
     transport.onSend = (_to, _message, timeoutMs) => silence(timeoutMs);
     clock.setTimer(250, () => clock.standStill(ms));
@@ -165,14 +165,14 @@ describe('ProbeRound', () => {
     expect(health.timeoutFactor).toBe(factor);
   });
 
-  it('a standstill is no excuse where this node does not doubt itself', async () => {
+  it('counts a timeout despite a stall if local health is disabled', async () => {
     health = new LocalHealth({ metrics: new ReadableMetrics() }, { enabled: false });
     transport.onSend = (_to, _message, timeoutMs) => silence(timeoutMs);
     clock.setTimer(250, () => clock.standStill(300));
     expect((await run())[0]).toBe('silent');
   });
 
-  it('member is told news, and that it is accused in its incarnation', async () => {
+  it('includes updates in the probe, and the accused incarnation if there is one', async () => {
     await run();
     accused.add('a');
     await run();
@@ -197,7 +197,7 @@ describe('IndirectProbes', () => {
   const silence = (timeoutMs: number): Promise<SendOutcome> =>
     bench.clock.sleep(timeoutMs).then(() => ({ kind: 'timeout' as const }));
 
-  /** `a` does not answer; each helper answers a request for help as told, if at all. */
+  /** Makes `a` time out. Each helper reports `acked`, or never reports if that is `undefined`. */
   function helpersFind(acked: boolean | undefined): void {
     bench.transport.onSend = (to: HostPort, message: Message, timeoutMs: number) => {
       if (to.host === TARGET.host) return silence(timeoutMs);
@@ -215,7 +215,7 @@ describe('IndirectProbes', () => {
     return { type: 'PINGACK', from, timestampS: 1, messageId: request.messageId, to: SELF.id, acked };
   };
 
-  /** The first probe of `a`, to its end. */
+  /** Runs the first probe of `a` to completion. */
   async function probeA(): Promise<void> {
     bench.transport.onConnectionLost?.(TARGET);
     await bench.clock.run(1000);
@@ -225,22 +225,22 @@ describe('IndirectProbes', () => {
   const asked = () => bench.transport.of('PINGREQ').map(({ to }) => to.host);
   const score = () => bench.metrics.value('repram_local_health_score');
 
-  describe('for this node', () => {
-    it('nacks are a failed probe, and say that this node is sound', async () => {
+  describe('as the requester', () => {
+    it('counts nacks as a failed probe without degrading local health', async () => {
       await bench.verify(...ours('a', 'b', 'c', 'd'));
       helpersFind(false);
       await probeA();
       expect([bench.member('a').failedProbes, score()]).toEqual([1, 0]);
     });
 
-    it('each missed nack says that the fault may be here', async () => {
+    it('degrades local health for each missing nack', async () => {
       await bench.verify(...ours('a', 'b', 'c', 'd'));
       helpersFind(undefined);
       await probeA();
       expect([bench.member('a').failedProbes, score()]).toEqual([1, 3]);
     });
 
-    it('late answer of the member itself is an answer', async () => {
+    it('accepts a late answer from the member itself', async () => {
       await bench.verify(...ours('a', 'b'));
       bench.transport.onSend = (to, message) =>
         to.host === TARGET.host ? bench.clock.sleep(900).then(() => answerOf(to, message)) : answerOf(to, message);
@@ -248,7 +248,7 @@ describe('IndirectProbes', () => {
       expect([asked(), bench.member('a').failedProbes]).toEqual([['b.test'], 0]);
     });
 
-    it('old peers and suspects are not asked for help, nor the member itself', async () => {
+    it('does not use older nodes, suspects, unverified nodes or the target as helpers', async () => {
       await bench.verify(...ours('a', 'b', 'suspect'), infoOf('old'));
       bench.gossip.members.learn(infoOf('rumour', { incarnation: 5 }), 'hearsay');
       bench.gossip.members.probeFailed('suspect', false);
@@ -257,7 +257,7 @@ describe('IndirectProbes', () => {
       expect(asked()).toEqual(['b.test']);
     });
 
-    it('rumoured node is not probed through others', async () => {
+    it('does not indirectly probe a node known only by hearsay', async () => {
       await bench.verify(...ours('b', 'c'));
       helpersFind(false);
       bench.gossip.members.learn(infoOf('a', { incarnation: 5 }), 'hearsay');
@@ -265,7 +265,7 @@ describe('IndirectProbes', () => {
       expect([asked(), bench.member('a').failedProbes]).toEqual([[], 1]);
     });
 
-    it('an ACK that comes too late, or of whoever was not asked, is no sign of life', async () => {
+    it('ignores an ACK that is late or comes from a node that was not asked', async () => {
       await bench.verify(...ours('a', 'b'));
       let request: PingReqMessage | undefined;
       bench.transport.onSend = (to, message, timeoutMs) => {
@@ -283,7 +283,7 @@ describe('IndirectProbes', () => {
     });
   });
 
-  describe('for another node', () => {
+  describe('as a helper', () => {
     const requestOf = (from: string, to = 'a'): Message => {
       return { type: 'PINGREQ', from, timestampS: 1, messageId: `m-${to}`, to, timeoutMs: 400 };
     };
@@ -292,11 +292,11 @@ describe('IndirectProbes', () => {
 
     it.each<[string, SendOutcome, boolean]>([
       ['answers', { kind: 'ok' }, true],
-      ['finds our clock off', { kind: 'stale' }, true],
+      ['reports clock skew', { kind: 'stale' }, true],
       ['refuses', { kind: 'refused' }, false],
-      ['is another node by now', { kind: 'misdirected' }, false],
+      ['has been replaced by another node', { kind: 'misdirected' }, false],
       ['is busy', { kind: 'busy', retryAfterMs: undefined }, false],
-    ])('target that %s', async (_what, outcome, acked) => {
+    ])('reports the result for a target that %s', async (_what, outcome, acked) => {
       await bench.verify(...ours('a', 'b'));
       bench.transport.onSend = (to, message) => (to.host === TARGET.host ? outcome : answerOf(to, message));
       bench.gossip.receive(requestOf('b'));
@@ -306,14 +306,14 @@ describe('IndirectProbes', () => {
       expect(bench.member('a').failedProbes).toBe(0);
     });
 
-    it('a PINGREQ for an unknown target is refused', async () => {
+    it('nacks a PINGREQ for an unknown target', async () => {
       await bench.verify(...ours('b'));
       bench.gossip.receive(requestOf('b', 'nowhere'));
       await bench.clock.run(0);
       expect([answers(), bench.transport.of('PING')]).toEqual([[['b.test', 'm-nowhere', false]], []]);
     });
 
-    it('a PINGREQ of a stranger or of one that left leads nowhere', async () => {
+    it('ignores a PINGREQ from an unknown node or a member that left', async () => {
       await bench.verify(...ours('a', 'b'));
       bench.gossip.members.leave('b');
       bench.gossip.receive(requestOf('b'));
@@ -322,7 +322,7 @@ describe('IndirectProbes', () => {
       expect([answers(), bench.transport.of('PING')]).toEqual([[], []]);
     });
 
-    it('favours are bounded: what is too much is refused at once', async () => {
+    it('limits concurrent probes and nacks further requests immediately', async () => {
       await bench.verify(...ours('a', 'b'));
       bench.transport.onSend = (to, message, timeoutMs) =>
         to.host === TARGET.host ? silence(timeoutMs) : answerOf(to, message);

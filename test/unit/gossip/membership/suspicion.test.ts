@@ -25,7 +25,7 @@ describe('Suspicions', () => {
     suspicions.open('a');
   });
 
-  /** A member that has been silent since time 0. */
+  /** Evidence against a member that has been unresponsive since time 0. */
   const silent = (failedProbes: number): OwnEvidence => ({ failedProbes, refusals: 0, heardMs: 0, signOfLifeMs: 0 });
   const refused = (refusals: number, failedProbes = refusals): OwnEvidence => ({ ...silent(failedProbes), refusals });
   const CALM = { able: 3, stretch: 1 };
@@ -35,23 +35,23 @@ describe('Suspicions', () => {
 
   describe('certain evidence', () => {
     it.each<[string, number, readonly ('suspect' | 'dead')[], boolean]>([
-      ['two refusals of its own', 2, [], false],
-      ['three refusals of its own', 3, [], true],
-      ['one refusal, and one member that has evicted it', 1, ['dead'], true],
-      ['two refusals, and two members that merely suspect it', 2, ['suspect', 'suspect'], false],
-    ])('of %s', (_name, refusals, claims, due) => {
+      ['two local refusals are not enough', 2, [], false],
+      ['three local refusals evict', 3, [], true],
+      ["one refusal and one member's report of a death evict", 1, ['dead'], true],
+      ["two refusals and two members' suspicions are not enough", 2, ['suspect', 'suspect'], false],
+    ])('%s', (_name, refusals, claims, due) => {
       for (const [index, claim] of claims.entries()) suspicions.confirm('a', `w${index}`, claim);
       expect(isDue(refused(refusals))).toBe(due);
     });
 
-    it('a claim of a death evicts nobody without a failed probe of our own', () => {
+    it('reports of a death do not evict without a local failed probe', () => {
       for (let index = 0; index < 8; index++) suspicions.confirm('a', `w${index}`, 'dead');
       clock.advance(3_600_000);
       expect(isDue(silent(0))).toBe(false);
       expect(isDue(refused(1))).toBe(true);
     });
 
-    it('claims of a death with a silent probe of our own are still only silence', () => {
+    it('reports of a death plus a local timeout still wait for the suspicion timeout', () => {
       for (let index = 0; index < 8; index++) suspicions.confirm('a', `w${index}`, 'dead');
       clock.advance(8999);
       expect(isDue(silent(1))).toBe(false);
@@ -60,15 +60,15 @@ describe('Suspicions', () => {
     });
   });
 
-  describe('silence', () => {
-    it('confirmations are bounded, and those known may still say more', () => {
+  describe('timeouts', () => {
+    it('confirmations are capped, but a counted member can still upgrade its report', () => {
       for (let index = 0; index < 8; index++) expect(suspicions.confirm('a', `w${index}`, 'suspect')).toBe(true);
       expect(suspicions.confirm('a', 'w8', 'suspect')).toBe(false);
       expect(suspicions.confirm('a', 'w7', 'dead')).toBe(true);
       expect(suspicions.confirmations('a')).toBe(8);
     });
 
-    it('word of a death is heard, however many said before that it is suspect', () => {
+    it('a report of a death is recorded even if the confirmations are at their cap', () => {
       for (let index = 0; index < 8; index++) suspicions.confirm('a', `w${index}`, 'suspect');
       expect(suspicions.confirm('a', 'w8', 'dead')).toBe(true);
       expect([suspicions.confirmations('a'), suspicions.isHeldForDead('a')]).toEqual([8, true]);
@@ -77,13 +77,13 @@ describe('Suspicions', () => {
     });
 
     it.each<[string, number, number]>([
-      ['where nobody could confirm it is the shortest', 0, 9000],
-      ['where one could waits for that one', 1, 27_000],
+      ['the timeout is shortest if no member could confirm', 0, 9000],
+      ['the timeout is longest while a possible confirmation is missing', 1, 27_000],
     ])('%s', (_name, able, ms) => {
       expect(deadlineMs(silent(3), { able, stretch: 1 })).toBe(ms);
     });
 
-    it('eviction takes three failed probes of this node, or confirmations in their place', () => {
+    it('eviction needs three failed probes, and a confirmation can replace one', () => {
       suspicions.tell('a');
       clock.advance(60_000);
       expect([isDue(silent(2)), isDue(silent(3))]).toEqual([false, true]);
@@ -91,7 +91,7 @@ describe('Suspicions', () => {
       expect([isDue(silent(1)), isDue(silent(2))]).toEqual([false, true]);
     });
 
-    it('a member that three hold for dead goes even where this node hears little', () => {
+    it('the timeout is stretched less on a bad network once three members report a death', () => {
       const deaf = { able: 3, stretch: 4 };
       for (const by of ['w1', 'w2', 'w3']) suspicions.confirm('a', by, 'suspect');
       expect(deadlineMs(silent(3), deaf)).toBe(36_000);
@@ -100,18 +100,18 @@ describe('Suspicions', () => {
     });
 
     it.each<[string, Partial<OwnEvidence>, number]>([
-      ['its word', { heardMs: 5000 }, 14_000],
-      ['its answer', { signOfLifeMs: 6000 }, 15_000],
-    ])('counts from the last sign of life: %s', (_name, sign, ms) => {
+      ['a message', { heardMs: 5000 }, 14_000],
+      ['an answer', { signOfLifeMs: 6000 }, 15_000],
+    ])('the timeout runs from the last sign of life: %s', (_name, sign, ms) => {
       expect(deadlineMs({ ...silent(3), ...sign }, { able: 0, stretch: 1 })).toBe(ms);
     });
 
-    it('a sign of life that somebody else had counts as one’s own', () => {
+    it('a sign of life seen by another node counts like a local one', () => {
       suspicions.heard('a', 4000, 500);
       expect(deadlineMs(silent(3), { able: 0, stretch: 1 })).toBe(13_000);
     });
 
-    it('a sign of life that is little later is taken over, and not passed on', () => {
+    it('a slightly newer sign of life is recorded but not forwarded', () => {
       expect(suspicions.heard('a', 1000, 500)).toBe(true);
       expect(suspicions.heard('a', 1499, 500)).toBe(false);
       expect(suspicions.heard('a', 1200, 500)).toBe(false);
@@ -119,7 +119,7 @@ describe('Suspicions', () => {
       expect(suspicions.heard('a', 2200, 500)).toBe(true);
     });
 
-    it('a member that has been silent for long still has three periods to refute', () => {
+    it('a long-unresponsive member still gets three periods to refute', () => {
       clock.advance(60_000);
       suspicions.open('late');
       const own = silent(3);
@@ -130,10 +130,12 @@ describe('Suspicions', () => {
       expect(suspicions.isDue('late', own, { able: 0, stretch: 1 })).toBe(true);
     });
 
-    describe('that others may know better of', () => {
+    describe('a suspicion that other nodes could contradict', () => {
       beforeEach(() => clock.advance(600_000));
 
-      /** How long after it was told a suspect that has long been silent is evicted, in periods. */
+      /**
+       * Announces the suspicion of a long-unresponsive member, and returns the number of periods until its eviction.
+       */
       function periodsFromTelling(circumstances: typeof CALM): number {
         suspicions.tell('a');
         for (let periods = 0; periods < 100; periods++, clock.advance(1000)) {
@@ -142,25 +144,25 @@ describe('Suspicions', () => {
         return Number.POSITIVE_INFINITY;
       }
 
-      it('evicts nobody before they were told', () => {
+      it('does not evict until it has been announced', () => {
         expect(isDue(silent(29))).toBe(false);
       });
 
       it.each([
         ['two periods', 1, 2],
-        ['longer where messages are lost', 3, 6],
-      ])('leaves them time to say so: %s', (_name, stretch, periods) => {
+        ['longer under packet loss', 3, 6],
+      ])('gives them time to respond: %s', (_name, stretch, periods) => {
         expect(periodsFromTelling({ able: 3, stretch })).toBe(periods);
       });
 
-      it('waits for nobody, where there is nobody or one of them has evicted it', () => {
+      it('does not wait if there are no other nodes, or one of them has evicted the suspect', () => {
         expect(isDue(silent(3), { able: 0, stretch: 1 })).toBe(true);
         suspicions.confirm('a', 'w', 'dead');
         expect(isDue(silent(3))).toBe(true);
       });
     });
 
-    it('a standstill of this node is nobody’s silence', () => {
+    it('a pause of this node does not count toward the timeout', () => {
       clock.advance(20_000);
       suspicions.postpone(18_000);
       const alone = { able: 0, stretch: 1 };
@@ -170,13 +172,13 @@ describe('Suspicions', () => {
     });
   });
 
-  it('a member that speaks and cannot be reached is given up after a minute', () => {
+  it('evicts a member that sends messages but is unreachable after 30 failed probes', () => {
     const speaks = (failedProbes: number): OwnEvidence => ({ ...silent(failedProbes), heardMs: clock.monotonicMs() });
     clock.advance(3_600_000);
     expect([isDue(speaks(29)), isDue(speaks(30))]).toEqual([false, true]);
   });
 
-  it('a suspicion of this node alone is public only once it is told, which is said once', () => {
+  it('makes a suspicion public when it is announced or confirmed, and announces it only once', () => {
     expect(suspicions.isPublic('a')).toBe(false);
     expect([suspicions.tell('a'), suspicions.tell('a'), suspicions.tell('unknown')]).toEqual([true, false, false]);
     expect(suspicions.isPublic('a')).toBe(true);
@@ -226,7 +228,10 @@ describe('SuspicionWatch', () => {
 
   const probeFailed = (evidence: ProbeFailure, id = 'a') => watch.probeFailed(member(id), evidence);
 
-  /** A silent failed probe every second, and the others speak; until `a` is evicted or `seconds` are over. */
+  /**
+   * Times out one probe of `a` per second while the other members stay active. Returns the second in which `a` is
+   * evicted, or Infinity.
+   */
   function silenceFor(seconds: number): number {
     for (let second = 1; second <= seconds; second++) {
       clock.advance(1000);
@@ -237,23 +242,23 @@ describe('SuspicionWatch', () => {
     return Number.POSITIVE_INFINITY;
   }
 
-  it('a silent member is evicted after the shortest time where there are two nodes', () => {
+  it('evicts an unresponsive member after the shortest timeout in a two-node cluster', () => {
     prove('a');
     expect(silenceFor(60)).toBe(9);
   });
 
-  it('a silent member is given the longest time where nobody confirms', () => {
+  it('uses the longest timeout if no member confirms', () => {
     prove('a', 'b', 'c', 'd');
     expect(silenceFor(60)).toBe(27);
   });
 
-  it('old peers cannot confirm, and are not waited for', () => {
+  it('does not wait for older nodes, which cannot confirm', () => {
     prove('a');
     for (const id of ['b', 'c', 'd']) members.learn(infoOf(id), 'direct');
     expect(silenceFor(60)).toBe(9);
   });
 
-  it('a bad network stretches silence, and a second silent round is not told', () => {
+  it('on a bad network, stretches the timeout and announces a suspicion only after the third timeout', () => {
     prove('a');
     members.learn(infoOf('old'), 'direct');
     for (let n = 0; n < 16; n++) health.turned(`n${n}`, n < 8);
@@ -265,7 +270,7 @@ describe('SuspicionWatch', () => {
     expect(silenceFor(60)).toBe(28);
   });
 
-  it('a node that is cut off waits for nobody’s word', () => {
+  it('does not wait for confirmations if this node is cut off', () => {
     prove('a', 'b', 'c', 'd');
     for (let n = 0; n < 16; n++) health.turned(`n${n}`, true);
     for (let second = 1; second <= 10; second++) {
@@ -276,9 +281,9 @@ describe('SuspicionWatch', () => {
   });
 
   it.each<[string, ProbeFailure, readonly string[]]>([
-    ['first silence is no news, the second is once', 'silent', ['a 2']],
-    ['first silence that those asked found too is news at once once', 'absent', ['a 1']],
-    ['first refusal is news at once once', 'refused', ['a 1']],
+    ['announces a suspicion once, after the second timeout', 'silent', ['a 2']],
+    ['announces a suspicion once, after the first timeout that helpers confirm', 'absent', ['a 1']],
+    ['announces a suspicion once, after the first refusal', 'refused', ['a 1']],
   ])('%s', (_name, evidence, expected) => {
     prove('a', 'b');
     probeFailed(evidence);
@@ -287,7 +292,7 @@ describe('SuspicionWatch', () => {
     expect(told).toEqual(expected);
   });
 
-  it('a suspect that was cleared and fails a probe again is news again', () => {
+  it('announces a new suspicion if a cleared suspect fails another probe', () => {
     prove('a', 'b');
     probeFailed('refused');
     members.answered('a');
@@ -295,7 +300,7 @@ describe('SuspicionWatch', () => {
     expect(told).toEqual(['a 1', 'a 1']);
   });
 
-  it('a standstill of this node is given back to the suspects, and counted', () => {
+  it('extends the timeouts by a pause of this node, and counts the pause', () => {
     prove('a');
     for (let second = 1; second <= 3; second++) {
       clock.advance(1000);
@@ -309,7 +314,7 @@ describe('SuspicionWatch', () => {
     expect(member().state).toBe('dead');
   });
 
-  it('three silent rounds evict without local health', () => {
+  it('evicts after three timeouts if local health is disabled', () => {
     build({ localHealth: false });
     prove('a');
     probeFailed('silent');
@@ -320,7 +325,7 @@ describe('SuspicionWatch', () => {
   });
 
   describe('wantsProbe', () => {
-    /** In how many of 1000 periods this node looks for a suspect that it merely heard of. */
+    /** Counts in how many of 1000 periods this node volunteers to probe the suspect. */
     const volunteers = () => Array.from({ length: 1000 }, () => watch.wantsProbe(member())).filter(Boolean).length;
 
     beforeEach(() => {
@@ -328,27 +333,27 @@ describe('SuspicionWatch', () => {
       watch.accuse(member());
     });
 
-    it('of those that hear of an accusation, a few look for themselves', () => {
+    it('is true for a few of the nodes that hear of an accusation', () => {
       expect(volunteers()).toBeGreaterThan(30);
       expect(volunteers()).toBeLessThan(100);
     });
 
-    it('nobody volunteers once enough have confirmed', () => {
+    it('is false once there are enough confirmations', () => {
       for (const by of ['n0', 'n1', 'n2']) suspicions.confirm('a', by, 'suspect');
       expect(volunteers()).toBe(0);
     });
 
-    it('all look at a member that is held for dead', () => {
+    it('is always true if a member reports the suspect dead', () => {
       suspicions.confirm('a', 'n0', 'dead');
       expect(volunteers()).toBe(1000);
     });
 
-    it('this node looks each period after a failed probe of its own', () => {
+    it('is always true after a local probe has failed', () => {
       probeFailed('silent');
       expect(volunteers()).toBe(1000);
     });
 
-    it('all look before they evict', () => {
+    it('is always true shortly before the eviction', () => {
       for (const by of ['n0', 'n1', 'n2']) suspicions.confirm('a', by, 'suspect');
       for (let second = 1; second <= 8; second++) {
         clock.advance(1000);
@@ -358,7 +363,7 @@ describe('SuspicionWatch', () => {
     });
   });
 
-  it('looks no more once it is stopped', () => {
+  it('sets no timer after it is stopped', () => {
     prove('a');
     probeFailed('silent');
     watch.stop();
@@ -366,7 +371,7 @@ describe('SuspicionWatch', () => {
     expect(clock.pendingTimers).toBe(0);
   });
 
-  it('runs no timer while nobody is suspected', () => {
+  it('runs no timer while there are no suspects', () => {
     prove('a', 'b');
     probeFailed('silent');
     expect(clock.pendingTimers).toBe(1);

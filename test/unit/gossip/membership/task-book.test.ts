@@ -31,18 +31,18 @@ beforeEach(() => {
 
 describe('TaskBook', () => {
   it.each([
-    ['a later revision', { revision: 2 }, true],
-    ['the same', {}, false],
-    ['an earlier revision', { revision: 0 }, false],
-    ['the same revision by a node of a lower id', { by: 'a' }, true],
-    ['the same revision by a node of a higher id', { by: 'c' }, false],
-  ])('takes %s: %j', (_, fields, isTaken) => {
+    ['accepts a later revision', { revision: 2 }, true],
+    ['ignores the same revision', {}, false],
+    ['ignores an earlier revision', { revision: 0 }, false],
+    ['accepts the same revision from a node with a lower id', { by: 'a' }, true],
+    ['ignores the same revision from a node with a higher id', { by: 'c' }, false],
+  ])('%s: %j', (_, fields, isTaken) => {
     book.set(taskOf());
     expect(book.set(taskOf(fields))).toBe(isTaken);
     expect(book.get('t')).toEqual(taskOf(isTaken ? fields : {}));
   });
 
-  it('tells each change once', async () => {
+  it('notifies listeners once per change', async () => {
     const heard: number[] = [];
     book.changes.subscribe(({ revision }) => heard.push(revision));
     for (const revision of [1, 2, 2, 1, 3]) book.set(taskOf({ revision }));
@@ -50,7 +50,7 @@ describe('TaskBook', () => {
     expect(heard).toEqual([1, 2, 3]);
   });
 
-  it('forgets a task, a day after its last change, also one from a clock far ahead', async () => {
+  it('forgets a task a day after its last change, and rejects a task dated far in the future', async () => {
     book.set(taskOf());
     expect(book.set(taskOf({ id: 'ahead', changedMs: clock.nowMs() + TASK_MEMORY_MS }))).toBe(false);
     await clock.run(TASK_MEMORY_MS - 1);
@@ -59,7 +59,7 @@ describe('TaskBook', () => {
     expect([book.all(), book.get('t')]).toEqual([[], undefined]);
   });
 
-  it('is bounded, and forgets what has ended before what runs', () => {
+  it('drops finished tasks before running ones when full', () => {
     book.set(taskOf({ id: 'running' }));
     const endedMs = clock.nowMs();
     for (let n = 0; n < MAX_TASKS; n++) book.set(taskOf({ id: `${n}`, state: 'done', changedMs: endedMs + n }));
@@ -71,7 +71,7 @@ describe('TaskBook', () => {
     ]);
   });
 
-  it('keeps the same in whatever order it hears', () => {
+  it('keeps the same tasks regardless of arrival order', () => {
     const nowMs = clock.nowMs();
     const tasks = Array.from({ length: 2 * MAX_TASKS }, (_, n) =>
       taskOf({ id: `${n}`, state: n % 100 === 0 ? 'running' : 'done', changedMs: nowMs + Math.floor(n / 3) }),
@@ -84,7 +84,7 @@ describe('TaskBook', () => {
     expect(book.all().filter((task) => other.set(task))).toEqual([]);
   });
 
-  it('goes by the time of the cluster where the clock of this node is days behind', () => {
+  it("uses cluster time if this node's clock is days behind", () => {
     const changedMs = clock.nowMs() + 2 * TASK_MEMORY_MS;
     clusterClock.follow({ ms: changedMs, logical: 0 });
     expect(book.set(taskOf({ changedMs }))).toBe(true);

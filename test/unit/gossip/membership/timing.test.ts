@@ -24,7 +24,7 @@ describe('silenceMs', () => {
     expect(Math.round(silenceMs(lan, confirmations, expected))).toBe(ms);
   });
 
-  it('is a number of periods, whatever these are', () => {
+  it('scales with the probe period', () => {
     const slow = tuned(lan, 4000, 1000);
     for (const confirmations of [0, 1, 2, 3]) {
       expect(silenceMs(slow, confirmations, 3)).toBeCloseTo(4 * silenceMs(lan, confirmations, 3), 6);
@@ -40,22 +40,25 @@ describe('volunteerChance', () => {
     [12, 0.5],
     [100, 0.06],
     [1000, 0.006],
-  ])('of %i live members is %f each', (live, chance) => {
+  ])('with %i live members is %f', (live, chance) => {
     expect(volunteerChance(live)).toBe(chance);
   });
 });
 
 describe('Profile', () => {
-  it.each(PROFILE_NAMES)('%s leaves helpers as long as the member itself, and silence longer than doubt', (name) => {
-    const { periodMs, timeoutMs, gossipIntervalMs, silencePeriods, maxSilencePeriods } = PROFILES[name];
-    expect(timeoutMs).toBeLessThanOrEqual(periodMs / 2);
-    expect(gossipIntervalMs).toBeLessThanOrEqual(periodMs / 5);
-    expect(maxSilencePeriods).toBeGreaterThan(silencePeriods);
-  });
+  it.each(PROFILE_NAMES)(
+    '%s leaves half a period for helpers, gossips five times per period, and has a range of suspicion timeouts',
+    (name) => {
+      const { periodMs, timeoutMs, gossipIntervalMs, silencePeriods, maxSilencePeriods } = PROFILES[name];
+      expect(timeoutMs).toBeLessThanOrEqual(periodMs / 2);
+      expect(gossipIntervalMs).toBeLessThanOrEqual(periodMs / 5);
+      expect(maxSilencePeriods).toBeGreaterThan(silencePeriods);
+    },
+  );
 
   it.each<[string, number, number]>([
-    ['longer period: news is told as often as before', 5000, 200],
-    ['shorter period: news is told five times in each', 300, 60],
+    ['longer period, keeps the gossip interval', 5000, 200],
+    ['shorter period, gossips five times per period', 300, 60],
   ])('with a %s', (_name, periodMs, gossipIntervalMs) => {
     const expected: DetectorTiming = { ...lan, periodMs, timeoutMs: 100, gossipIntervalMs };
     expect(tuned(lan, periodMs, 100)).toEqual(expected);

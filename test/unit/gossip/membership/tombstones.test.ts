@@ -21,7 +21,7 @@ beforeEach(() => {
   tombstones = new Tombstones({ clock, metrics });
 });
 
-/** A removal of `n` that bars it for another hour. */
+/** A tombstone that bars `n` for one hour. */
 function tombstoneOf(parts: Partial<Tombstone> = {}): Tombstone {
   const nowMs = clock.nowMs();
   return { id: 'n', incarnation: 5, removedAtMs: nowMs, expiresAtMs: nowMs + 3_600_000, by: 'a', ...parts };
@@ -30,7 +30,7 @@ function tombstoneOf(parts: Partial<Tombstone> = {}): Tombstone {
 const barred = (incarnation?: number) => tombstones.bars(infoOf('n', incarnation === undefined ? {} : { incarnation }));
 
 describe('Tombstones', () => {
-  it('a process that is named is barred in whatever incarnation, others up to that of the tombstone', () => {
+  it("bars the named process in any incarnation, and other processes up to the tombstone's incarnation", () => {
     tombstones.set(tombstoneOf({ instance: 'removed' }));
     const barredAs = (instance: string) => (incarnation: number) =>
       tombstones.bars({ ...infoOf('n'), extension: { incarnation, instance } });
@@ -39,30 +39,30 @@ describe('Tombstones', () => {
     expect(barred()).toBe(true);
   });
 
-  it('a process whose incarnation is beyond any clock leaves room for its successors', () => {
+  it('caps an impossibly high incarnation so that later processes can join', () => {
     tombstones.set(tombstoneOf({ instance: 'removed', incarnation: Number.MAX_SAFE_INTEGER }));
     expect([barred(MAX_TIMESTAMP_MS), barred(MAX_TIMESTAMP_MS + 1)]).toEqual([true, false]);
   });
 
-  it('one that a former version passed on loses to the one that names the process', () => {
+  it('prefers a tombstone that names the instance to a copy forwarded without it by an earlier release', () => {
     const named = tombstoneOf({ instance: 'removed' });
     expect([tombstones.set(tombstoneOf()), tombstones.set(named)]).toEqual(['new', 'new']);
     expect([tombstones.set(tombstoneOf()), tombstones.get('n')]).toEqual(['known', named]);
   });
 
-  it('removal of an older node bars it under incarnation 0, and no node of ours', () => {
+  it('bars an older node with incarnation 0, without barring repram-node processes', () => {
     tombstones.set(tombstoneOf({ incarnation: 0 }));
     expect([barred(), barred(0), barred(1)]).toEqual([true, true, false]);
   });
 
-  it('expired tombstone of a later incarnation does not stand in the way', () => {
+  it('accepts a tombstone if the one with a later incarnation has expired', () => {
     tombstones.set(tombstoneOf({ incarnation: 9 }));
     clock.advance(3_600_000);
     expect(tombstones.set(tombstoneOf({ incarnation: 5 }))).toBe('new');
     expect([barred(5), barred(9)]).toEqual([true, false]);
   });
 
-  it('a forgotten tombstone that is gossiped back expires when it would, and is not started anew', () => {
+  it('keeps the original expiry when a tombstone is gossiped on or back', () => {
     const tombstone = tombstoneOf();
     tombstones.set(tombstone);
     clock.advance(1_800_000);
@@ -75,13 +75,13 @@ describe('Tombstones', () => {
     expect(other.bars(infoOf('n'))).toBe(false);
   });
 
-  it('remover whose clock is ahead is believed within the skew', () => {
+  it('accepts an expiry from a clock that is ahead by no more than the allowed skew', () => {
     const tombstone = tombstoneOf({ expiresAtMs: clock.nowMs() + REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS });
     tombstones.set(tombstone);
     expect(tombstones.get('n')).toEqual(tombstone);
   });
 
-  it('of too many that expire together, all nodes forget the same, in whatever order they came', () => {
+  it('when full, breaks ties in expiry the same way regardless of arrival order', () => {
     const other = new Tombstones({ clock, metrics: new ReadableMetrics() });
     const all = Array.from({ length: MAX_TOMBSTONES + 1 }, (_, n) => tombstoneOf({ id: `n${n}` }));
     for (const tombstone of all) tombstones.set(tombstone);
@@ -91,7 +91,7 @@ describe('Tombstones', () => {
     expect(other.all()).toHaveLength(MAX_TOMBSTONES);
   });
 
-  it('of too many, the one that expires first is forgotten and counted', () => {
+  it('when full, drops the tombstone that expires first and counts it', () => {
     const nth = (n: number) => tombstoneOf({ id: `n${n}`, expiresAtMs: clock.nowMs() + 1000 + n });
     for (let n = 1; n <= MAX_TOMBSTONES; n++) expect(tombstones.set(nth(n))).toBe('new');
     expect(tombstones.set(nth(0))).toBe('refused');
@@ -107,7 +107,7 @@ describe('Tombstones', () => {
 describe('lifting a removal', () => {
   const removal = (parts: Partial<Tombstone> = {}): Tombstone => tombstoneOf({ instance: 'n5', ...parts });
 
-  it('admits the node again, and is news only once', () => {
+  it('admits the node again, and is reported as new only once', () => {
     tombstones.set(removal());
     expect([barred(5), tombstones.lift(removal()), tombstones.lift(removal())]).toEqual([true, true, false]);
     expect([barred(5), tombstones.all()]).toEqual([false, []]);
@@ -148,7 +148,7 @@ describe('lifting a removal', () => {
     expect([tombstones.isLifted(tombstone), tombstones.lift(tombstone)]).toEqual([false, false]);
   });
 
-  it('is refused when the table of lifted removals is full', () => {
+  it('is rejected when the table of lifted removals is full', () => {
     for (let n = 0; n < MAX_TOMBSTONES; n++) tombstones.lift(removal({ id: `n${n}` }));
     expect(tombstones.lift(removal())).toBe(false);
   });

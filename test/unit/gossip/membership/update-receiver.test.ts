@@ -20,7 +20,7 @@ afterEach(() => {
   SELF.conflicts.clear();
 });
 
-/** `from` tells this node something. */
+/** Delivers updates from `from` to this node. */
 function tell(from: string, ...updates: readonly MembershipUpdate[]): void {
   bench.gossip.receive({ type: 'NEWS', from, timestampS: 1, messageId: '', updates });
 }
@@ -31,7 +31,7 @@ const claim = (kind: 'suspect' | 'dead', by: string, incarnation = 5, id = 'a'):
 
 const newsIn = (message: Message): readonly MembershipUpdate[] => ('updates' in message ? (message.updates ?? []) : []);
 
-/** What this node has told others since, each item once. */
+/** Returns the distinct updates that this node has sent. */
 async function told(): Promise<readonly MembershipUpdate[]> {
   await bench.clock.run(300);
   const all = bench.transport.sent.flatMap(({ message }) => newsIn(message));
@@ -46,19 +46,19 @@ function tombstoneOf(id: string, incarnation: number): Tombstone {
 }
 
 describe('UpdateReceiver', () => {
-  describe('of a death', () => {
+  describe('a report of a death', () => {
     it.each([
-      ['present', 5],
-      // The member may have refuted, and died then.
-      ['former', 4],
-    ])('of the %s incarnation is looked into at once', async (_name, incarnation) => {
+      ['current', 5],
+      // The member may have refuted the report and then died.
+      ['previous', 4],
+    ])('about the %s incarnation triggers a probe immediately', async (_name, incarnation) => {
       tell('b', claim('dead', 'b', incarnation));
       await bench.clock.run(0);
       expect(bench.transport.of('PING', 'a.test')).toHaveLength(1);
       expect(stateOf('a')).toBe('alive');
     });
 
-    it('is enough together with one refusal of our own', async () => {
+    it('evicts the member when combined with one local refusal', async () => {
       bench.transport.onSend = (to, message) => (to.host === 'a.test' ? { kind: 'refused' } : answerOf(to, message));
       tell('b', claim('dead', 'b'));
       await bench.clock.run(0);
@@ -66,58 +66,58 @@ describe('UpdateReceiver', () => {
     });
   });
 
-  describe('of a suspicion', () => {
+  describe('a suspicion', () => {
     beforeEach(() => {
       bench.transport.onSend = (to, message) =>
         to.host === 'a.test' ? { kind: 'busy', retryAfterMs: undefined } : answerOf(to, message);
     });
 
-    it('is passed on for each member that confirms it once', async () => {
+    it('is forwarded once for each member that confirms it', async () => {
       for (const by of ['b', 'c']) tell('b', claim('suspect', by), claim('suspect', by));
       const passed = (await told()).filter((update) => update.kind === 'suspect');
       expect(passed.map((update) => update.kind === 'suspect' && update.by).toSorted()).toEqual(['b', 'c']);
     });
 
     it.each([
-      ['claim of an earlier incarnation is ignored', claim('suspect', 'b', 4), 'alive'],
-      ['claim of the known incarnation counts', claim('suspect', 'b', 5), 'suspect'],
-      ['claim of a later incarnation counts', claim('suspect', 'b', 6), 'suspect'],
-      ['own claim that comes back accuses nobody', claim('suspect', SELF.id), 'alive'],
+      ['is ignored for an earlier incarnation', claim('suspect', 'b', 4), 'alive'],
+      ['counts for the known incarnation', claim('suspect', 'b', 5), 'suspect'],
+      ['counts for a later incarnation', claim('suspect', 'b', 6), 'suspect'],
+      ["is ignored if it is this node's own report, gossiped back", claim('suspect', SELF.id), 'alive'],
     ] as const)('%s', (_name, updates, state) => {
       tell('b', updates);
       expect(stateOf('a')).toBe(state);
     });
 
     it.each([
-      ['claim of an incarnation that has refuted is contradicted', 4, [{ kind: 'alive', info: ours('a') }]],
-      ['claim of the present incarnation is not', 5, []],
+      ['is contradicted if the member has already refuted it', 4, [{ kind: 'alive', info: ours('a') }]],
+      ['is not contradicted if it concerns the current incarnation', 5, []],
     ] as const)('%s', async (_name, incarnation, expected) => {
       tell('b', claim('suspect', 'b', incarnation));
       expect((await told()).filter(({ kind }) => kind === 'alive')).toEqual(expected);
     });
 
     it.each([
-      ['of the accused itself', claim('suspect', 'a')],
-      ['of a stranger', claim('suspect', 'stranger')],
-    ])('claim %s is no confirmation', async (_name, updates) => {
+      ['by the suspect itself', claim('suspect', 'a')],
+      ['by an unknown node', claim('suspect', 'stranger')],
+    ])('raised %s does not count as a confirmation', async (_name, updates) => {
       tell('b', updates);
       expect((await told()).filter(({ kind }) => kind === 'suspect')).toEqual([]);
     });
 
-    it('is passed on as of the known incarnation where it names a later one, and bars no refutation', async () => {
+    it('about a later incarnation is forwarded with the known one, so that it can still be refuted', async () => {
       tell('b', claim('suspect', 'b', 900));
       expect(await told()).toContainEqual(expect.objectContaining({ kind: 'suspect', incarnation: 5 }));
       tell('a', { kind: 'alive', info: { ...ours('a'), extension: { incarnation: 6, instance: 'a5' } } });
       expect(stateOf('a')).toBe('alive');
     });
 
-    it('is cleared by a suspect that speaks here, where no probe of our own has failed', () => {
+    it('is cleared by a message from the suspect if no local probe has failed', () => {
       tell('b', claim('suspect', 'b'));
       tell('a');
       expect(stateOf('a')).toBe('alive');
     });
 
-    it('is answered with a later sign of life of our own', async () => {
+    it("is answered with this node's more recent sign of life", async () => {
       await bench.clock.run(10_000);
       tell('a');
       await bench.clock.run(100);
@@ -127,7 +127,7 @@ describe('UpdateReceiver', () => {
       expect(heard?.kind === 'heard' && heard.silentMs).toBeLessThan(500);
     });
 
-    it('is postponed by a later sign of life of another, which is passed on, and not by an earlier one', async () => {
+    it('causes a newer sign of life to be forwarded, but not an older one', async () => {
       await bench.clock.run(10_000);
       tell('b', claim('suspect', 'b'));
       await told();
@@ -139,17 +139,17 @@ describe('UpdateReceiver', () => {
     });
   });
 
-  it('believes news of members only', async () => {
+  it('accepts updates only from members', async () => {
     tell('stranger', claim('dead', 'b'), { kind: 'left', id: 'b', incarnation: 5 }, { kind: 'alive', info: ours('x') });
     bench.gossip.members.leave('d');
     tell('d', claim('dead', 'b'), { kind: 'left', id: 'b', incarnation: 5 }, { kind: 'alive', info: ours('x') });
     expect([stateOf('a'), stateOf('b'), bench.gossip.members.get('x')]).toEqual(['alive', 'alive', undefined]);
   });
 
-  describe('of this node', () => {
+  describe('a report about this node', () => {
     const accuse = (incarnation: number): void => tell('b', claim('suspect', 'b', incarnation, SELF.id));
 
-    it('refutation raises the incarnation only against the present one', async () => {
+    it('raises the incarnation only if it concerns the current one', async () => {
       accuse(SELF.incarnation - 1);
       accuse(SELF.incarnation + 1);
       expect(SELF.incarnation).toBe(incarnation);
@@ -161,7 +161,7 @@ describe('UpdateReceiver', () => {
       expect(bench.metrics.value('repram_local_health_score')).toBe(1);
     });
 
-    it('contradicts that it has left, unless it leaves', () => {
+    it('is refuted if it says that the node has left, unless the node is leaving', () => {
       tell('b', { kind: 'left', id: SELF.id, incarnation });
       expect(SELF.incarnation).toBe(incarnation + 1);
       SELF.leaving = true;
@@ -170,7 +170,7 @@ describe('UpdateReceiver', () => {
       expect(SELF.incarnation).toBe(incarnation + 1);
     });
 
-    it('is refuted again at most once a second', async () => {
+    it('is refuted again at most once per second', async () => {
       accuse(incarnation);
       await bench.clock.run(60_000);
       bench.transport.sent.length = 0;
@@ -181,8 +181,8 @@ describe('UpdateReceiver', () => {
     });
   });
 
-  describe('of life', () => {
-    it('is passed on where it is news, and ends with who knows it', async () => {
+  describe('an alive update', () => {
+    it('is forwarded only if it is new', async () => {
       tell('b', { kind: 'alive', info: ours('a') });
       expect(await told()).toEqual([]);
       tell('b', { kind: 'alive', info: ours('a', 6) }, { kind: 'alive', info: ours('x') });
@@ -194,14 +194,14 @@ describe('UpdateReceiver', () => {
     [4, 'alive'],
     [5, 'left'],
     [6, 'left'],
-  ])('left of incarnation %i of a member known by 5: it is %s', async (incarnation, state) => {
+  ])('after a left update for incarnation %i, a member at incarnation 5 is %s', async (incarnation, state) => {
     tell('b', { kind: 'left', id: 'a', incarnation });
     expect(stateOf('a')).toBe(state);
     expect((await told()).some(({ kind }) => kind === 'left')).toBe(state === 'left');
   });
 
-  describe('of a removal', () => {
-    it('of an incarnation that is still to come bars what there is, and no later process', () => {
+  describe('a removal', () => {
+    it('with a future incarnation bars the current process, but not later ones', () => {
       tell('b', { kind: 'removed', tombstone: tombstoneOf('a', Number.MAX_SAFE_INTEGER) });
       expect(stateOf('a')).toBe('removed');
       const later = bench.clock.nowMs() + 61_000;
@@ -209,13 +209,13 @@ describe('UpdateReceiver', () => {
       expect(stateOf('a')).toBe('alive');
     });
 
-    it('of a process that is named is the same for all, however far ahead its clock was', async () => {
+    it('that names an instance is forwarded unchanged, however far ahead its incarnation is', async () => {
       const tombstone = { ...tombstoneOf('a', bench.clock.nowMs() + 86_400_000), instance: 'a5' };
       tell('b', { kind: 'removed', tombstone });
       expect([stateOf('a'), await told()]).toEqual(['removed', [{ kind: 'removed', tombstone }]]);
     });
 
-    it('of a process that has refuted since is told in its last incarnation', async () => {
+    it('is forwarded with the latest incarnation if the process has refuted a suspicion since', async () => {
       tell('b', { kind: 'alive', info: { ...ours('a'), extension: { incarnation: 7, instance: 'a5' } } });
       const tombstone = { ...tombstoneOf('a', 6), instance: 'a5' };
       tell('b', { kind: 'removed', tombstone });
@@ -224,12 +224,12 @@ describe('UpdateReceiver', () => {
     });
 
     it.each([
-      ['the present incarnation', incarnation, {}, 1],
-      ['a later one', incarnation + 1, {}, 1],
-      ['an earlier one, of a former process', incarnation - 1, {}, 0],
-      ['a later one, of a former process whose clock was ahead', incarnation + 1, { instance: 'former' }, 0],
-      ['an earlier one, which this process has refuted since', incarnation - 1, { instance: SELF.instance }, 1],
-    ])('of this node in %s', async (_name, barred, process, times) => {
+      ['applies at the current incarnation', incarnation, {}, 1],
+      ['applies at a later incarnation', incarnation + 1, {}, 1],
+      ['is ignored at an earlier incarnation', incarnation - 1, {}, 0],
+      ['is ignored at a later incarnation if it names a previous process', incarnation + 1, { instance: 'former' }, 0],
+      ['applies at an earlier incarnation if it names this process', incarnation - 1, { instance: SELF.instance }, 1],
+    ])('of this node %s', async (_name, barred, process, times) => {
       let removals = 0;
       bench.gossip.serving.removals.subscribe(() => void removals++);
       const tombstone = { ...tombstoneOf(SELF.id, barred), ...process };

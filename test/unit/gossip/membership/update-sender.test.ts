@@ -80,13 +80,13 @@ describe('update-queue', () => {
       [100, 9],
       [1000, 13],
       [9999, 16],
-    ])('for %i nodes is %i, as memberlist computes it', (nodes, limit) => {
+    ])('for %i nodes is %i, as in memberlist', (nodes, limit) => {
       expect(retransmitLimit(nodes)).toBe(limit);
     });
   });
 
   describe('UpdateQueue', () => {
-    it('a death is told more often: whoever misses it waits for the whole silence', () => {
+    it('retransmits a death more often, because a node that misses it waits for the full timeout', () => {
       live = 100;
       queue.add(dead());
       queue.add(left(5, 'other'));
@@ -98,7 +98,7 @@ describe('update-queue', () => {
       expect(everything()).toEqual([]);
     });
 
-    it('the least told goes first, and of equals the newest', () => {
+    it('takes the least-sent update first, and the newest on a tie', () => {
       const [old, young, late] = [left(5, 'old'), left(5, 'young'), left(5, 'late')];
       queue.add(old);
       queue.add(young);
@@ -107,7 +107,7 @@ describe('update-queue', () => {
       expect([one(), one(), one(), one(), one()]).toEqual([late, late, young, old, late]);
     });
 
-    it('silence ages while it waits, or news would make the dead seem recently alive', () => {
+    it('adds the time in the queue to silentMs, so that a dead node does not look recently alive', () => {
       queue.add(suspect('a', 5, 1200));
       queue.add(heard(30));
       clock.advance(400);
@@ -116,55 +116,55 @@ describe('update-queue', () => {
       expect(everything()).toEqual([heard(530), suspect('a', 5, 1700)]);
     });
 
-    it('a wall clock that jumps changes no silence', () => {
+    it('does not change silentMs if the wall clock jumps', () => {
       queue.add(heard(30));
       clock.jump(-3_600_000);
       clock.advance(10);
       expect(everything()).toEqual([heard(40)]);
     });
 
-    describe('of the same node', () => {
+    describe('for the same node', () => {
       it.each<[string, MembershipUpdate, MembershipUpdate]>([
-        ['a refutation, the suspicion', suspect(), alive(6)],
-        ['a suspicion, the life it doubts', alive(5), suspect()],
-        ['a suspicion of the next life, the death', dead(), suspect('a', 6)],
-        ['a death, the suspicion', suspect(), dead()],
-        ['a death, the suspicion of another', suspect('b'), dead('a')],
-        ['a goodbye, the suspicion', suspect(), left()],
-        ['a goodbye, the sign of life', heard(), left()],
-        ['a removal, the goodbye', left(), removed()],
-        ['a removal, the sign of life', heard(), removed()],
-        ['a return, the removal', removed(), alive(6)],
-        ['a return, the sign of life before', heard(), alive(6)],
-        ['a removal for longer, the removal', removed(5, 2000), removed(5, 3000)],
-        ['a removal that names the process, the removal', removed(), removed(5, 2000, { instance: 'i' })],
-        ['a sign of the next life, the last one', heard(), heard(5000, 6)],
-      ])('overtakes %s', (_, before, after) => {
+        ['a suspicion with a refutation', suspect(), alive(6)],
+        ['an alive update with a suspicion of the same incarnation', alive(5), suspect()],
+        ['a death with a suspicion of the next incarnation', dead(), suspect('a', 6)],
+        ['a suspicion with a death', suspect(), dead()],
+        ["another member's suspicion with a death", suspect('b'), dead('a')],
+        ['a suspicion with a goodbye', suspect(), left()],
+        ['a sign of life with a goodbye', heard(), left()],
+        ['a goodbye with a removal', left(), removed()],
+        ['a sign of life with a removal', heard(), removed()],
+        ['a removal with a later incarnation', removed(), alive(6)],
+        ['a sign of life with a later incarnation', heard(), alive(6)],
+        ['a removal with a longer removal', removed(5, 2000), removed(5, 3000)],
+        ['a removal with a removal that names the instance', removed(), removed(5, 2000, { instance: 'i' })],
+        ['a sign of life with a sign of life from the next incarnation', heard(), heard(5000, 6)],
+      ])('replaces %s', (_, before, after) => {
         queue.add(before);
         expect(queue.add(after)).toBe(true);
         expect(everything()).toEqual([after]);
       });
 
       it.each<[string, MembershipUpdate, MembershipUpdate]>([
-        ['the same life does not refute the suspicion', suspect(), alive(5)],
-        ['the same life does not raise the dead', dead(), alive(5)],
-        ['a suspicion adds nothing to a death', dead(), suspect('b')],
-        ['a suspicion of a former life', alive(6), suspect('b', 5)],
-        ['a goodbye of a former life', alive(6), left(5)],
-        ['a removal of a former life', alive(6), removed(5)],
-        ['a removal for less', removed(5, 3000), removed(5, 2000)],
-        ['the same once more', left(), left()],
-        ['the same claim by the same member', suspect('a', 5, 10), suspect('a', 5, 0)],
-        ['a sign of life of the departed', left(), heard()],
-        ['a sign of a former life', alive(6), heard(0, 5)],
-        ['a sign of a former life beside one', heard(0, 6), heard(0, 5)],
-      ])('is no news %s', (_, before, after) => {
+        ['an alive update after a suspicion of the same incarnation', suspect(), alive(5)],
+        ['an alive update after a death of the same incarnation', dead(), alive(5)],
+        ['a suspicion after a death', dead(), suspect('b')],
+        ['a suspicion of an earlier incarnation', alive(6), suspect('b', 5)],
+        ['a goodbye from an earlier incarnation', alive(6), left(5)],
+        ['a removal of an earlier incarnation', alive(6), removed(5)],
+        ['a removal that expires sooner', removed(5, 3000), removed(5, 2000)],
+        ['a duplicate', left(), left()],
+        ['a repeated suspicion from the same member', suspect('a', 5, 10), suspect('a', 5, 0)],
+        ['a sign of life after a goodbye', left(), heard()],
+        ['a sign of life from an earlier incarnation', alive(6), heard(0, 5)],
+        ['a sign of life after one from a later incarnation', heard(0, 6), heard(0, 5)],
+      ])('ignores %s', (_, before, after) => {
         queue.add(before);
         expect(queue.add(after)).toBe(false);
         expect(everything()).toEqual([before]);
       });
 
-      it('claims of distinct members are all told, up to three', () => {
+      it('keeps reports from up to three different members', () => {
         for (const by of ['a', 'b', 'c']) expect(queue.add(suspect(by))).toBe(true);
         expect(queue.add(heard())).toBe(true);
         expect(queue.add(suspect('d'))).toBe(false);
@@ -173,7 +173,7 @@ describe('update-queue', () => {
         expect(everything()).toEqual([dead('z'), dead('y'), dead('x'), heard()]);
       });
 
-      it('later sign of life is told all over again', () => {
+      it('restarts the retransmit count for a newer sign of life', () => {
         queue.add(heard(1000));
         for (let told = 1; told < retransmitLimit(live); told++) everything();
         expect(queue.add(heard(1000 - FRESHER_BY_MS))).toBe(true);
@@ -181,7 +181,7 @@ describe('update-queue', () => {
         expect(queue.isEmpty).toBe(true);
       });
 
-      it('a slightly later sign of life is taken over, and not told for longer until that adds up', () => {
+      it('records a slightly newer sign of life, but restarts the count only once the difference is large enough', () => {
         queue.add(heard(1000));
         everything();
         expect(queue.add(heard(1000 - FRESHER_BY_MS + 1))).toBe(false);
@@ -192,7 +192,7 @@ describe('update-queue', () => {
       });
     });
 
-    it('cluster that shrinks is not told more than it needs', () => {
+    it('lowers the retransmit limit when the cluster shrinks', () => {
       live = 1000;
       queue.add(left());
       for (let told = 0; told < 6; told++) everything();
@@ -201,14 +201,14 @@ describe('update-queue', () => {
       expect(queue.isEmpty).toBe(true);
     });
 
-    it('node that is alone tells once, and loses nothing untold', () => {
+    it('sends an update once even if the node is alone', () => {
       live = 0;
       queue.add(left());
       expect(everything()).toEqual([left()]);
       expect(everything()).toEqual([]);
     });
 
-    it('too much news drops the most told, and counts it', () => {
+    it('drops the most-sent update when full, and counts it', () => {
       const nth = (n: number): MembershipUpdate => left(5, `n${n}`);
       for (let n = 0; n < MAX_QUEUED_UPDATES; n++) queue.add(nth(n));
       expect(queue.take(1, ROOM)).toEqual([nth(MAX_QUEUED_UPDATES - 1)]);
@@ -250,7 +250,7 @@ describe('UpdateSender', () => {
     for (let n = 0; n < count; n++) members.learn(infoOf(`n${n}`, { incarnation: 1 }), 'direct');
   }
 
-  it('news is told to a few in each round, at once at first, until it is told often enough', async () => {
+  it('sends an update to a few members right away, then each round until the retransmit limit', async () => {
     know(20);
     updates.tell(leftNews('gone'));
     await clock.run(60_000);
@@ -258,7 +258,7 @@ describe('UpdateSender', () => {
     expect(clock.pendingTimers).toBe(0);
   });
 
-  it('a machine that is behind tells more rarely', async () => {
+  it('gossips less often on an overloaded machine', async () => {
     const LATE_MS = 50;
     const { setTimer } = clock;
     clock.setTimer = (ms, fn) => setTimer.call(clock, ms + LATE_MS, fn);
@@ -268,14 +268,14 @@ describe('UpdateSender', () => {
     expect([...new Set(toldAtMs())]).toEqual([20 + LATE_MS, 20 + LATE_MS + 200 + 40 * LATE_MS + LATE_MS]);
   });
 
-  it('news that comes together goes together', async () => {
+  it('batches updates that arrive together', async () => {
     know(20);
     for (const id of ['x', 'y', 'z']) updates.tell(leftNews(id));
     await clock.run(20);
     for (const { message } of transport.of('NEWS')) expect(message.updates).toHaveLength(3);
   });
 
-  it('what fits goes along with another message, and the rest goes alone', () => {
+  it('piggybacks only as many updates as fit', () => {
     know(1);
     for (let n = 0; n < 40; n++) updates.tell(leftNews(`gone${n}`));
     const { updates: along = [] } = updates.along(infoMember('n0'));
@@ -283,7 +283,7 @@ describe('UpdateSender', () => {
     expect(along.reduce((bytes, update) => bytes + updateBytes(update), 0)).toBeLessThanOrEqual(1024);
   });
 
-  it('message is bounded in items and bytes', async () => {
+  it('limits the number and size of updates per message', async () => {
     know(20);
     for (let n = 0; n < 200; n++) updates.tell(leftNews(`gone${n}`));
     await clock.run(60_000);
@@ -293,7 +293,7 @@ describe('UpdateSender', () => {
     }
   });
 
-  it('the largest item is told, and does not wait for ever', async () => {
+  it('sends an update with the longest allowed id', async () => {
     know(3);
     const largest = leftNews('i'.repeat(256));
     updates.tell(largest);
@@ -302,7 +302,7 @@ describe('UpdateSender', () => {
     expect(transport.of('NEWS')[0]?.message.updates).toEqual([largest]);
   });
 
-  it('a node that is alone keeps its news, and tells it with the next', async () => {
+  it('keeps updates while the node is alone, and sends them with the next update', async () => {
     updates.tell(leftNews('gone'));
     await clock.run(60_000);
     expect(clock.pendingTimers).toBe(0);
@@ -315,7 +315,7 @@ describe('UpdateSender', () => {
     expect(new Set(ids)).toEqual(new Set(['gone', 'later']));
   });
 
-  it('tells nothing once it is stopped', async () => {
+  it('sends nothing after it is stopped', async () => {
     know(3);
     updates.tell(leftNews('gone'));
     updates.stop();

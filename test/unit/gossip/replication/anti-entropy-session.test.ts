@@ -20,7 +20,7 @@ beforeEach(() => {
 const opsAsked = (): string[] => [...new Set(there.asked.map(({ op }) => op))];
 const areEqual = (): boolean => Buffer.compare(here.store.inventory.root(), there.store.inventory.root()) === 0;
 
-/** Compares while time passes, and says how it ended and when. */
+/** Runs a session on the virtual clock, and returns its outcome and duration. */
 async function run(parts: CompareOptions = {}): Promise<{ outcome: string; moved: number; tookMs: number }> {
   const session = here.compareWith(there, parts);
   const startMs = clock.monotonicMs();
@@ -29,11 +29,11 @@ async function run(parts: CompareOptions = {}): Promise<{ outcome: string; moved
     ended = { outcome, tookMs: clock.monotonicMs() - startMs };
   });
   for (let i = 0; ended === undefined && i < 10_000; i++) await clock.run(50);
-  if (ended === undefined) throw new Error('the session does not end');
+  if (ended === undefined) throw new Error('the session did not finish');
   return { ...ended, moved: session.moved };
 }
 
-/** Stands between the two: answers as the other does until `fails` says otherwise. */
+/** Passes requests to `there`, but drops those for which `fails` returns true. */
 function failing(fails: (op: ReplicaOp, count: number) => boolean): { readonly ask: Ask } {
   let count = 0;
   return {
@@ -42,7 +42,7 @@ function failing(fails: (op: ReplicaOp, count: number) => boolean): { readonly a
   };
 }
 
-/** Answers one kind of question wrongly. */
+/** Passes requests to `there`, but answers `op` with `lie`. */
 function lying(op: ReplicaOp, lie: object): { readonly ask: Ask } {
   return {
     ask: <Op extends ReplicaOp>(question: QuestionOf<Op>): Promise<ReplicaReply<Op> | undefined> =>
@@ -50,36 +50,36 @@ function lying(op: ReplicaOp, lie: object): { readonly ask: Ask } {
   };
 }
 
-describe('a session of two replicas', () => {
-  it('that are equal is one question, whose answer is empty', async () => {
+describe('an anti-entropy session', () => {
+  it('needs only one request if the replicas are equal', async () => {
     here.put('a');
     there.put('a');
     expect(await run()).toMatchObject({ outcome: 'equal', moved: 0 });
     expect(there.asked.map(({ op }) => op)).toEqual(['digest']);
   });
 
-  it('keeps every part of an entry', async () => {
+  it("preserves an entry's metadata", async () => {
     there.put('k', { ttlSeconds: 700, version: { ms: clock.nowMs() - 5000, logical: 3, origin: 'other' } });
     await run();
     const { key, ttlSeconds, expiresAtMs, createdMs, version } = there.store.get('k') ?? {};
     expect(here.store.get('k')).toMatchObject({ key, ttlSeconds, expiresAtMs, createdMs, version });
   });
 
-  it('one of which is empty pulls whole ranges, without a list of keys', async () => {
+  it('fills an empty node by pulling whole ranges, without listing keys', async () => {
     for (let i = 0; i < 500; i++) there.put(`k/${i}`);
     expect(await run()).toMatchObject({ outcome: 'repaired', moved: 500 });
     expect(opsAsked()).toEqual(['digest', 'leaves', 'pull']);
     expect(areEqual()).toBe(true);
   });
 
-  it('gives to one that is empty, without a list of keys', async () => {
+  it('fills an empty peer without listing keys', async () => {
     for (let i = 0; i < 500; i++) here.put(`k/${i}`);
     expect(await run()).toMatchObject({ outcome: 'repaired', moved: 500 });
     expect(opsAsked()).toEqual(['digest', 'leaves', 'give']);
     expect(areEqual()).toBe(true);
   });
 
-  it('leaves alone what has just been written: it is on its way', async () => {
+  it('skips recent writes, which may still be in flight', async () => {
     here.put('mine', { agoMs: 500 });
     there.put('other', { agoMs: 5000 });
     here.put('other', { agoMs: 500, text: 'newer' });
@@ -88,12 +88,12 @@ describe('a session of two replicas', () => {
     expect(await run()).toMatchObject({ outcome: 'repaired', moved: 2 });
   });
 
-  it('does not wait for the time a version from a clock that is ahead is of', async () => {
+  it('transfers a version from a clock that is ahead without waiting', async () => {
     here.put('mine', { agoMs: -30_000 });
     expect(await run()).toMatchObject({ outcome: 'repaired', moved: 1 });
   });
 
-  it('tells the other what a newer value had replaced here, and outlived: it is not taken back', async () => {
+  it('does not restore values that were replaced by a newer, expired value, and notifies the peer', async () => {
     there.put('listed');
     here.put('held');
     there.put('held', { agoMs: 3000 });
@@ -105,7 +105,7 @@ describe('a session of two replicas', () => {
     expect([here.text('listed'), here.text('pulled')]).toEqual([undefined, undefined]);
   });
 
-  it('goes on after one that failed where that one ended', async () => {
+  it('does not resend what a failed session already transferred', async () => {
     for (let i = 0; i < 2000; i++) (i % 2 === 0 ? here : there).put(`k/${i}`, { text: 'x'.repeat(500) });
     let moved = 0;
     let sessions = 0;
@@ -119,7 +119,7 @@ describe('a session of two replicas', () => {
     expect(areEqual()).toBe(true);
   });
 
-  it.each(['digest', 'leaves', 'list', 'fetch', 'give', 'pull'])('ends where %s is not answered', async (op) => {
+  it.each(['digest', 'leaves', 'list', 'fetch', 'give', 'pull'])('fails if %s is not answered', async (op) => {
     here.put('only here');
     there.put('only there');
     here.put('both');
@@ -128,8 +128,8 @@ describe('a session of two replicas', () => {
   });
 });
 
-describe('what a session moves', () => {
-  it('goes in bounded batches, but for a value that is larger, which goes alone', async () => {
+describe("a session's transfers", () => {
+  it('use limited batches, and send an oversized value on its own', async () => {
     for (let i = 0; i < 60; i++) (i % 2 === 0 ? here : there).put(`k/${i}`, { text: 'x'.repeat(20_000) });
     there.put('large', { text: 'x'.repeat(2 * MAX_BATCH_BYTES) });
     here.put('large too', { text: 'x'.repeat(2 * MAX_BATCH_BYTES) });
@@ -147,7 +147,7 @@ describe('what a session moves', () => {
     expect(Math.max(...sizes)).toBeGreaterThan(MAX_BATCH_BYTES / 2);
   });
 
-  it.each(['inbound', 'outbound'] as const)('stays within the %s bandwidth', async (direction) => {
+  it.each(['inbound', 'outbound'] as const)('stay within the %s bandwidth limit', async (direction) => {
     here = new Replica(clock, { repairBandwidth: 2 ** 20 });
     for (let i = 0; i < 3000; i++) (direction === 'inbound' ? there : here).put(`k/${i}`, { text: 'x'.repeat(1000) });
     const { tookMs } = await run();
@@ -155,7 +155,7 @@ describe('what a session moves', () => {
     expect(tookMs).toBeLessThan(3600);
   });
 
-  it('waits where the other has sent as much as it may', async () => {
+  it('wait when the peer has used up its bandwidth', async () => {
     there = new Replica(clock, { repairBandwidth: 2 ** 20 });
     for (let i = 0; i < 3000; i++) there.put(`k/${i}`, { text: 'x'.repeat(1000) });
     const { outcome, tookMs } = await run();
@@ -164,7 +164,7 @@ describe('what a session moves', () => {
     expect(there.asked.length).toBeLessThan(200);
   });
 
-  it('is nothing where there is no room, and that is not taken for equal', async () => {
+  it('stop if the store is full, and the replicas are not reported as equal', async () => {
     here = new Replica(clock, { maxBytes: footprint(1, 5) });
     there.put('k');
     there.put('l');
@@ -172,31 +172,28 @@ describe('what a session moves', () => {
     expect(await run()).toMatchObject({ outcome: 'differs', moved: 0 });
   });
 
-  it.each(['here', 'there'] as const)(
-    'is no value for which there is no room %s, however often they compare',
-    async (side) => {
-      const full = new Replica(clock, { maxBytes: 100_000 });
-      const other = new Replica(clock);
-      here = side === 'here' ? full : other;
-      there = side === 'here' ? other : full;
-      for (let i = 0; i < 200; i++) other.put(`k/${i}`, { text: 'x'.repeat(i % 2 === 0 ? 100_000 : 10) });
-      full.put('both', { text: 'x'.repeat(40_000), agoMs: 9000 });
-      other.put('both', { text: 'y'.repeat(40_000) });
-      await run();
-      let moved = 0;
-      const ask: Ask = async (question) => {
-        const reply = there.answer(question);
-        for (const part of [question, reply] as const) if ('entries' in part) moved += part.entries.length;
-        return reply;
-      };
-      expect(await run({ ask })).toMatchObject({ outcome: 'differs', moved: 0 });
-      expect(moved).toBe(0);
-      expect(full.text('both')).toMatch(/^y/);
-      for (let i = 1; i < 200; i += 2) expect(full.text(`k/${i}`)).toBe('x'.repeat(10));
-    },
-  );
+  it.each(['here', 'there'] as const)('never include a value for which there is no room %s', async (side) => {
+    const full = new Replica(clock, { maxBytes: 100_000 });
+    const other = new Replica(clock);
+    here = side === 'here' ? full : other;
+    there = side === 'here' ? other : full;
+    for (let i = 0; i < 200; i++) other.put(`k/${i}`, { text: 'x'.repeat(i % 2 === 0 ? 100_000 : 10) });
+    full.put('both', { text: 'x'.repeat(40_000), agoMs: 9000 });
+    other.put('both', { text: 'y'.repeat(40_000) });
+    await run();
+    let moved = 0;
+    const ask: Ask = async (question) => {
+      const reply = there.answer(question);
+      for (const part of [question, reply] as const) if ('entries' in part) moved += part.entries.length;
+      return reply;
+    };
+    expect(await run({ ask })).toMatchObject({ outcome: 'differs', moved: 0 });
+    expect(moved).toBe(0);
+    expect(full.text('both')).toMatch(/^y/);
+    for (let i = 1; i < 200; i += 2) expect(full.text(`k/${i}`)).toBe('x'.repeat(10));
+  });
 
-  it('is all of a leaf, however many keys share it', async () => {
+  it('cover a whole leaf, however many keys it has', async () => {
     const keys = [...keysOfLeafZero(20_000)].sort();
     const [second, first] = [keys.pop() ?? '', keys.pop() ?? ''];
     for (const key of keys) for (const replica of [here, there]) replica.put(key, { text: '' });
@@ -208,7 +205,7 @@ describe('what a session moves', () => {
     expect(pages).toBeGreaterThan(4);
   });
 
-  it('is, of values that would take long, only what was asked for one by one', async () => {
+  it('fetch large values by key instead of pulling them', async () => {
     there.put('long', { text: 'x'.repeat(MAX_PULLED_BYTES + 1) });
     there.put('short');
     expect(await run()).toMatchObject({ outcome: 'repaired', moved: 2 });
@@ -216,7 +213,7 @@ describe('what a session moves', () => {
     expect(fetched).toEqual(['long']);
   });
 
-  it('is nothing that the other would not keep', async () => {
+  it('skip entries that the peer would not keep', async () => {
     const maxTtl = 60;
     here.put('long', { ttlSeconds: 600, agoMs: 61_000 });
     here.put('long too', { ttlSeconds: 600, agoMs: 59_000 });
@@ -229,7 +226,7 @@ describe('what a session moves', () => {
     expect(await run({ ask })).toMatchObject({ outcome: 'equal', moved: 0 });
   });
 
-  it('ends at once where this node stops', async () => {
+  it('stop immediately when this node stops', async () => {
     here = new Replica(clock, { repairBandwidth: 2 ** 20 });
     for (let i = 0; i < 3000; i++) there.put(`k/${i}`, { text: 'x'.repeat(1000) });
     const stopping = new AbortController();
@@ -239,20 +236,20 @@ describe('what a session moves', () => {
   });
 });
 
-describe('a member that answers wrongly', () => {
+describe('a session with a misbehaving peer', () => {
   it.each<[string, ReplicaOp, object]>([
     ['too few branches', 'digest', { branches: new Uint8Array(8) }],
     ['too few leaves', 'leaves', { leaves: new Uint8Array(8) }],
-    ['a page that leads elsewhere', 'pull', { entries: [], cursor: 'elsewhere' }],
-    ['a list that leads elsewhere', 'list', { items: [], cursor: 'elsewhere' }],
-  ])('with %s is left', async (_what, op, lie) => {
+    ['a page with an invalid cursor', 'pull', { entries: [], cursor: 'elsewhere' }],
+    ['a list with an invalid cursor', 'list', { items: [], cursor: 'elsewhere' }],
+  ])('fails on %s', async (_what, op, lie) => {
     there.put('only there');
     here.put('both');
     there.put('both', { agoMs: 3000 });
     expect(await run(lying(op, lie))).toMatchObject({ outcome: 'failed' });
   });
 
-  it('with the same page again and again is left', async () => {
+  it('fails if the same page keeps coming', async () => {
     const key = 'only there';
     there.put(key);
     expect(await run(lying('pull', { entries: [there.store.get(key)], cursor: key }))).toMatchObject({
@@ -261,7 +258,7 @@ describe('a member that answers wrongly', () => {
     });
   });
 
-  it('without end is left after a while', async () => {
+  it('times out if the pages never end', async () => {
     const key = 'only there';
     there.put(key);
     let pages = 0;
@@ -274,7 +271,7 @@ describe('a member that answers wrongly', () => {
     expect([outcome, Math.round(tookMs / 1000)]).toEqual(['failed', MAX_SESSION_MS / 1000]);
   });
 
-  it('by listing one key again and again is heard no longer than one with many keys', async () => {
+  it('stops after a limited number of pages if one key is listed repeatedly', async () => {
     here.put('both');
     there.put('both', { agoMs: 3000 });
     const version = { ms: clock.nowMs() - 5000, logical: 0, origin: 'other' };

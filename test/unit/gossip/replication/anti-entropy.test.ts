@@ -14,9 +14,9 @@ import { Replica } from '../../../support/replica.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
 let bench: GossipBench;
-/** What the other members hold, by host. */
+/** The other members' stores, by host. */
 let replicas: Map<string, Replica>;
-/** Members that answer no question. */
+/** Hosts whose replica requests time out. */
 let deaf: Set<string>;
 
 function open(options: ConstructorParameters<typeof GossipBench>[0] = {}): void {
@@ -40,7 +40,7 @@ function open(options: ConstructorParameters<typeof GossipBench>[0] = {}): void 
 
 beforeEach(() => open());
 
-/** Members join that have run for long. */
+/** Adds members that have been running for a long time. */
 async function join(...ids: readonly string[]): Promise<void> {
   for (const id of ids) await joinStarted(id, 1);
 }
@@ -51,21 +51,21 @@ async function joinStarted(id: string, incarnation: number): Promise<void> {
 }
 
 const replica = (id: string): Replica => replicas.get(`${id}.test`) ?? new Replica(bench.clock);
-/** Sessions begun so far, by whom they are with. */
+/** The partner ids of the sessions started so far. */
 const begun = (): readonly string[] =>
   bench.transport.questions.flatMap(({ to, request }) => (request.op === 'digest' ? to.host.replace('.test', '') : []));
 const status = () => bench.gossip.repair.status;
 const catchUp = () => bench.gossip.repair.catchUp;
 
-/** Compares, and waits until nothing is in a hurry any more. */
+/** Starts repair and waits until sessions are back to the quiet interval. */
 async function settle(): Promise<void> {
   bench.gossip.repair.start();
   await bench.clock.run(HURRY_MS + LEFT_ALONE_MS + QUIET_PERIOD_MS);
   bench.transport.questions.length = 0;
 }
 
-describe('a node that joins', () => {
-  it('compares at once, and takes over what the others hold', async () => {
+describe('a joining node', () => {
+  it("starts a session immediately and copies the other nodes' data", async () => {
     await join('a');
     for (let i = 0; i < 1000; i++) replica('a').put(`k/${i}`);
     bench.gossip.repair.start();
@@ -75,7 +75,7 @@ describe('a node that joins', () => {
     expect(status()).toMatchObject({ kind: 'equal', memberId: 'a' });
   });
 
-  it('turns to another member where the first does not answer', async () => {
+  it('tries another member if the first does not answer', async () => {
     await join('a', 'b', 'c');
     for (const id of ['a', 'b', 'c']) replica(id).put('k');
     deaf.add('a.test').add('b.test');
@@ -84,7 +84,7 @@ describe('a node that joins', () => {
     expect(bench.store.get('k')).toBeDefined();
   });
 
-  it('says how much is left', async () => {
+  it('reports how many branches are left', async () => {
     open({ repairBandwidth: 100_000 });
     await join('a');
     for (let i = 0; i < 1000; i++) replica('a').put(`k/${i}`, { text: 'x'.repeat(1000) });
@@ -95,7 +95,7 @@ describe('a node that joins', () => {
     if (now.kind === 'catching-up') expect(now.branchesLeft).toBeLessThan(256);
   });
 
-  it('has nothing to catch up with where it knows nobody, once it has looked', async () => {
+  it('finishes catch-up without peers once it stops looking for its cluster', async () => {
     open({ start: { seeds: new FakeSeeds('a') } });
     bench.gossip.repair.start();
     await bench.clock.run(LEFT_ALONE_MS);
@@ -105,7 +105,7 @@ describe('a node that joins', () => {
     expect(catchUp().kind).toBe('over');
   });
 
-  it('has not caught up before it has gone through all that each of the others holds', async () => {
+  it('has not caught up until it has synced with every member', async () => {
     await join('a', 'b', 'c');
     for (const id of ['a', 'b', 'c']) replica(id).put(`only/${id}`, { agoMs: 0 });
     deaf.add('c.test');
@@ -117,7 +117,7 @@ describe('a node that joins', () => {
     expect([catchUp().kind, bench.store.keys({}).keys]).toEqual(['over', ['only/a', 'only/b', 'only/c']]);
   });
 
-  it('goes on without one that never says what it holds, where another has', async () => {
+  it('stops waiting for an unresponsive member if it has synced with another', async () => {
     await join('a', 'b');
     deaf.add('a.test');
     bench.gossip.repair.start();
@@ -127,7 +127,7 @@ describe('a node that joins', () => {
     expect(catchUp().kind).toBe('over');
   });
 
-  it('does not go on where nobody says what there is', async () => {
+  it('keeps waiting if no member answers', async () => {
     await join('a');
     deaf.add('a.test');
     bench.gossip.repair.start();
@@ -135,7 +135,7 @@ describe('a node that joins', () => {
     expect(catchUp()).toEqual({ kind: 'comparing', members: 1 });
   });
 
-  it('that began alone catches up with the first that it meets, if that belonged to a cluster before', async () => {
+  it('that started alone catches up with the first node it meets, if that node was already in a cluster', async () => {
     bench.gossip.repair.start();
     expect(catchUp().kind).toBe('over');
     deaf.add('a.test');
@@ -149,7 +149,7 @@ describe('a node that joins', () => {
     expect(catchUp().kind).toBe('over');
   });
 
-  it('stays ready where others join it', async () => {
+  it('stays ready when other nodes join it', async () => {
     bench.gossip.repair.start();
     expect(catchUp().kind).toBe('over');
     deaf.add('a.test').add('b.test');
@@ -158,15 +158,15 @@ describe('a node that joins', () => {
     expect(catchUp().kind).toBe('over');
   });
 
-  it('does not wait for older nodes, which cannot be compared with', async () => {
+  it('does not wait for older nodes, which have no anti-entropy', async () => {
     await bench.verify(infoOf('old'));
     bench.gossip.repair.start();
     expect(catchUp().kind).toBe('over');
   });
 });
 
-describe('a node among others', () => {
-  it('compares with one member every ten seconds while all are equal, by one question', async () => {
+describe('a running node', () => {
+  it('sends one digest request about every ten seconds while all replicas are equal', async () => {
     await join('a', 'b', 'c');
     await settle();
     await bench.clock.run(100_000);
@@ -176,7 +176,7 @@ describe('a node among others', () => {
     expect(new Set(begun()).size).toBe(3);
   });
 
-  it('compares every second for a while after a sign that something may be missing', async () => {
+  it('runs a session every second for a while after a sign of missed writes', async () => {
     await join('a', 'b', 'c');
     await settle();
     bench.gossip.members.probeFailed('a', true);
@@ -185,7 +185,7 @@ describe('a node among others', () => {
     expect(begun().length).toBeLessThan(20);
   });
 
-  it('is in no hurry any more about what no session can mend', async () => {
+  it('returns to the quiet interval if sessions cannot repair a difference', async () => {
     await join('a');
     const ahead = new Replica(new VirtualClock(bench.clock.nowMs() + 3_600_000));
     ahead.put('k');
@@ -199,7 +199,7 @@ describe('a node among others', () => {
     expect(begun().length).toBeLessThan(9);
   });
 
-  it('goes on at once with the same member until both are equal', async () => {
+  it('repeats a session with the same member immediately until both are equal', async () => {
     await join('a', 'b', 'c');
     await settle();
     for (const id of ['a', 'b', 'c']) replica(id).put('k');
@@ -210,7 +210,7 @@ describe('a node among others', () => {
     expect(begun()).toEqual([...first, ...first]);
   });
 
-  it('goes on with another member where the first has gone meanwhile', async () => {
+  it('switches to another member if the first is removed during a session', async () => {
     await join('a', 'b');
     await settle();
     replica('a').put('only/a');
@@ -224,7 +224,7 @@ describe('a node among others', () => {
     expect(begun()[1]).not.toBe(begun()[0]);
   });
 
-  it('compares with the others in turn while one member goes on missing writes', async () => {
+  it('still syncs with other members while one member keeps missing writes', async () => {
     await join('a', 'b', 'c');
     await settle();
     for (let i = 0; i < 20_000; i++) {
@@ -236,7 +236,7 @@ describe('a node among others', () => {
     expect(begun().length - others).toBeGreaterThan(5);
   });
 
-  it('leaves a newcomer to catch up by itself, and compares with it later', async () => {
+  it('lets a new node catch up by itself, and syncs with it later', async () => {
     await join('a');
     await settle();
     await joinStarted('new', bench.clock.nowMs());
@@ -246,7 +246,7 @@ describe('a node among others', () => {
     expect(begun()).toContain('new');
   });
 
-  it('compares soon with one it meets that has run for long', async () => {
+  it('syncs soon with a newly met node that has been running for a long time', async () => {
     await join('a');
     await settle();
     await join('met');
@@ -256,7 +256,7 @@ describe('a node among others', () => {
     expect(begun()).toContain('met');
   });
 
-  it('compares first with a member that has returned, soon', async () => {
+  it('syncs promptly with a member that has returned, before any other', async () => {
     await join('a', 'b', 'c', 'd', 'e');
     await settle();
     for (let failed = 0; failed < 10 && bench.member('e').state !== 'dead'; failed++) {
@@ -273,7 +273,7 @@ describe('a node among others', () => {
     expect(begun()[0]).toBe('e');
   });
 
-  it('starts no storm, however many members come and go at once', async () => {
+  it('limits the session rate when many members flap', async () => {
     await join('a', 'b', 'c', 'd', 'e', 'f', 'g', 'h');
     await settle();
     for (let round = 0; round < 20; round++) {
@@ -286,7 +286,7 @@ describe('a node among others', () => {
     expect(begun().length).toBeLessThan(20);
   });
 
-  it('asks no older node, and none of another enclave', async () => {
+  it('does not sync with older nodes or other enclaves', async () => {
     await bench.verify(infoOf('old'), infoOf('other', { incarnation: 1, enclave: 'other' }));
     bench.gossip.repair.start();
     await bench.clock.run(60_000);
@@ -294,7 +294,7 @@ describe('a node among others', () => {
     expect(status()).toEqual({ kind: 'alone' });
   });
 
-  it('does nothing more once it is stopped', async () => {
+  it('does nothing after it is stopped', async () => {
     await join('a');
     await settle();
     bench.gossip.repair.stop();
@@ -304,14 +304,14 @@ describe('a node among others', () => {
   });
 });
 
-it('says why a session has failed', async () => {
+it('logs why a session failed', async () => {
   await join('a');
   deaf.add('a.test');
   bench.gossip.repair.start();
   await bench.clock.run(10_000);
   expect(bench.log.lines).toContainEqual({
     level: 'info',
-    message: 'repair: failed, and goes on soon',
-    fields: { peer: 'a', keys: 0, reason: 'it did not answer in time' },
+    message: 'repair: session failed; will retry',
+    fields: { peer: 'a', keys: 0, reason: 'request timed out' },
   });
 });

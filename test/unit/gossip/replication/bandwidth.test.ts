@@ -9,7 +9,7 @@ beforeEach(() => {
   clock = new VirtualClock();
 });
 
-/** How long taking `bytes` each time takes in all, in milliseconds. */
+/** Returns the milliseconds needed to take `bytes` repeatedly. */
 async function timeFor(bandwidth: Bandwidth, bytes: number, times: number): Promise<number> {
   const startMs = clock.monotonicMs();
   let doneMs: number | undefined;
@@ -22,37 +22,37 @@ async function timeFor(bandwidth: Bandwidth, bytes: number, times: number): Prom
   return doneMs - startMs;
 }
 
-describe('a bandwidth', () => {
-  it('lets a quarter of a second pass at once, and then what it says', async () => {
+describe('Bandwidth', () => {
+  it('allows a burst of a quarter second, then holds to the rate', async () => {
     expect(await timeFor(new Bandwidth(clock, 1_000_000), 250_000, 1)).toBe(0);
     expect(await timeFor(new Bandwidth(clock, 1_000_000), 250_000, 5)).toBe(1000);
   });
 
-  it('lets what is larger than all of it pass, and makes the next wait', async () => {
+  it('allows a transfer larger than the bucket, and waits until it is paid off', async () => {
     const bandwidth = new Bandwidth(clock, 1000);
     expect(await timeFor(bandwidth, 10_000, 1)).toBe(9750);
   });
 
-  it('saves up nothing beyond that quarter, however long nothing passes', async () => {
+  it('saves up at most a quarter second while idle', async () => {
     const bandwidth = new Bandwidth(clock, 1_000_000);
     clock.advance(3_600_000);
     expect(await timeFor(bandwidth, 1_250_000, 1)).toBe(1000);
   });
 
-  it('grows evenly to what it says while it warms up, and has half of that time less to give', async () => {
+  it('ramps up linearly during the warm-up', async () => {
     const bandwidth = new Bandwidth(clock, 1_000_000, 2000);
     expect(await timeFor(bandwidth, 250_000, 1)).toBe(1000);
     expect(await timeFor(bandwidth, 750_000, 1)).toBe(1000);
     expect(await timeFor(bandwidth, 1_000_000, 1)).toBe(1000);
   });
 
-  it('of 0 is none', async () => {
+  it('treats 0 as unlimited', async () => {
     const bandwidth = new Bandwidth(clock, 0);
     expect(await timeFor(bandwidth, 1e12, 100)).toBe(0);
     expect(bandwidth.isOpen).toBe(true);
   });
 
-  it('is closed while there is a debt', () => {
+  it('is closed while overdrawn', () => {
     const bandwidth = new Bandwidth(clock, 1000);
     bandwidth.spend(1100);
     expect(bandwidth.isOpen).toBe(false);
@@ -60,7 +60,7 @@ describe('a bandwidth', () => {
     expect(bandwidth.isOpen).toBe(true);
   });
 
-  it('holds nobody who gives up', async () => {
+  it('stops waiting when the signal aborts', async () => {
     const giveUp = new AbortController();
     let done = false;
     void new Bandwidth(clock, 1).take(1e9, giveUp.signal).then(() => {

@@ -17,7 +17,7 @@ const early = () => metrics.value('repram_dedup_forgotten_early_total') ?? 0;
 const kept = () => metrics.value('repram_dedup_ids') ?? 0;
 
 describe('Dedup', () => {
-  it.each([0, 1, 30_000, 59_999, 60_000])('knows an id that came after %i ms for the whole window', (ms) => {
+  it.each([0, 1, 30_000, 59_999, 60_000])('remembers an id added after %i ms for the whole window', (ms) => {
     clock.advance(ms);
     expect(dedup.add('a')).toBe(true);
     for (let passedMs = 0; passedMs < DEDUP_WINDOW_MS - 1000; passedMs += 1000) {
@@ -28,7 +28,7 @@ describe('Dedup', () => {
     expect([dedup.add('a'), early()]).toEqual([false, 0]);
   });
 
-  it('forgets in the end, where messages come', () => {
+  it('forgets an id after two windows with traffic', () => {
     dedup.add('a');
     for (let minute = 0; minute < 2; minute++) {
       clock.advance(DEDUP_WINDOW_MS);
@@ -37,7 +37,7 @@ describe('Dedup', () => {
     expect([dedup.add('a'), early()]).toEqual([true, 0]);
   });
 
-  it('takes an id again once it was removed, which takes no room', () => {
+  it('accepts a removed id again, and frees its memory', () => {
     dedup.add('a');
     for (let at = 0; at < 20_000; at++) {
       expect(dedup.add('x'.repeat(2048))).toBe(true);
@@ -46,12 +46,15 @@ describe('Dedup', () => {
     expect([dedup.add('a'), kept()]).toEqual([false, 1]);
   });
 
-  it.each([1, 2048])('stays within its memory in a flood of ids of %i bytes, and counts what goes early', (bytes) => {
-    const count = Math.ceil((2 * MAX_DEDUP_IDS * 64) / (64 + bytes));
-    for (let i = 0; i < count; i++) dedup.add(`${i}`.padEnd(bytes, 'x'));
-    expect(kept() * (64 + bytes)).toBeLessThanOrEqual(MAX_DEDUP_IDS * 64);
-    expect(early()).toBeGreaterThan(0);
-    expect(early() + kept()).toBe(count);
-    expect(dedup.add(`${count - 1}`.padEnd(bytes, 'x'))).toBe(false);
-  });
+  it.each([1, 2048])(
+    'stays within its memory limit in a flood of %i-byte ids, and counts ids dropped early',
+    (bytes) => {
+      const count = Math.ceil((2 * MAX_DEDUP_IDS * 64) / (64 + bytes));
+      for (let i = 0; i < count; i++) dedup.add(`${i}`.padEnd(bytes, 'x'));
+      expect(kept() * (64 + bytes)).toBeLessThanOrEqual(MAX_DEDUP_IDS * 64);
+      expect(early()).toBeGreaterThan(0);
+      expect(early() + kept()).toBe(count);
+      expect(dedup.add(`${count - 1}`.padEnd(bytes, 'x'))).toBe(false);
+    },
+  );
 });

@@ -8,7 +8,7 @@ import { Replica } from '../../../support/replica.js';
 
 let bench: GossipBench;
 let replicas: Map<string, Replica>;
-/** How a member that takes nothing ends each question, by id. */
+/** Members that fail every request, and the outcome they return. */
 let deaf: Map<string, ReplicaOutcome>;
 
 const VALUES = 20;
@@ -39,26 +39,26 @@ function replica(id: string): Replica {
   return found;
 }
 
-/** Members that hold nothing, the first of which has run for longest. */
+/** Adds empty members. The first has been running the longest. */
 async function members(ids: readonly string[], options: { readonly maxBytes?: number } = {}): Promise<void> {
   for (const id of ids) replicas.set(id, new Replica(bench.clock, options));
   await bench.verify(...ids.map((id) => infoOf(id, { incarnation: replicas.size + ids.indexOf(id) })));
 }
 
-/** How many of this node's values each member holds. */
+/** How many of this node's values each member stores. */
 function held(): readonly number[] {
   return [...replicas.values()].map(({ store }) => store.keys({ prefix: 'k/' }).keys.length);
 }
 
 interface Stop {
-  /** How many values nobody else is known to hold. */
+  /** Number of values with no known copy on another node. */
   readonly unshared: number;
   readonly copies: Copies;
-  /** When that was known. */
+  /** How long the handover took. */
   readonly tookMs: number;
 }
 
-/** Stops within 5 s; `meanwhile` is called every 100 ms. */
+/** Runs the handover for at most 5 s, and calls `meanwhile` every 100 ms. */
 async function stop(settled: Promise<void> = Promise.resolve(), meanwhile = (_ms: number) => {}): Promise<Stop> {
   const over = new AbortController();
   const handOver = bench.gossip.repair.handOver();
@@ -76,8 +76,8 @@ async function stop(settled: Promise<void> = Promise.resolve(), meanwhile = (_ms
   return { unshared, copies, tookMs: (endMs ?? bench.clock.monotonicMs()) - startMs };
 }
 
-describe('a node that stops', () => {
-  it('gives others what only it holds, also what has just been written, and takes nothing', async () => {
+describe('a stopping node', () => {
+  it('hands over its values, including recent writes, and fetches nothing', async () => {
     await members(['a', 'b']);
     replica('a').put('only there');
     expect(await stop()).toEqual({ unshared: 0, copies: { values: VALUES, holders: 2, wanted: 2 }, tookMs: 0 });
@@ -85,7 +85,7 @@ describe('a node that stops', () => {
     expect(bench.store.get('only there')).toBeUndefined();
   });
 
-  it('sends nobody what it holds', async () => {
+  it('does not send values that a member already has', async () => {
     await members(['a', 'b']);
     await stop();
     for (const { asked } of replicas.values()) asked.length = 0;
@@ -96,7 +96,7 @@ describe('a node that stops', () => {
     expect(given).toEqual([]);
   });
 
-  it('waits for as many as a quorum takes without it, and not for those that do not answer', async () => {
+  it('waits for a quorum of the remaining nodes, but not for unresponsive members', async () => {
     await members(['a', 'b', 'c', 'd']);
     deaf.set('a', SILENT).set('c', SILENT);
     const { copies, tookMs } = await stop();
@@ -105,7 +105,7 @@ describe('a node that stops', () => {
     expect(held()).toEqual([0, VALUES, 0, VALUES]);
   });
 
-  it('waits for a slow one that the quorum takes', async () => {
+  it('waits for a slow member that the quorum needs', async () => {
     await members(['a', 'b']);
     deaf.set('a', SILENT);
     const { copies, tookMs } = await stop(undefined, (ms) => ms >= 3000 && deaf.clear());
@@ -114,7 +114,7 @@ describe('a node that stops', () => {
     expect(tookMs).toBeLessThan(4000);
   });
 
-  it('waits no longer for one that has left, nor for one that is full', async () => {
+  it('stops waiting for a member that has left or is full', async () => {
     await members(['a', 'b']);
     await members(['full'], { maxBytes: 1 });
     deaf.set('a', SILENT);
@@ -123,7 +123,7 @@ describe('a node that stops', () => {
     expect(tookMs).toBeLessThan(1500);
   });
 
-  it('relies on none that has begun to stop meanwhile', async () => {
+  it('does not count a member that starts stopping during the handover', async () => {
     await members(['a', 'b']);
     let settle = (): void => undefined;
     const settled = new Promise<void>((resolve) => (settle = resolve));
@@ -135,7 +135,7 @@ describe('a node that stops', () => {
     expect({ unshared, copies }).toEqual({ unshared: 0, copies: { values: VALUES, holders: 1, wanted: 1 } });
   });
 
-  it('does not rely on one that stops as well, be it equal; where all do, it says so at once', async () => {
+  it('finishes immediately and reports its values as unshared if all members are stopping too', async () => {
     await members(['a', 'b']);
     deaf.set('a', STOPPING).set('b', STOPPING);
     const { unshared, tookMs } = await stop();
@@ -143,7 +143,7 @@ describe('a node that stops', () => {
     expect(tookMs).toBeLessThan(500);
   });
 
-  it('writes its values to one that answers none of its questions, as former versions do once it is removed', async () => {
+  it('falls back to ordinary writes if a member rejects its requests, as earlier releases do after a removal', async () => {
     await members(['a']);
     deaf.set('a', { kind: 'rejected', status: 403 });
     await bench.clock.run(1000);
@@ -153,13 +153,13 @@ describe('a node that stops', () => {
     expect(writes[0]).toMatchObject({ ageMs: expect.any(Number), sentMs: expect.any(Number) });
   });
 
-  it('counts what the others may lack when the time is over', async () => {
+  it('reports the values that may be missing elsewhere when it times out', async () => {
     await members(['a', 'b']);
     deaf.set('a', SILENT).set('b', SILENT);
     expect(await stop()).toMatchObject({ unshared: VALUES, tookMs: 5000 });
   });
 
-  it('gives deletions as well, and counts only values', async () => {
+  it('hands over deletions too, but counts only values', async () => {
     const nowMs = bench.clock.nowMs();
     bench.store.put(entry(nowMs, { key: 'gone', text: '', version: { ms: nowMs, logical: 0, origin: DELETED } }));
     await members(['a']);
@@ -170,7 +170,7 @@ describe('a node that stops', () => {
     expect(replica('a').store.entry('gone')).toBeDefined();
   });
 
-  it('has nothing to wait for where it holds nothing', async () => {
+  it('finishes immediately if its store is empty', async () => {
     bench = new GossipBench();
     await bench.verify(infoOf('a', { incarnation: 1 }));
     expect(await stop()).toMatchObject({ unshared: 0, copies: { values: 0 }, tookMs: 0 });

@@ -4,7 +4,7 @@ import { entry } from '../../../support/entries.js';
 import { answerOf, GossipBench, infoOf } from '../../../support/gossip-bench.js';
 
 let bench: GossipBench;
-/** Whether the older node takes nothing. */
+/** Whether the older node refuses writes. */
 let isDeaf: boolean;
 
 beforeEach(async () => {
@@ -24,8 +24,8 @@ async function write(key: string): Promise<void> {
 const sent = () => bench.transport.of('PUT', 'old.test').map(({ message }) => message);
 const kept = () => bench.metrics.value('repram_hints');
 
-describe('an older node that did not take a write', () => {
-  it('is sent the same message again: same id, same TTL', async () => {
+describe('hinted handoff to an older node', () => {
+  it('resends a missed write with the same id and TTL', async () => {
     await write('k');
     expect(kept()).toBe(1);
     isDeaf = false;
@@ -35,7 +35,7 @@ describe('an older node that did not take a write', () => {
     expect([second?.ttlSeconds, more, kept()]).toEqual([600, [], 0]);
   });
 
-  it('is sent what it missed before this node goes', async () => {
+  it('flushes missed writes before this node stops', async () => {
     await write('k');
     await write('l');
     expect(await bench.gossip.repair.hints.flush()).toBe(2);
@@ -43,7 +43,7 @@ describe('an older node that did not take a write', () => {
     expect(await bench.gossip.repair.hints.flush()).toBe(0);
   });
 
-  it('is not sent it again once others would take it for a new one', async () => {
+  it('drops a hint once other nodes could mistake it for a new write', async () => {
     await write('k');
     await bench.clock.run(RESEND_TO_OLDER_MS + 1000);
     const before = sent().length;
@@ -52,7 +52,7 @@ describe('an older node that did not take a write', () => {
     expect([sent().length, kept(), bench.metrics.value('repram_hints_dropped_total')]).toEqual([before, 0, 1]);
   });
 
-  it('is not sent what has been superseded: it would keep the older value', async () => {
+  it('does not resend an overwritten value, which the older node would keep', async () => {
     await write('k');
     const { clock, store } = bench;
     store.put(entry(clock.nowMs(), { key: 'k', version: { ms: clock.nowMs() + 1, logical: 0, origin: 'a' } }));
@@ -62,7 +62,7 @@ describe('an older node that did not take a write', () => {
     expect([sent().length, kept()]).toEqual([before, 0]);
   });
 
-  it('is sent it once it proves to be there, where it had just joined', async () => {
+  it('resends writes to a newly joined node once it answers', async () => {
     const { transport, gossip, clock } = bench;
     transport.onSend = () => ({ kind: 'refused' });
     gossip.members.learn(infoOf('joiner'), 'direct');
@@ -76,7 +76,7 @@ describe('an older node that did not take a write', () => {
     expect(transport.of('PUT', 'joiner.test').map(({ message }) => message.key)).toEqual(['sent in vain', 'not sent']);
   });
 
-  it('is forgotten with all that it missed, or misses yet, once it has been removed', async () => {
+  it('drops all hints for a removed node, and stores no new ones', async () => {
     const { gossip, clock } = bench;
     await write('k');
     const removed = bench.member('old');
@@ -87,7 +87,7 @@ describe('an older node that did not take a write', () => {
     expect(gossip.repair.hints.keptFor('old')).toBe(0);
   });
 
-  it('finds so much room and no more, of which those known by hearsay alone get half', () => {
+  it('caps the number of hints, and gives unverified nodes only half', () => {
     const { gossip, metrics } = bench;
     bench.store.put(entry(bench.clock.nowMs(), { key: 'k' }));
     const add = (count: number, verified: boolean): void => {

@@ -32,7 +32,7 @@ const ackOf = (from: string, messageId: string): AckMessage => ({
 const authors = (): string[] => acks.map(({ from }) => from);
 
 describe('ProxyWriter', () => {
-  it('a write is stored, and sent on in the name of this node under its own id', async () => {
+  it('stores a write and forwards it as its own, keeping the message id', async () => {
     expect(write(putOf('child', 'm1'))).toBe('held');
     await bench.clock.run(0);
     expect(Buffer.from(bench.store.get('k')?.bytes ?? '').toString()).toBe('value');
@@ -43,7 +43,7 @@ describe('ProxyWriter', () => {
     }
   });
 
-  it('a write that was long on its way goes on as sent now, with its age', async () => {
+  it('forwards a delayed write with the current send time and its accumulated age', async () => {
     const nowMs = bench.clock.nowMs();
     write(
       putOf('child', 'hlc.1795215300000.0.ab.child', {
@@ -57,7 +57,7 @@ describe('ProxyWriter', () => {
     expect(bench.store.get('k')?.expiresAtMs).toBe(nowMs + 565_000);
   });
 
-  it('acks of distinct members are handed on, and none from within the call', async () => {
+  it('passes on one ACK per member, never synchronously', async () => {
     bench.transport.onSend = answerOf;
     write(putOf('child', 'm1'));
     expect(acks).toEqual([]);
@@ -67,7 +67,7 @@ describe('ProxyWriter', () => {
     expect(acks).toHaveLength(2);
   });
 
-  it('acks of strangers, of the unproven, of the gone and of other enclaves count for nothing', async () => {
+  it('ignores ACKs from unknown, unverified and departed nodes, and from other enclaves', async () => {
     await bench.verify(infoOf('far', { enclave: 'other', incarnation: 1 }));
     bench.gossip.members.learn(infoOf('unverified'), 'hearsay');
     bench.gossip.members.leave('b');
@@ -80,7 +80,7 @@ describe('ProxyWriter', () => {
     expect(authors()).toEqual(['a']);
   });
 
-  it('an ack after the write timeout is handed to nobody', async () => {
+  it('drops an ACK that arrives after the write timeout', async () => {
     write(putOf('child', 'm1'));
     await bench.clock.run(WRITE_TIMEOUT_MS - 1);
     bench.gossip.proxyWriter.receiveAck(ackOf('a', 'm1'));
@@ -89,7 +89,7 @@ describe('ProxyWriter', () => {
     expect(authors()).toEqual(['a']);
   });
 
-  it('a write that comes again is sent on again, its acks go to whoever sent it last, and nothing else changes', async () => {
+  it('forwards a repeated write again without storing it, and passes its ACKs to the latest sender', async () => {
     write(putOf('child', 'm1'));
     await bench.clock.run(0);
     const [before, sent] = [bench.store.get('k'), bench.transport.of('PUT').length];
@@ -103,14 +103,14 @@ describe('ProxyWriter', () => {
     expect(bench.transport.of('PUT')).toHaveLength(2 * sent);
   });
 
-  it('a write that a member has brought before is held under the same version', () => {
+  it('keeps the version of a write that already arrived from a member', () => {
     bench.gossip.receive(putOf('a', 'm1'));
     const before = bench.store.get('k');
     expect(write(putOf('child', 'm1'))).toBe('repeated');
     expect(bench.store.get('k')).toEqual(before);
   });
 
-  it('a write that came with others before is not stored again', () => {
+  it('does not store a write again that already arrived in a batch', () => {
     const version = { ms: bench.clock.nowMs(), logical: 0, origin: 'child' };
     const put = putOf('a', formatMessageId(version, 'ab'), {
       timestampS: Math.floor(version.ms / 1000),
@@ -126,7 +126,7 @@ describe('ProxyWriter', () => {
     expect(stored).toEqual(['k']);
   });
 
-  it('a write that finds no room is sent on all the same, and can come again', async () => {
+  it('forwards a write that does not fit in the store, and accepts a retry', async () => {
     const large = putOf('child', 'large', { data: new Uint8Array(20_000) });
     expect(write(large)).toBe('passed');
     await bench.clock.run(0);
@@ -137,7 +137,7 @@ describe('ProxyWriter', () => {
     expect(write({ ...large, data: new Uint8Array(10) })).toBe('held');
   });
 
-  it('a write that has expired is dropped, and nothing is sent', async () => {
+  it('drops an expired write without sending it', async () => {
     const ms = bench.clock.nowMs() - 400_000;
     const messageId = formatMessageId({ ms, logical: 0, origin: 'child' }, 'ab');
     const late = { timestampS: Math.floor(ms / 1000), ttlSeconds: 300 };
@@ -146,7 +146,7 @@ describe('ProxyWriter', () => {
     expect(bench.transport.of('PUT')).toEqual([]);
   });
 
-  it('writes that are waited for are bounded: the one that has waited for longest goes, and is counted', () => {
+  it('evicts the oldest pending write when there are too many, and counts it', () => {
     bench.gossip.members.leave('a');
     bench.gossip.members.leave('b');
     for (let i = 0; i <= MAX_PROXIED_WRITES; i++) write(putOf('child', `m${i}`), 'other');

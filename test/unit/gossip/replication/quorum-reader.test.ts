@@ -15,7 +15,7 @@ type Answer = Omit<Read, 'op'> | 'silent' | 'refused' | Promise<Omit<Read, 'op'>
 let bench: GossipBench;
 /** What each member answers to a read. */
 let answers: Map<string, Answer>;
-/** To whom what was given. */
+/** The entries sent as read repairs, with their recipients. */
 let given: [string, Entry][];
 
 beforeEach(() => {
@@ -49,12 +49,12 @@ async function joined(...ids: readonly string[]): Promise<void> {
   await bench.verify(...ids.map((id) => infoOf(id, { incarnation: 1 })));
 }
 
-/** A value made so long ago, in milliseconds. */
+/** Returns an entry written `agoMs` milliseconds ago. */
 function made(agoMs: number, text: string, parts: Partial<Entry> = {}): Entry {
   return entry(bench.clock.nowMs() - agoMs, { text, ...parts });
 }
 
-/** What a member answers of a version that has expired by its clock: in so many milliseconds, by that of this node. */
+/** A member's answer for a version that has expired there. By this node's clock it expires in `inMs`. */
 function expired(version: Version, inMs: number): Omit<Read, 'op'> {
   return { version, expiredMs: bench.clock.nowMs() + inMs };
 }
@@ -75,7 +75,7 @@ const asked = (): readonly string[] =>
   bench.transport.questions.filter(({ request }) => request.op === 'read').map(({ to }) => to.host);
 
 describe('QuorumReader', () => {
-  it('newest version wins, and every one behind gets it', async () => {
+  it('returns the newest version and repairs every stale replica', async () => {
     await joined('a', 'b', 'c', 'd');
     bench.store.put(made(3000, 'oldest'));
     answers.set('a', { entry: made(1000, 'newest') }).set('b', { version: made(2000, '').version });
@@ -89,7 +89,7 @@ describe('QuorumReader', () => {
     expect(bench.metrics.value('repram_read_repairs_total')).toBe(3);
   });
 
-  it('own copy that is the newest is answered, and given to those without', async () => {
+  it('returns its own copy if it is the newest, and repairs replicas that are missing it', async () => {
     await joined('a', 'b');
     bench.store.put(made(1000, 'mine'));
     answers.set('a', { version: made(1000, '').version });
@@ -97,14 +97,14 @@ describe('QuorumReader', () => {
     expect(given.map(([to]) => to)).toEqual(['b']);
   });
 
-  it('question says what is known, so that no value travels in vain', async () => {
+  it('includes its own version in the request, so that no value is sent needlessly', async () => {
     await joined('a', 'b');
     bench.store.put(made(1000, 'mine'));
     await read();
     expect(bench.transport.questions[0]?.request).toMatchObject({ op: 'read', held: made(1000, '').version });
   });
 
-  it('a value that has expired elsewhere is gone, and no older one comes in its place', async () => {
+  it('returns absent if the newest version has expired elsewhere, instead of an older value', async () => {
     await joined('a', 'b');
     bench.store.put(made(3000, 'older'));
     answers.set('a', expired(made(1000, '').version, -10)).set('b', { entry: made(2000, 'old') });
@@ -112,7 +112,7 @@ describe('QuorumReader', () => {
     expect([bench.store.get('k'), given]).toEqual([undefined, []]);
   });
 
-  it('a value that has expired elsewhere, nobody says when, is gone, and is taken from whoever holds it', async () => {
+  it('returns absent for a version that expired elsewhere at an unknown time, but stores a live copy from another replica', async () => {
     await joined('a', 'b');
     const live = made(1000, 'live');
     answers.set('a', { version: live.version }).set('b', 'refused');
@@ -122,7 +122,7 @@ describe('QuorumReader', () => {
     expect(held()).toBe('live');
   });
 
-  it('an own value goes once another node says that a newer one had replaced it', async () => {
+  it('drops its own value when a replica reports that a newer, expired version replaced it', async () => {
     await joined('a');
     bench.store.put(made(3000, 'older'));
     const { onAsk } = bench.transport;
@@ -136,7 +136,7 @@ describe('QuorumReader', () => {
     expect(bench.store.get('k')).toBeUndefined();
   });
 
-  it('a value that expires on the way is gone, and the older own value with it', async () => {
+  it('returns absent and drops its older value if the newest expires in transit', async () => {
     await joined('a', 'b');
     bench.store.put(made(3000, 'older'));
     answers.set('a', { entry: made(600_000, 'expired', { version: made(1000, '').version }) });
@@ -144,7 +144,7 @@ describe('QuorumReader', () => {
     expect(bench.store.get('k')).toBeUndefined();
   });
 
-  it('a value that has expired here lately is gone, though another holds an older one', async () => {
+  it('returns absent if its own version expired recently, even if a replica has an older one', async () => {
     await joined('a', 'b');
     bench.store.put(made(599_999, 'short', { version: made(1000, '').version }));
     answers.set('a', { version: made(2000, '').version });
@@ -153,13 +153,13 @@ describe('QuorumReader', () => {
     expect(given).toEqual([]);
   });
 
-  describe('a value that was deleted is gone', () => {
+  describe('a deleted key', () => {
     const deletion = (agoMs: number): Entry => {
       const { version } = made(agoMs, '');
       return made(agoMs, '', { version: { ...version, origin: DELETED } });
     };
 
-    it('whoever knows of it, and those that missed it are told', async () => {
+    it('reads as absent if any replica has the deletion, and stale replicas are repaired', async () => {
       await joined('a', 'b');
       bench.store.put(made(3000, 'old'));
       answers.set('a', { entry: deletion(1000) }).set('b', { version: made(3000, '').version });
@@ -169,7 +169,7 @@ describe('QuorumReader', () => {
       expect(bench.metrics.value('repram_quorum_reads_total', { outcome: 'absent' })).toBe(1);
     });
 
-    it('though another holds it still', async () => {
+    it('reads as absent even if another replica still has the value', async () => {
       await joined('a', 'b');
       bench.store.put(deletion(1000));
       answers.set('a', { version: made(3000, '').version }).set('b', {});
@@ -178,9 +178,12 @@ describe('QuorumReader', () => {
     });
 
     it.each([
-      ['says so', () => ({ kind: 'absent', version: deletion(1000).version }) as const],
-      ['of a former version takes it for a value', () => ({ kind: 'found', entry: deletion(1000) }) as const],
-    ])('to a node that holds it still, and reads through another one that %s', async (_what, answer) => {
+      ['reports the deletion', () => ({ kind: 'absent', version: deletion(1000).version }) as const],
+      [
+        'runs an earlier release and returns the deletion as a value',
+        () => ({ kind: 'found', entry: deletion(1000) }) as const,
+      ],
+    ])('reads as absent on a node with a stale copy whose parent %s', async (_what, answer) => {
       bench.store.put(made(3000, 'old'));
       const uplink = { hasCapacity: true, write: vi.fn(), change: vi.fn(), read: () => Promise.resolve(answer()) };
       bench.gossip.reader.goThrough(uplink);
@@ -189,7 +192,7 @@ describe('QuorumReader', () => {
       expect(await textRead()).toBe('newer');
     });
 
-    it('until it is written again', async () => {
+    it('is readable after it is written again', async () => {
       await joined('a', 'b');
       answers.set('a', { entry: deletion(2000) }).set('b', { entry: made(1000, 'again') });
       await read();
@@ -197,13 +200,13 @@ describe('QuorumReader', () => {
     });
   });
 
-  it('version of a clock far ahead is read where nobody knows of another', async () => {
+  it('returns a version from a clock that is far ahead if it is the only one', async () => {
     await joined('a', 'b');
     answers.set('a', { entry: made(-3_600_000, 'ahead') });
     expect(await textRead()).toBe('ahead');
   });
 
-  /** Has a member answer once the function that this returns is called. */
+  /** Delays a member's answer until the returned function is called. */
   function late(id: string): (answer: Omit<Read, 'op'>) => void {
     let answer: (answer: Omit<Read, 'op'>) => void = () => undefined;
     const answering = new Promise<Omit<Read, 'op'>>((resolve) => {
@@ -213,7 +216,7 @@ describe('QuorumReader', () => {
     return answer;
   }
 
-  it('a quorum does not wait for the rest, which are repaired when they answer', async () => {
+  it('returns as soon as a quorum has answered, and repairs late replicas afterwards', async () => {
     await joined('a', 'b');
     const answerLate = late('b');
     answers.set('a', { entry: made(1000, 'newest') });
@@ -224,7 +227,7 @@ describe('QuorumReader', () => {
     expect(given.map(([to]) => to)).toEqual(['b']);
   });
 
-  it('a late answer that is newer brings this node up to date', async () => {
+  it('updates its own copy from a late answer that is newer', async () => {
     await joined('a', 'b');
     const answerLate = late('b');
     answers.set('a', { entry: made(2000, 'newer') });
@@ -234,13 +237,13 @@ describe('QuorumReader', () => {
     expect([held(), given.map(([to]) => to)]).toEqual(['newest', ['a']]);
   });
 
-  it('too few answers are told as soon as that is certain', async () => {
+  it('fails as soon as a quorum is impossible', async () => {
     await joined('a', 'b');
     answers.set('a', 'refused').set('b', 'refused');
     expect(await read()).toEqual({ kind: 'unreached', answered: 1, needed: 2 });
   });
 
-  it('silence ends at the timeout, and not later', async () => {
+  it('fails at the timeout if members do not answer', async () => {
     await joined('a', 'b');
     bench.transport.onAsk = (_to, _request, timeoutMs) =>
       bench.clock.sleep(timeoutMs).then(() => ({ kind: 'timeout' }) as const);
@@ -249,13 +252,13 @@ describe('QuorumReader', () => {
     expect(await outcome).toEqual({ kind: 'unreached', answered: 1, needed: 2 });
   });
 
-  it('older nodes cannot be asked and do not count', async () => {
+  it('does not query or count older nodes', async () => {
     await bench.verify(infoOf('old1'), infoOf('old2'));
     expect(await read()).toEqual({ kind: 'unreached', answered: 1, needed: 2 });
     expect(bench.transport.questions).toEqual([]);
   });
 
-  it('an old node among ours leaves a quorum that can be reached', async () => {
+  it('reaches a quorum if only one of three nodes is an older node', async () => {
     await joined('a');
     await bench.verify(infoOf('old'));
     answers.set('a', { entry: made(1000, 'newest') });
@@ -263,7 +266,7 @@ describe('QuorumReader', () => {
     expect(asked()).toEqual(['a.test']);
   });
 
-  it('a write on few of many is seen by asking more than can lack it', async () => {
+  it('needs enough answers to overlap every write quorum if there are more nodes than copies', async () => {
     await joined('a', 'b', 'c', 'd', 'e');
     for (const id of ['b', 'c', 'd', 'e']) answers.set(id, 'refused');
     expect(await read()).toMatchObject({ kind: 'unreached', needed: 5 });
@@ -271,7 +274,7 @@ describe('QuorumReader', () => {
     expect(await read()).toEqual({ kind: 'absent' });
   });
 
-  it('another node at the address is no answer of the member', async () => {
+  it("ignores an answer from another node at a member's address", async () => {
     await joined('a', 'b');
     const { onAsk } = bench.transport;
     bench.transport.onAsk = async (to, request, timeoutMs) => {
@@ -281,7 +284,7 @@ describe('QuorumReader', () => {
     expect(await read()).toEqual({ kind: 'unreached', answered: 1, needed: 2 });
   });
 
-  it('broken connection is asked again over a new one', async () => {
+  it('retries after a connection reset', async () => {
     await joined('a', 'b');
     const { onAsk } = bench.transport;
     const broken = new Set<string>();
@@ -293,7 +296,7 @@ describe('QuorumReader', () => {
     expect(await read()).toEqual({ kind: 'absent' });
   });
 
-  it('more than ten peers are not all asked, and another takes the place of one that fails', async () => {
+  it('queries a subset of more than ten peers, and replaces those that fail', async () => {
     open({ replication: 30 });
     const ids = Array.from({ length: 20 }, (_, i) => `n${i}`);
     await joined(...ids);
@@ -303,7 +306,7 @@ describe('QuorumReader', () => {
     expect(await read()).toEqual({ kind: 'absent' });
   });
 
-  it('more than ten peers are asked at random, not the same ones each time', async () => {
+  it('picks a different random subset of more than ten peers for each read', async () => {
     const ids = Array.from({ length: 20 }, (_, index) => `n${index}`);
     open({ replication: 21 });
     await joined(...ids);
@@ -312,7 +315,7 @@ describe('QuorumReader', () => {
     expect(asked().length).toBeLessThan(50 * 20);
   });
 
-  it('the newest is answered all the same where there is no room for it here', async () => {
+  it('returns the newest value even if it does not fit in the local store', async () => {
     open({ maxBytes: 1000 });
     await joined('a', 'b');
     answers.set('a', { entry: made(1000, 'x'.repeat(2000)) });
@@ -320,14 +323,14 @@ describe('QuorumReader', () => {
     expect(given.map(([to]) => to)).toEqual(['b']);
   });
 
-  it('too many reads are turned away', async () => {
+  it('rejects a read if too many are pending', async () => {
     await joined('a', 'b');
     answers.set('a', 'silent').set('b', 'silent');
     for (let i = 0; i < MAX_PENDING_READS; i++) void bench.gossip.reader.read(`k${i}`);
     expect(await read()).toEqual({ kind: 'overloaded' });
   });
 
-  it('reads wait until the node has looked for the others', async () => {
+  it('delays reads until the node has looked for its cluster', async () => {
     open({ start: { seeds: new FakeSeeds('a') } });
     const outcome = bench.gossip.reader.read('k');
     answers.set('a', { entry: made(1000, 'newest') });
@@ -338,7 +341,7 @@ describe('QuorumReader', () => {
     expect((await outcome).kind).toBe('found');
   });
 
-  it('a node that has not found its cluster does not say that there is no value', async () => {
+  it('fails instead of returning absent if the node has not found its cluster', async () => {
     const { clock } = bench;
     open({ clock, start: { seeds: new FakeSeeds('a') } });
     const outcome = bench.gossip.reader.read('k');
@@ -359,7 +362,7 @@ describe('readQuorumSize', () => {
     [10, 3, 9],
     [3, 1, 3],
     [100, 100, 51],
-  ])('of %i nodes with replication %i is %i', (replicas, replication, copies) => {
+  ])('for %i nodes with replication %i is %i', (replicas, replication, copies) => {
     expect(readQuorumSize(replicas, replication)).toBe(copies);
   });
 });

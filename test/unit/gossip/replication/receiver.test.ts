@@ -19,14 +19,14 @@ describe('Receiver', () => {
   };
   const bytes = (value: string) => Uint8Array.from(Buffer.from(value));
 
-  /** A write of a node of ours, made `aheadMs` after now. */
+  /** A write from a repram-node peer, with a version `aheadMs` in the future. */
   function stamped(aheadMs: number, value: string, from = 'a', logical = 0) {
     const ms = bench.clock.nowMs() + aheadMs;
     const messageId = formatMessageId({ ms, logical, origin: from }, 'ab');
     return putOf(from, messageId, { timestampS: Math.floor(ms / 1000), data: bytes(value) });
   }
 
-  it('a deletion takes the value, and what was written before it and comes late', () => {
+  it('applies a deletion, and ignores older writes that arrive after it', () => {
     const deletion = () => {
       const ms = bench.clock.nowMs() - 10;
       const messageId = formatMessageId({ ms, logical: 0, origin: DELETED }, 'ab');
@@ -41,49 +41,49 @@ describe('Receiver', () => {
     expect(text()).toBe('again');
   });
 
-  it('write is acked in the answer where the origin asks for that', () => {
+  it('acks a write in the response if the origin asks for that', () => {
     const receipt = bench.gossip.receive(putOf('a', 'm1', { wantsReply: true }));
     expect(receipt).toMatchObject({ kind: 'ok', reply: { type: 'ACK', from: 'self', to: 'a', messageId: 'm1' } });
     expect(bench.transport.sent).toEqual([]);
   });
 
-  it('the write of an older node is acked by a request of its own', async () => {
+  it("acks an older node's write in a separate request", async () => {
     expect(bench.gossip.receive(putOf('a', 'm1'))).toEqual({ kind: 'ok' });
     await settle();
     expect(bench.transport.of('ACK', 'a.test').map(({ message }) => message.messageId)).toEqual(['m1']);
   });
 
-  it('a write of a stranger is stored but not acked', async () => {
+  it('stores but does not ack a write from an unknown node', async () => {
     expect(bench.gossip.receive(putOf('stranger', 'm1', { wantsReply: true }))).toEqual({ kind: 'ok' });
     await settle();
     expect([text(), bench.transport.sent]).toEqual(['value', []]);
   });
 
-  it('a write of a member that has left is not acked', () => {
+  it('does not ack a write from a member that has left', () => {
     bench.gossip.members.leave('a');
     expect(bench.gossip.receive(putOf('a', 'm1', { wantsReply: true }))).toEqual({ kind: 'ok' });
   });
 
-  it('a write of a dead member is still acked', () => {
+  it('acks a write from a dead member', () => {
     for (let i = 0; i < 3; i++) bench.gossip.members.probeFailed('a', true);
     expect(bench.gossip.receive(putOf('a', 'm1', { wantsReply: true }))).toHaveProperty('reply');
   });
 
-  it('repetition is applied and acked once towards older nodes', async () => {
+  it('applies and acks a repeated write from an older node only once', async () => {
     for (let i = 0; i < 3; i++) bench.gossip.receive(putOf('a', 'm1'));
     await settle();
     expect(bench.transport.of('ACK')).toHaveLength(1);
     expect(bench.metrics.value('repram_writes_repeated_total')).toBe(2);
   });
 
-  it('repetition after a lost answer is acked again', () => {
+  it('acks a write again if it is retried after a lost response', () => {
     const put = putOf('a', 'm1', { wantsReply: true });
     bench.gossip.receive(put);
     expect(bench.gossip.receive(put)).toHaveProperty('reply.messageId', 'm1');
     expect(bench.metrics.value('repram_writes_received_total')).toBe(1);
   });
 
-  it('a repetition from the origin is a sign of its life, one that is passed on is not', () => {
+  it('counts a repeated write as a sign of life only if it comes directly from the origin', () => {
     bench.gossip.receive(putOf('a', 'm1', { wantsReply: true }));
     bench.clock.advance(1000);
     bench.gossip.receive(putOf('a', 'm1'));
@@ -92,7 +92,7 @@ describe('Receiver', () => {
     expect(bench.member('a').heardMs).toBe(bench.clock.monotonicMs());
   });
 
-  it('writes with a known version replace the value where it is held', () => {
+  it('overwrites a value in place if the write has an exact version', () => {
     const places = new Set<ArrayBufferLike>();
     bench.store.onRelease((entry) => places.add(entry.bytes.buffer));
     for (let round = 0; round < 200; round++) {
@@ -110,12 +110,12 @@ describe('Receiver', () => {
     expect(places.size).toBe(1);
   });
 
-  it('own write coming back is ignored', () => {
+  it('ignores its own write when it comes back', () => {
     expect(bench.gossip.receive(putOf('self', 'm1', { wantsReply: true }))).toEqual({ kind: 'ok' });
     expect(text()).toBeUndefined();
   });
 
-  it('foreign enclave of an unknown origin is dropped at the address of a former member', () => {
+  it('drops a write for another enclave from an unknown node', () => {
     expect(bench.gossip.receive(putOf('stranger', 'm1', { enclave: 'other', wantsReply: true }))).toEqual({
       kind: 'ok',
     });
@@ -124,7 +124,7 @@ describe('Receiver', () => {
     expect(text()).toBe('value');
   });
 
-  it('full store refuses without harm, and the write can come again', async () => {
+  it('rejects a write if the store is full, and accepts a retry', async () => {
     bench = new GossipBench({ maxBytes: 2000 });
     await bench.verify(infoOf('a'));
     const large = putOf('a', 'm1', { data: new Uint8Array(5000), wantsReply: true });
@@ -139,14 +139,14 @@ describe('Receiver', () => {
     expect(text()).toBe('small');
   });
 
-  it('a write that has expired on arrival is neither stored nor acked, however often it comes', () => {
+  it('never stores or acks a write that has expired on arrival', () => {
     const sentMs = bench.clock.nowMs() - 400_000;
     const put = { ...stamped(-400_000, 'late'), wantsReply: true as const, sentMs, ttlSeconds: 300 };
     for (let i = 0; i < 2; i++) expect(bench.gossip.receive(put)).toEqual({ kind: 'ok' });
     expect([text(), bench.metrics.value('repram_writes_received_total')]).toEqual([undefined, 0]);
   });
 
-  it('higher version wins in whatever order writes arrive', () => {
+  it('keeps the higher version regardless of arrival order', () => {
     bench.gossip.receive(stamped(20, 'second'));
     bench.gossip.receive(stamped(10, 'first'));
     expect(text()).toBe('second');
@@ -154,13 +154,13 @@ describe('Receiver', () => {
     expect(text()).toBe('third');
   });
 
-  it('superseded write counts as applied, and is acked', () => {
+  it('acks a write that has already been superseded', () => {
     bench.gossip.receive(stamped(20, 'newer'));
     expect(bench.gossip.receive({ ...stamped(10, 'older'), wantsReply: true })).toHaveProperty('reply');
     expect(text()).toBe('newer');
   });
 
-  it('the overwrite of an older node in the same second wins', () => {
+  it('lets an older node overwrite a value within the same second', () => {
     void bench.gossip.writer.write('k', bytes('ours'), 600);
     bench.gossip.receive(
       putOf('a', 'opaque', { timestampS: Math.floor(bench.clock.nowMs() / 1000), data: bytes('theirs') }),
@@ -168,7 +168,7 @@ describe('Receiver', () => {
     expect(text()).toBe('theirs');
   });
 
-  it('the overwrite of an older node wins where the clock of the cluster is ahead of its own', () => {
+  it('lets an older node overwrite a value even if cluster time is ahead of its clock', () => {
     bench.gossip.receive({ ...stamped(5000, 'from ahead'), key: 'other' });
     void bench.gossip.writer.write('k', bytes('ours'), 600);
     bench.clock.advance(200);
@@ -180,7 +180,7 @@ describe('Receiver', () => {
   describe.each([
     ['Go', (ms: number) => `k-${ms}000000`],
     ['TypeScript', (ms: number) => `k-${ms}-${ms}000000-${ms % 1000}`],
-  ])('writes of an older node (%s) in one second', (_flavour, idAt) => {
+  ])('writes from an older node (%s) within one second', (_flavour, idAt) => {
     const timestampS = Math.ceil(VIRTUAL_START_MS / 1000);
     const old = (ms: number, value: string, from = 'old') =>
       putOf(from, idAt(timestampS * 1000 + ms), { timestampS, data: bytes(value) });
@@ -190,12 +190,12 @@ describe('Receiver', () => {
     it.each([
       [100, 600],
       [600, 100],
-    ])('of one node: the later stays in whatever order: %i, %i', (...order) => {
+    ])('keeps the later write of one node, arriving in the order %i, %i', (...order) => {
       for (const ms of order) bench.gossip.receive(old(ms, `at ${ms}`));
       expect(text()).toBe('at 600');
     });
 
-    it('of two nodes, the one that comes last stays, and is overwritten by its own next one', () => {
+    it('keeps the last write to arrive from two nodes, and lets its author overwrite it', () => {
       bench.gossip.receive(old(600, 'of another', 'other'));
       for (const ms of [200, 300]) {
         bench.gossip.receive(old(ms, `at ${ms}`));
@@ -203,14 +203,14 @@ describe('Receiver', () => {
       }
     });
 
-    it('under the name of a node of ours, which passed it on, it overwrites what that had written', () => {
+    it("lets a write forwarded by a repram-node peer overwrite that peer's own write", () => {
       bench.gossip.receive(stamped(-50, 'ours'));
       bench.gossip.receive(old(600, 'passed on', 'a'));
       expect(text()).toBe('passed on');
     });
   });
 
-  it('copies expire at the same moment, whatever the time on the way', () => {
+  it('expires a copy at the original time, regardless of transit time', () => {
     const put = stamped(0, 'v');
     const madeMs = bench.clock.nowMs();
     bench.clock.advance(7000);
@@ -218,7 +218,7 @@ describe('Receiver', () => {
     expect(bench.store.get('k')?.expiresAtMs).toBe(madeMs + 600_000);
   });
 
-  it('write that is held lives no longer where an older node passes it on later', () => {
+  it("does not extend a stored write's life if an older node forwards it later", () => {
     const put = stamped(90_000, 'by a clock far ahead');
     const expiresAtMs = bench.clock.nowMs() + 300_000;
     const { version } = versionOf(put);
@@ -231,7 +231,7 @@ describe('Receiver', () => {
     expect(bench.store.get('k')).toBeUndefined();
   });
 
-  it('the write of an older node lives its TTL from arrival', () => {
+  it("counts the TTL of an older node's write from its arrival", () => {
     bench.gossip.receive(putOf('a', 'opaque', { timestampS: 1 }));
     expect(bench.store.get('k')?.expiresAtMs).toBe(bench.clock.nowMs() + 600_000);
   });
@@ -239,35 +239,32 @@ describe('Receiver', () => {
   it.each([
     [0, 300],
     [2_147_483_647, 86_400],
-  ])('a TTL of %i s on the wire is clamped to %i s', (ttlSeconds, kept) => {
+  ])('clamps a TTL of %i s on the wire to %i s', (ttlSeconds, kept) => {
     bench.gossip.receive(putOf('a', 'm1', { ttlSeconds }));
     expect(bench.store.get('k')?.ttlSeconds).toBe(kept);
   });
 
-  it.each([-3_600_000, 3_600_000])(
-    'older nodes whose clock is %i ms ahead overwrite and are overwritten',
-    (aheadMs) => {
-      const old = (id: string) =>
-        putOf('old', id, { timestampS: Math.floor((bench.clock.nowMs() + aheadMs) / 1000), data: bytes(id) });
-      void bench.gossip.writer.write('k', bytes('own'), 600);
-      bench.clock.advance(10_000);
-      bench.gossip.receive(old('theirs'));
-      expect(text()).toBe('theirs');
-      bench.clock.advance(10_000);
-      bench.gossip.receive(stamped(0, 'ours'));
-      void bench.gossip.writer.write('k', bytes('own again'), 600);
-      expect(text()).toBe('own again');
-    },
-  );
+  it.each([-3_600_000, 3_600_000])("orders writes by arrival if an older node's clock is off by %i ms", (aheadMs) => {
+    const old = (id: string) =>
+      putOf('old', id, { timestampS: Math.floor((bench.clock.nowMs() + aheadMs) / 1000), data: bytes(id) });
+    void bench.gossip.writer.write('k', bytes('own'), 600);
+    bench.clock.advance(10_000);
+    bench.gossip.receive(old('theirs'));
+    expect(text()).toBe('theirs');
+    bench.clock.advance(10_000);
+    bench.gossip.receive(stamped(0, 'ours'));
+    void bench.gossip.writer.write('k', bytes('own again'), 600);
+    expect(text()).toBe('own again');
+  });
 
-  it('up to ten peers, nobody forwards', async () => {
+  it('does not forward writes with ten peers or fewer', async () => {
     await bench.verify(...Array.from({ length: 9 }, (_, i) => infoOf(`n${i}`)));
     bench.gossip.receive(putOf('a', 'm1', { wantsReply: true }));
     await settle();
     expect(bench.transport.of('PUT')).toEqual([]);
   });
 
-  it('above ten peers, who receives a write for the first time forwards it, without the wish for a reply, and never back', async () => {
+  it('with more than ten peers, forwards a new write once, without requesting a reply, and never to the origin', async () => {
     await bench.verify(...Array.from({ length: 11 }, (_, i) => infoOf(`n${i}`)));
     for (let i = 0; i < 30; i++) bench.gossip.receive(putOf('a', `m${i}`, { wantsReply: true }));
     bench.gossip.receive(putOf('a', 'm1', { wantsReply: true }));
@@ -278,7 +275,7 @@ describe('Receiver', () => {
     expect(forwarded.every(({ message }) => message.from === 'a')).toBe(true);
   });
 
-  it('ghosts do not take the place of members where a write is forwarded', async () => {
+  it('does not let unverified nodes displace verified members when forwarding', async () => {
     await bench.verify(...Array.from({ length: 11 }, (_, i) => infoOf(`n${i}`)));
     bench.transport.onSend = () => new Promise(() => undefined);
     for (let i = 0; i < 1000; i++) bench.gossip.members.learn(infoOf(`ghost${i}`), 'hearsay');
@@ -288,7 +285,7 @@ describe('Receiver', () => {
     expect(hosts.filter((host) => !host.startsWith('ghost'))).toHaveLength(4);
   });
 
-  it('forwarded write is acked to its origin, and proves nothing about it', async () => {
+  it('acks a forwarded write to its origin, without treating it as a message from the origin', async () => {
     bench.gossip.members.learn(infoOf('origin'), 'hearsay');
     await settle();
     bench.transport.sent.length = 0;

@@ -29,7 +29,7 @@ describe('ReplicaHandler', () => {
 
   const give = (...entries: readonly Entry[]) => ask({ op: 'give', entries });
 
-  it('answer says which process of which node gave it', () => {
+  it('includes its node id and instance in the answer', () => {
     expect(ask({ op: 'read', key: 'k' })).toEqual({
       kind: 'ok',
       answer: {
@@ -44,7 +44,7 @@ describe('ReplicaHandler', () => {
     });
   });
 
-  it('read of what the asker holds says the version without the value', () => {
+  it("returns only the version if the requester's copy is up to date", () => {
     const held = entry(nowMs());
     bench.store.put(held);
     const { version } = held;
@@ -58,7 +58,7 @@ describe('ReplicaHandler', () => {
     }
   });
 
-  it('a read of what has expired lately says so, so that no older value is taken for the newest', async () => {
+  it('reports a recently expired version, so that an older value is not mistaken for the newest', async () => {
     const short = entry(nowMs(), { ttlSeconds: 1 });
     bench.store.put(short);
     bench.store.start();
@@ -72,7 +72,7 @@ describe('ReplicaHandler', () => {
     bench.store.stop();
   });
 
-  it('give takes what is newer, and counts what need not come again', () => {
+  it('stores only newer entries from a give, and counts all that need not be resent', () => {
     bench.store.put(entry(nowMs(), { key: 'newer', text: 'mine' }));
     const older = entry(nowMs() - 1000, { key: 'newer', text: 'older' });
     const expired = entry(nowMs() - 600_000, { key: 'expired' });
@@ -84,7 +84,7 @@ describe('ReplicaHandler', () => {
     expect(bench.metrics.value('repram_replica_entries_adopted_total')).toBe(1);
   });
 
-  it('give of the version held changes nothing', () => {
+  it('ignores a give of the version it already has', () => {
     const first = entry(nowMs(), { text: 'first' });
     expect(give(first)).toMatchObject({ answer: { taken: 1 } });
     expect(give({ ...entry(nowMs(), { text: 'other' }), version: first.version })).toMatchObject({
@@ -93,7 +93,7 @@ describe('ReplicaHandler', () => {
     expect(Buffer.from(bench.store.get('k')?.bytes ?? []).toString()).toBe('first');
   });
 
-  it('give of what a newer value replaced and outlived says so', async () => {
+  it('answers a give with the newer, expired version that replaced the entry', async () => {
     const short = entry(nowMs(), { ttlSeconds: 1 });
     bench.store.put(short);
     await bench.clock.run(1000);
@@ -103,7 +103,7 @@ describe('ReplicaHandler', () => {
     expect(bench.store.get('k')).toBeUndefined();
   });
 
-  it('give that says what has expired ends what it had replaced, and not the same version here', () => {
+  it('drops values older than a reported expired version, but keeps that version itself', () => {
     const [older, held] = [entry(nowMs() - 5000, { key: 'older' }), entry(nowMs() - 2000, { key: 'held' })];
     for (const each of [older, held]) bench.store.put(each);
     const expired = ['older', 'held'].map((key) => ({ key, version: held.version, expiresAtMs: nowMs() - 1000 }));
@@ -112,7 +112,7 @@ describe('ReplicaHandler', () => {
     expect(give(older)).toMatchObject({ answer: { stored: 0 } });
   });
 
-  it('give keeps the moment of expiry, and never puts it off', async () => {
+  it('keeps the original expiry time of a given entry', async () => {
     const early = entry(nowMs() - 100_000, { ttlSeconds: 200 });
     await bench.clock.run(50_000);
     give(early);
@@ -124,15 +124,15 @@ describe('ReplicaHandler', () => {
   it.each([
     ['another enclave', 'a', 'other', 'foreign'],
     ['a member of another enclave', 'foreign', 'default', 'foreign'],
-    ['a stranger', 'stranger', 'default', 'stranger'],
+    ['an unknown node', 'stranger', 'default', 'stranger'],
     ['this node', SELF.id, 'default', 'stranger'],
-  ])('a question of %s is refused and changes nothing', (_who, from, enclave, kind) => {
+  ])('rejects a request from %s and changes nothing', (_who, from, enclave, kind) => {
     expect(ask({ op: 'give', entries: [entry(nowMs())] }, from, enclave)).toEqual({ kind });
     expect(bench.store.get('k')).toBeUndefined();
     expect(bench.metrics.value('repram_replica_questions_refused_total')).toBe(1);
   });
 
-  it('member that left is a stranger', () => {
+  it('rejects a request from a member that has left', () => {
     bench.gossip.members.leave('a');
     expect(ask({ op: 'read', key: 'k' })).toEqual({ kind: 'stranger' });
   });
@@ -147,14 +147,14 @@ describe('RepairAnswers', () => {
     replica = new Replica(new VirtualClock());
   });
 
-  /** All pages of an answer, as the keys of each. */
+  /** Returns the keys on each page of an answer. */
   function pages(op: 'list' | 'pull', leaves: readonly number[] = ALL): readonly (readonly string[])[] {
     const found: string[][] = [];
     let cursor: string | undefined;
     do {
       const question = { op, leaves, ...(cursor !== undefined && { cursor }) } as const;
       const reply = replica.answer(question);
-      if (reply.op !== 'list' && reply.op !== 'pull') throw new Error('another answer');
+      if (reply.op !== 'list' && reply.op !== 'pull') throw new Error('unexpected answer');
       found.push((reply.op === 'list' ? reply.items : reply.entries).map(({ key }) => key));
       cursor = reply.cursor;
     } while (cursor !== undefined && found.length < 1000);
@@ -162,7 +162,7 @@ describe('RepairAnswers', () => {
   }
 
   describe.each(['list', 'pull'] as const)('the answer to %s', (op) => {
-    it('comes in pages that hold each key once', () => {
+    it('is split into pages that contain each key once', () => {
       const keys = Array.from({ length: 6000 }, (_, i) => `k/${i}`);
       for (const key of keys) replica.put(key, { text: 'x'.repeat(100) });
       const found = pages(op);
@@ -170,14 +170,14 @@ describe('RepairAnswers', () => {
       expect(found.flat().sort()).toEqual(keys.sort());
     });
 
-    it('is of the leaves asked for alone', () => {
+    it('covers only the requested leaves', () => {
       for (let i = 0; i < 100; i++) replica.put(`k/${i}`);
       expect(pages(op, [leafOf('k/7')]).flat()).toContain('k/7');
       expect(pages(op, [leafOf('k/7')]).flat()).not.toContain('k/8');
       expect(pages(op, [])).toEqual([[]]);
     });
 
-    it('goes on where it ended, though that entry has gone, and from the beginning after a strange cursor', () => {
+    it('resumes after the cursor even if that entry is gone, and restarts on an unknown cursor', () => {
       const keys: string[] = [];
       for (let i = 0; keys.length < 4; i++) if (leafOf(`k/${i}`) === leafOf('k/0')) keys.push(`k/${i}`);
       keys.sort();
@@ -193,7 +193,7 @@ describe('RepairAnswers', () => {
   });
 
   describe('the answer to pull', () => {
-    it('looks at a bounded number of entries, however many there is no room for', () => {
+    it('scans a limited number of entries per page, even if the requester has no room for any', () => {
       for (let i = 0; i < 9000; i++) replica.put(`k/${i}`);
       const cursors: string[] = [];
       let cursor: string | undefined;
@@ -208,7 +208,7 @@ describe('RepairAnswers', () => {
   });
 
   describe('the answer to fetch', () => {
-    it('leaves out what is not held, and what there is no room for', () => {
+    it('omits missing keys and entries that do not fit in the batch', () => {
       replica.put('a', { text: 'x'.repeat(MAX_BATCH_BYTES) });
       replica.put('b');
       const keysOf = (keys: readonly string[]) => {
@@ -227,14 +227,14 @@ function pull(replica: Replica): readonly (readonly string[])[] {
   let cursor: string | undefined;
   do {
     const reply = replica.answer({ op: 'pull', leaves: [0], ...(cursor !== undefined && { cursor }) });
-    if (reply.op !== 'pull') throw new Error('another answer');
+    if (reply.op !== 'pull') throw new Error('unexpected answer');
     pages.push(reply.entries.map(({ key }) => key));
     cursor = reply.cursor;
   } while (cursor !== undefined && pages.length < 1000);
   return pages;
 }
 
-it('20,000 keys crafted to share a leaf are paged through without going over or sorting them again for each page', () => {
+it('pages through 20,000 keys crafted to share a leaf without rescanning or resorting them', () => {
   const replica = new Replica(new VirtualClock());
   const keys = keysOfLeafZero(20_000);
   for (const key of keys) replica.put(key, { text: 'x'.repeat(50) });
@@ -250,7 +250,7 @@ it('20,000 keys crafted to share a leaf are paged through without going over or 
   expect(Math.max(0, ...sorted)).toBeLessThanOrEqual(MAX_UNORDERED);
 });
 
-it('a leaf gives the same in order while it grows large and shrinks again, whatever is replaced and expires', () => {
+it('a leaf stays sorted as it grows and shrinks through overwrites and expiry', () => {
   const replica = new Replica(new VirtualClock());
   const inOrder = (): readonly string[] => [...replica.store.inventory.after(0, '')].map(({ key }) => key);
   const keys = keysOfLeafZero(2 * MAX_UNORDERED);

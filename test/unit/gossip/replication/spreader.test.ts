@@ -3,7 +3,7 @@ import { isWithin, placeOf } from '../../../../src/gossip/replication/spreader.j
 import { entry } from '../../../support/entries.js';
 import { answerOf, GossipBench, infoOf, putOf } from '../../../support/gossip-bench.js';
 
-/** With `self`, two groups of seven. The relays are `a` and `r`. */
+/** Together with `self`, these form two groups of seven. The relays are `a` and `r`. */
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'r', 's', 't', 'u', 'v', 'w'];
 
 let bench: GossipBench;
@@ -17,13 +17,13 @@ const ackOf = (to, message) =>
       }
     : answerOf(to, message);
 const begin = (key = 'k', bytes = Buffer.from('value')) => bench.gossip.writer.write(key, bytes, 600);
-/** Writes go out once the events at hand are dealt with. */
+/** Writes are sent after the current events have been handled. */
 const write = async (key) => {
   const written = begin(key);
   await bench.clock.run(0);
   return written;
 };
-/** Who was sent which keys, and what they are to pass them on to. */
+/** Describes each batch sent: the recipient, the keys, and the range of nodes to relay it to. */
 const told = () =>
   bench.transport.of('PUTS').map(({ to, message: { puts, part } }) => {
     const keys = puts.map(({ key }) => key).join();
@@ -47,7 +47,7 @@ beforeEach(() => {
   bench.transport.onSend = ackOf;
 });
 
-describe('in an enclave of one group', () => {
+describe('in an enclave with one group', () => {
   beforeEach(() => bench.verify(...['a', 'b', 'x', 'y'].map(ours)));
 
   it('sends a write to each member once', async () => {
@@ -56,7 +56,7 @@ describe('in an enclave of one group', () => {
     expect(told().sort()).toEqual(['a k', 'b k', 'x k', 'y k']);
   });
 
-  it('sends many writes to those that need not acknowledge in few messages', async () => {
+  it('batches writes to members whose ACK is not needed', async () => {
     for (let at = 0; at < 300; at++) await write(`k${at}`);
     await bench.clock.run(1000);
     const messagesTo = (host) => bench.transport.of('PUTS', host).length;
@@ -70,14 +70,14 @@ describe('in an enclave of one group', () => {
     }
   });
 
-  it('sends writes that come at once in one message', async () => {
+  it('sends concurrent writes in one message', async () => {
     const written = Array.from({ length: 20 }, (_, at) => begin(`k${at}`));
     await bench.clock.run(0);
     expect(new Set(await Promise.all(written))).toEqual(new Set(['quorum']));
     expect(bench.transport.of('PUTS', 'x.test').map(({ message }) => message.puts.length)).toEqual([20]);
   });
 
-  it('sends writes that exceed a message together, once all of them are there', async () => {
+  it('collects concurrent writes first, then splits them if they exceed one message', async () => {
     const written = Array.from({ length: 100 }, (_, at) => begin(`k${at}`, Buffer.alloc(1024)));
     expect(bench.transport.of('PUTS')).toEqual([]);
     await bench.clock.run(0);
@@ -87,7 +87,7 @@ describe('in an enclave of one group', () => {
     expect(counts.reduce((sum, count) => sum + count)).toBe(100);
   });
 
-  it('has what voters decided at once, and tells the others after whoever asked, or when it stops', async () => {
+  it('stores a decided write immediately, and spreads it shortly afterwards or on stop', async () => {
     const decide = (key) => bench.gossip.writer.spread(entry(bench.clock.nowMs(), { key }));
     decide('a');
     expect(bench.store.get('a')).toBeDefined();
@@ -99,13 +99,13 @@ describe('in an enclave of one group', () => {
     expect(told().filter((text) => text.endsWith(' b'))).toHaveLength(4);
   });
 
-  it('takes the acknowledgement of any member, where the first one is silent', async () => {
+  it("accepts any member's ACK if the first member does not answer", async () => {
     bench.transport.onSend = (to, message) =>
       to.host === 'x.test' ? new Promise(() => undefined) : ackOf(to, message);
     expect(await write()).toBe('quorum');
   });
 
-  it('does not count the acknowledgement of another process at the address', async () => {
+  it("ignores an ACK from another node at a member's address", async () => {
     bench.transport.onSend = (to, message) => {
       const outcome = ackOf(to, message);
       return message.type === 'PUTS' ? { ...outcome, reply: { ...outcome.reply, from: 'somebody' } } : outcome;
@@ -113,7 +113,7 @@ describe('in an enclave of one group', () => {
     expect(await write()).toBe('pending');
   });
 
-  it('sends a lost message again under its id', async () => {
+  it('resends a lost message with the same id', async () => {
     let count = 0;
     bench.transport.onSend = (to, message) =>
       message.type === 'PUTS' && count++ < 4 ? { kind: 'timeout' } : ackOf(to, message);
@@ -122,29 +122,29 @@ describe('in an enclave of one group', () => {
     expect(ids).toEqual([ids[0], ids[0]]);
   });
 
-  it('sends older members the write itself', async () => {
+  it('sends a plain PUT to older nodes', async () => {
     await bench.verify(infoOf('old'));
     await write();
     expect(bench.transport.of('PUT').map(({ to }) => to.host)).toEqual(['old.test']);
   });
 });
 
-describe('in an enclave of more groups', () => {
+describe('in an enclave with several groups', () => {
   beforeEach(() => bench.verify(...NAMES.map(ours)));
 
-  it('hands a write to the relay of its group, for all', async () => {
+  it("sends a write only to its group's relay, to be spread to all nodes", async () => {
     expect(await write()).toBe('quorum');
     await bench.clock.run(1000);
     expect(told()).toEqual(['r k self-self']);
   });
 
-  it('hands it to the next one where the relay fails', async () => {
+  it('uses the next member if the relay fails', async () => {
     bench.transport.onSend = (to, message) => (to.host === 'r.test' ? { kind: 'refused' } : ackOf(to, message));
     expect(await write()).toBe('quorum');
     expect(told().filter((text) => text.includes('-'))).toEqual(['r k self-self', 's k self-self']);
   });
 
-  it('asks others to acknowledge where the relay has no capacity', async () => {
+  it('gets ACKs from other members if the relay is full', async () => {
     bench.transport.onSend = (to, message) => {
       const outcome = ackOf(to, message);
       return to.host === 'r.test' && message.type === 'PUTS'
@@ -154,11 +154,11 @@ describe('in an enclave of more groups', () => {
     expect(await write()).toBe('quorum');
   });
 
-  it('answers a stranger without an acknowledgement, as nobody knows what to pass on for it', () => {
+  it('does not ack a relay request from an unknown node', () => {
     expect(passOn({ from: 'r', until: 'r' }, ['k'], 'stranger')).toEqual({ kind: 'ok' });
   });
 
-  it('takes nothing that is of another enclave', async () => {
+  it('drops a write for another enclave', async () => {
     const put = putOf('r', 'm', { enclave: 'elsewhere' });
     const message = {
       type: 'PUTS',
@@ -174,26 +174,26 @@ describe('in an enclave of more groups', () => {
     expect([told(), bench.store.get('k')]).toEqual([[], undefined]);
   });
 
-  it('passes on what it is asked to: to its group, and to the other relays for theirs', async () => {
+  it("relays a write to its own group and to the other groups' relays", async () => {
     passOn({ from: 'r', until: 'r' });
     await bench.clock.run(1000);
     expect(told().sort()).toEqual(['a k a-r', 's k', 't k', 'u k', 'v k', 'w k']);
   });
 
-  it('passes on to a part only, and once', async () => {
+  it('relays a write only to the requested range, and only once', async () => {
     expect(passOn({ from: 's', until: 'v' }).reply).toMatchObject({ type: 'ACK', from: 'self', to: 'r' });
     expect(passOn({ from: 's', until: 'v' }).reply).toMatchObject({ type: 'ACK', from: 'self', to: 'r' });
     await bench.clock.run(1000);
     expect(told().sort()).toEqual(['s k', 't k', 'u k']);
   });
 
-  it('passes nothing on where it is not asked to', async () => {
+  it('does not relay a write unless asked to', async () => {
     passOn(undefined);
     await bench.clock.run(1000);
     expect([told(), bench.store.get('k')?.ttlSeconds]).toEqual([[], 600]);
   });
 
-  it('sends what waits when it stops', async () => {
+  it('flushes queued writes when it stops', async () => {
     for (let at = 0; at < 100; at++) passOn({ from: 's', until: 't' }, [`k${at}`]);
     bench.gossip.stop();
     const keys = bench.transport.of('PUTS', 's.test').flatMap(({ message }) => message.puts.map(({ key }) => key));
@@ -208,7 +208,7 @@ const placeIn = (ids, id) =>
     ids.filter((other) => other !== id).map((other) => ({ id: other })),
   );
 
-describe('the place of a node in its enclave', () => {
+describe("a node's position in its enclave", () => {
   it.each([
     [1, 0],
     [3, 0],
@@ -216,12 +216,12 @@ describe('the place of a node in its enclave', () => {
     [12, 1],
     [24, 2],
     [300, 17],
-  ])('among %d nodes has %d other groups', (count, others) => {
+  ])('with %d nodes, has %d other groups', (count, others) => {
     const ids = idsOf(count);
     for (const id of ids) expect(placeIn(ids, id).otherGroups).toHaveLength(others);
   });
 
-  it.each([2, 11, 12, 24, 100, 300])('lets each of %d nodes be in one group, the same for all', (count) => {
+  it.each([2, 11, 12, 24, 100, 300])('puts each of %d nodes in exactly one group, and all nodes agree', (count) => {
     const ids = idsOf(count);
     const groups = new Set(ids.map((id) => [id, ...placeIn(ids, id).group.map((member) => member.id)].sort().join()));
     expect([...groups].flatMap((group) => group.split(',')).sort()).toEqual(ids);
@@ -232,7 +232,7 @@ describe('the place of a node in its enclave', () => {
     }
   });
 
-  it('begins with the member that follows the node', () => {
+  it('lists the members starting after the node itself', () => {
     expect(placeIn(['a', 'b', 'c', 'd'], 'b').members.map(({ id }) => id)).toEqual(['c', 'd', 'a']);
   });
 
@@ -240,7 +240,7 @@ describe('the place of a node in its enclave', () => {
     [{ from: 'b', until: 'd' }, ['b', 'c']],
     [{ from: 'd', until: 'b' }, ['a', 'd', 'e']],
     [{ from: 'c', until: 'c' }, ['a', 'b', 'c', 'd', 'e']],
-  ])('takes the part %j for %j', (part, ids) => {
+  ])('resolves the range %j to %j', (part, ids) => {
     expect(['a', 'b', 'c', 'd', 'e'].filter((id) => isWithin(part, id))).toEqual(ids);
   });
 });

@@ -8,15 +8,15 @@ import { FakeSeeds, meet } from '../../../support/belonging.js';
 import { answerOf, GossipBench, infoOf } from '../../../support/gossip-bench.js';
 import { settle } from '../../../support/virtual-clock.js';
 
-describe('a write that waits for its quorum', () => {
+describe('PendingWrite', () => {
   it.each<[string, number, string | undefined, string, boolean]>([
-    ['counts two acks of one member once', 2, 'abc', 'ack a, ack a, ack b', true],
-    ['ends where the members that are left cannot make the quorum', 2, 'abc', 'lose a, lose b', false],
-    ['counts the ack of a member that is lost afterwards', 2, 'ab', 'ack a, lose a, ack b', true],
-    ['forgets an ack that is revoked', 2, 'abc', 'ack a, revoke a, ack b, lose c', false],
-    ['counts a member that was revoked before it acknowledged', 2, 'ab', 'revoke a, ack b, ack a', true],
-    ['does not mind the loss of a stranger', 1, 'a', 'lose x, ack a', true],
-    ['goes on where members forward it, whoever is lost', 1, undefined, 'lose a, lose b, ack x', true],
+    ['counts two ACKs from one member once', 2, 'abc', 'ack a, ack a, ack b', true],
+    ['fails if the remaining members cannot make a quorum', 2, 'abc', 'lose a, lose b', false],
+    ['counts an ACK from a member that is lost afterwards', 2, 'ab', 'ack a, lose a, ack b', true],
+    ['discards a revoked ACK', 2, 'abc', 'ack a, revoke a, ack b, lose c', false],
+    ['counts an ACK that arrives after a revocation', 2, 'ab', 'revoke a, ack b, ack a', true],
+    ['ignores the loss of a node that was not asked', 1, 'a', 'lose x, ack a', true],
+    ['keeps waiting despite lost members if the write is being forwarded', 1, undefined, 'lose a, lose b, ack x', true],
   ])('%s', (_, needed, asked, steps, reached) => {
     const settled: boolean[] = [];
     const pending = new PendingWrite(needed, asked?.split(''), (isReached) => void settled.push(isReached));
@@ -40,7 +40,7 @@ describe('Writer', () => {
 
   const bytes = () => Uint8Array.from(Buffer.from('value'));
 
-  /** Begins a write; `outcome` is set as soon as it ends. */
+  /** Starts a write. `outcome` is set when it finishes. */
   function write(key = 'k'): { outcome: WriteOutcome | undefined; readonly atMs: () => number } {
     const result: { outcome: WriteOutcome | undefined; atMs: () => number } = {
       outcome: undefined,
@@ -69,12 +69,12 @@ describe('Writer', () => {
   const silence = (_to: unknown, _message: unknown, timeoutMs: number): Promise<SendOutcome> =>
     bench.clock.sleep(timeoutMs).then(() => ({ kind: 'timeout' as const }));
 
-  /** A node that has not found the others yet. */
+  /** Switches to a node that is still looking for its cluster. */
   function searching(): void {
     bench = new GossipBench({ start: { seeds: new FakeSeeds('a') } });
   }
 
-  it('a held write begins when the hold ends, and counts who was found meanwhile', async () => {
+  it('holds a write while looking for the cluster, and counts the members found in the meantime', async () => {
     searching();
     bench.transport.onSend = answerOf;
     const held = write();
@@ -87,7 +87,7 @@ describe('Writer', () => {
     expect(await bench.gossip.writer.write('next', bytes(), 600)).toBe('quorum');
   });
 
-  it('a node that still looks for its cluster waits for the first that it meets, silent as it was', async () => {
+  it('while looking for the cluster, waits for the first member even if it has missed a probe', async () => {
     searching();
     const { members } = bench.gossip;
     members.admit(infoOf('a'));
@@ -102,7 +102,7 @@ describe('Writer', () => {
     expect(put.outcome).toBe('quorum');
   });
 
-  it('a node that meets nobody answers at the write timeout, by no quorum', async () => {
+  it('returns pending at the write timeout if no member is found', async () => {
     searching();
     bench.gossip.members.learn(infoOf('a'), 'hearsay');
     const put = write();
@@ -110,13 +110,13 @@ describe('Writer', () => {
     expect([put.outcome, bench.store.get('k') === undefined]).toEqual(['pending', false]);
   });
 
-  it('a node that still looks for its cluster and knows nobody answers at once, by no quorum', async () => {
+  it('returns pending immediately if the node is still looking and knows no members', async () => {
     searching();
     await bench.clock.run(1000);
     expect(await bench.gossip.writer.write('k', bytes(), 600)).toBe('pending');
   });
 
-  it('a write beyond those that may be held is overloaded', async () => {
+  it('returns overloaded if too many writes are held', async () => {
     searching();
     for (let i = 0; i < MAX_PENDING_WRITES; i++) write(`k${i}`);
     expect(await bench.gossip.writer.write('one too many', bytes(), 600)).toBe('overloaded');
@@ -124,7 +124,7 @@ describe('Writer', () => {
     expect(bench.store.get('k0')).toBeDefined();
   });
 
-  it('is settled by the ack that makes the quorum, in the answer to the request', async () => {
+  it('reaches a quorum with an ACK in the response', async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
     bench.transport.onSend = answerOf;
     expect(await bench.gossip.writer.write('k', bytes(), 600)).toBe('quorum');
@@ -132,7 +132,7 @@ describe('Writer', () => {
     expect(putHosts()).toEqual(['a.test', 'b.test']);
   });
 
-  it('is settled by the ack that makes the quorum, in a request of its own', async () => {
+  it('reaches a quorum with an ACK in a separate request', async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
     const put = write();
     await settle();
@@ -142,7 +142,7 @@ describe('Writer', () => {
     expect(put.outcome).toBe('quorum');
   });
 
-  it('a timeout of zero answers at once, and sends all the same', async () => {
+  it('returns immediately with a timeout of zero, but still sends the write', async () => {
     bench = new GossipBench({ writeTimeoutMs: 0 });
     await bench.verify(infoOf('a'), infoOf('b'));
     const patience: number[] = [];
@@ -156,9 +156,9 @@ describe('Writer', () => {
   });
 
   it.each<[string, string, () => void]>([
-    ['an ack of this node does not count', 'self', () => undefined],
-    ['an ack of a member that has left does not count', 'b', () => bench.gossip.members.leave('b')],
-    ['an ack of a removed member does not count', 'b', () => void bench.gossip.remove('b')],
+    ['ignores an ACK from this node', 'self', () => undefined],
+    ['ignores an ACK from a member that has left', 'b', () => bench.gossip.members.leave('b')],
+    ['ignores an ACK from a removed member', 'b', () => void bench.gossip.remove('b')],
   ])('%s', async (_name, from, prepare) => {
     await bench.verify(infoOf('a'), infoOf('b'), infoOf('c'));
     prepare();
@@ -172,7 +172,7 @@ describe('Writer', () => {
     expect(put.outcome).toBe('quorum');
   });
 
-  it('unproven members are sent the write, and neither counted nor waited for', async () => {
+  it('sends the write to unverified members, but does not count or wait for them', async () => {
     bench.transport.onSend = silence;
     for (const id of ['ghost1', 'ghost2', 'ghost3']) bench.gossip.members.learn(infoOf(id), 'hearsay');
     const put = write();
@@ -181,7 +181,7 @@ describe('Writer', () => {
     expect(putHosts()).toEqual(['ghost1.test', 'ghost2.test', 'ghost3.test']);
   });
 
-  it('unproven members that have failed a probe are not sent it', async () => {
+  it('skips unverified members that have failed a probe', async () => {
     bench.gossip.members.learn(infoOf('ghost'), 'hearsay');
     bench.gossip.members.probeFailed('ghost', true);
     write();
@@ -189,7 +189,7 @@ describe('Writer', () => {
     expect(putHosts()).toEqual([]);
   });
 
-  it('ghosts do not push a write into sampling', async () => {
+  it('sends to all verified members, however many unverified ones there are', async () => {
     await bench.verify(infoOf('a'), infoOf('b'), infoOf('c'));
     bench.transport.onSend = (to, message, timeoutMs) =>
       to.host.startsWith('ghost') ? silence(to, message, timeoutMs) : answerOf(to, message);
@@ -200,7 +200,7 @@ describe('Writer', () => {
     expect(putHosts()).toEqual(expect.arrayContaining(['a.test', 'b.test', 'c.test']));
   });
 
-  it('a quorum out of reach is answered pending at once, and the write is sent all the same', async () => {
+  it('returns pending immediately if a quorum is impossible, but still sends the write', async () => {
     bench = new GossipBench({ replication: 5 });
     await bench.verify(infoOf('a'), infoOf('b'), infoOf('c'), infoOf('d'));
     for (const id of ['b', 'c', 'd']) for (let i = 0; i < 3; i++) bench.gossip.members.probeFailed(id, true);
@@ -210,7 +210,7 @@ describe('Writer', () => {
     expect(putHosts()).toEqual(['a.test']);
   });
 
-  it('a write that all refuse is answered pending at once', async () => {
+  it('returns pending immediately if all members refuse', async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
     bench.transport.onSend = () => ({ kind: 'refused' });
     const put = write();
@@ -218,7 +218,7 @@ describe('Writer', () => {
     expect([put.outcome, put.atMs()]).toEqual(['pending', 0]);
   });
 
-  it('a write to silent members is answered pending at the write timeout', async () => {
+  it('returns pending at the write timeout if no ACK arrives', async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
     bench.transport.onSend = () => ({ kind: 'ok' });
     const put = write();
@@ -228,7 +228,7 @@ describe('Writer', () => {
     expect([put.outcome, put.atMs(), bench.clock.pendingTimers]).toEqual(['pending', 5000, 0]);
   });
 
-  it('members that leave shrink the quorum: the last node is one', async () => {
+  it('shrinks the quorum as members leave, down to the last node', async () => {
     await bench.verify(infoOf('a', { incarnation: 1 }), infoOf('b', { incarnation: 2 }));
     const leave = { type: 'LEAVE', timestampS: 1, messageId: 'x' } as const;
     bench.gossip.receive({ ...leave, from: 'a', incarnation: 1 });
@@ -236,7 +236,7 @@ describe('Writer', () => {
     expect(await bench.gossip.writer.write('k', bytes(), 600)).toBe('quorum');
   });
 
-  it('a member that is evicted during the write is not waited for', async () => {
+  it('stops waiting for a member that is evicted during the write', async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
     const put = write();
     await bench.clock.run(100);
@@ -245,14 +245,14 @@ describe('Writer', () => {
     expect([put.outcome, put.atMs()]).toEqual(['pending', 100]);
   });
 
-  it('a full store sends nothing', async () => {
+  it('sends nothing if the store is full', async () => {
     bench = new GossipBench({ maxBytes: 1 });
     await bench.verify(infoOf('a'));
     expect(await bench.gossip.writer.write('k', bytes(), 600)).toBe('full');
     expect(putHosts()).toEqual([]);
   });
 
-  it('older peers are each sent the write, however many, and any ack counts', async () => {
+  it('sends the write to every older node, however many, and counts any ACK', async () => {
     await bench.verify(...Array.from({ length: 12 }, (_, i) => infoOf(`n${i}`)));
     const put = write();
     await settle();
@@ -262,7 +262,7 @@ describe('Writer', () => {
     expect(put.outcome).toBe('quorum');
   });
 
-  describe('restart', () => {
+  describe("a member's ACK", () => {
     const next = (host: string, instance = 'next') => ({
       ...infoOf('a', { address: host }),
       extension: { incarnation: 6, instance },
@@ -272,22 +272,22 @@ describe('Writer', () => {
     };
 
     it.each<[string, () => void, WriteOutcome]>([
-      ['a fast restart voids the ack of the former process', () => undefined, 'pending'],
-      ['a restart after an eviction voids the ack of the former process', evictA, 'pending'],
+      ['is discarded after a fast restart', () => undefined, 'pending'],
+      ['is discarded after an eviction and a restart', evictA, 'pending'],
     ])('%s', async (_name, before, outcome) => {
       expect(await restartBetweenTheAcks(before, next('a.test'))).toBe(outcome);
     });
 
-    it('restart at another address voids the ack of the former process', async () => {
+    it('is discarded after a restart at another address', async () => {
       expect(await restartBetweenTheAcks(() => undefined, next('elsewhere.test'))).toBe('pending');
     });
 
-    it('a refutation is no restart: the ack counts', async () => {
+    it('still counts after a refutation', async () => {
       expect(await restartBetweenTheAcks(() => undefined, next('a.test', 'a5'))).toBe('quorum');
       expect(await restartBetweenTheAcks(() => undefined, next('elsewhere.test', 'a5'))).toBe('quorum');
     });
 
-    /** A write to four peers that needs two ACKs: `a` gives one, turns into `after`, and `b` gives one. */
+    /** Writes to four peers, needing two ACKs. `a` acks and is then replaced by `after`, and then `b` acks. */
     async function restartBetweenTheAcks(
       before: () => void,
       after: ReturnType<typeof next>,
@@ -324,7 +324,7 @@ describe('quorumSize', () => {
     [4, 5, 3],
     [5, 5, 3],
     [7, 7, 4],
-  ])('of %i nodes with replication %i is %i', (replicas, replication, copies) => {
+  ])('for %i nodes with replication %i is %i', (replicas, replication, copies) => {
     expect(quorumSize(replicas, replication)).toBe(copies);
   });
 });

@@ -25,7 +25,7 @@ const tellings = () =>
     .map(({ to, atMs }) => `${to.host} ${atMs}`);
 
 describe('JoinAdmission', () => {
-  it('a joiner is told of everybody, itself and the seed included, and of none of the dead', async () => {
+  it('lists all live nodes for a joiner, including the joiner and the seed', async () => {
     await bench.verify(infoOf('a'), infoOf('dead'));
     for (let i = 0; i < 3; i++) bench.gossip.members.probeFailed('dead', true);
     const admission = now(bench.gossip.joinAdmission.receive(request('joiner')));
@@ -34,7 +34,7 @@ describe('JoinAdmission', () => {
     expect(bench.member('joiner').introduced).toBe(true);
   });
 
-  it('a joiner is told a time above that of every write, and an older one is not', async () => {
+  it('sends a joiner a time later than every write, unless it is an older node', async () => {
     const ms = bench.clock.nowMs() + 30_000;
     bench.gossip.receive(
       putOf('a', formatMessageId({ ms, logical: 7, origin: 'a' }, 'ab'), { timestampS: Math.floor(ms / 1000) }),
@@ -47,7 +47,7 @@ describe('JoinAdmission', () => {
     expect(toldAt({ extension: { incarnation: 1, instance: 'i' } })).toBe(ms + 1);
   });
 
-  it('older joiner is announced by hearsay to all others, one that introduces itself is not', async () => {
+  it('announces an older joiner to all members, but not a joiner that introduces itself', async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
     bench.gossip.joinAdmission.receive(request('joiner', { extension: { incarnation: 1, instance: 'i' } }));
     await bench.clock.run(0);
@@ -58,18 +58,18 @@ describe('JoinAdmission', () => {
     expect(bench.transport.of('SYNC').every(({ message }) => message.from === 'self')).toBe(true);
   });
 
-  it('a joiner that bears this node’s id is told that it is taken', () => {
+  it("returns id-taken to a joiner with this node's id", () => {
     expect(bench.gossip.joinAdmission.receive(request('self'))).toEqual({ kind: 'id-taken' });
     const extension = { incarnation: SELF.incarnation, instance: 'other' };
     expect(bench.gossip.joinAdmission.receive(request('self', { extension }))).toEqual({ kind: 'id-taken' });
   });
 
-  it('a node finds itself among its seeds', () => {
+  it('recognises a join request from this node itself', () => {
     const extension = { incarnation: SELF.incarnation, instance: SELF.instance };
     expect(bench.gossip.joinAdmission.receive(request('self', { extension }))).toEqual({ kind: 'self' });
   });
 
-  it('joiner that claims this node’s address is refused', () => {
+  it("rejects a joiner that claims this node's address", () => {
     const extension = { incarnation: 1, instance: 'i' };
     const claim = request('joiner', { address: 'self.test', extension });
     expect(bench.gossip.joinAdmission.receive(claim)).toEqual({ kind: 'refused' });
@@ -79,8 +79,8 @@ describe('JoinAdmission', () => {
   it.each([
     ['port 0', { httpPort: 0 }],
     ['no address', { address: '' }],
-    ['the address of this node', { address: 'self.test' }],
-  ])('older joiner that names %s is told of everybody, and nobody of it', async (_what, parts) => {
+    ["this node's address", { address: 'self.test' }],
+  ])('answers an older joiner with %s, but does not admit or announce it', async (_what, parts) => {
     await bench.verify(infoOf('a'));
     const admission = now(bench.gossip.joinAdmission.receive(request('joiner', parts)));
     const ids = admission.kind === 'welcome' && admission.answer.peers.map((info) => info.id);
@@ -90,7 +90,7 @@ describe('JoinAdmission', () => {
     expect(tellings()).toEqual([]);
   });
 
-  it('ghost joiner that never answers costs nothing to quorums, and is evicted', async () => {
+  it('evicts a joiner that never answers, and never counts it toward a quorum', async () => {
     bench.transport.onSend = () => ({ kind: 'refused' });
     bench.gossip.start();
     bench.gossip.joinAdmission.receive(request('joiner'));
@@ -100,11 +100,11 @@ describe('JoinAdmission', () => {
     expect(await bench.gossip.writer.write('k', new Uint8Array(1), 600)).toBe('quorum');
   });
 
-  describe('of a joiner that asks to be dialled back', () => {
+  describe('with a dial-back request', () => {
     const reach = (nodeId: string, parts: Partial<BootstrapRequest> = {}) =>
       bench.gossip.joinAdmission.receive(request(nodeId, { wantsReach: true, ...parts }));
 
-    it('dial back is a probe of its id at its address, and who takes it is a member', async () => {
+    it('probes the joiner at its address, and admits it if it answers', async () => {
       await bench.verify(infoOf('a'));
       const admission = await reach('joiner');
       expect(admission).toMatchObject({ kind: 'welcome', answer: { reachable: true } });
@@ -118,7 +118,7 @@ describe('JoinAdmission', () => {
       expect(tellings()).toEqual(['a.test 0']);
     });
 
-    it('dial back is left out for a process that has answered at that address, and for no other', async () => {
+    it('skips the dial-back only if the same process has already answered at that address', async () => {
       const extension = { incarnation: 5, instance: 'i' };
       await bench.verify(infoOf('joiner', { extension }));
       bench.transport.onSend = () => ({ kind: 'timeout' });
@@ -129,7 +129,7 @@ describe('JoinAdmission', () => {
     });
 
     it.each(['refused', 'timeout', 'misdirected', 'reset'] as const)(
-      'dial back that is %s makes it no member, tells it so, and nobody else of it',
+      'reports the joiner as unreachable and does not admit it if the dial-back result is %s',
       async (kind) => {
         await bench.verify(infoOf('a'));
         bench.transport.onSend = () => ({ kind });
@@ -142,17 +142,17 @@ describe('JoinAdmission', () => {
       },
     );
 
-    it('dial back is needed by nobody who bears this node’s id', () => {
+    it("does not dial back a joiner with this node's id", () => {
       expect(now(reach('self'))).toEqual({ kind: 'id-taken' });
       expect(bench.transport.sent).toEqual([]);
     });
 
-    it('dial back does not overrule a refusal', async () => {
+    it("still rejects a joiner that claims this node's address", async () => {
       const extension = { incarnation: 1, instance: 'i' };
       expect(await reach('joiner', { address: 'self.test', extension })).toEqual({ kind: 'refused' });
     });
 
-    it('is bounded: who comes beyond is put off, not taken at its word, and served later', async () => {
+    it('returns busy if too many dial-backs are running, and accepts a later retry', async () => {
       bench.transport.onSend = (_to, _message, timeoutMs) =>
         bench.clock.sleep(timeoutMs).then((): SendOutcome => ({ kind: 'timeout' }));
       const looking = Array.from({ length: MAX_DIAL_BACKS }, (_, i) => reach(`joiner-${i}`));

@@ -24,7 +24,7 @@ function asking(token: string | undefined, parts: Partial<BootstrapRequest> = {}
   return { nodeId: 'new', ...address, enclave: 'default', extension, ...(token !== undefined && { token }), ...parts };
 }
 
-/** What a member does with the token of a joiner that it can take in. */
+/** Checks a joiner's token as a seed does, and marks it as used if it is valid. */
 function redeem(at: JoinTokens, request: BootstrapRequest): string | undefined {
   const fault = at.faultOf(request);
   if (fault === undefined) at.use(request);
@@ -37,7 +37,7 @@ function tampered(text: string): string {
   return text.slice(0, at) + (text[at] === 'A' ? 'B' : 'A') + text.slice(at + 1);
 }
 
-test('a token names its enclave, members to join through, and when it expires', () => {
+test('a token contains its enclave, cluster, seeds and expiry', () => {
   const seeds = [
     { host: 'a.test', port: 8080 },
     { host: '2001:db8::1', port: 81 },
@@ -54,7 +54,7 @@ test('a token names its enclave, members to join through, and when it expires', 
   expect(made?.text).toMatch(/^[\w.-]+$/);
 });
 
-test('the longest names and hosts fit', () => {
+test('a token with the longest names and hosts fits the size limit', () => {
   const name = '"'.repeat(256);
   const seeds = Array.from({ length: 4 }, (_, i) => ({ host: `${`${'a'.repeat(60)}.`.repeat(4)}${i}a`, port: 65_535 }));
   const there = joinTokensOf(clock, { self: { enclave: name, cluster: name } });
@@ -63,26 +63,26 @@ test('the longest names and hosts fit', () => {
   expect(there.check(text).ok).toBe(true);
 });
 
-describe('a token does not count', () => {
+describe('a token is rejected', () => {
   test.each([
-    ['that is none', () => 'rubbish', 'malformed'],
-    ['that is empty', () => '', 'malformed'],
-    ['that was cut off', () => tokenOf(tokens).slice(0, -1), 'malformed'],
-    ['with another one behind it', () => `${tokenOf(tokens)}\n${tokenOf(tokens)}`, 'malformed'],
-    ['that is endless', () => `repram-join-1.${'A'.repeat(1e6)}.${'0'.repeat(64)}`, 'malformed'],
-    ['of a later version', () => tokenOf(tokens).replace('join-1', 'join-2'), 'malformed'],
-    ['that was changed', () => tampered(tokenOf(tokens)), 'signature'],
-    ['by another secret', () => tokenOf(joinTokensOf(clock, { secrets: ['other'] })), 'signature'],
-    ['for another cluster', () => tokenOf(joinTokensOf(clock, { self: { cluster: 'green' } })), 'cluster'],
-    ['for another enclave', () => tokenOf(joinTokensOf(clock, { self: { enclave: 'green' } })), 'enclave'],
-    ['that has expired', () => tokenOf(tokens, { ttlMs: 0 }), 'expired'],
+    ['if it is garbage', () => 'rubbish', 'malformed'],
+    ['if it is empty', () => '', 'malformed'],
+    ['if it is truncated', () => tokenOf(tokens).slice(0, -1), 'malformed'],
+    ['if a second token follows it', () => `${tokenOf(tokens)}\n${tokenOf(tokens)}`, 'malformed'],
+    ['if it is too long', () => `repram-join-1.${'A'.repeat(1e6)}.${'0'.repeat(64)}`, 'malformed'],
+    ['if it has a later format version', () => tokenOf(tokens).replace('join-1', 'join-2'), 'malformed'],
+    ['if it was tampered with', () => tampered(tokenOf(tokens)), 'signature'],
+    ['if it was signed with another secret', () => tokenOf(joinTokensOf(clock, { secrets: ['other'] })), 'signature'],
+    ['if it is for another cluster', () => tokenOf(joinTokensOf(clock, { self: { cluster: 'green' } })), 'cluster'],
+    ['if it is for another enclave', () => tokenOf(joinTokensOf(clock, { self: { enclave: 'green' } })), 'enclave'],
+    ['if it has expired', () => tokenOf(tokens, { ttlMs: 0 }), 'expired'],
   ])('%s', (_, text, fault) => {
     const here = joinTokensOf(clock, { self: { cluster: 'blue' } });
     expect(here.check(text())).toEqual({ ok: false, fault });
     expect(redeem(here, asking(text()))).toBe(fault);
   });
 
-  test('from the moment at which it expires', async () => {
+  test('from the exact moment it expires', async () => {
     const text = tokenOf(tokens, { ttlMs: 1000 });
     await clock.run(999);
     expect(tokens.check(text).ok).toBe(true);
@@ -90,14 +90,14 @@ describe('a token does not count', () => {
     expect(tokens.check(text)).toEqual({ ok: false, fault: 'expired' });
   });
 
-  test('where there is none, or an older node asks', () => {
+  test('as missing if the request has none or comes from an older node', () => {
     expect(redeem(tokens, asking(undefined))).toBe('missing');
     const { extension: _, ...older } = asking(tokenOf(tokens));
     expect(redeem(tokens, older)).toBe('missing');
   });
 });
 
-test('without a secret there are no tokens, and none counts', () => {
+test('a node without a secret neither creates nor accepts tokens', () => {
   const open = joinTokensOf(clock, { secrets: [] });
   expect(open.create([{ host: 'a.test', port: 1 }], { ttlMs: HOUR_MS, once: false })).toBeUndefined();
   expect(open.check(tokenOf(tokens))).toEqual({ ok: false, fault: 'signature' });
@@ -109,12 +109,12 @@ test.each([
     ['new', 'old'],
     ['old', 'new'],
   ],
-])('while secrets are changed, a token made with %j counts with %j', (made, there) => {
+])('during a secret rotation, a token created with %j is accepted with %j', (made, there) => {
   const text = tokenOf(joinTokensOf(clock, { secrets: made }));
   expect(joinTokensOf(clock, { secrets: there }).check(text).ok).toBe(true);
 });
 
-test('a token passes for no message, and the signature of a message for no token', () => {
+test('token signatures and message signatures are not interchangeable', () => {
   const keys = new ClusterKeys({ metrics: new ReadableMetrics() }, ['secret']);
   const text = tokenOf(tokens);
   const [signed, signature] = [text.slice(0, text.lastIndexOf('.')), text.slice(text.lastIndexOf('.') + 1)];
@@ -123,8 +123,8 @@ test('a token passes for no message, and the signature of a message for no token
   expect(tokens.check(`${signed}.${keys.sign(Buffer.from(signed))}`)).toEqual({ ok: false, fault: 'signature' });
 });
 
-describe('a token that can be used once', () => {
-  test('lets in one process, which may ask again, and is told of', async () => {
+describe('a single-use token', () => {
+  test('admits only one process, allows that process to retry, and reports the use once', async () => {
     const told: string[] = [];
     tokens.uses.subscribe(({ nodeId }) => void told.push(nodeId));
     const text = tokenOf(tokens, { once: true });
@@ -135,7 +135,7 @@ describe('a token that can be used once', () => {
     expect(told).toEqual(['new']);
   });
 
-  test('does not count while too many others are remembered, and does once they have expired', async () => {
+  test('is rejected while the table of used tokens is full, and accepted once those expire', async () => {
     const expiresMs = clock.nowMs() + 1000;
     for (let i = 0; i < MAX_USED_TOKENS; i++) tokens.learnUse({ id: `${i}`, nodeId: 'n', instance: 'i', expiresMs });
     const text = tokenOf(tokens, { once: true });

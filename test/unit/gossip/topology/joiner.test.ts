@@ -22,14 +22,14 @@ describe('Joiner', () => {
     bench.transport.onBootstrap = ({ host }) => answers[host] ?? { kind: 'failed', reason: 'refused' };
   }
 
-  it('seeds are asked in turn, until one answers', async () => {
+  it('tries the seeds in order until one answers', async () => {
     seedsAnswer({ 'b.test': { kind: 'joined', answer: { peers: [infoOf('b'), infoOf('x')] } } });
     expect(await bench.gossip.joiner.join(['a', 'b', 'c'].map(seed))).toBe(true);
     expect(bench.transport.asked).toEqual([seed('a'), seed('b')]);
     expect(bench.gossip.members.live().map((member) => member.id)).toEqual(['b', 'x']);
   });
 
-  it('each seed has a signal of its own that ends with the round, so that no signal has many listeners', async () => {
+  it('gives each seed its own abort signal, so that no signal collects many listeners', async () => {
     const signals = new Set<AbortSignal | undefined>();
     bench.transport.bootstrap = async (...[, , , signal]: Parameters<Transport['bootstrap']>) => {
       signals.add(signal);
@@ -41,7 +41,7 @@ describe('Joiner', () => {
     expect([...signals].map((signal) => signal?.aborted)).toEqual([true, true, true]);
   });
 
-  it('a seed whose machine is gone is not waited for: the next is asked besides', async () => {
+  it('tries the next seed in parallel if a seed does not respond', async () => {
     const joined = { kind: 'joined', answer: { peers: [infoOf('c')] } } as const;
     const gone = { kind: 'failed', reason: 'timeout' } as const;
     bench.transport.onBootstrap = ({ host }) => (host === 'c.test' ? joined : bench.clock.sleep(5000).then(() => gone));
@@ -52,7 +52,7 @@ describe('Joiner', () => {
     expect([await joining, bench.clock.monotonicMs() - startedMs]).toEqual([true, 2 * NEXT_SEED_MS]);
   });
 
-  it('a seed whose machine has taken the connection is busy, and has more time before the next is asked', async () => {
+  it('waits longer for a seed that has accepted the connection', async () => {
     const joined = { kind: 'joined', answer: { peers: [infoOf('a')] } } as const;
     bench.transport.bootstrap = async (...[to, , , , patience]: Parameters<Transport['bootstrap']>) => {
       bench.transport.asked.push(to);
@@ -68,7 +68,7 @@ describe('Joiner', () => {
     expect(await joining).toBe(true);
   });
 
-  it('a slow seed counts all the same where the others fail', async () => {
+  it('joins through a slow seed if the others fail', async () => {
     const joined = { kind: 'joined', answer: { peers: [infoOf('a')] } } as const;
     const refused = { kind: 'failed', reason: 'refused' } as const;
     bench.transport.onBootstrap = ({ host }) =>
@@ -78,7 +78,7 @@ describe('Joiner', () => {
     expect(await joining).toBe(true);
   });
 
-  it('asks no further seed once it is given up', async () => {
+  it('tries no further seeds after an abort', async () => {
     const giveUp = new AbortController();
     const failed = { kind: 'failed', reason: 'aborted' } as const;
     bench.transport.onBootstrap = () => bench.clock.sleep(5000, giveUp.signal).then(() => failed);
@@ -88,25 +88,25 @@ describe('Joiner', () => {
     expect([await joining, bench.transport.asked]).toEqual([false, [seed('a'), seed('b')]]);
   });
 
-  it('self among the seeds is skipped', async () => {
+  it('skips its own address among the seeds', async () => {
     expect(await bench.gossip.joiner.join([SELF.address, seed('a')])).toBe(false);
     expect(bench.transport.asked).toEqual([seed('a')]);
   });
 
-  it('an id that is taken is warned of once, and the next seed is asked', async () => {
+  it('warns once if its id is taken, and tries the next seed', async () => {
     seedsAnswer({ 'a.test': { kind: 'id-taken' } });
     for (let i = 0; i < 3; i++) await bench.gossip.joiner.join([seed('a'), seed('b')]);
     expect(bench.log.messages('warn')).toEqual([
-      expect.stringContaining('delete the file node-id in a --data-dir that was copied'),
+      expect.stringContaining('delete the node-id file if --data-dir was copied'),
     ]);
     expect(bench.transport.asked).toHaveLength(6);
   });
 
-  it('a seed that turns this node away is warned of once, until it lets it in', async () => {
+  it('warns once per seed about a rejection, and again only after that seed has admitted it', async () => {
     const closed = { kind: 'turned-away', reason: '"Invalid signature"' } as const;
     seedsAnswer({ 'a.test': closed, 'b.test': closed });
     for (let i = 0; i < 3; i++) expect(await bench.gossip.joiner.join([seed('a'), seed('b')])).toBe(false);
-    const line = 'a seed turns this node away: it has another cluster secret: start this node with that one';
+    const line = 'rejected by a seed: it has a different cluster secret; start this node with the same secret';
     expect(bench.log.messages('warn')).toEqual([line, line]);
     expect(bench.log.lines.at(-1)?.fields).toEqual({ seed: 'b.test:8080', reason: '"Invalid signature"' });
     seedsAnswer({ 'a.test': { kind: 'joined', answer: { peers: [infoOf('a')] } } });
@@ -119,12 +119,15 @@ describe('Joiner', () => {
   it.each([
     ['"Missing signature"', 'secret'],
     ['"Signed, and this node has no cluster secret"', 'secret'],
-    ['"Of another cluster: this node is of blue"', 'cluster'],
-    ['"This port speaks HTTPS, and this was plain HTTP"', 'tls'],
-    ['what answers there does not speak TLS', 'tls'],
+    ['"This node belongs to another cluster: blue"', 'cluster'],
+    ['"This port speaks HTTPS, but the request was plain HTTP"', 'tls'],
+    ['the server does not speak TLS', 'tls'],
     ['the certificate has expired', 'tls'],
     ['"Not a root"', 'refused'],
-  ])('turned away with %s is for %s', async (reason, cause) => {
+    // Seeds that run an earlier release send these texts.
+    ['"Of another cluster: this node is of blue"', 'cluster'],
+    ['"This port speaks HTTPS, and this was plain HTTP"', 'tls'],
+  ])('maps the rejection %s to the cause %s', async (reason, cause) => {
     seedsAnswer({ 'a.test': { kind: 'turned-away', reason } });
     await bench.gossip.joiner.join([seed('a')]);
     expect(bench.gossip.belonging.book.refusalOf(seed('a'))).toMatchObject({ cause });
@@ -132,7 +135,7 @@ describe('Joiner', () => {
   });
 
   it.each([{ kind: 'turned-away', reason: '"Invalid signature"' }, { kind: 'id-taken' }] as const)(
-    'turned away, its own copy is no quorum, until a seed lets it in: $kind',
+    'does not count its own copy as a quorum while a seed rejects it: $kind',
     async (closed) => {
       const write = () => bench.gossip.writer.write('k', Uint8Array.from([1]), 600);
       expect(await write()).toBe('quorum');
@@ -147,7 +150,7 @@ describe('Joiner', () => {
     },
   );
 
-  it('seeds that are no more are forgotten, and that one turned this node away', async () => {
+  it('forgets former seeds and their rejections', async () => {
     seedsAnswer({ 'a.test': { kind: 'id-taken' }, 'b.test': { kind: 'self' } });
     await bench.gossip.joiner.join([seed('a'), seed('b')]);
     bench.gossip.belonging.book.keepOnly([seed('a')]);
@@ -157,7 +160,7 @@ describe('Joiner', () => {
     expect(bench.gossip.belonging.book.isTurnedAway).toBe(false);
   });
 
-  it('seed that puts a former goodbye down to this process is a conflict, and asked once more', async () => {
+  it("raises its incarnation and retries once if a seed blames it for a predecessor's goodbye", async () => {
     const { incarnation } = SELF;
     const self = { ...selfInfo(SELF), extension: { incarnation: incarnation + 500, instance: SELF.instance } };
     seedsAnswer({ 'a.test': { kind: 'joined', answer: { peers: [infoOf('a'), self] } } });
@@ -167,13 +170,13 @@ describe('Joiner', () => {
     SELF.conflicts.clear();
   });
 
-  it('answer is hearsay, and its list of this node is no member', async () => {
+  it('treats listed nodes as hearsay, and ignores its own entry', async () => {
     seedsAnswer({ 'a.test': { kind: 'joined', answer: { peers: [infoOf('x'), selfInfo(SELF)] } } });
     await bench.gossip.joiner.join([seed('a')]);
     expect([...bench.gossip.members.all()].map(({ id, introduced }) => [id, introduced])).toEqual([['x', false]]);
   });
 
-  it('the seed itself has spoken and answered, and is tried again should it die at once', async () => {
+  it('marks only the seed itself as verified', async () => {
     seedsAnswer({ 'a.test': { kind: 'joined', answer: { peers: [infoOf('a'), infoOf('x')] } } });
     await bench.gossip.joiner.join([seed('a')]);
     expect([...bench.gossip.members.all()].map(({ id, verified }) => [id, verified])).toEqual([
@@ -182,14 +185,14 @@ describe('Joiner', () => {
     ]);
   });
 
-  it('two nodes listed at the seed’s address are both hearsay', async () => {
+  it("verifies neither node if two are listed at the seed's address", async () => {
     const ghost = { ...infoOf('ghost'), address: 'a.test' };
     seedsAnswer({ 'a.test': { kind: 'joined', answer: { peers: [ghost, infoOf('a')] } } });
     await bench.gossip.joiner.join([seed('a')]);
     expect([...bench.gossip.members.all()].every(({ verified }) => !verified)).toBe(true);
   });
 
-  it('seed that is a name of others rests between two answers', async () => {
+  it('backs off from a seed that is an alias for other nodes', async () => {
     seedsAnswer({ 'all.test': { kind: 'joined', answer: { peers: [infoOf('a'), infoOf('b')] } } });
     await bench.gossip.joiner.join([seed('all')]);
     await bench.clock.run(ALIAS_REST_MS - 1);
@@ -201,7 +204,7 @@ describe('Joiner', () => {
     expect(bench.gossip.belonging.book.unmet([seed('all')])).toEqual([seed('all')]);
   });
 
-  it('a seed that was this node rests likewise: it may be a name of others too', async () => {
+  it('backs off from a seed that led to this node, because the alias may also lead to others', async () => {
     seedsAnswer({ 'all.test': { kind: 'self' } });
     await bench.gossip.joiner.join([seed('all')]);
     await bench.clock.run(ALIAS_REST_MS - 1);
@@ -210,7 +213,7 @@ describe('Joiner', () => {
     expect(bench.gossip.belonging.book.unmet([seed('all')])).toEqual([seed('all')]);
   });
 
-  it('seeds are met once they answer, a member lives there, or they are this node', async () => {
+  it('counts a seed as met if it answered, hosts a member, or is this node', async () => {
     seedsAnswer({ 'a.test': { kind: 'joined', answer: { peers: [infoOf('b')] } }, 'me.test': { kind: 'self' } });
     const seeds = ['me', 'a', 'b', 'c'].map(seed);
     await bench.gossip.joiner.join(seeds);
@@ -218,7 +221,7 @@ describe('Joiner', () => {
     expect(bench.log.messages('warn')).toEqual([]);
   });
 
-  describe('of a node that does not know whether it can be dialled', () => {
+  describe('while the reachability check is open', () => {
     let check: Reachability;
     beforeEach(() => {
       bench = new GossipBench({ start: { seeds: new FakeSeeds(), checksReachability: true } });
@@ -230,7 +233,7 @@ describe('Joiner', () => {
       answer: { peers: [infoOf('a'), infoOf('x')], ...(reachable !== undefined && { reachable }) },
     });
 
-    it('is asked of each seed, until one has said', async () => {
+    it('requests a dial-back from each seed until one reports a result', async () => {
       const wanted: unknown[] = [];
       bench.transport.onBootstrap = ({ host }, { wantsReach }) => {
         wanted.push([host, wantsReach]);
@@ -246,7 +249,7 @@ describe('Joiner', () => {
       expect(found()).toBe('reachable');
     });
 
-    it('asks again where it is unreachable, is then told so, and joins through nobody, then or later', async () => {
+    it('retries a failed dial-back, then concludes that it is unreachable and never joins as a member', async () => {
       let asked = 0;
       bench.transport.onBootstrap = () => {
         asked++;
@@ -262,7 +265,7 @@ describe('Joiner', () => {
       expect([found(), bench.gossip.members.live()]).toEqual(['unreachable', []]);
     });
 
-    it('is a member where another node posts to it meanwhile', async () => {
+    it('becomes a member if another node reaches it in the meantime', async () => {
       bench.transport.onBootstrap = (_seed, { wantsReach }) => answer(wantsReach === true ? false : undefined);
       const joining = bench.gossip.joiner.join([seed('a')]);
       await bench.clock.run(DIAL_AGAIN_MS - 1);
@@ -272,7 +275,7 @@ describe('Joiner', () => {
       expect(bench.gossip.members.live().map(({ id }) => id)).toEqual(['a', 'x']);
     });
 
-    it('shares the round with whoever joins meanwhile: each request has a seed dial back', async () => {
+    it('shares one round between concurrent joins, because each request causes a dial-back', async () => {
       bench.transport.onBootstrap = () => bench.clock.sleep(1000).then(() => answer(true));
       const joins = [1, 2, 3].map(() => bench.gossip.joiner.join([seed('a')]));
       await bench.clock.run(1000);
@@ -282,20 +285,20 @@ describe('Joiner', () => {
       expect([await Promise.all(later), bench.transport.asked.length]).toEqual([[true, true], 3]);
     });
 
-    it('takes none for a seed that calls it unreachable without being asked', async () => {
+    it('does not join through a seed that reports it as unreachable without being asked', async () => {
       bench = new GossipBench();
       seedsAnswer({ 'a.test': answer(false) });
       expect(await bench.gossip.joiner.join([seed('a')])).toBe(false);
     });
 
-    it('is a member where a seed of another implementation says nothing', async () => {
+    it('becomes a member if an older seed reports no result', async () => {
       seedsAnswer({ 'a.test': answer() });
       await bench.gossip.joiner.join([seed('a')]);
       expect(found()).toBe('reachable');
       expect(bench.gossip.members.live().map(({ id }) => id)).toEqual(['a', 'x']);
     });
 
-    it('believes the seed that got through where seeds that are asked at once disagree', async () => {
+    it('trusts the successful dial-back if seeds disagree', async () => {
       bench.transport.onBootstrap = ({ host }, { wantsReach }) =>
         bench.clock
           .sleep(host === 'a.test' ? 2 * NEXT_SEED_MS : 0)
@@ -306,7 +309,7 @@ describe('Joiner', () => {
       expect(bench.gossip.members.live().map(({ id }) => id)).toEqual(['a', 'x']);
     });
 
-    it('is told nothing by seeds that do not answer, bear its id, or are it', async () => {
+    it('learns nothing from seeds that fail, have its id, or are this node', async () => {
       seedsAnswer({ 'a.test': { kind: 'self' }, 'b.test': { kind: 'id-taken' } });
       expect(await bench.gossip.joiner.join(['a', 'b', 'c'].map(seed))).toBe(false);
       expect(found()).toBe('nothing yet');

@@ -21,7 +21,7 @@ function sync(nodeInfo: NodeInfo, from = nodeInfo.id): SyncMessage {
   return { type: 'SYNC', from, timestampS: 1, messageId: '', nodeInfo };
 }
 
-/** The same from a node of this implementation, which takes the answer where it asks. */
+/** A SYNC from a repram-node peer, which wants the reply in the response. */
 function asking(nodeInfo: NodeInfo): SyncMessage {
   return { ...sync(nodeInfo), wantsReply: true };
 }
@@ -30,7 +30,7 @@ function listed(receipt: Receipt): readonly string[] | undefined {
   return receipt.kind === 'ok' ? receipt.nodes?.map(({ id }) => id) : undefined;
 }
 
-/** What a node would know that lists these. */
+/** Builds the view of a node that knows these members. */
 function viewOf(self: Self, infos: readonly NodeInfo[]): View {
   const live = infos.map((info) => newMember(info, 'direct', 0));
   return new View(new SeededRng(1), self, { live: () => live, tombstones: { all: () => [] } });
@@ -51,14 +51,14 @@ async function receive(message: SyncMessage): Promise<string[]> {
 }
 
 describe('TopologySync', () => {
-  it('an older node that introduces itself is answered with one SYNC a node, this one last', async () => {
+  it("answers an older node's introduction with one SYNC per node, its own last", async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
     expect(await receive(sync(infoOf('c')))).toEqual(['c.test a', 'c.test b', 'c.test self']);
     expect(bench.member('c').introduced).toBe(true);
     for (const { message } of bench.transport.of('SYNC')) expect(message).not.toHaveProperty('wantsReply');
   });
 
-  it('who wants an answer gets it there without itself, this node first, and is asked back', async () => {
+  it('replies with itself first and without the requester, then sends a request back', async () => {
     await bench.verify(infoOf('a'), infoOf('b'));
     const receipt = bench.gossip.receive(asking(infoOf('c', { incarnation: 1 })));
     expect(listed(receipt)).toEqual(['self', 'a', 'b']);
@@ -68,7 +68,7 @@ describe('TopologySync', () => {
     ]);
   });
 
-  it('who knows the same is answered with nobody, and is not asked back', async () => {
+  it('replies with an empty list and sends no request back if the digests match', async () => {
     await bench.verify(infoOf('a'), infoOf('b', { incarnation: 1 }));
     const asker = { ...SELF, id: 'b', address: { host: 'b.test', port: 8080 }, incarnation: 1, instance: 'b1' };
     const digest = viewOf(asker, [infoOf('a'), selfInfo(SELF)]).digest();
@@ -77,7 +77,7 @@ describe('TopologySync', () => {
     expect(answered()).toEqual([]);
   });
 
-  it('who knows something else is told of the buckets that differ, and asked back with a digest', async () => {
+  it('replies with the differing buckets and sends its own digest back', async () => {
     const infos = Array.from({ length: 100 }, (_, i) => infoOf(`n${i}`));
     for (const info of infos) bench.gossip.members.learn(info, 'direct');
     await bench.clock.run(0);
@@ -94,7 +94,7 @@ describe('TopologySync', () => {
     ]);
   });
 
-  it('who knows more is asked back, though there is nothing to tell it', async () => {
+  it('sends a request back if the requester knows more nodes', async () => {
     await bench.verify(infoOf('b', { incarnation: 1 }));
     const asker = { ...SELF, id: 'b', address: { host: 'b.test', port: 8080 }, incarnation: 1, instance: 'b1' };
     const digest = viewOf(asker, [infoOf('more'), selfInfo(SELF)]).digest();
@@ -104,11 +104,11 @@ describe('TopologySync', () => {
     expect(answered()).toEqual(['b.test self']);
   });
 
-  it('whom an answer leaves out where both know something else is probed, as it may be gone', async () => {
+  it("probes a member that a peer's reply omits, because it may be gone", async () => {
     const b = infoOf('b', { incarnation: 1 });
     await bench.verify(infoOf('a'), b, infoOf('c'));
     await bench.clock.run(30_000);
-    // Of this one the other may not have heard yet.
+    // The peer may not have heard of this member yet.
     await bench.verify(infoOf('new'));
     bench.transport.sent.length = 0;
     bench.transport.onSend = (to, message) =>
@@ -118,7 +118,7 @@ describe('TopologySync', () => {
     expect(bench.transport.of('PING').map(({ to }) => to.host)).toEqual(['c.test']);
   });
 
-  it('tasks are told to who knows others, and the latest to a former version, which does not say', () => {
+  it('sends all tasks if the task hashes differ, and only the latest to an earlier release', () => {
     const { tasks } = bench.gossip;
     const nowMs = bench.clock.nowMs();
     for (let n = 0; n < 20; n++) {
@@ -133,7 +133,7 @@ describe('TopologySync', () => {
     expect([toldTo('b', tasks.hash()), toldTo('c', 0), toldTo('d')]).toEqual([0, 20, 16]);
   });
 
-  it('removal is told to who still lists the node', async () => {
+  it('sends a removal to a peer that still lists the removed node', async () => {
     await bench.verify(infoOf('b', { incarnation: 1 }));
     bench.gossip.members.tombstones.set(removalOf('gone'));
     const asker = { ...SELF, id: 'b', address: { host: 'b.test', port: 8080 }, incarnation: 1, instance: 'b1' };
@@ -142,7 +142,7 @@ describe('TopologySync', () => {
     expect(receipt).toMatchObject({ updates: [{ kind: 'removed', tombstone: removalOf('gone') }] });
   });
 
-  it('removal in an answer bars whom the same answer lists', async () => {
+  it('applies a removal in a reply before the nodes in that reply', async () => {
     const nodes = [infoOf('a', { incarnation: 1 }), infoOf('gone', { incarnation: 1 })];
     const updates = [{ kind: 'removed', tombstone: removalOf('gone') }] as const;
     bench.transport.onSend = (_to, { type }) => (type === 'SYNC' ? { kind: 'ok', nodes, updates } : BUSY);
@@ -154,7 +154,7 @@ describe('TopologySync', () => {
     expect(bench.transport.of('PING', 'gone.test')).toEqual([]);
   });
 
-  it('answer that lists nobody proves nothing of whoever answers', async () => {
+  it('does not verify a member on an empty reply', async () => {
     bench.transport.onSend = (_to, { type }) => (type === 'SYNC' ? { kind: 'ok', nodes: [] } : BUSY);
     bench.gossip.members.learn(infoOf('a', { incarnation: 1 }), 'hearsay');
     bench.gossip.start();
@@ -163,7 +163,7 @@ describe('TopologySync', () => {
     expect(bench.member('a')).toMatchObject({ introduced: false, reachable: false });
   });
 
-  it('who wants an answer has one an interval, and is asked back as often', async () => {
+  it('sends a peer at most one reply and one return request per interval', async () => {
     await bench.verify(infoOf('a', { incarnation: 1 }));
     const times: number[] = [];
     for (let second = 0; second < 90; second++) {
@@ -176,7 +176,7 @@ describe('TopologySync', () => {
     expect(bench.metrics.value('repram_syncs_suppressed_total')).toBe(87);
   });
 
-  it('who was asked within the interval is not asked back', async () => {
+  it('sends no return request to a peer it has already asked in this interval', async () => {
     await bench.verify(infoOf('a', { incarnation: 1 }));
     bench.transport.onSend = answerOf;
     bench.gossip.start();
@@ -187,12 +187,12 @@ describe('TopologySync', () => {
     expect(answered()).toEqual(['a.test self']);
   });
 
-  it('hearsay that wants an answer gets none', async () => {
+  it('does not reply to hearsay', async () => {
     await bench.verify(infoOf('a', { incarnation: 1 }));
     expect(bench.gossip.receive({ ...asking(infoOf('x')), from: 'a' })).toEqual({ kind: 'ok' });
   });
 
-  it('older node is told in words it knows, one of ours is asked for an answer', async () => {
+  it('requests a reply and sends a digest only if the peer is not an older node', async () => {
     await bench.verify(infoOf('old'), infoOf('ours', { incarnation: 1 }));
     bench.gossip.start();
     await bench.clock.run(300_000);
@@ -202,7 +202,7 @@ describe('TopologySync', () => {
     expect([...new Set(digests)].sort()).toEqual(['old.test false', 'ours.test true']);
   });
 
-  it('answer teaches whom it lists by hearsay, and of whom it begins with by its own word', async () => {
+  it('treats the first node in a reply as direct evidence and the rest as hearsay', async () => {
     const nodes = [infoOf('a', { incarnation: 1 }), infoOf('b'), selfInfo(SELF)];
     bench.transport.onSend = (_to, { type }) => (type === 'SYNC' ? { kind: 'ok', nodes } : BUSY);
     bench.gossip.members.learn(infoOf('a', { incarnation: 1 }), 'hearsay');
@@ -213,7 +213,7 @@ describe('TopologySync', () => {
     expect(bench.gossip.members.get('self')).toBeUndefined();
   });
 
-  it('answer of whoever came up there is no word of the member, even where it lists it', async () => {
+  it('does not verify a member if another node answers at its address, even if that node lists it', async () => {
     const nodes = [infoOf('b', { address: 'a.test' }), infoOf('a', { incarnation: 1 })];
     bench.transport.onSend = (_to, { type }) => (type === 'SYNC' ? { kind: 'ok', nodes } : BUSY);
     bench.gossip.members.learn(infoOf('a', { incarnation: 1 }), 'hearsay');
@@ -223,14 +223,14 @@ describe('TopologySync', () => {
     for (const id of ['a', 'b']) expect(bench.member(id)).toMatchObject({ introduced: false, reachable: false });
   });
 
-  it('a restarted peer is answered again at once, as it knows nobody', async () => {
+  it('answers a restarted peer again immediately, because it has lost its member list', async () => {
     await bench.verify(infoOf('a', { incarnation: 1 }));
     expect(await receive(sync(infoOf('a', { incarnation: 1 })))).toEqual(['a.test self']);
     expect(await receive(sync(infoOf('a', { incarnation: 1 })))).toEqual([]);
     expect(await receive(sync(infoOf('a', { incarnation: 2 })))).toEqual(['a.test self']);
   });
 
-  it('new member brings SYNCs soon, then ever more rarely, and nobody is asked twice an interval', async () => {
+  it('syncs soon after new members arrive, then backs off, with a different peer each time', async () => {
     bench.gossip.start();
     await bench.clock.run(10_000);
     for (const id of ['a', 'b', 'c', 'd', 'e', 'f']) bench.gossip.members.learn(infoOf(id), 'direct');
@@ -242,7 +242,7 @@ describe('TopologySync', () => {
     expect(new Set(rounds.map(({ to }) => to.host)).size).toBe(4);
   });
 
-  it('two nodes of one id are not answered in turn for ever', async () => {
+  it('does not keep answering two nodes that share an id', async () => {
     await bench.verify(infoOf('a'));
     let answers = 0;
     for (let turn = 0; turn < 20; turn++) {
@@ -252,19 +252,19 @@ describe('TopologySync', () => {
     expect(answers).toBe(1);
   });
 
-  it('a peer that has left is not answered', async () => {
+  it('does not answer a peer that has left', async () => {
     await bench.verify(infoOf('a', { incarnation: 1 }));
     bench.gossip.members.leave('a');
     expect(await receive(sync(infoOf('a', { incarnation: 1 })))).toEqual([]);
   });
 
-  it('peer that cannot be reached is given up', async () => {
+  it('stops sending to an unreachable peer', async () => {
     await bench.verify(infoOf('a'), infoOf('b'), infoOf('c'));
     bench.transport.onSend = () => ({ kind: 'refused' });
     expect(await receive(sync(infoOf('a')))).toEqual(['a.test b']);
   });
 
-  it('one random member is told in each interval', async () => {
+  it('syncs with one random member per interval', async () => {
     await bench.verify(infoOf('a'), infoOf('b'), infoOf('c'));
     bench.gossip.start();
     await bench.clock.run(299_999);

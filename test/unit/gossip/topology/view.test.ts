@@ -9,7 +9,7 @@ describe('hashOfText', () => {
     ['a', 0x1a80b1b3],
     ['foobar', 0xc0da6dc],
     ['Größe 🙂', 0x676cdba4],
-  ])('gives %j the number that every other node gives it', (text, hash) => {
+  ])('hashes %j to the value that the protocol requires', (text, hash) => {
     expect(hashOfText(text)).toBe(hash);
   });
 
@@ -23,7 +23,7 @@ describe('hashOfText', () => {
   });
 });
 
-describe('a digest of a view', () => {
+describe('a view digest', () => {
   const entryOf = (info: NodeInfo) => nodeEntry(info, info.id);
   const tombstone = { id: 'a', incarnation: 1, removedAtMs: 5, expiresAtMs: 6, by: 'b' };
 
@@ -43,25 +43,25 @@ describe('a digest of a view', () => {
     ['instance', { extension: { incarnation: 1, instance: 'y' } }],
     ['host', { address: 'elsewhere.test' }],
     ['port', { httpPort: 81 }],
-    ['lack of an extension', { extension: { incarnation: 0, instance: '-' } }],
-  ])('is another with another %s of one node', (_what, change) => {
+    ['extension', { extension: { incarnation: 0, instance: '-' } }],
+  ])("changes an entry's mark but not its position if the node's %s changes", (_what, change) => {
     const info = infoOf('a', { extension: { incarnation: 1, instance: 'x' } });
     expect(entryOf({ ...info, ...change }).mark).not.toBe(entryOf(info).mark);
     expect(entryOf({ ...info, ...change }).position).toBe(entryOf(info).position);
   });
 
-  it('is the same whatever hearsay does not correct: gossip port and enclave', () => {
+  it('ignores the gossip port and enclave, which hearsay does not correct', () => {
     expect(entryOf(infoOf('a', { port: 1, enclave: 'other' }))).toEqual(entryOf(infoOf('a')));
   });
 
-  it('tells a removed node from a live one, in the same place', () => {
+  it('gives a removed node the same position as a live one, but a different mark', () => {
     const live = entryOf(infoOf('a', { incarnation: 1 }));
     expect(tombstoneEntry(tombstone).position).toBe(live.position);
     expect(tombstoneEntry(tombstone).mark).not.toBe(live.mark);
     expect(tombstoneEntry({ ...tombstone, incarnation: 2 }).mark).not.toBe(tombstoneEntry(tombstone).mark);
   });
 
-  it('is the same for who gave a removal another expiry: clocks differ', () => {
+  it("ignores a removal's expiry, because clocks differ", () => {
     expect(tombstoneEntry({ ...tombstone, expiresAtMs: 9 }).mark).toBe(tombstoneEntry(tombstone).mark);
   });
 });

@@ -3,7 +3,7 @@ import { ClaimsMemory } from '../../../../src/gossip/voting/claims-memory.js';
 
 const VOTERS = [{ id: 'a', address: 'host:8080' }];
 
-/** A process on a disk with this record. */
+/** Creates the memory of a process that finds the record `former` on disk. */
 function remembering(former) {
   const now = { monotonicMs: 1000, wallMs: 1_000_000 };
   const records = [];
@@ -12,7 +12,7 @@ function remembering(former) {
   return { now, records, memory: new ClaimsMemory(clock, { former, write }) };
 }
 
-test('a process that ends early leaves what the one before it has voted for', async () => {
+test("a new record still covers the rest of the previous process's votes", async () => {
   const { now, records, memory } = remembering({ leftMs: 50_000, voters: VOTERS });
   now.monotonicMs += 10_000;
   memory.covers(5000);
@@ -20,7 +20,7 @@ test('a process that ends early leaves what the one before it has voted for', as
   expect(records).toEqual([{ leftMs: 40_000, voters: VOTERS }]);
 });
 
-test('a record that ends too early by a wall clock that was set ahead is written anew before it counts', async () => {
+test('a record is rewritten before it is relied on if the wall clock jumps past its end', async () => {
   const { now, records, memory } = remembering(undefined);
   expect(memory.covers(20_000)).toBe(false);
   await Promise.resolve();

@@ -5,7 +5,7 @@ import { MAX_REGISTERS, Registers } from '../../../../src/gossip/voting/register
 import { ReadableMetrics, SeededRng } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
-test('where voters remember as many keys as they can, further ones are refused at once', async () => {
+test("a new key is rejected immediately if the voters' registers are full", async () => {
   const store = { capacity: 100, lastVersion: () => undefined };
   const ports = {
     clock: new ClusterClock(new VirtualClock()),
@@ -29,7 +29,7 @@ test('where voters remember as many keys as they can, further ones are refused a
   registers.stop();
 });
 
-test('a proposer asks for new promises if the list of voters changes before it asks them to accept', async () => {
+test('a proposer prepares again if the voter list changes before the accept phase', async () => {
   const steps = [];
   const polls = {
     list: { number: 1 },

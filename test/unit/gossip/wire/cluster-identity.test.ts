@@ -58,7 +58,7 @@ describe("a node's cluster identity", () => {
     expect(result).toEqual({ ok: false, error: `Invalid request: x.${field}` });
   });
 
-  it('costs only its own entry in a list of nodes if it is malformed', () => {
+  it('causes only its own entry in a node list to be skipped if it is malformed', () => {
     const peer = (id: string, clusterId: unknown) => ({
       ...{ id, address: 'h', port: 1, http_port: 2 },
       x: { ...PROCESS, cluster_id: clusterId },
@@ -81,7 +81,7 @@ describe("a joiner's links", () => {
     expectRoundTrip({ ...JOINER, links }, x);
   });
 
-  it('lose the digests that are malformed or beyond the limit', () => {
+  it('drop digests that are malformed or over the limit', () => {
     const malformed = requestWith({ seeds: [-1, 1.5, '2', null, MAX_HASH + 1, 7] });
     expect(malformed).toMatchObject({ request: { links: { seedDigests: [7] } } });
     const many = Array.from({ length: MAX_SEED_DIGESTS + 1 }, (_, n) => n);
@@ -126,7 +126,7 @@ describe('the description of another cluster in a bootstrap answer', () => {
 describe('the update "restored"', () => {
   const JSON_FORM = { k: 'restored', id: 'n', inc: 5, instance: 'i', at: 1000, until: 2000, by: 'a' };
 
-  it('has the fields of a removal, and is read back', () => {
+  it('has the fields of a removal, and survives a round trip', () => {
     const tombstone = { id: 'n', incarnation: 5, instance: 'i', removedAtMs: 1000, expiresAtMs: 2000, by: 'a' };
     expect(updateJson({ kind: 'restored', tombstone })).toEqual(JSON_FORM);
     expect(readUpdate(JSON_FORM)).toEqual({ kind: 'restored', tombstone });
@@ -145,7 +145,7 @@ describe('the instance in a replica request', () => {
   const READ = { op: 'read', key: 'k', from: 'a', enclave: 'default', sentMs: NOW_MS, clusterMs: NOW_MS } as const;
   const decode = (body: Uint8Array) => decodeReplicaRequest(body, timeOf(NOW_MS));
 
-  it.each([READ, { ...READ, instance: 'abc' }])('is optional, and is read back: %j', (request) => {
+  it.each([READ, { ...READ, instance: 'abc' }])('is optional, and survives a round trip: %j', (request) => {
     expect(decode(encodeReplicaRequest(request))).toStrictEqual({ ok: true, request });
   });
 

@@ -18,7 +18,7 @@ describe('encodeMessage', () => {
   const left = { kind: 'left', id: 'n', incarnation: 9 } as const;
   const base = { from: 'a', timestampS: 7, messageId: '' };
 
-  it('leaves out empty fields, as nodes in the field do', () => {
+  it('omits empty fields, as older nodes do', () => {
     const put = { ...base, type: 'PUT', messageId: 'm', key: 'k', data: new Uint8Array(0), ttlSeconds: 0 } as const;
     expect(text(put)).toBe('{"type":"PUT","from":"a","timestamp":7,"message_id":"m","key":"k"}');
     expect(text({ ...base, type: 'ACK', to: '', key: '' })).toBe(
@@ -27,13 +27,13 @@ describe('encodeMessage', () => {
     expect(text({ ...base, type: 'PING', to: '' })).toBe('{"type":"PING","from":"a","timestamp":7,"message_id":""}');
   });
 
-  it('brackets IPv6 addresses, which old nodes paste into a URL, and writes the port even where it is unknown', () => {
+  it('brackets IPv6 addresses, which older nodes paste into URLs, and writes an unknown port as 0', () => {
     expect(text({ ...base, type: 'SYNC', nodeInfo: node })).toBe(
       '{"type":"SYNC","from":"a","timestamp":7,"message_id":"","node_info":{"id":"n","address":"[::1]","port":0,"http_port":8080,"enclave":"e"}}',
     );
   });
 
-  it('puts what only our nodes know under x', () => {
+  it('puts extension fields under x', () => {
     const extended = { ...node, address: 'h', extension: { incarnation: 9, instance: 'ab' } };
     expect(JSON.parse(text({ ...base, type: 'PONG', to: 'b', nodeInfo: extended }))).toMatchObject({
       node_info: { x: { incarnation: 9, instance: 'ab' } },
@@ -62,7 +62,7 @@ describe('encodeMessage', () => {
     );
   });
 
-  it('writes no x where there is nothing to put there', () => {
+  it('omits x if it would be empty', () => {
     for (const message of [
       { ...base, type: 'PING', to: '', updates: [] },
       { ...base, type: 'PONG', to: '', updates: [] },
@@ -108,8 +108,8 @@ describe('decodeMessage', () => {
     return result.ok ? result.message : result.error;
   };
 
-  describe('decodeMessage', () => {
-    it('reads absent, null and empty optional fields as the same', () => {
+  describe('on ordinary input', () => {
+    it('treats absent, null and empty optional fields the same', () => {
       const bare = { type: 'PUT', from: 'a', key: 'k', message_id: 'm' };
       const expected = {
         type: 'PUT',
@@ -134,7 +134,7 @@ describe('decodeMessage', () => {
       });
     });
 
-    it.each([undefined, null, ''])('puts a node with enclave %j into the default one', (enclave) => {
+    it.each([undefined, null, ''])('reads enclave %j as the default enclave', (enclave) => {
       expect(message({ ...sync, node_info: { ...node, enclave } })).toMatchObject({ nodeInfo: { enclave: 'default' } });
     });
 
@@ -146,14 +146,14 @@ describe('decodeMessage', () => {
       { address: '' },
       { address: 'a b' },
       { address: 'http://a' },
-    ])('reads a node at %j as one that nobody can dial', (parts) => {
+    ])('reads a node with %j as not dialable', (parts) => {
       const result = message({ ...sync, node_info: { ...node, port: 65_536, ...parts } });
       expect(result).toMatchObject({ type: 'SYNC', nodeInfo: { id: 'n', port: 0 } });
-      if (typeof result === 'string' || result.type !== 'SYNC') throw new TypeError('no SYNC');
+      if (typeof result === 'string' || result.type !== 'SYNC') throw new TypeError('expected a SYNC');
       expect(isDialable(result.nodeInfo)).toBe(false);
     });
 
-    it.each([undefined, null, 0])('knows no gossip port from %j', (port) => {
+    it.each([undefined, null, 0])('reads gossip port %j as 0', (port) => {
       expect(message({ ...sync, node_info: { ...node, port } })).toMatchObject({ nodeInfo: { port: 0 } });
     });
 
@@ -161,7 +161,7 @@ describe('decodeMessage', () => {
       ['[2001:DB8::1]', '2001:db8::1'],
       ['2001:db8::1', '2001:db8::1'],
       ['Node-1.Example', 'node-1.example'],
-    ])('normalises the address %s, so that one node is not two', (address, expected) => {
+    ])('normalises the address %s, so that each node has one spelling', (address, expected) => {
       expect(message({ ...sync, node_info: { ...node, address } })).toMatchObject({ nodeInfo: { address: expected } });
     });
 
@@ -172,7 +172,7 @@ describe('decodeMessage', () => {
       expect(message(leave)).toEqual({ type: 'LEAVE', from: 'a', timestampS: 0, messageId: '', incarnation: 5 });
     });
 
-    it('reads updates wherever they go along, and an accusation', () => {
+    it('reads piggybacked updates and accusations', () => {
       const read = [{ kind: 'left', id: 'n', incarnation: 5 }];
       expect(message({ ...ping, x: { reply: true, accused: 5, news: [left] } })).toMatchObject({
         wantsReply: true,
@@ -185,7 +185,7 @@ describe('decodeMessage', () => {
       expect(message({ ...pingReq, x: { ...pingReq.x, news: [left] } })).toMatchObject({ updates: read });
     });
 
-    it('reads an indirect probe, and what became of it', () => {
+    it('reads PINGREQ and PINGACK', () => {
       expect(message(pingReq)).toEqual({
         type: 'PINGREQ',
         from: 'a',
@@ -199,29 +199,29 @@ describe('decodeMessage', () => {
       expect(message({ ...pingAck, x: {} })).toEqual({ ...acked, acked: false });
     });
 
-    it('loses only the updates that are malformed or unknown, never the message', () => {
+    it('skips malformed or unknown updates and keeps the message', () => {
       const entries = [null, { k: 'rumour' }, left, { ...left, inc: -1 }];
       expect(message({ ...ping, x: { news: entries } })).toEqual(message({ ...ping, x: { news: [left] } }));
       expect(message({ ...ping, x: { news: [null] } })).toEqual(message(ping));
       expect(message({ ...news, x: {} })).toMatchObject({ updates: [] });
     });
 
-    it('leaves no extension on a node that sent none', () => {
+    it('adds no extension to a node that sent none', () => {
       expect(Object.keys((message(sync) as { nodeInfo: object }).nodeInfo)).not.toContain('extension');
     });
 
     it.each(['GET', 'WAT', 'put', '', 'constructor', '__proto__', 'hasOwnProperty'])(
-      'ignores the type %j whatever else it holds',
+      'ignores a message of type %j, whatever its other fields are',
       (type) => {
         expect(message({ type, from: 5, key: [], node_info: 'x' })).toEqual({ type: 'UNKNOWN' });
       },
     );
 
-    it('ignores fields it does not know', () => {
+    it('ignores unknown fields', () => {
       expect(message({ ...put, extra: { deep: [[[{}]]] } })).toEqual(message(put));
     });
 
-    it('does not take a field from a prototype a message brings along', () => {
+    it('does not read fields from a __proto__ key in the message', () => {
       expect(decodeMessage(bytes('{"__proto__":{"from":"a","key":"k","message_id":"m"},"type":"PUT"}'))).toEqual({
         ok: false,
         error: 'Invalid message: from',
@@ -282,16 +282,16 @@ describe('decodeMessage', () => {
       ['x.timeout_ms', { ...pingReq, x: { timeout_ms: MAX_PROBE_TIMEOUT_MS + 1 } }],
       ['x', { ...pingAck, x: undefined }],
       ['x.acked', { ...pingAck, x: { acked: 1 } }],
-    ])('rejects a wrong %s: %j', (field, value) => {
+    ])('rejects an invalid %s: %j', (field, value) => {
       expect(decode(value)).toEqual({ ok: false, error: `Invalid message: ${field}` });
     });
 
-    it.each(['key', 'from', 'message_id'])('rejects a %s with half a surrogate pair', (field) => {
+    it.each(['key', 'from', 'message_id'])('rejects a %s with a lone surrogate', (field) => {
       const text = JSON.stringify({ ...put, [field]: 'HERE' }).replace('HERE', 'a\\ud800');
       expect(decodeMessage(bytes(text))).toEqual({ ok: false, error: `Invalid message: ${field}` });
     });
 
-    it('takes texts and numbers at their very limit', () => {
+    it('accepts strings and numbers at their limits', () => {
       const limits = {
         from: text(256),
         key: `${'€'.repeat(341)}a`,
@@ -303,7 +303,7 @@ describe('decodeMessage', () => {
       expect(decode({ ...put, key: '\u0000\n\u007f\u{1f600}' }).ok).toBe(true);
     });
 
-    it('takes a value of exactly the limit and none a byte larger', () => {
+    it('accepts a value at the size limit and rejects one more byte', () => {
       const value = Buffer.alloc(MAX_VALUE_BYTES + 1, 7);
       const largest = message({ ...put, data: value.subarray(1).toString('base64') });
       expect(largest).toMatchObject({ type: 'PUT' });
@@ -311,22 +311,22 @@ describe('decodeMessage', () => {
       expect(message({ ...put, data: value.toString('base64') })).toBe('Invalid message: data');
     });
 
-    it('hands out data that pins no pool and no body', () => {
+    it('returns data that does not retain the buffer pool or the request body', () => {
       const decoded = message({ ...put, data: 'AAEC' }) as { data: Uint8Array };
       expect([...decoded.data]).toEqual([0, 1, 2]);
       expect(decoded.data.buffer.byteLength).toBe(3);
     });
 
     it.each([
-      ['no bytes', ''],
-      ['half a message', '{"type":"PUT"'],
-      ['a list', '[]'],
+      ['an empty body', ''],
+      ['a truncated message', '{"type":"PUT"'],
+      ['an array', '[]'],
       ['null', 'null'],
-      ['a text', '"PUT"'],
+      ['a string', '"PUT"'],
       ['a number', '1'],
       ['two messages', '{"type":"GET"}{"type":"GET"}'],
       ['a byte order mark', '\ufeff{"type":"GET"}'],
-    ])('answers Invalid JSON to %s', (_what, text) => {
+    ])('returns Invalid JSON for %s', (_what, text) => {
       expect(decodeMessage(bytes(text))).toEqual({ ok: false, error: 'Invalid JSON' });
     });
 
@@ -335,8 +335,8 @@ describe('decodeMessage', () => {
       ['an overlong slash', [0xc0, 0xaf]],
       ['a surrogate', [0xed, 0xa0, 0x80]],
       ['a code point beyond Unicode', [0xf4, 0x90, 0x80, 0x80]],
-      ['a sequence cut short', [0xe2, 0x82]],
-    ])('answers Invalid JSON to a key with %s, rather than storing another key', (_what, wrong) => {
+      ['a truncated sequence', [0xe2, 0x82]],
+    ])('returns Invalid JSON for a key with %s, instead of storing a different key', (_what, wrong) => {
       const body = Buffer.concat([
         bytes('{"type":"PUT","from":"a","message_id":"m","key":"k'),
         Buffer.from(wrong),
@@ -345,7 +345,7 @@ describe('decodeMessage', () => {
       expect(decodeMessage(body)).toEqual({ ok: false, error: 'Invalid JSON' });
     });
 
-    it('refuses a body over the limit before looking at it', () => {
+    it('rejects a body over the size limit without parsing it', () => {
       const body = Buffer.alloc(MAX_MESSAGE_BYTES + 1, 0x20);
       body.write(JSON.stringify(put));
       expect(decodeMessage(body)).toEqual({ ok: false, error: 'Invalid JSON' });
@@ -353,28 +353,28 @@ describe('decodeMessage', () => {
     });
   });
 
-  describe('decodeMessage on JSON built to be slow', () => {
-    // JSON.parse does not overflow the stack on these, but ten million brackets take it seconds, during which nothing else runs.
+  describe('on JSON crafted to be slow', () => {
+    // These don't overflow the stack, but JSON.parse would block the event loop for seconds on ten million brackets.
     const million = 10_000_000;
     it.each([
-      ['lists', '['.repeat(million)],
-      ['lists, closed', '['.repeat(million / 2) + ']'.repeat(million / 2)],
-      ['objects', '{"a":'.repeat(million / 5)],
+      ['nested arrays', '['.repeat(million)],
+      ['closed nested arrays', '['.repeat(million / 2) + ']'.repeat(million / 2)],
+      ['nested objects', '{"a":'.repeat(million / 5)],
       [
-        'a field of nested lists',
+        'a field of nested arrays',
         `{"type":"PING","from":"a","z":${'['.repeat(million / 2)}${']'.repeat(million / 2)}}`,
       ],
-      ['a long list', `{"type":"PING","from":"a","z":[${'0,'.repeat(million / 2)}0]}`],
+      ['a long array', `{"type":"PING","from":"a","z":[${'0,'.repeat(million / 2)}0]}`],
       ['many fields', `{"type":"PING","from":"a"${',"z":0'.repeat(million / 6)}}`],
-    ])('refuses %s of ten megabytes by their count, unparsed', (_what, text) => {
+    ])('rejects %s (10 MB) without parsing', (_what, text) => {
       expect(decodeMessage(bytes(text))).toEqual({ ok: false, error: 'Invalid JSON' });
     });
 
-    it('takes nesting within the bound', () => {
+    it('accepts nesting within the limit', () => {
       expect(decode({ ...put, z: JSON.parse('['.repeat(4000) + ']'.repeat(4000)) })).toEqual(decode(put));
     });
 
-    it('does not mistake brackets in the longest texts for nesting', () => {
+    it('does not mistake brackets in long strings for nesting', () => {
       const brackets = (length: number) => '[{,'.repeat(length).slice(0, length);
       const widest = {
         ...put,

@@ -15,14 +15,14 @@ const request = { node_id: 'j', address: '127.0.0.1', gossip_port: 1, http_port:
 const peer = { id: 'n', address: 'h', port: 1, http_port: 2, enclave: 'e' };
 
 describe('decodeBootstrapRequest', () => {
-  it('fills in what older nodes leave out', () => {
+  it('fills in fields that older nodes omit', () => {
     expect(decodeBootstrapRequest(bytes({ node_id: 'j', address: 'H', http_port: 2 }))).toEqual({
       ok: true,
       request: { nodeId: 'j', address: 'h', gossipPort: 0, httpPort: 2, enclave: 'default' },
     });
   });
 
-  it('takes an address that cannot be dialled for none, as nodes have it that run inside another program', () => {
+  it('treats an undialable address as absent, because embedded nodes send those', () => {
     for (const parts of [{ http_port: 0 }, { http_port: undefined }, { http_port: 70_000 }, { http_port: -1 }]) {
       const result = decodeBootstrapRequest(bytes({ ...request, gossip_port: 70_000, ...parts }));
       expect(result).toMatchObject({ ok: true, request: { httpPort: 0, gossipPort: 0 } });
@@ -39,12 +39,12 @@ describe('decodeBootstrapRequest', () => {
     ['enclave', { ...request, enclave: 7 }],
     ['x.instance', { ...request, x: { incarnation: 1 } }],
     ['x.token', { ...request, x: { incarnation: 1, instance: 'i', token: 'x'.repeat(4097) } }],
-  ])('rejects a wrong %s', (field, value) => {
+  ])('rejects an invalid %s', (field, value) => {
     expect(decodeBootstrapRequest(bytes(value))).toEqual({ ok: false, error: `Invalid request: ${field}` });
   });
 
   it.each([[[]], ['x'], [null], [{ ...request, pad: 'x'.repeat(16 * 1024) }]])(
-    'answers Invalid JSON to what is no request',
+    'returns Invalid JSON for a body that is not an object or is too large',
     (value) => {
       expect(decodeBootstrapRequest(bytes(value))).toEqual({ ok: false, error: 'Invalid JSON' });
     },
@@ -61,7 +61,7 @@ describe('decodeBootstrapAnswer', () => {
     });
   });
 
-  it.each([null, undefined, []])('reads peers %j as none', (peers) => {
+  it.each([null, undefined, []])('reads peers %j as an empty list', (peers) => {
     expect(decodeBootstrapAnswer(bytes({ success: true, peers }))).toEqual({
       ok: true,
       answer: { peers: [] },
@@ -75,17 +75,17 @@ describe('decodeBootstrapAnswer', () => {
     ['Invalid answer: success', { success: false, peers: [] }],
     ['Invalid answer: peers', { success: true, peers: {} }],
     ['Invalid answer: peers', { success: true, peers: 'n' }],
-  ])('answers %s to %j', (error, value) => {
+  ])('returns %s for %j', (error, value) => {
     expect(decodeBootstrapAnswer(bytes(value))).toEqual({ ok: false, error });
   });
 
-  it('takes as many peers as the limit says and counts the rest as skipped', () => {
+  it('accepts peers up to the limit and counts the rest as skipped', () => {
     const peers = Array.from({ length: MAX_BOOTSTRAP_PEERS + 5 }, (_, i) => ({ ...peer, id: `n${i}` }));
     const result = decodeBootstrapAnswer(bytes({ success: true, peers }));
     expect(result.ok && [result.answer.peers.length, result.skipped]).toEqual([MAX_BOOTSTRAP_PEERS, 5]);
   });
 
-  it('refuses nesting of megabytes unparsed', () => {
+  it('rejects megabytes of nesting without parsing', () => {
     expect(decodeBootstrapAnswer(Buffer.alloc(4_000_000, '['))).toEqual({ ok: false, error: 'Invalid JSON' });
   });
 });
@@ -93,7 +93,7 @@ describe('decodeBootstrapAnswer', () => {
 const zeros = (bytes: number): string => Buffer.alloc(bytes).toString('base64');
 
 describe('a digest on the wire', () => {
-  it('is its numbers in network byte order, as base64', () => {
+  it('is the base64 of its numbers in network byte order', () => {
     expect(encodeViewDigest([1, 0xfffefdfc])).toBe('AAAAAf/+/fw=');
   });
 
@@ -102,21 +102,21 @@ describe('a digest on the wire', () => {
   });
 
   it.each([
-    ['nothing', undefined],
+    ['undefined', undefined],
     ['empty', ''],
     ['a number', 4],
-    ['a list', [0]],
-    ['of half a number', zeros(2)],
-    ['of one and a half', zeros(6)],
-    ['of three buckets', zeros(12)],
-    ['of more buckets than there may be', zeros(8 * MAX_DIGEST_BUCKETS)],
-    ['not canonical', 'AAAAAQ'],
-    ['of another alphabet', 'AAAAAf_-_fw='],
-  ])('is refused where it is none: %s', (_what, value) => {
+    ['an array', [0]],
+    ['half a number', zeros(2)],
+    ['one and a half numbers', zeros(6)],
+    ['three buckets', zeros(12)],
+    ['too many buckets', zeros(8 * MAX_DIGEST_BUCKETS)],
+    ['non-canonical base64', 'AAAAAQ'],
+    ['the base64url alphabet', 'AAAAAf_-_fw='],
+  ])('is rejected if it is invalid: %s', (_what, value) => {
     expect(decodeViewDigest(value)).toBeUndefined();
   });
 
-  it.prop([fc.anything()])('is read without a throw, whatever it is', (value) => {
+  it.prop([fc.anything()])('never makes the decoder throw', (value) => {
     expect(() => decodeViewDigest(value)).not.toThrow();
   });
 });

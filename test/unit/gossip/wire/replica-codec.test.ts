@@ -30,7 +30,7 @@ function given(entries: readonly Entry[]): readonly Entry[] {
   return result.ok && result.request.op === 'give' ? result.request.entries : [];
 }
 
-/** A question as it would be with one field of its first entry another. */
+/** Encodes a `give` request with one field of its entry replaced. */
 function spoiled(field: string, value: unknown): Uint8Array {
   const bytes = encodeReplicaRequest({ op: 'give', ...ORIGIN, entries: [entry(NOW_MS)] });
   const question = decodeCbor(bytes, BOUNDS) as { entries: Record<string, unknown>[] };
@@ -39,18 +39,18 @@ function spoiled(field: string, value: unknown): Uint8Array {
 }
 
 describe('replica codec', () => {
-  test('the largest value passes, as the last of a batch', () => {
+  test('accepts the largest value at the end of a full batch', () => {
     const full = entry(NOW_MS, { bytes: new Uint8Array(MAX_BATCH_BYTES) });
     const largest = entry(NOW_MS, { key: 'k'.repeat(MAX_KEY_BYTES), bytes: new Uint8Array(MAX_VALUE_BYTES).fill(7) });
     expect(given([full, largest]).map(({ bytes }) => bytes.byteLength)).toEqual([MAX_BATCH_BYTES, MAX_VALUE_BYTES]);
   });
 
-  test('a decoded value keeps nothing alive but itself', () => {
+  test('decodes each value into its own buffer', () => {
     const entries = Array.from({ length: 100 }, (_, i) => entry(NOW_MS, { key: `k${i}`, text: `value ${i}` }));
     for (const { bytes } of given(entries)) expect(bytes.buffer.byteLength).toBe(bytes.byteLength);
   });
 
-  test('what was encoded is not overwritten by what is encoded next', () => {
+  test('does not overwrite an encoded message when it encodes the next', () => {
     const encode = (text: string) => encodeReplicaAnswer({ op: 'read', ...AUTHOR, entry: entry(NOW_MS, { text }) });
     const first = encode('first');
     const before = Buffer.from(first).toString('hex');
@@ -58,7 +58,7 @@ describe('replica codec', () => {
     expect(Buffer.from(first).toString('hex')).toBe(before);
   });
 
-  test('a large answer takes memory for itself and not for four of its kind', () => {
+  test('allocates little extra memory for a large answer', () => {
     const bytes = encodeReplicaAnswer({
       op: 'read',
       ...AUTHOR,
@@ -67,7 +67,7 @@ describe('replica codec', () => {
     expect(bytes.buffer.byteLength).toBeLessThan(bytes.byteLength + 16 * 1024);
   });
 
-  test('a list with one item too many is refused', () => {
+  test('rejects a list with one item too many', () => {
     const keys = Array.from({ length: MAX_REPLICA_ITEMS + 1 }, (_, i) => `k${i}`);
     const decode = (wanted: readonly string[]) =>
       decodeReplicaRequest(encodeReplicaRequest({ op: 'fetch', ...ORIGIN, keys: wanted }), timeOf(NOW_MS)).ok;
@@ -90,25 +90,25 @@ describe('replica codec', () => {
     ['version', [NOW_MS, -1, Buffer.from('n')]],
     ['version', [NOW_MS, 0, Buffer.from('\n')]],
     ['version', [1e15, 0, Buffer.from('n')]],
-  ])('an entry with a wrong %s is refused', (field, value) => {
+  ])('rejects an entry with an invalid %s', (field, value) => {
     expect(decodeReplicaRequest(spoiled(field, value), timeOf(NOW_MS)).ok).toBe(false);
   });
 
-  test('an entry with nothing wrong is taken', () => {
+  test('accepts a valid entry', () => {
     expect(decodeReplicaRequest(spoiled('ttl', 600), timeOf(NOW_MS)).ok).toBe(true);
   });
 
   test.each([
     ['a date', new Date(0)],
     ['a big integer', 2n ** 60n],
-    ['a pattern', /a/],
-    ['nothing', null],
+    ['a regular expression', /a/],
+    ['null', null],
     ['a set', new Set([1])],
-  ])('%s is refused before it is made', (_name, value) => {
+  ])('rejects %s before constructing it', (_name, value) => {
     expect(decodeCbor(lenient.encode([value]), BOUNDS)).toBeUndefined();
   });
 
-  test('items without end, and beyond the bounds, are refused', () => {
+  test('rejects indefinite-length items and input over the limits', () => {
     const endless = Buffer.from([0x9f, 0x01, 0xff]);
     const nested = Buffer.alloc(100_000, 0x81);
     const promised = Buffer.from([0x9a, 0xff, 0xff, 0xff, 0xff, 0x01]);
@@ -118,7 +118,7 @@ describe('replica codec', () => {
     expect(decodeCbor(encodeCbor([1, 2, 3]), { maxBytes: 3, maxValues: 4 })).toBeUndefined();
   });
 
-  test('an answer to a read says when what it knows of has expired, or leaves that out', () => {
+  test('round-trips a read answer with or without an expiry time', () => {
     const { version } = entry(NOW_MS);
     for (const answer of [
       { op: 'read', ...AUTHOR, version, expiredMs: NOW_MS },
@@ -128,7 +128,7 @@ describe('replica codec', () => {
     }
   });
 
-  test('an answer that says nothing of its author is none', () => {
+  test('rejects an answer that does not identify its sender', () => {
     expect(decodeReplicaAnswer(encodeCbor({ op: 'give', taken: 1 }), 'give', timeOf(NOW_MS))).toBeUndefined();
   });
 });

@@ -42,7 +42,7 @@ const info: NodeInfo = {
   extension: { incarnation: 5, instance: 'ab' },
 };
 
-describe('update on the wire', () => {
+describe('an update on the wire', () => {
   it.each<[object, MembershipUpdate]>([
     [
       { k: 'alive', n: { ...node, address: '[::1]' } },
@@ -86,12 +86,12 @@ describe('update on the wire', () => {
         },
       },
     ],
-  ])('%j reads as what it was written from, field by field', (json, update) => {
+  ])('round-trips %j', (json, update) => {
     expect(readUpdate(json)).toEqual(update);
     expect(JSON.stringify(updateJson(update))).toBe(JSON.stringify(json));
   });
 
-  it('incarnation 0 is what an older node has, and is read', () => {
+  it('accepts incarnation 0, which older nodes have', () => {
     expect(readUpdate({ ...suspect, inc: 0 })).toMatchObject({ incarnation: 0 });
     expect(readUpdate({ k: 'alive', n: { ...node, x: undefined } })).toMatchObject({ kind: 'alive' });
   });
@@ -126,23 +126,23 @@ describe('update on the wire', () => {
     { k: 'alive', n: [] },
     { k: 'alive', n: { ...node, http_port: '8080' } },
     { k: 'alive', n: { ...node, x: { incarnation: 5 } } },
-  ])('malformed or unknown item costs itself alone: %j', (entry) => {
+  ])('skips only the malformed or unknown item: %j', (entry) => {
     expect(readUpdate(entry)).toBeUndefined();
     expect(readUpdates([heard, entry, left])).toEqual([readUpdate(heard), readUpdate(left)]);
   });
 
-  it('field that only later versions know is ignored', () => {
+  it('ignores fields added by later releases', () => {
     for (const entry of [suspect, heard, left, removed]) {
       expect(readUpdate({ ...entry, later: { than: 'this' } })).toEqual(readUpdate(entry));
     }
   });
 
-  it('more than the most items are not read', () => {
+  it('reads at most MAX_UPDATES items', () => {
     const entries = Array.from({ length: MAX_UPDATES + 1 }, (_, inc) => ({ ...left, inc }));
     expect(readUpdates(entries)).toEqual(entries.slice(0, MAX_UPDATES).map(readUpdate));
   });
 
-  it('largest item stays within its bound, however much JSON escapes', () => {
+  it('stays within the size limit even with maximal JSON escaping', () => {
     const quotes = '"'.repeat(256);
     const host = ['a'.repeat(63), 'b'.repeat(63), 'c'.repeat(63), 'd'.repeat(61)].join('.');
     const extension = { incarnation: MAX, instance: '"'.repeat(64) };
