@@ -330,9 +330,9 @@ describe('a manual merge', () => {
   });
 
   test.each([
-    ['nothing listens at the address', 9, 'no-answer', /No node/],
+    ['nothing listens at the address', 9, 'no-answer', /No cluster member answered/],
     ["the address is the node's own", 1, 'cannot-merge', /is this node/],
-    ['the other cluster has a different name', 4, 'refused', /another cluster \(--cluster\)/],
+    ['the other cluster has a different name', 4, 'refused', /another cluster; check --cluster/],
     ['the same node id exists in both clusters', 6, 'refused', /both clusters have a node with the id a2/],
   ])('changes nothing if %s', async (_, machine, kind, detail) => {
     const [a1] = await site.startAll('a', [1, 2], () => ({ seeds: [1], config: { cluster: 'a' } }));
@@ -381,7 +381,7 @@ describe('a node with a data directory', () => {
     const [first] = await site.startAll('n', [1], withDisks(ALL));
     await site.run(120);
     expect(checks(first)).toMatch(
-      /\[-\] peers: 0 live; waiting for the members of cluster \w+ .*n\d at 10.0.0.\d:8080, n\d at/,
+      /\[-\] peers: 0 live; waiting for members of cluster \w+ .*n\d at 10.0.0.\d:8080, n\d at/,
     );
     expect([await site.put(first, 'k'), (await site.next(first)).ok]).toEqual([202, false]);
     const [second] = await site.startAll('n', [2], withDisks(ALL));
@@ -558,7 +558,10 @@ describe('a node without a data directory', () => {
     const [first] = await site.startAll('n', ALL, () => ({ seeds: ALL }));
     await site.stop(first);
     const [moved] = await site.startAll('n', [1], () => ({ port: 9000, seeds: ALL.map((seed) => at(seed, 9000)) }));
-    expect(await site.next(moved)).toEqual({ ok: false, detail: 'n1 is the only node: its values end with it' });
+    expect(await site.next(moved)).toEqual({
+      ok: false,
+      detail: 'n1 is the only node; stopping it would lose all values',
+    });
   });
 });
 
@@ -569,7 +572,7 @@ describe('a join refusal lasts only while the refusing node runs', () => {
       const [old] = await site.startAll('n', ALL, () => ({ seeds: ALL }));
       const fresh = site.start('n1', 4, { seeds: ALL });
       await site.run(5);
-      expect(checks(fresh)).toContain('it bears the same node id');
+      expect(checks(fresh)).toContain('it has the same node id as this node');
       void site.world[end](old);
       await site.run(45);
       expect([isReady(fresh), site.clusters]).toEqual([true, ['n1 n2 n3']]);

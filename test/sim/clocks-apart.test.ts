@@ -49,6 +49,6 @@ describe.each([HOUR_MS, -YEAR_MS])('a node whose clock is off by %i ms', (offMs)
     cluster.start(seat);
     await world.run(20_000);
     expect(seat.node?.core.store.keys({}).keys).toHaveLength(50);
-    expect(lines.some((line) => line.includes('the clock of a node differs') && line.includes('peer=n3'))).toBe(true);
+    expect(lines.some((line) => line.includes('clock skew with a peer') && line.includes('peer=n3'))).toBe(true);
   });
 });

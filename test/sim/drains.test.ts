@@ -59,7 +59,7 @@ describe('a drain task', () => {
     for (const told of [task, b.core.operations.tasks()[0] as Task]) {
       expect([stateOf(told), dataOf(told)]).toEqual([
         ['failed', 'failed'],
-        `no other node is known to hold ${VALUES} values`,
+        `${VALUES} values not confirmed on any other node`,
       ]);
     }
     expect(a.leftBehind).toBe(VALUES);

@@ -94,7 +94,7 @@ describe('a group that has lost managers', () => {
     world.kill(nodes[2]);
     await world.run(20 * MINUTE_MS);
     expect(managers.starts).toHaveLength(12);
-    expect(nodes[0].core.groups.plan('managers').detail).toContain('12 were started within an hour');
+    expect(nodes[0].core.groups.plan('managers').detail).toContain('hourly limit reached with 12 starts');
   });
 
   test('does not let new managers that find no peers start more managers', async () => {
@@ -179,7 +179,7 @@ describe('a group that has lost managers', () => {
     managers.startOne(3, [nodes[0].address]);
     await world.run(5 * MINUTE_MS);
     expect(managers.starts).toEqual([]);
-    expect(nodes[1].core.groups.plan('managers').detail).toContain('different sizes');
+    expect(nodes[1].core.groups.plan('managers').detail).toContain('disagree about the group size');
   });
 });
 

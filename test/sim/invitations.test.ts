@@ -75,7 +75,10 @@ describe('a running node that is given a token', () => {
     await world.run(SECOND_MS);
     expect(b.core.operations.tasks()).toMatchObject([{ kind: 'join', target: 'guest', by: 'n1', state: 'done' }]);
     world.kill(a);
-    expect(await accept(late, used)).toMatchObject({ kind: 'refused', detail: expect.stringContaining('used once') });
+    expect(await accept(late, used)).toMatchObject({
+      kind: 'refused',
+      detail: expect.stringContaining('single-use join token was already used'),
+    });
     expect(b.peers).not.toContain('late');
   });
 });

@@ -111,7 +111,7 @@ test("rejects a target whose storage limit is too small for the source's data", 
   await world.run(5 * SECOND_MS);
   expect(await begin('c', 'e')).toEqual({
     kind: 'refused',
-    reason: 'c holds 1.4 MiB, and e may hold 1.0 MiB: start it with more --max-storage-mb',
+    reason: 'c stores 1.4 MiB, but e is limited to 1.0 MiB; restart it with a higher --max-storage-mb',
   });
 });
 

@@ -24,7 +24,7 @@ test('a migration succeeds with an older node in the enclave, but is refused if 
     { source: 'old', target: 'd' },
     { source: 'c', target: 'old' },
   ]) {
-    const reason = 'old takes part in no move: it has no --data-dir, or is of an older version';
+    const reason = 'old does not support migrations: it has no --data-dir or runs an older version';
     expect(await a.core.moves.begin(wish)).toEqual({ kind: 'refused', reason });
   }
 

@@ -355,7 +355,7 @@ describe('with a full disk', () => {
     await begin('c', 'd');
     await world.run(2 * MINUTE_MS);
     expect([taskAt('a').state, nodeOf('c').process.hasEnded]).toEqual(['running', false]);
-    expect(taskAt('a').steps.at(-1).detail).toBe('the source declines yet: its log says why');
+    expect(taskAt('a').steps.at(-1).detail).toBe('the source is still declining; see its log');
     seats.get('c').disk.fault = undefined;
     expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);
     expect(taskAt('a').state).toBe('done');

@@ -92,7 +92,7 @@ describe('removing a permanently dead node', () => {
     await world.run(5 * SECOND_MS);
     const [task] = c.core.operations.tasks();
     expect(task.state).toBe('done');
-    expect(task.steps.at(-1)?.detail).toContain(old.peers.includes(e.id) ? 'old' : 'none of 4 members');
+    expect(task.steps.at(-1)?.detail).toContain(old.peers.includes(e.id) ? 'old' : 'none of the 4 members');
     await world.run(60 * SECOND_MS);
     for (const node of [a, b, c, d]) expect(node.peers).not.toContain(e.id);
   });
@@ -148,7 +148,7 @@ describe('an unresponsive node', () => {
       expect(await remove(a, e)).toMatchObject({ kind: 'accepted' });
       await world.run(10 * SECOND_MS);
       expect([tasksOf(a), e.core.serving.removal]).toEqual([[['remove', e.id, 'failed']], undefined]);
-      expect(stepsOf(a)).toEqual([expect.stringMatching(/^(available|slow): .* not removed without force$/)]);
+      expect(stepsOf(a)).toEqual([expect.stringMatching(/^(available|slow): .* use force to remove it anyway$/)]);
       for (const node of [a, b, c, d]) expect(node.peers).toContain(e.id);
     }
   });
@@ -157,7 +157,9 @@ describe('an unresponsive node', () => {
     world.cutPower(e);
     expect(await remove(a, e)).toMatchObject({ kind: 'accepted' });
     await world.run(3 * SECOND_MS);
-    expect(stepsOf(b)).toEqual([expect.stringContaining('waiting until it counts as dead, or answers: it is silent')]);
+    expect(stepsOf(b)).toEqual([
+      expect.stringContaining('waiting for the node to answer or be marked dead: it is not answering'),
+    ]);
     await world.run(12 * SECOND_MS);
     expect(tasksOf(d)).toEqual([['remove', e.id, 'done']]);
   });

@@ -79,7 +79,7 @@ for 2–8 s. The *healthy by* columns are what the Lifeguard paper counts (A. Da
 their sum is its FP, and *healthy by healthy* is its FP−. *Without local health*, a node is evicted after three consecutive failed
 probe rounds, whether unanswered or refused. It gets no suspicion period in which to refute, and timeouts are never extended.`,
   head: [
-    'trouble',
+    'fault',
     'nodes',
     'seeds',
     'evictions',

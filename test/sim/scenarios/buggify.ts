@@ -240,7 +240,10 @@ export class Buggify {
   }
 }
 
-/** Picks the baseline network conditions for a run. Most stay healthy, so that a failure is easier to attribute. */
+/**
+ * Picks the baseline network conditions for a run. Each degradation is usually off, so that failures are easier to
+ * diagnose.
+ */
 function drawBase(rng: Rng, kindShare: number, corruption: boolean): Partial<Conditions> {
   const base: { -readonly [Name in keyof Conditions]?: Conditions[Name] } = {};
   const isOn = (): boolean => chance(rng, kindShare * 0.7);

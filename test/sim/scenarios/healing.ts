@@ -31,8 +31,8 @@ function watchManagers(world: World, managers: SimManagers, coolDownMs: number):
 }
 
 /**
- * A manager never steps down for one that took the slot later, unless it was replaced while it was away. The manager it
- * stepped down for may have exited since.
+ * A manager never steps down for a later holder of its slot, unless it was replaced while it was away. The other holder
+ * may have exited since.
  */
 function watchSeniority(world: World, managers: SimManagers): void {
   const endedMs = new Map<SimHost, number>();

@@ -141,13 +141,13 @@ function leftOver(movers: Movers): string | undefined {
 }
 
 /**
- * Returns the sources that handed over in person. If a source is gone during a partition, two nodes may each replace
+ * Returns the sources that handed off their data themselves. If a source is gone during a partition, two nodes may each replace
  * it, and both remain members.
  */
 function givenPlaces({ nodes: [node] }: Movers): readonly string[] {
   const done = node?.core.moves.all().filter(({ state }) => state === 'done') ?? [];
   return done
-    .filter(({ steps }) => steps.some(({ detail }) => detail.includes('handed over')))
+    .filter(({ steps }) => steps.some(({ detail }) => detail.includes('handed off its data')))
     .map(({ target }) => target);
 }
 
