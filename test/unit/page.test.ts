@@ -43,27 +43,27 @@ describe("the page's findings", () => {
 
   test('describe a healthy cluster', () => {
     expect(said(overview([node('a'), node('b', { children: ['laptop'] }), node('c')]))).toEqual([
-      'All 3 nodes answer, and laptop is attached to b.',
-      'Writes reach their quorum: 3 of 3 replicas answer, 2 are needed.',
+      'All 3 nodes are up, and laptop is attached to b.',
+      'Writes reach a quorum: 3 of 3 replicas are up and 2 are needed.',
     ]);
   });
 
   test('describe a single node', () => {
-    expect(said(overview([node('a')]))).toEqual(['This node is alone: what is written here is nowhere else.']);
+    expect(said(overview([node('a')]))).toEqual(['This node is alone, so its writes are not replicated.']);
   });
 
   test('report a removal first', () => {
     const unready = ['removed by b'];
     expect(said(overview([node('a', { state: 'removed' }), node('b'), node('c')], { unready }))).toEqual([
-      'This node was removed from its cluster: it takes no writes, and has no values for clients.',
+      'This node was removed from its cluster. It does not accept writes or serve values.',
       'This node is not ready: removed by b.',
     ]);
   });
 
   test('describe a dead node that leaves a quorum, and its orphaned transient', () => {
     expect(said(overview([node('a'), node('b'), dead]))).toEqual([
-      'c has not answered for 12 s.',
-      'Writes still reach their quorum: 2 of 3 replicas answer, 2 are needed. One more loss, and they do not.',
+      'c has not responded for 12 s.',
+      'Writes still reach a quorum: 2 of 3 replicas are up and 2 are needed. One more failure would break the quorum.',
       'laptop has lost the node that it was attached to.',
     ]);
   });
@@ -71,11 +71,11 @@ describe("the page's findings", () => {
   test('report a lost quorum first', () => {
     const suspect = node('b', { state: 'suspect', failed_probes: 2 });
     expect(said(overview([node('a'), suspect, dead]), { pending: 4, refused: 0 })).toEqual([
-      'Writes reach no quorum: 1 of 3 replicas answers, 2 are needed. They are answered 202.',
-      'c has not answered for 12 s.',
-      'b may be gone: it missed 2 probes.',
+      'Writes cannot reach a quorum and return 202: 1 of 3 replicas is up and 2 are needed.',
+      'c has not responded for 12 s.',
+      'b may be down: it missed 2 probes.',
       'laptop has lost the node that it was attached to.',
-      'Some writes found no quorum in time: 4 recent writes here.',
+      'Some writes did not reach a quorum in time: 4 recent writes on this node.',
     ]);
   });
 
@@ -87,9 +87,9 @@ describe("the page's findings", () => {
     ];
     const seen = overview([node('a'), node('b'), node('c'), lost], { enclaves });
     expect(findingsOf(seen, clusterOf(seen), CALM).map(({ tone, text, advice }) => [tone, text, advice])).toEqual([
-      ['bad', 'Enclave reports has no quorum: 0 of 1 replicas answer, 1 is needed.', 'down'],
-      ['bad', 'd has not answered', 'down'],
-      ['good', 'Writes reach their quorum: 3 of 3 replicas answer, 2 are needed.', undefined],
+      ['bad', 'Enclave reports has no quorum: 0 of 1 replicas are up and 1 is needed.', 'down'],
+      ['bad', 'd has not responded', 'down'],
+      ['good', 'Writes reach a quorum: 3 of 3 replicas are up and 2 are needed.', undefined],
     ]);
   });
 
@@ -102,12 +102,12 @@ describe("the page's findings", () => {
     expect(findingsOf(seen, clusterOf(seen), CALM).filter(({ tone }) => tone !== 'good')).toEqual([
       {
         tone: 'warn',
-        text: '10.0.0.7:8080 belongs to another cluster, c2. The two are kept separate.',
+        text: '10.0.0.7:8080 belongs to another cluster (c2). The two clusters are kept separate.',
         advice: 'other',
       },
       {
         tone: 'warn',
-        text: '[fd00::7]:8080 belongs to another cluster, c3. The two are kept separate.',
+        text: '[fd00::7]:8080 belongs to another cluster (c3). The two clusters are kept separate.',
         advice: 'other',
       },
     ]);
@@ -116,8 +116,8 @@ describe("the page's findings", () => {
   test('describe a transient with and without a parent', () => {
     const transient = (parent: string | null) =>
       overview([node('a'), node('b')], { role: 'transient', parent, enclaves: [] });
-    expect(said(transient('b'))).toContain('What is written here goes through b.');
-    expect(said(transient(null))[0]).toMatch(/^This node is attached to nobody/);
+    expect(said(transient('b'))).toContain('Writes to this node go through b.');
+    expect(said(transient(null))[0]).toMatch(/^This node is not attached to any other node/);
   });
 });
 

@@ -51,7 +51,9 @@ test('retries a briefly stalled node if no other node answers', async () => {
 
 test('fails after ten seconds if the only node hangs', async () => {
   answerWith(hang);
-  const call = expect(connect('a').put('k', 'v')).rejects.toThrow(/^cannot reach http:\/\/a:8080: it hangs/);
+  const call = expect(connect('a').put('k', 'v')).rejects.toThrow(
+    /^cannot reach http:\/\/a:8080: the node has been unresponsive/,
+  );
   await vi.advanceTimersByTimeAsync(10_000);
   await call;
   expect(vi.getTimerCount()).toBe(0);
@@ -84,7 +86,7 @@ test('waits for Retry-After before retrying a busy node', async () => {
   expect(asked.map(({ ms }) => ms)).toEqual([0, 2000]);
   answerWith(() => busy(60));
   await expect(repram.get('k')).rejects.toThrow(
-    'http://a:8080 answered 429: Slow down; it is busy for longer than the 5 s that were allowed',
+    'http://a:8080 returned 429: Slow down; cannot retry within the 5 s timeout',
   );
   await expect(repram.get('k')).rejects.toBeInstanceOf(Busy);
 });
@@ -92,7 +94,7 @@ test('waits for Retry-After before retrying a busy node', async () => {
 test('throws Busy if the retry of a busy node hangs or comes too late', async () => {
   const busy = () => new Response('Slow down', { status: 503, headers: { 'retry-after': '1' } });
   const repram = connect('a', { timeout: '1.5s' });
-  const told = expect.objectContaining({ name: 'Busy', message: expect.stringContaining('than the 1.5 s that') });
+  const told = expect.objectContaining({ name: 'Busy', message: expect.stringContaining('within the 1.5 s timeout') });
   answerWith((call) => (asked.length === 1 ? busy() : hang(call)));
   const silent = expect(repram.get('k')).rejects.toEqual(told);
   await vi.advanceTimersByTimeAsync(1500);
@@ -121,7 +123,7 @@ test.each([
       .put('k', 'v')
       .catch((error: unknown) => error);
     expect(error).toBeInstanceOf(type);
-    expect(error).toMatchObject({ status, message: `http://a:8080 answered ${status}: No` });
+    expect(error).toMatchObject({ status, message: `http://a:8080 returned ${status}: No` });
     expect(asked).toHaveLength(count);
   },
 );
@@ -143,7 +145,7 @@ test('reads a value as text, JSON or bytes, and returns undefined for a missing 
   expect(await repram.getJson('k')).toEqual({ a: 1 });
   answerWith(() => found(new Uint8Array([255])));
   expect(await repram.getBytes('k')).toEqual(new Uint8Array([255]));
-  await expect(repram.get('k')).rejects.toThrow("the value of 'k' is not text: read its bytes");
+  await expect(repram.get('k')).rejects.toThrow("the value of 'k' is not valid UTF-8; read it as bytes");
   answerWith(() => found('{'));
   await expect(repram.getJson('k')).rejects.toBeInstanceOf(NotReadable);
   answerWith(() => new Response(null, { status: 404 }));
@@ -157,20 +159,25 @@ test('reads a value as text, JSON or bytes, and returns undefined for a missing 
 test('rejects bad arguments with a helpful message and sends nothing', async () => {
   const repram = connect('a');
   const mistakes: readonly [unknown, RegExp][] = [
-    [repram.put('k', 'v', { tll: 60 } as object), /^put has no option 'tll': put takes ttl, signal$/],
-    [repram.put('k', 'v', 60 as unknown as object), /^the options of put are an object, not 60/],
-    [repram.put('k', 'v', { ttl: '10 minutes' }), /^ttl '10 minutes' is no time: it takes '30s', '10m'/],
-    [repram.put('k', undefined), /^a value is text, bytes or JSON, not undefined$/],
-    [repram.put('k', Promise.resolve(1)), /not a Promise: await it first$/],
-    [repram.put('k', new Map([[1, 2]])), /not a Map$/],
-    [repram.put('k', new Uint8Array(10 * 1024 * 1024 + 1)), /^a value has at most 10485760 bytes/],
-    [repram.get(undefined as unknown as string), /^a key is text, not undefined$/],
-    [repram.get('..'), /cannot be sent by fetch/],
-    [repram.get('\ud800'), /half a surrogate pair/],
-    [repram.get('ü'.repeat(513)), /^a key has at most 1024 bytes/],
+    [repram.put('k', 'v', { tll: 60 } as object), /^unknown option 'tll' for put; valid options are ttl, signal$/],
+    [repram.put('k', 'v', 60 as unknown as object), /^options for put must be an object, got 60/],
+    [
+      repram.put('k', 'v', { ttl: '10 minutes' }),
+      /^option 'ttl' must be a duration such as '30s', '10m'.*; got '10 minutes'$/,
+    ],
+    [repram.put('k', undefined), /^value must be a string, bytes or JSON-serializable; got undefined$/],
+    [repram.put('k', Promise.resolve(1)), /got a Promise \(did you forget to await it\?\)$/],
+    [repram.put('k', new Map([[1, 2]])), /got a Map$/],
+    [repram.put('k', new Uint8Array(10 * 1024 * 1024 + 1)), /^value must be at most 10485760 bytes/],
+    [repram.get(undefined as unknown as string), /^key must be a non-empty string; got undefined$/],
+    [repram.get('..'), /fetch treats it as a relative path/],
+    [repram.get('\ud800'), /an unpaired surrogate/],
+    [repram.get('ü'.repeat(513)), /^key must be 1 to 1024 bytes/],
   ];
   for (const [call, message] of mistakes) await expect(call).rejects.toThrow(message);
-  expect(() => repram.keys({ prefix: 'a' } as unknown as string)).toThrow(/^keys takes a prefix as text first/);
+  expect(() => repram.keys({ prefix: 'a' } as unknown as string)).toThrow(
+    /^the first argument of keys must be a prefix string/,
+  );
   expect(() => connect('ftp://a')).toThrow(BadUsage);
   expect(() => connect([])).toThrow(/at least one node/);
   expect(asked).toEqual([]);

@@ -6,7 +6,7 @@ const ended = (signal: AbortSignal): Promise<never> =>
 
 test('a timeout error reports the full timeout, even if it started earlier', async () => {
   const late = within(1250, undefined, ended, performance.now() - 2000);
-  await expect(late).rejects.toThrow(/^no answer within 1.25 s$/);
+  await expect(late).rejects.toThrow(/^no response within 1.25 s$/);
 });
 
 test('a finite timeout aborts slow work, and an infinite one never fires', async () => {

@@ -19,15 +19,15 @@ test('parses one token per line, with its name and permissions', () => {
 });
 
 test.each([
-  ['# nobody', 'it holds no token'],
-  [`${ALICE} alice read\nshort bob read`, 'line 2: the token is not allowed: it has 5 characters'],
-  [ALICE, 'line 1: a name has 1 to 30'],
-  [`${ALICE} ${BOB}-and-more-than-30-characters read`, 'line 1: a name has 1 to 30'],
-  [`${ALICE} alice`, 'what "alice" may is not clear; a line is TOKEN NAME read or TOKEN NAME read,write'],
-  [`${ALICE} alice write`, 'what "alice" may'],
-  [`${ALICE} alice read\n${ALICE} bob read`, 'line 2: this is the token of "alice" as well'],
-  [`${ALICE} alice read\n${BOB} alice read`, 'line 2: another token has the name "alice"'],
-  [Array.from({ length: MAX_CLIENT_TOKENS + 1 }, (_, i) => `${ALICE}${i} a${i} read`).join('\n'), 'takes at most 100'],
+  ['# nobody', 'no tokens found'],
+  [`${ALICE} alice read\nshort bob read`, 'line 2: invalid token: too short (length 5)'],
+  [ALICE, 'line 1: invalid name; expected 1 to 30'],
+  [`${ALICE} ${BOB}-and-more-than-30-characters read`, 'line 1: invalid name; expected 1 to 30'],
+  [`${ALICE} alice`, 'invalid permissions for "alice"; each line must be "TOKEN NAME read" or "TOKEN NAME read,write"'],
+  [`${ALICE} alice write`, 'invalid permissions for "alice"'],
+  [`${ALICE} alice read\n${ALICE} bob read`, 'line 2: duplicate token, already used by "alice"'],
+  [`${ALICE} alice read\n${BOB} alice read`, 'line 2: duplicate name "alice"'],
+  [Array.from({ length: MAX_CLIENT_TOKENS + 1 }, (_, i) => `${ALICE}${i} a${i} read`).join('\n'), 'the limit is 100'],
 ])('reports an invalid file without revealing a token: %j', (text, why) => {
   const parsed = parseClientTokens(text);
   expect(parsed).toMatchObject({ ok: false, detail: expect.stringContaining(why) });
@@ -54,16 +54,16 @@ test('reloads a changed file at the next poll, and keeps the previous tokens if 
     expect(who()).toEqual([undefined, 'bob', undefined]);
   }
   expect(log.messages('warn')).toEqual([
-    'no client tokens are taken from "tokens": it cannot be read: ENOENT; the former ones stay in use',
-    expect.stringContaining('"tokens": it holds no token'),
+    'cannot reload client tokens from "tokens": cannot read the file: ENOENT; keeping the previous tokens',
+    expect.stringContaining('"tokens": no tokens found'),
   ]);
   expect(tokens.holderOf(tokens.own)).toMatchObject({ may: 'write' });
 });
 
 test.each([
-  ['', 'it holds no token'],
-  ['\n', 'it holds no token'],
-  [`${ALICE} alice all`, 'line 1: what "alice" may is not clear'],
+  ['', 'no tokens found'],
+  ['\n', 'no tokens found'],
+  [`${ALICE} alice all`, 'line 1: invalid permissions for "alice"'],
 ])('fails to start if the file contains %j', async (text, why) => {
   const open = ClientTokens.open({ clientTokensFile: 'tokens', clusterSecrets: [] } as never, {
     read: async () => ({ kind: 'read', text }),

@@ -109,23 +109,23 @@ test('ignores fields from a later release', () => {
 });
 
 test.each([
-  ['is empty', '', 'it is not a JSON object'],
-  ['is truncated', FORMAT_1.slice(0, 100), 'it is not a JSON object'],
-  ['contains an array', '[]', 'it is not a JSON object'],
-  ['has another format', changed({ format: 2 }), 'its "format" is not 1'],
-  ['has no cluster id', changed({ cluster_id: undefined }), 'its "cluster_id" is not valid'],
-  ['has an empty cluster id', changed({ cluster_id: '' }), 'its "cluster_id" is not valid'],
-  ['has a negative epoch', changed({ epoch: -1 }), 'its "epoch" is not valid'],
-  ['has a number as its name', changed({ cluster: 7 }), 'its "cluster" is not valid'],
-  ['has no network', changed({ network: undefined }), 'its "network" is not valid'],
-  ['has a list as its seeds', changed({ seeds: [] }), 'its "seeds" is not valid'],
-  ['has no enclave', changed({ enclave: undefined }), 'its "enclave" is not valid'],
-  ['has no member list', changed({ members: undefined }), 'its "members" is not valid'],
-  ['has a member without an id', FORMAT_1.replace('"n3"', '""'), 'its "members" is not valid'],
-  ['has a member with a bad address', FORMAT_1.replace(':8081', ':port'), 'its "members" is not valid'],
+  ['is empty', '', 'expected a JSON object'],
+  ['is truncated', FORMAT_1.slice(0, 100), 'expected a JSON object'],
+  ['contains an array', '[]', 'expected a JSON object'],
+  ['has another format', changed({ format: 2 }), 'expected "format" to be 1'],
+  ['has no cluster id', changed({ cluster_id: undefined }), 'invalid "cluster_id"'],
+  ['has an empty cluster id', changed({ cluster_id: '' }), 'invalid "cluster_id"'],
+  ['has a negative epoch', changed({ epoch: -1 }), 'invalid "epoch"'],
+  ['has a number as its name', changed({ cluster: 7 }), 'invalid "cluster"'],
+  ['has no network', changed({ network: undefined }), 'invalid "network"'],
+  ['has a list as its seeds', changed({ seeds: [] }), 'invalid "seeds"'],
+  ['has no enclave', changed({ enclave: undefined }), 'invalid "enclave"'],
+  ['has no member list', changed({ members: undefined }), 'invalid "members"'],
+  ['has a member without an id', FORMAT_1.replace('"n3"', '""'), 'invalid "members"'],
+  ['has a member with a bad address', FORMAT_1.replace(':8081', ':port'), 'invalid "members"'],
 ])('fails to start with a clear error, and leaves the file untouched, if it %s', async (_, text, fault) => {
   await writeFile(path, text);
-  const message = expect.stringContaining(`cluster.json" cannot be read: ${fault}. Restore the file, or delete it`);
+  const message = expect.stringContaining(`cannot read "${path}": ${fault}. Restore the file, or delete it`);
   await expect(checkDataDir(directory, 'n1')).rejects.toMatchObject({ code: 'BAD_CONFIG', message });
   await expect(open()).rejects.toMatchObject({ code: 'BAD_CONFIG', message });
   expect(await readFile(path, 'utf8')).toBe(text);

@@ -70,7 +70,9 @@ describe('the node id', () => {
   test('fails the start if its file is invalid, and the file is left untouched', async () => {
     await mkdir(directory, { recursive: true });
     await writeFile(join(directory, 'node-id'), 'two\nlines\n');
-    const message = expect.stringMatching(/node-id" holds no node id: it takes 1 to 256 bytes .* or give --node-id$/);
+    const message = expect.stringMatching(
+      /^no valid node id in ".*node-id": expected 1 to 256 bytes .* or pass --node-id$/,
+    );
     await expect(openWith(undefined, 'new')).rejects.toMatchObject({ code: 'BAD_CONFIG', message });
     expect(await readFile(join(directory, 'node-id'), 'utf8')).toBe('two\nlines\n');
     expect((await open('given')).nodeId).toBe('given');
@@ -111,13 +113,17 @@ describe('the migration record', () => {
   });
 
   test.each([
-    ['empty', '', 'it is no JSON object, or not complete'],
-    ['truncated', TEXT.slice(0, -20), 'it is no JSON object, or not complete'],
-    ['doubled', TEXT + TEXT, 'it is no JSON object, or not complete'],
-    ['changed', TEXT.replace('CatchUp', 'Cutover'), 'its checksum is wrong'],
-    ['from a later release', TEXT.replace('"format":1', '"format":2'), 'a later version wrote it, in format 2'],
-    ['in an unknown format', TEXT.replace('"format":1', '"format":"1"'), 'it names no known format'],
-    ['from another node', TEXT, 'it is of the node new', 'other'],
+    ['empty', '', 'it is truncated or not a JSON object'],
+    ['truncated', TEXT.slice(0, -20), 'it is truncated or not a JSON object'],
+    ['doubled', TEXT + TEXT, 'it is truncated or not a JSON object'],
+    ['changed', TEXT.replace('CatchUp', 'Cutover'), 'its checksum does not match'],
+    [
+      'from a later release',
+      TEXT.replace('"format":1', '"format":2'),
+      'it was written by a newer version, in format 2',
+    ],
+    ['in an unknown format', TEXT.replace('"format":1', '"format":"1"'), 'its format is unknown'],
+    ['from another node', TEXT, 'it belongs to node new', 'other'],
     ['too long', ' '.repeat(10_000) + TEXT, 'EFBIG'],
     ['not text', Buffer.from([0xc3, 0x28, 0xff]), expect.stringContaining('not UTF-8')],
   ])('is set aside unchanged if it is %s, and the node starts', async (_, bytes, reason, given = 'new') => {
@@ -161,13 +167,13 @@ test('removes only the leftovers of interrupted writes', async () => {
 test('fails to start if the path is not a directory', async () => {
   await mkdir(join(parent, 'a'));
   await writeFile(directory, '');
-  const message = expect.stringMatching(/^--data-dir ".*" cannot be written \(ENOTDIR\): it takes a directory/);
+  const message = expect.stringMatching(/^cannot write to --data-dir ".*" \(ENOTDIR\): use a directory/);
   await expect(open()).rejects.toMatchObject({ code: 'BAD_CONFIG', message });
 });
 
 test('can be opened by only one node at a time', async () => {
   const first = await open();
-  const message = expect.stringContaining('is used by another node that runs');
+  const message = expect.stringContaining('is in use by another running node');
   await expect(open()).rejects.toMatchObject({ code: 'CANNOT_BIND', message });
   await first.close();
   await open();

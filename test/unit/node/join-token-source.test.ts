@@ -43,15 +43,19 @@ test('presents the token, and uses its members as seeds', () => {
 
 describe('the start fails', () => {
   test.each([
-    ['cannot be read', (): FileRead => ({ kind: 'failed', reason: 'ENOENT' }), 'it cannot be read: ENOENT'],
-    ['is empty', () => textFile('\n'), 'it is none, or not complete'],
-    ['contains something else', () => textFile('hunter2'), 'it is none, or not complete'],
+    ['cannot be read', (): FileRead => ({ kind: 'failed', reason: 'ENOENT' }), 'cannot read the file: ENOENT'],
+    ['is empty', () => textFile('\n'), 'the join token is malformed or incomplete'],
+    ['contains something else', () => textFile('hunter2'), 'the join token is malformed or incomplete'],
     [
       'contains a token for another cluster',
       () => textFile(tokenOf(joinTokensOf(clock, { secrets: ['x'] }))),
       'secret',
     ],
-    ['contains an expired token', () => textFile(tokenOf(joinTokensOf(clock), { ttlMs: 0 })), 'it has expired'],
+    [
+      'contains an expired token',
+      () => textFile(tokenOf(joinTokensOf(clock), { ttlMs: 0 })),
+      'the join token has expired',
+    ],
   ])('if the file %s, without quoting its content', (_, first, reason) => {
     const read = first();
     expect(() => start(read)).toThrow(expect.objectContaining({ code: 'BAD_CONFIG' }));
@@ -62,8 +66,8 @@ describe('the start fails', () => {
 
 test('only warns about an expired token if the node has other seeds', () => {
   start(textFile(tokenOf(joinTokensOf(clock), { ttlMs: 0 })), false);
-  expect(log.messages('warn')).toEqual([expect.stringContaining('it has expired')]);
-  expect(() => start(textFile('hunter2'), false)).toThrow('it is none');
+  expect(log.messages('warn')).toEqual([expect.stringContaining('the join token has expired')]);
+  expect(() => start(textFile('hunter2'), false)).toThrow('the join token is malformed');
 });
 
 test('checks a token from a variable like one from a file, and names the variable', async () => {
@@ -72,11 +76,9 @@ test('checks a token from a variable like one from a file, and names the variabl
   const place = tokenPlaceOf({ joinToken }, { read: () => Promise.reject(new Error('unexpected file read')) });
   const read = (await place?.read()) ?? { kind: 'failed', reason: '' };
   const source = sourceOf({ joinToken });
-  expect(() => source.start({ tokens, joiner }, read, true)).toThrow(
-    'REPRAM_JOIN_TOKEN: the join token does not count',
-  );
+  expect(() => source.start({ tokens, joiner }, read, true)).toThrow('REPRAM_JOIN_TOKEN: the join token has expired');
   source.start({ tokens, joiner }, read, false);
-  expect(log.messages('warn')).toEqual([expect.stringContaining('REPRAM_JOIN_TOKEN: the join token does not count')]);
+  expect(log.messages('warn')).toEqual([expect.stringContaining('REPRAM_JOIN_TOKEN: the join token has expired')]);
 });
 
 test('picks up a new token from the file, and keeps the old one with one warning if it is invalid', async () => {

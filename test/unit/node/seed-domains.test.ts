@@ -71,7 +71,7 @@ describe('SeedDomains', () => {
   it('returns no seeds if the only SRV record says the service is unavailable', async () => {
     [records, addresses] = [[record('')], ['192.0.2.1']];
     expect(await seedsOf(domains())).toEqual([]);
-    expect(log.messages('warn')).toEqual(['a seed domain names no nodes']);
+    expect(log.messages('warn')).toEqual(['seed domain lists no nodes']);
   });
 
   it('picks up a name that appears later, tracks it, and reports each change once', async () => {
@@ -101,7 +101,7 @@ describe('SeedDomains', () => {
     await source.refresh();
     records = failure(code);
     expect(await seedsOf(source)).toEqual(['a.test:8080']);
-    expect(log.messages('warn')).toEqual(['a seed domain cannot be resolved now']);
+    expect(log.messages('warn')).toEqual(['cannot resolve seed domain']);
   });
 
   it('queries on demand if its answer is missing or stale, and never after stop', async () => {

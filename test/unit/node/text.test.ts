@@ -15,18 +15,22 @@ describe('a text file', () => {
     ['UTF-8 with a BOM', Buffer.from(`\uFEFF${TEXT}`), TEXT],
     ['UTF-16, as PowerShell writes it', utf16, TEXT],
     ['big-endian UTF-16', Buffer.from(utf16).swap16(), TEXT],
-    ['nothing', Buffer.alloc(0), ''],
+    ['an empty file', Buffer.alloc(0), ''],
     ['UTF-8 with a literal replacement character', Buffer.from('\uFFFD'), '\uFFFD'],
   ])('is decoded: %s', (_, bytes, text) => {
     expect(decodeText(bytes)).toEqual({ ok: true, value: text });
   });
 
   test.each([
-    ['Windows-1252', windows, /^line 2, column 13: not UTF-8; .*"ANSI"/],
+    ['Windows-1252', windows, /^line 2, column 13: not UTF-8 .*"ANSI"/],
     ['Windows-1252 after a BOM', Buffer.concat([Buffer.from('\uFEFF'), windows]), /^line 2, column 13: /],
-    ['both', Buffer.concat([Buffer.from('\uFFFD𝄞\n\uFFFD'), windows]), /^line 3, column 13: /],
+    [
+      'UTF-8 followed by Windows-1252',
+      Buffer.concat([Buffer.from('\uFFFD𝄞\n\uFFFD'), windows]),
+      /^line 3, column 13: /,
+    ],
     ['UTF-16 without a BOM', Buffer.from('enclave', 'utf16le'), /^line 1, column 2: .*UTF-16/],
-    ['truncated UTF-16', utf16.subarray(0, 9), /cut off/],
+    ['truncated UTF-16', utf16.subarray(0, 9), /possibly truncated/],
     ['random bytes', Buffer.from('61ff0102', 'hex'), /^line 1, column 2: .*base64/],
   ])('is rejected with the position and cause: %s', (_, bytes, message) => {
     expect(decodeText(bytes)).toEqual({ ok: false, detail: expect.stringMatching(message) });

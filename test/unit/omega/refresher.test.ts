@@ -302,7 +302,7 @@ describe('expiry', () => {
     expect([holder.state(), root.isRoot()]).toEqual(['grace', true]);
     await clock.run(SKEW_MS);
     expect([holder.state(), root.isRoot(), holder.current()]).toEqual(['expired', false, undefined]);
-    expect(log.messages('warn').some((line) => line.includes('used for 5 min more'))).toBe(true);
+    expect(log.messages('warn').some((line) => line.includes('used for 5 more minutes'))).toBe(true);
     expect(log.messages('error')).toHaveLength(1);
     source.answer = () => lines(signedLine({ expiresS: START_S + 3 * DAY_S }));
     await clock.run(600_000);
@@ -397,7 +397,7 @@ describe('the cache', () => {
     void refresher.start();
     await clock.run(0);
     expect(holder.newest).toBeUndefined();
-    expect(log.messages('warn').some((line) => line.startsWith('the cached root list'))).toBe(true);
+    expect(log.messages('warn').some((line) => /^(ignoring|cannot read) the cached root list/.test(line))).toBe(true);
     refresher.stop();
   });
 
@@ -424,7 +424,7 @@ describe('the cache', () => {
     void refresher.start();
     await clock.run(0);
     expect(metrics.value('repram_omega_cache_write_failures_total')).toBeGreaterThan(0);
-    expect(log.messages('warn').filter((line) => line.includes('cannot be cached'))).toHaveLength(1);
+    expect(log.messages('warn').filter((line) => line.includes('cannot write the root list cache'))).toHaveLength(1);
     files.broken.clear();
     const triggered = refresher.refresh();
     await clock.run(0);

@@ -23,12 +23,12 @@ test('yes if all nodes are up, ready and know each other', () => {
 });
 
 test.each([
-  ['is dead', { state: 'dead' }, 'c is dead: start it again, or remove it with "repram-node nodes rm"'],
-  ['does not answer', { answer: undefined }, 'c does not answer'],
-  ['is suspected', { state: 'suspect' }, 'c does not answer'],
+  ['is dead', { state: 'dead' }, 'c is dead; restart it or remove it with "repram-node nodes rm"'],
+  ['does not answer', { answer: undefined }, 'c is not answering'],
+  ['is suspected', { state: 'suspect' }, 'c is not answering'],
   ['is not ready', answering({ waiting: 'draining' }), 'c is not ready: draining'],
   ['does not know all others', answering({ peers: ['a'] }), 'c does not know b yet'],
-  ['has just stopped', { state: 'left', silentMs: 1000 }, 'c at c.test:8080 has just stopped, and is not back yet'],
+  ['has just stopped', { state: 'left', silentMs: 1000 }, 'c at c.test:8080 has just stopped and is not back yet'],
 ])('no if a node %s', (_, parts, detail) => {
   expect(nextNode(three(parts), [])).toEqual({ ok: false, detail });
 });
@@ -41,7 +41,7 @@ test("no if a node's storage cap is below what another node in its enclave store
     node('b', { answer: { ...node('b').answer, storage: held } }),
     node('c', parts),
   ];
-  const detail = 'c may hold 1.0 MiB, and b holds 3.0 MiB: see --max-storage-mb';
+  const detail = 'c is limited to 1.0 MiB, but b stores 3.0 MiB; raise --max-storage-mb';
   expect(nextNode(nodesWith(small), [])).toEqual({ ok: false, detail });
   expect(nextNode(nodesWith({ ...small, enclave: 'lab' }), []).ok).toBe(true);
   expect(nextNode(nodesWith(answering({ storage: { ...held, maxBytes: held.bytes } })), []).ok).toBe(true);
@@ -60,7 +60,7 @@ test.each([
 
 test('no while a task is running, unless it only pauses healing', () => {
   const task = { id: 'remove-x', kind: 'remove', state: 'running' };
-  expect(nextNode(three(), [task])).toEqual({ ok: false, detail: 'a task is under way: remove-x' });
+  expect(nextNode(three(), [task])).toEqual({ ok: false, detail: 'task remove-x is still running' });
   expect(
     nextNode(three(), [
       { ...task, kind: 'pause-healing' },
@@ -71,12 +71,12 @@ test('no while a task is running, unless it only pauses healing', () => {
 
 test('no if there is only one node', () => {
   const alone = node('a', { answer: { ...node('a').answer, peers: [] } });
-  expect(nextNode([alone], [])).toEqual({ ok: false, detail: 'a is the only node: its values end with it' });
+  expect(nextNode([alone], [])).toEqual({ ok: false, detail: 'a is the only node; stopping it would lose all values' });
 });
 
 test('no on an attached node, which cannot see the cluster', () => {
   const attached = node('a', { answer: { role: 'transient', children: [], peers: ['b'] } });
-  const detail = 'a cannot be dialled, and knows only itself: ask the other nodes';
+  const detail = 'a is an attached node and knows only itself; ask another node';
   expect(nextNode([attached], [])).toEqual({ ok: false, detail });
 });
 
@@ -88,7 +88,7 @@ test('no on a removed node, with advice on what to do', () => {
 
 test('names a node that is alone in its enclave', () => {
   const { ok, detail } = nextNode(three({ enclave: 'lab' }), []);
-  expect([ok, detail]).toEqual([true, 'all 3 nodes are ready, but not c: it is the only one of enclave lab']);
+  expect([ok, detail]).toEqual([true, 'all 3 nodes are ready, but do not stop c: it is the only node in enclave lab']);
 });
 
 describe('voters', () => {
@@ -106,7 +106,7 @@ describe('voters', () => {
     ['it has not received the list that includes it', [all, all, none]],
     ['it is still learning', [all, all, { ...all, canVote: false }]],
   ])('no if a restarted node cannot vote because %s', (_, views) => {
-    expect(nextWith(...views)).toEqual({ ok: false, detail: 'c does not vote on conditional writes yet' });
+    expect(nextWith(...views)).toEqual({ ok: false, detail: 'c cannot vote on conditional writes yet' });
   });
 
   test('no while the voter list still needs to grow', () => {

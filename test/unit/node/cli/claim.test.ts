@@ -44,7 +44,10 @@ describe('claim', () => {
   test('does not run the command if another client holds the claim', async () => {
     const client = { claim: async () => undefined } as unknown as Partial<Repram>;
     const ran = await run({ client }, 'claim', 'k', '--wait', '2s', ...node('process.exit(0)'));
-    expect(ran).toMatchObject({ code: 1, stderr: expect.stringContaining('somebody else holds "k" after 2 s') });
+    expect(ran).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('"k" is still claimed by another client after 2 s'),
+    });
   });
 
   test.each([
@@ -55,7 +58,7 @@ describe('claim', () => {
   ])('exits with %i and releases the claim if the command cannot be run', async (code, command) => {
     const { client, released } = giving();
     const ran = await run({ client }, 'claim', 'k', '--', ...command);
-    expect(ran).toMatchObject({ code, stderr: expect.stringContaining('cannot be run') });
+    expect(ran).toMatchObject({ code, stderr: expect.stringContaining('cannot run') });
     expect(released).toHaveBeenCalledOnce();
   });
 
@@ -108,7 +111,7 @@ describe('claim', () => {
       expect(released).not.toHaveBeenCalled();
       world.signal('SIGTERM');
     });
-    expect(ran).toMatchObject({ code: 143, stderr: expect.stringContaining('does not get SIGINT') });
+    expect(ran).toMatchObject({ code: 143, stderr: expect.stringContaining('cannot send SIGINT to the command') });
     expect(released).toHaveBeenCalledOnce();
   });
 
@@ -180,14 +183,14 @@ describe('conditional writes', () => {
     expect(await run({ client }, 'put', 'k', 'v', '--if-absent', '--ttl', '1m')).toMatchObject({ stdout: 'stored\n' });
     expect(create).toHaveBeenCalledWith('k', Buffer.from('v'), { ttl: 60 });
     const cut = await run({ client }, 'put', 'k', 'v', '--if-absent', '--ttl', '2m');
-    expect(cut.stderr).toContain('lives 60 s: the node cut the 120 s asked for');
+    expect(cut.stderr).toContain('the node lowered the TTL from 120 s to 60 s');
     const { stdout } = await run({ client }, 'put', 'k', 'v', '--if-absent', '--json');
     expect(JSON.parse(stdout)).toEqual({ key: 'k', size: 1, outcome: 'stored', ttl: 60, etag: '"2"', fence: 5 });
     const refused = await run({ client }, 'put', 'k', 'v', '--if-match', '"1"');
     expect(refused).toMatchObject({
       code: 1,
       stdout: '',
-      stderr: expect.stringContaining('no value with the ETag "1"'),
+      stderr: expect.stringContaining('no value with ETag "1"'),
     });
     const both = await run({ client }, 'put', 'k', 'v', '--if-match', '"1"', '--if-absent');
     expect(both).toMatchObject({ code: 2 });
@@ -200,7 +203,7 @@ describe('conditional writes', () => {
     expect(remove).toHaveBeenCalledWith('k', { etag: '"1"' });
     expect(await run({ client }, 'rm', 'x')).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('no value for "x"'),
+      stderr: expect.stringContaining('key "x" not found'),
     });
     expect(remove).toHaveBeenCalledWith('x', {});
   });

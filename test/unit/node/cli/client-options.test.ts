@@ -18,14 +18,14 @@ describe('every client command', () => {
 
   test.each([
     [failing('ECONNREFUSED'), 'cannot reach http://localhost:8080: connection refused; is a node running there?'],
-    [failing('ENOTFOUND'), 'there is no such host'],
-    [() => Promise.reject(new DOMException('x', 'TimeoutError')), 'no answer within 0.25 s'],
-    [() => answer(429, 'Rate limit exceeded'), 'http://localhost:8080 answered 429: Rate limit exceeded'],
-    [() => answer(500, '\u001b[2Jboom'), 'answered 500: \\x1b[2Jboom'],
-    [() => answer(502, '<html>gateway</html>'), 'answered 502\n'],
-    [() => answer(200, 'hello'), 'does not answer /v1/status as a REPRAM node does'],
-    [() => jsonAnswer({ status: 1 }), 'does not answer /v1/status as a REPRAM node does'],
-    [() => jsonAnswer(null), 'does not answer /v1/status as a REPRAM node does'],
+    [failing('ENOTFOUND'), 'no such host'],
+    [() => Promise.reject(new DOMException('x', 'TimeoutError')), 'no response within 0.25 s'],
+    [() => answer(429, 'Rate limit exceeded'), 'http://localhost:8080 returned 429: Rate limit exceeded'],
+    [() => answer(500, '\u001b[2Jboom'), 'returned 500: \\x1b[2Jboom'],
+    [() => answer(502, '<html>gateway</html>'), 'returned 502\n'],
+    [() => answer(200, 'hello'), 'is not a REPRAM node: unexpected response to /v1/status'],
+    [() => jsonAnswer({ status: 1 }), 'is not a REPRAM node: unexpected response to /v1/status'],
+    [() => jsonAnswer(null), 'is not a REPRAM node: unexpected response to /v1/status'],
   ])('exits with 5 and a message if the request fails: %#', async (world, message) => {
     const ran = await run({ answer: world }, 'status', '--timeout', '250ms');
     expect(ran).toMatchObject({ code: 5, stdout: '' });
@@ -59,7 +59,7 @@ describe('every client command', () => {
       const stream = () => ({ ...page, body: (async function* () {})() });
       const ran = await run({ answer: () => page, stream }, ...args);
       expect(ran).toMatchObject({ code: 5, stdout: '' });
-      expect(ran.stderr).toContain('what answers at http://localhost:8080 is no REPRAM node');
+      expect(ran.stderr).toContain('http://localhost:8080 is not a REPRAM node: it returned 404');
     },
   );
 

@@ -54,10 +54,10 @@ test.each([
 
 test('offers whole words with descriptions in zsh and fish', async () => {
   expect(await completed('zsh', 'exists user:')).toEqual(['user\\:1', 'user\\:2']);
-  expect(await completed('zsh', 'get k -m')).toEqual(['-m:Write size, age and remaining lifetime to stderr']);
+  expect(await completed('zsh', 'get k -m')).toEqual(['-m:Print the size, creation time, TTL and ETag to stderr']);
   expect(await completed('fish', 'sta')).toEqual([
-    'start\tStart a node (the default command)',
-    'status\tShow how a node and its cluster do',
+    'start\tStart a node (default)',
+    'status\tShow the status of a node and its cluster',
   ]);
 });
 

@@ -54,9 +54,7 @@ describe('get', () => {
   test('exits with 1 if the key is missing', async () => {
     const ran = await run({ answer: () => answer(404) }, 'get', 'k\n');
     expect(ran).toMatchObject({ code: 1, stdout: '' });
-    expect(ran.stderr).toBe(
-      'repram-node: no value for "k\\x0a" at http://localhost:8080: it was never written, or has expired\n',
-    );
+    expect(ran.stderr).toBe('repram-node: key "k\\x0a" not found at http://localhost:8080; it may have expired\n');
   });
 
   test('--output writes a file, and --json describes the value', async () => {
@@ -109,12 +107,12 @@ describe('put', () => {
 
   test.each([
     ['300', 'raised'],
-    ['30', 'cut'],
+    ['30', 'lowered'],
   ])('warns if the node changes the TTL to %s s', async (ttl, how) => {
     const world = { answer: () => answer(201, 'OK', { 'x-original-ttl': ttl }) };
     const ran = await run(world, 'put', 'k', 'v', '--ttl', '1m', '--json');
     expect(JSON.parse(ran.stdout)).toMatchObject({ outcome: 'stored', ttl: Number(ttl) });
-    expect(ran.stderr).toBe(`repram-node: the value lives ${ttl} s: the node ${how} the 60 s asked for\n`);
+    expect(ran.stderr).toBe(`repram-node: the node ${how} the TTL from 60 s to ${ttl} s\n`);
   });
 
   test('sends an empty argument as an empty value', async () => {
@@ -147,7 +145,7 @@ describe('put', () => {
   test('treats 202 as success, with a warning about the quorum', async () => {
     const ran = await run({ answer: () => answer(202, 'Accepted (quorum pending)') }, 'put', 'k', 'v');
     expect(ran).toMatchObject({ code: 0, stdout: 'pending\n' });
-    expect(ran.stderr).toContain('quorum had not confirmed');
+    expect(ran.stderr).toContain('timed out waiting for a quorum to confirm');
   });
 
   test('fails if the node is full', async () => {
@@ -248,7 +246,7 @@ describe('wait, exists and watch --keys', () => {
     expect(await run(there, 'wait', 'k')).toMatchObject({ code: 0, stdout: 'v', stderr: '' });
     const away = { ...answered, client: { wait: async () => undefined } as unknown as Repram };
     const ran = await run(away, 'wait', 'k', '--timeout', '2s');
-    expect(ran).toMatchObject({ code: 1, stderr: 'repram-node: no value for "k" came within 2 s\n' });
+    expect(ran).toMatchObject({ code: 1, stderr: 'repram-node: timed out after 2 s waiting for key "k"\n' });
   });
 
   test.each([
@@ -273,7 +271,7 @@ describe('wait, exists and watch --keys', () => {
     };
     const { stdout } = await run({ ...answered, client: { watch }, tty: true }, 'watch', '--keys', 'p/');
     const lines = stdout.split('\n').map((line) => line.replace(/^\S+ {2}/, ''));
-    expect(lines).toEqual(['written  p/\\x1b  1 bytes, for 599 s', 'expired  p/', '']);
+    expect(lines).toEqual(['written  p/\\x1b  1 bytes, expires in 599 s', 'expired  p/', '']);
   });
 });
 
@@ -286,7 +284,7 @@ describe('bench', () => {
           : answer(method === 'PUT' ? 202 : 200),
     };
     const ran = await run(world, 'bench', '--count', '3', '--json', '--url', '127.0.0.1:1');
-    expect(ran.stderr).toContain('writes 3 values of 100 bytes, 8 at a time, and reads them, for 10 s at most each');
+    expect(ran.stderr).toContain('writing and reading 3 values of 100 bytes, 8 at a time, for up to 10 s per phase');
     expect(JSON.parse(ran.stdout)).toMatchObject({ writes: { answers: { 202: 3 } }, reads: { answers: { 200: 3 } } });
     const puts = ran.calls.filter(({ method }) => method === 'PUT').map(({ path }) => path);
     expect(puts).toHaveLength(3);

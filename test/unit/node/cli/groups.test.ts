@@ -39,7 +39,7 @@ test("status prints one row per slot, with the group's leader, quorum and healin
 
 test('status reports that there are no groups', async () => {
   const ran = await run(nodeWith([]), 'group', 'status');
-  expect(ran).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: there are no groups of managers\n' });
+  expect(ran).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: no manager groups found\n' });
 });
 
 test('plan shows who starts which manager, when, and whether consent is needed', async () => {
@@ -54,7 +54,7 @@ test('plan shows who starts which manager, when, and whether consent is needed',
   expect(ran).toMatchObject({ code: 0, stderr: 'repram-node: g: 1 of 4 managers live\n' });
   expect(ran.stdout.split('\n')).toEqual([
     'ID  STARTED BY  NODE  WHEN     CONSENT',
-    'L2  L1          a     in 12 s  of a majority',
+    'L2  L1          a     in 12 s  majority',
     'L3  L1          a     now      not needed',
     'L4  L1          a     in 1 s   not needed',
     '',
@@ -79,7 +79,7 @@ test('pause and resume are sent only to the first node', async () => {
   const paused = await run(world, 'group', 'pause');
   expect(paused).toMatchObject({
     code: 0,
-    stderr: 'repram-node: g/1: healing is paused, for a day at most\n',
+    stderr: 'repram-node: g/1: healing is paused for up to a day\n',
     calls: [{ method: 'GET' }, { method: 'POST', origin: 'http://a:8080' }],
   });
   expect((await run(world, 'group', 'resume', 'g/1')).stderr).toBe('repram-node: g/1: healing is on\n');
@@ -92,11 +92,17 @@ test.each(['plan', 'pause', 'resume'])(
     const world = nodeWith([group('g'), group('x')]);
     expect(await run(world, 'group', name)).toMatchObject({
       code: 2,
-      stderr: 'repram-node: there are several groups, name one of "g", "x"\n',
+      stderr: 'repram-node: there are several groups; specify one of "g", "x"\n',
     });
     const unknown = await run(world, 'group', name, 'y');
-    expect(unknown).toMatchObject({ code: 1, stderr: expect.stringContaining('knows no group "y", but "g", "x"\n') });
+    expect(unknown).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('no group "y" found at http://localhost:8080; known groups: "g", "x"\n'),
+    });
     const none = await run(nodeWith([]), 'group', name);
-    expect(none).toMatchObject({ code: 1, stderr: expect.stringContaining('knows no group of managers\n') });
+    expect(none).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('no manager group found at http://localhost:8080\n'),
+    });
   },
 );

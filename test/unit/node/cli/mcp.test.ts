@@ -112,7 +112,7 @@ describe('the tools', () => {
     const both = { ...note, only_if_version: '"1"', only_if_absent: true };
     expect(await ask('repram_store', both)).toMatchObject({ isError: true });
     expect(await ask('repram_delete', { key: 'k', only_if_version: '"2"' })).toEqual({ deleted: true });
-    expect(await ask('repram_delete', { key: 'k' })).toEqual({ deleted: false, reason: 'there is no value' });
+    expect(await ask('repram_delete', { key: 'k' })).toEqual({ deleted: false, reason: 'the key has no value' });
   });
 
   test.each([
@@ -138,16 +138,16 @@ describe('the tools', () => {
     const ask = await agentOf({ put });
     expect(await ask('repram_store', { data: 'x', key: 'k' })).toMatchObject({
       quorum: false,
-      warning: expect.stringContaining('Store it again'),
+      warning: expect.stringContaining('store it again'),
     });
   });
 
   test.each([
-    ['repram_store', { data: 'x', ttl: 60 }, 'there is no argument ttl; did you mean ttl_seconds?'],
-    ['repram_store', { data: 'x', only_if_version: '"1"' }, 'only_if_version goes with the key of that value'],
-    ['repram_wait', {}, 'it takes either key or prefix'],
-    ['repram_wait', { key: 'a', prefix: 'b' }, 'it takes either key or prefix'],
-    ['repram_delete', { key: 'a', force: true }, 'there is no argument force; it takes key, only_if_version'],
+    ['repram_store', { data: 'x', ttl: 60 }, 'unknown argument ttl; did you mean ttl_seconds?'],
+    ['repram_store', { data: 'x', only_if_version: '"1"' }, 'only_if_version requires key'],
+    ['repram_wait', {}, 'specify either key or prefix, but not both'],
+    ['repram_wait', { key: 'a', prefix: 'b' }, 'specify either key or prefix, but not both'],
+    ['repram_delete', { key: 'a', force: true }, 'unknown argument force; valid arguments: key, only_if_version'],
   ])('explain what is wrong with %s %j', async (name, args, error) => {
     const ask = await agentOf({});
     expect(await ask(name, args)).toEqual({ isError: true, error });

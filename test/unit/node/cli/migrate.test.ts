@@ -62,17 +62,17 @@ test('status lists all migrations, or shows the steps of one', async () => {
   expect(JSON.parse((await run(world, 'migrate', 'status', 'move-1', '--json')).stdout)).toEqual(migration('move-1'));
   expect(JSON.parse((await run(world, 'migrate', 'status', '--json')).stdout).migrations).toHaveLength(2);
   const none = await run(nodeWith([]), 'migrate', 'status');
-  expect(none).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: there are no migrations\n' });
+  expect(none).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: no migrations found\n' });
   expect(await run(world, 'migrate', 'status', 'x')).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('knows no migration "x"'),
+    stderr: expect.stringContaining('migration "x" not found'),
   });
 });
 
 test('start follows the migration until it finishes', async () => {
   const world = nodeWith([migration('move-1')], taken('move-1'));
   const ran = await run({ ...world, tty: true, typed: 'y\n' }, 'migrate', 'start', 'c', 'd');
-  expect(ran).toMatchObject({ code: 0, stderr: 'Have "d" take the place of "c", which stops then? [y/N] ' });
+  expect(ran).toMatchObject({ code: 0, stderr: 'Stop "c" and replace it with "d"? [y/N] ' });
   expect(ran.stdout).toContain(`  … catch-up: ${COPYING}`);
   expect(ran.stdout).toContain('  ✓ catch-up: equal with a\n');
   expect(JSON.parse(Buffer.from(ran.calls[0].body).toString())).toEqual({ source: 'c', target: 'd', dry_run: false });
@@ -106,7 +106,7 @@ test('start requires confirmation, except with --dry-run', async () => {
   expect(await run(dry, 'migrate', 'start', 'c', 'd', '--dry-run')).toMatchObject({
     code: 0,
     stdout: '',
-    stderr: 'repram-node: "d" can take the place of "c"\n',
+    stderr: 'repram-node: "d" can replace "c"\n',
   });
 });
 
@@ -125,7 +125,7 @@ test('watch defaults to the only running migration', async () => {
   const two = nodeWith([migration('move-1'), migration('move-2')]);
   expect(await run(two, 'migrate', 'watch')).toMatchObject({
     code: 2,
-    stderr: 'repram-node: there are several migrations under way, name one of "move-1", "move-2"\n',
+    stderr: 'repram-node: several migrations are running; specify one of "move-1", "move-2"\n',
   });
   expect(await run(nodeWith([over]), 'migrate', 'watch')).toMatchObject({ code: 1 });
 });
@@ -137,13 +137,13 @@ test('watch exits when the replaced node stops and no other node is available', 
   const ran = await run(nodeWith([migration('move-1')], answers), 'migrate', 'watch', 'move-1');
   expect(ran).toMatchObject({
     code: 0,
-    stderr: expect.stringContaining('"c" has stopped; other nodes know how it went'),
+    stderr: expect.stringContaining('"c" has stopped; get the result from another node'),
   });
 });
 
 test('cancel reports which node stays', async () => {
   const world = nodeWith([], { [`POST ${PATH}/move-1/cancel`]: [accepted(migration('move-1'))] });
   const ran = await run(world, 'migrate', 'cancel', 'move-1');
-  expect(ran).toMatchObject({ code: 0, stderr: 'repram-node: "move-1" is given up: "c" keeps its place\n' });
+  expect(ran).toMatchObject({ code: 0, stderr: 'repram-node: cancelled "move-1"; "c" stays in the cluster\n' });
   expect(JSON.parse((await run(world, 'migrate', 'cancel', 'move-1', '--json')).stdout)).toEqual(migration('move-1'));
 });

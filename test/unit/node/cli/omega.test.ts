@@ -47,7 +47,7 @@ describe('keygen', () => {
   test('does not overwrite an existing file', async () => {
     await writeFile(keyFile, 'precious');
     const ran = await run({}, 'omega', 'keygen', '--out', keyFile);
-    expect(ran).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining('is not overwritten') });
+    expect(ran).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining('refusing to overwrite') });
     expect(await readFile(keyFile, 'utf8')).toBe('precious');
   });
 });
@@ -58,7 +58,7 @@ describe('keygen output path', () => {
     expect(ran).toMatchObject({
       code: 1,
       stdout: '',
-      stderr: expect.stringContaining(`--out "${out}" cannot be written`),
+      stderr: expect.stringContaining(`cannot write to --out "${out}"`),
     });
   });
 
@@ -93,7 +93,7 @@ describe('sign', () => {
     const key = await keygen();
     const nodes = Array.from({ length: 10 }, (_, i) => `node-${i}.example.org:8080`).join(',');
     const ran = await run({}, 'omega', 'sign', '--key-file', keyFile, '--nodes', nodes);
-    expect(ran.stderr).toContain('warning: the TXT value has');
+    expect(ran.stderr).toContain('warning: the TXT value is');
     const strings = [...(/_roots\.example\.org\. TXT (.*)/.exec(ran.stderr)?.[1] ?? '').matchAll(/"([^"]*)"/g)];
     expect(strings.length).toBeGreaterThan(1);
     expect(strings.map(([, text]) => text).join('')).toBe(ran.stdout.trimEnd());
@@ -103,14 +103,14 @@ describe('sign', () => {
   });
 
   test.each([
-    [1, 'cannot be read (ENOENT)', ['--key-file', '/nowhere/key', '--nodes', 'a:1']],
-    [1, '"a" is not host:port', ['--nodes', 'a']],
-    [1, 'names no node', ['--nodes', ' ']],
-    [2, 'by --nodes or by --nodes-file', []],
-    [2, 'by --nodes or by --nodes-file', ['--nodes', 'a:1', '--nodes-file', 'f']],
+    [1, 'cannot read the key file "/nowhere/key" (ENOENT)', ['--key-file', '/nowhere/key', '--nodes', 'a:1']],
+    [1, 'invalid address "a": expected host:port', ['--nodes', 'a']],
+    [1, 'contains no nodes', ['--nodes', ' ']],
+    [2, 'exactly one of --nodes and --nodes-file', []],
+    [2, 'exactly one of --nodes and --nodes-file', ['--nodes', 'a:1', '--nodes-file', 'f']],
     [2, 'from 10s to ten years', ['--nodes', 'a:1', '--lifetime', '1s']],
     [2, 'from 10s to ten years', ['--nodes', 'a:1', '--lifetime', 'long']],
-    [2, 'It takes a word', ['--nodes', 'a:1', '--list-version', 'a;b']],
+    [2, 'Expected a version name', ['--nodes', 'a:1', '--list-version', 'a;b']],
   ])('exits with %i: %s', async (code, message, args) => {
     await keygen();
     const ran = await run({}, 'omega', 'sign', '--key-file', keyFile, ...args);
@@ -147,11 +147,11 @@ describe('verify', () => {
   });
 
   test.each([
-    ['give the key to verify by', ['line']],
-    ['is not 32 bytes', ['--pubkey', 'AAAA', 'line']],
+    ['missing public key', ['line']],
+    ['is not a base64-encoded 32-byte key', ['--pubkey', 'AAAA', 'line']],
     ['is not an Ed25519 public key', ['--pubkey', Buffer.alloc(32, 0xff).toString('base64'), 'line']],
     ['not both', ['--pubkey', key, '--file', 'f', 'line']],
-    ['give a line', ['--pubkey', key]],
+    ['missing root list', ['--pubkey', key]],
     ['cannot read', ['--pubkey-file', '/nowhere/keys', 'line']],
   ])('rejects bad usage: %s', async (message, args) => {
     expect(await run({}, 'omega', 'verify', ...args)).toMatchObject({
@@ -185,11 +185,15 @@ describe('serve', () => {
   });
 
   test.each([
-    [1, 'cannot be read (ENOENT)', ['--key-file', '/nowhere/key', '--nodes', 'a:1', '--domain', 'net.test']],
+    [
+      1,
+      'cannot read the key file "/nowhere/key" (ENOENT)',
+      ['--key-file', '/nowhere/key', '--nodes', 'a:1', '--domain', 'net.test'],
+    ],
     [2, 'required option', ['--nodes', 'a:1']],
-    [2, 'It takes an IP address and a port', ['--domain', 'net.test', '--nodes', 'a:1', '--dns-listen', 'localhost:1']],
-    [2, 'It takes an IP address and a port', ['--domain', 'net.test', '--nodes', 'a:1', '--dns-listen', '::1:53']],
-    [2, 'It takes a domain name', ['--domain', 'a b', '--nodes', 'a:1']],
+    [2, 'Expected an IP address and port', ['--domain', 'net.test', '--nodes', 'a:1', '--dns-listen', 'localhost:1']],
+    [2, 'Expected an IP address and port', ['--domain', 'net.test', '--nodes', 'a:1', '--dns-listen', '::1:53']],
+    [2, 'Expected a domain name', ['--domain', 'a b', '--nodes', 'a:1']],
   ])('exits with %i: %s', async (code, message, args) => {
     const ran = await run({}, 'omega', 'serve', ...args);
     expect(ran).toMatchObject({ code, stdout: '', stderr: expect.stringContaining(message) });
@@ -234,7 +238,7 @@ describe('show', () => {
       },
     ]);
     const plain = await run({ env: { REPRAM_CACHE_DIR: directory } }, 'omega', 'show');
-    expect(plain.stdout).toContain('not verified: give --pubkey');
+    expect(plain.stdout).toContain('not verified: pass --pubkey');
     expect(plain.stdout).toContain('root\ta.test:8080');
   });
 
@@ -250,7 +254,7 @@ describe('show', () => {
 
   test('reports an empty cache and a damaged file', async () => {
     const empty = await run({}, 'omega', 'show', '--cache-dir', directory);
-    expect(empty).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining('no root list is cached') });
+    expect(empty).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining('no cached root list found') });
     await writeFile(inDirectory('root-list.json'), '{"version":');
     expect((await run({}, 'omega', 'show', '--cache-dir', directory)).stdout).toContain('verdict\tMALFORMED');
   });
@@ -302,7 +306,7 @@ describe('show --url', () => {
   test('exits with 1 if the node does not use a root list', async () => {
     const ran = await run({ answer: () => jsonAnswer(status) }, ...args);
     expect(ran).toMatchObject({ code: 1, stdout: '' });
-    expect(ran.stderr).toContain('http://node:1 finds others without a signed root list');
+    expect(ran.stderr).toContain('http://node:1 has no signed root list');
   });
 
   test.each([
@@ -311,6 +315,10 @@ describe('show --url', () => {
     ['--pubkey-file', 'f'],
   ] as const)('rejects %s, because the node verifies its own list', async (...flag) => {
     const ran = await run({}, ...args, ...flag);
-    expect(ran).toMatchObject({ code: 2, stdout: '', stderr: expect.stringContaining(`--url and ${flag[0]}`) });
+    expect(ran).toMatchObject({
+      code: 2,
+      stdout: '',
+      stderr: expect.stringContaining(`--url cannot be combined with ${flag[0]}`),
+    });
   });
 });

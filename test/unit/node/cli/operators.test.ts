@@ -74,7 +74,7 @@ describe('nodes', () => {
     );
     expect(await run(known, 'nodes', 'show', 'c')).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('knows no node "c"'),
+      stderr: expect.stringContaining('node "c" not found'),
     });
   });
 });
@@ -101,7 +101,7 @@ describe('the admin token', () => {
     expect(ran).toMatchObject({
       code: 2,
       calls: [],
-      stderr: expect.stringContaining('REPRAM_ADMIN_TOKEN: this value'),
+      stderr: expect.stringContaining('REPRAM_ADMIN_TOKEN: invalid value (not shown)'),
     });
     expect(ran.stderr).not.toContain('hunter2');
   });
@@ -109,7 +109,9 @@ describe('the admin token', () => {
   test.each([401, 403])('is missing or wrong: %i exits with 4 and names the variables to set', async (status) => {
     const ran = await run({ answer: () => answer(status, 'no') }, 'drain', '--yes');
     expect(ran).toMatchObject({ code: 4, stdout: '' });
-    expect(ran.stderr).toContain(`answered ${status}: no (REPRAM_ADMIN_TOKEN or REPRAM_ADMIN_TOKEN_FILE gives`);
+    expect(ran.stderr).toContain(
+      `returned ${status}: no (set the token in REPRAM_ADMIN_TOKEN or REPRAM_ADMIN_TOKEN_FILE)`,
+    );
   });
 });
 
@@ -153,9 +155,9 @@ describe('nodes rm', () => {
   });
 
   test('exits with 3 if the task fails', async () => {
-    const world = { answer: script(removal(task('failed', ['tell', 'failed', 'nobody answers']))) };
+    const world = { answer: script(removal(task('failed', ['tell', 'failed', 'no node answered']))) };
     const ran = await run(world, 'nodes', 'rm', 'b', '--yes');
-    expect(ran).toMatchObject({ code: 3, stdout: expect.stringContaining('tell\tfailed\tnobody answers\n') });
+    expect(ran).toMatchObject({ code: 3, stdout: expect.stringContaining('tell\tfailed\tno node answered\n') });
   });
 
   test.each([
@@ -166,7 +168,7 @@ describe('nodes rm', () => {
     const world = { answer: () => answer(status, text) };
     const ran = await run(world, 'nodes', 'rm', 'b', '--yes');
     expect(ran).toMatchObject({ code, stdout: '' });
-    expect(ran.stderr).toContain(`answered ${status}: ${text}${status === 409 ? ' (give --force for that)' : ''}\n`);
+    expect(ran.stderr).toContain(`returned ${status}: ${text}${status === 409 ? ' (use --force)' : ''}\n`);
   });
 
   test('passes --force to the node', async () => {
@@ -174,7 +176,7 @@ describe('nodes rm', () => {
       answer: script({ 'DELETE /v1/cluster/nodes/b?force=true': [jsonAnswer({ status: 'already_removed' })] }),
     };
     const ran = await run(world, 'nodes', 'rm', 'b', '--yes', '--force');
-    expect(ran).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: "b" was removed before\n' });
+    expect(ran).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: "b" was already removed\n' });
   });
 
   test('--no-wait prints the task id, and --json prints the finished task', async () => {
@@ -191,7 +193,7 @@ describe('nodes rm', () => {
     const world = { answer: script(answers), tty: true };
     const refused = await run({ ...world, typed: '\n' }, 'nodes', 'rm', 'b');
     expect(refused.stderr).toBe(
-      'Remove "b" at [::1]:1, dead, from the cluster? [y/N] repram-node: nothing was changed\n',
+      'Remove "b" ([::1]:1, dead) from the cluster? [y/N] repram-node: nothing was changed\n',
     );
     expect(refused).toMatchObject({ code: 1, calls: [{ method: 'GET' }] });
     expect(await run({ ...world, typed: 'yes\n' }, 'nodes', 'rm', 'b')).toMatchObject({ code: 0 });
@@ -199,7 +201,7 @@ describe('nodes rm', () => {
 
   test.each([['nodes', 'rm', 'b'], ['drain']])('%s requires --yes if stdin is not a terminal', async (...args) => {
     const ran = await run({ stdin: 'yes\n', tty: true }, ...args);
-    expect(ran).toMatchObject({ code: 2, calls: [], stderr: expect.stringContaining('give --yes') });
+    expect(ran).toMatchObject({ code: 2, calls: [], stderr: expect.stringContaining('use --yes') });
   });
 });
 
@@ -218,7 +220,7 @@ describe('following a task', () => {
     };
     const ran = await run(world, 'nodes', 'rm', 'b', '--yes');
     expect(ran).toMatchObject({ code: 0, stdout: expect.stringMatching(/\tdone\tt1\n$/) });
-    expect(ran.stderr).toBe(`repram-node: ${b} does not know the task "t1"; asking again\n`);
+    expect(ran.stderr).toBe(`repram-node: task "t1" not found at ${b}; retrying\n`);
   });
 
   test('uses the next node if the first is down from the start', async () => {
@@ -233,7 +235,7 @@ describe('following a task', () => {
     };
     const ran = await run(world, 'tasks', 'watch', 't1');
     expect(ran.code).toBe(1);
-    expect(ran.stderr).toContain("any node can tell: repram-node tasks watch 't1' --url NODE\n");
+    expect(ran.stderr).toContain("follow it on any node with: repram-node tasks watch 't1' --url NODE\n");
   });
 
   test('stops on a signal and leaves the task running', async () => {
@@ -244,7 +246,7 @@ describe('following a task', () => {
       },
     });
     const ran = await world.run('tasks', 'watch', 't1');
-    expect(ran).toMatchObject({ code: 130, stderr: expect.stringContaining('the task may go on') });
+    expect(ran).toMatchObject({ code: 130, stderr: expect.stringContaining('the task may still be running') });
   });
 });
 
@@ -274,8 +276,8 @@ describe('next', () => {
   });
 
   test.each([
-    [200, 0, 'yes: http://localhost:8080, of a former version, is ready\n'],
-    [503, 1, 'no: http://localhost:8080, of a former version, is not ready\n'],
+    [200, 0, 'yes: http://localhost:8080 runs an earlier release and is ready\n'],
+    [503, 1, 'no: http://localhost:8080 runs an earlier release and is not ready\n'],
   ])('falls back to /readyz if the node lacks the route: %d', async (status, code, line) => {
     const answers = { 'GET /readyz': [answer(status, '')] };
     const said = await run({ answer: script(answers) }, 'next');
@@ -300,8 +302,8 @@ describe('next', () => {
 });
 
 test.each([
-  ['begun', 'has begun it'],
-  ['in_a_cluster', 'is in a cluster already'],
+  ['begun', 'started a new cluster or enclave'],
+  ['in_a_cluster', 'is already in a cluster'],
 ])('begin reports the outcome: %s', async (status, text) => {
   const said = await run({ answer: script({ 'POST /v1/cluster/begin': [jsonAnswer({ status })] }) }, 'begin');
   expect([said.code, said.stderr]).toEqual([0, `repram-node: http://localhost:8080 ${text}\n`]);
@@ -314,7 +316,7 @@ describe('merge', () => {
 
   test.each([
     ['merged', 'merged into cluster c2\\x1b'],
-    ['same_cluster', 'both nodes are in cluster c2\\x1b already'],
+    ['same_cluster', 'both nodes are already in cluster c2\\x1b'],
   ])('prints the result, with control characters escaped: %s', async (status, text) => {
     const ran = await run(answering(jsonAnswer({ status, cluster_id: 'c2\u001b' })), 'merge', 'b1:8080', '--yes');
     expect([ran.code, ran.stderr]).toEqual([0, `repram-node: ${text}\n`]);
@@ -336,7 +338,7 @@ describe('merge', () => {
   });
 
   test.each([
-    ['--yes if there is no terminal', ['b1:8080'], 'give --yes'],
+    ['--yes if there is no terminal', ['b1:8080'], 'use --yes'],
     ['an address', ['--yes'], 'address'],
   ])('requires %s', async (_, args, text) => {
     const ran = await run(answering(), 'merge', ...args);
@@ -366,7 +368,7 @@ describe('drain', () => {
     const ran = await run({ answer: script(answers) }, 'drain', '--yes');
     expect(ran).toMatchObject({
       code: 0,
-      stderr: `repram-node: "a" has stopped; other nodes know how it went: repram-node tasks show 't1' --url NODE\n`,
+      stderr: `repram-node: "a" has stopped; get the result from another node with: repram-node tasks show 't1' --url NODE\n`,
     });
   });
 
@@ -403,7 +405,7 @@ describe('drain', () => {
 });
 
 describe('tasks', () => {
-  const failed = task('failed', ['tell', 'failed', 'nobody answers']);
+  const failed = task('failed', ['tell', 'failed', 'no node answered']);
 
   test('ls and show print tasks', async () => {
     const world = {
@@ -414,7 +416,7 @@ describe('tasks', () => {
     };
     expect((await run(world, 'tasks', 'ls')).stdout).toBe('t1\tremove\tb\tfailed\ta\t2026-01-01T00:00:00.000Z\n');
     expect((await run(world, 'tasks', 'show', 't1')).stdout).toMatch(
-      /state\tfailed\n(?:.*\n)*tell\tfailed\tnobody answers\n$/,
+      /state\tfailed\n(?:.*\n)*tell\tfailed\tno node answered\n$/,
     );
     expect(await run(world, 'tasks', 'show', 't2')).toMatchObject({ code: 1 });
   });
@@ -431,10 +433,10 @@ describe('tasks', () => {
       },
     });
     const ran = await world.run('tasks', 'watch');
-    expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining('asking again') });
+    expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining('retrying') });
     expect(ran.stdout.split('\n')).toEqual([
       'remove\tb\t\trunning\tt1',
-      'remove\tb\ttell\tfailed\tnobody answers',
+      'remove\tb\ttell\tfailed\tno node answered',
       'remove\tb\t\tfailed\tt1',
       'remove\tb\t\trunning\tt0',
       '',

@@ -9,29 +9,29 @@ describe('a usage error exits with 2 and writes only to stderr', () => {
     [['statsu'], 'unknown command "statsu"; did you mean status?'],
     [['start', 'now'], 'unknown command "now"'],
     [['help', 'statsu'], 'unknown command "statsu"; did you mean status?'],
-    [['--http-port', '1', 'status'], '"status" comes too late'],
+    [['--http-port', '1', 'status'], 'the command "status" must come before any flags'],
     [['\u001b[2J'], 'unknown command "\\x1b[2J"'],
     [['--htp-port', '1'], 'Did you mean --http-port?'],
     [['--http-port'], 'argument missing'],
     [['get'], "missing required argument 'key'"],
     [['get', 'a', 'b'], 'too many arguments'],
-    [['get', ''], 'a key is 1 to 1024 bytes'],
-    [['get', 'k'.repeat(1025)], 'a key is 1 to 1024 bytes'],
-    [['get', '\ud800'], 'a key is 1 to 1024 bytes'],
-    [['get', 'k', '--url', 'ftp://h'], '"ftp://h" is not http://host:port'],
-    [['get', 'k', '--url', 'h:99999'], 'is not http://host:port'],
-    [['get', 'k', '--url', 'http://user:pw@h'], 'is not http://host:port'],
-    [['get', 'k', '--timeout', 'soon'], 'It takes a duration'],
-    [['get', 'k', '--timeout', '0'], 'It takes a duration'],
-    [['put', 'k', 'v', '--ttl', '1.5'], 'It takes whole seconds'],
-    [['put', 'k', 'v', '--ttl', '0'], 'It takes whole seconds'],
-    [['put', 'k', 'v', '--ttl', '2147483648'], 'It takes whole seconds'],
+    [['get', ''], 'key must be 1 to 1024 bytes'],
+    [['get', 'k'.repeat(1025)], 'key must be 1 to 1024 bytes'],
+    [['get', '\ud800'], 'key must be 1 to 1024 bytes'],
+    [['get', 'k', '--url', 'ftp://h'], 'invalid URL "ftp://h"; expected http://host:port'],
+    [['get', 'k', '--url', 'h:99999'], 'expected http://host:port'],
+    [['get', 'k', '--url', 'http://user:pw@h'], 'expected http://host:port'],
+    [['get', 'k', '--timeout', 'soon'], 'Expected a duration'],
+    [['get', 'k', '--timeout', '0'], 'Expected a duration'],
+    [['put', 'k', 'v', '--ttl', '1.5'], 'Expected a positive duration in whole seconds'],
+    [['put', 'k', 'v', '--ttl', '0'], 'Expected a positive duration in whole seconds'],
+    [['put', 'k', 'v', '--ttl', '2147483648'], 'Expected a positive duration in whole seconds'],
     [['put', 'k', 'v', '--file', 'f'], 'not both'],
-    [['put', 'k'], 'give a value, --file FILE, or -'],
-    [['ls', '--limit', '0'], 'It takes 1 to 100000'],
-    [['ls', '--limit', 'all'], 'It takes 1 to 100000'],
+    [['put', 'k'], 'missing value: pass it as an argument, use --file FILE, or use -'],
+    [['ls', '--limit', '0'], 'Expected an integer from 1 to 100000'],
+    [['ls', '--limit', 'all'], 'Expected an integer from 1 to 100000'],
     [['watch', '--kinds', 'joined,evictd'], 'did you mean evicted?'],
-    [['watch', '--kinds', ''], 'It takes kinds of joined, returned,'],
+    [['watch', '--kinds', ''], 'Expected one or more of joined, returned,'],
     [['completion'], "missing required argument 'shell'"],
     [['completion', 'tcsh'], 'Allowed choices are bash, zsh, fish'],
   ])('%j', async (args, message) => {
@@ -43,7 +43,7 @@ describe('a usage error exits with 2 and writes only to stderr', () => {
 
   test('names REPRAM_URL if its value is invalid', async () => {
     const ran = await run({ env: { REPRAM_URL: 'nonsense:port' } }, 'status');
-    expect(ran).toMatchObject({ code: 2, stderr: expect.stringContaining('REPRAM_URL: "nonsense:port"') });
+    expect(ran).toMatchObject({ code: 2, stderr: expect.stringContaining('REPRAM_URL: invalid URL "nonsense:port"') });
   });
 });
 

@@ -121,10 +121,10 @@ describe('a bad configuration', () => {
     );
     expect(ran).toMatchObject({ code: 78, stdout: '' });
     expect(ran.stderr.trimEnd().split('\n')).toEqual([
-      expect.stringContaining('warning: REPRAM_HTPP_PORT'),
-      expect.stringContaining('--cluster-secret: a secret cannot be given as a flag'),
-      expect.stringContaining('REPRAM_NETWORK: "x"'),
-      expect.stringContaining('--http-port: "x"'),
+      expect.stringContaining('warning: ignoring unknown variable REPRAM_HTPP_PORT'),
+      expect.stringContaining('--cluster-secret: secrets cannot be passed as flags'),
+      expect.stringContaining('REPRAM_NETWORK: invalid value "x"'),
+      expect.stringContaining('--http-port: invalid value "x"'),
     ]);
     expect(ran.stderr).not.toContain('hunter2');
   });
@@ -151,16 +151,16 @@ describe('--print-config', () => {
     });
   });
 
-  test.each<[string, Readonly<Record<string, string>>, string]>([
-    ['an empty client tokens file', { REPRAM_CLIENT_TOKENS_FILE: 'empty' }, 'it holds no token'],
-    ['an invalid certificate', { REPRAM_TLS_CERT_FILE: 'empty', REPRAM_TLS_KEY_FILE: 'empty' }, 'no certificate'],
-    ['an invalid join token', { REPRAM_JOIN_TOKEN: 'x', REPRAM_CLUSTER_SECRET: 's' }, 'does not count'],
+  test.each<[string, Readonly<Record<string, string>>, string | RegExp]>([
+    ['an empty client tokens file', { REPRAM_CLIENT_TOKENS_FILE: 'empty' }, 'no tokens found'],
+    ['an invalid certificate', { REPRAM_TLS_CERT_FILE: 'empty', REPRAM_TLS_KEY_FILE: 'empty' }, 'no PEM certificate'],
+    ['an invalid join token', { REPRAM_JOIN_TOKEN: 'x', REPRAM_CLUSTER_SECRET: 's' }, 'the join token is malformed'],
     [
       'an invalid public key',
       { REPRAM_OMEGA_FILE: 'empty', REPRAM_OMEGA_PUBKEY: Buffer.alloc(32, 0xff).toString('base64') },
       'is not an Ed25519 key',
     ],
-    ['a data directory that is a file', { REPRAM_DATA_DIR: 'empty' }, 'cannot be written (ENOTDIR)'],
+    ['a data directory that is a file', { REPRAM_DATA_DIR: 'empty' }, /cannot write to --data-dir ".*" \(ENOTDIR\)/],
   ])('runs the same checks as a start: %s', async (_, names, message) => {
     await writeFile(join(directory, 'empty'), '');
     const env = Object.fromEntries(
@@ -169,7 +169,7 @@ describe('--print-config', () => {
     expect(await run({ env }, '--print-config')).toMatchObject({
       code: 78,
       stdout: '',
-      stderr: expect.stringContaining(message),
+      stderr: typeof message === 'string' ? expect.stringContaining(message) : expect.stringMatching(message),
     });
   });
 

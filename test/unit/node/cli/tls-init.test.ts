@@ -17,7 +17,7 @@ beforeAll(async () => {
   expect(await init('--nodes', 'a.test+10.0.0.1,b.test')).toMatchObject({ code: 0, stderr: '' });
   expect(await init('--nodes', 'fd00::3', '--ca-dir', out, '--days', '30')).toMatchObject({
     code: 0,
-    stdout: `fd00::3 is started with
+    stdout: `fd00::3 needs these flags:
   --tls-cert-file "${path('fd00__3.crt')}"
   --tls-key-file "${path('fd00__3.key')}"
   --tls-ca-file "${path('ca.crt')}"
@@ -61,16 +61,16 @@ test('nodes added later and nodes from the first run trust each other', async ()
 });
 
 test.each([
+  [['--nodes', 'c.test'], `refusing to overwrite "${path('ca.crt')}"; use --ca-dir ${out} to add nodes to this CA`],
+  [['--nodes', 'c.test,a.test', '--ca-dir', out], `refusing to overwrite "${path('a.test.crt')}"`],
+  [['--nodes', 'c.test,c.test', '--ca-dir', out], `two certificates would both be written to "${path('c.test.crt')}"`],
   [
-    ['--nodes', 'c.test'],
-    `"${path('ca.crt')}" exists and is not overwritten: add nodes to its CA with --ca-dir ${out}`,
+    ['--nodes', 'c.test:8080', '--ca-dir', out],
+    '--nodes: invalid host "c.test:8080"; expected a host name or IP address without a port',
   ],
-  [['--nodes', 'c.test,a.test', '--ca-dir', out], `"${path('a.test.crt')}" exists and is not overwritten`],
-  [['--nodes', 'c.test,c.test', '--ca-dir', out], `two certificates would be "${path('c.test.crt')}"`],
-  [['--nodes', 'c.test:8080', '--ca-dir', out], '--nodes: "c.test:8080" is no host name or IP address without a port'],
-  [['--nodes', ','], '--nodes takes at least one host'],
+  [['--nodes', ','], '--nodes requires at least one host'],
   [['--nodes', 'c.test', '--ca-dir', directory], 'cannot be read: ENOENT'],
-  [['--nodes', 'c.test', '--days', '0'], 'It takes 1 to 3650'],
+  [['--nodes', 'c.test', '--days', '0'], 'Expected an integer from 1 to 3650'],
 ])('rejects %j and changes nothing', async (args, why) => {
   const before = readdirSync(out);
   const { code, stderr } = await init(...args);

@@ -42,7 +42,7 @@ describe('status', () => {
     expect(stdout.split('\n').slice(0, 5)).toEqual([
       'status      no quorum',
       'members     0 up, 2 down',
-      'quorum      no: 1 node lives, and a write takes 2, so that it is answered 202',
+      'quorum      no: 1 node alive, 2 needed per write; writes return 202',
       'keys        3, 2.0 KiB',
       'memory      94.0 MiB',
     ]);
@@ -97,7 +97,7 @@ describe('peers', () => {
     const detached = { role: 'transient', parent: null, children: [] };
     for (const none of [{ peers: [] }, { peers: null }, { peers: [], ...detached }]) {
       const ran = await run({ answer: () => jsonAnswer({ node_id: 'a', enclave: 'e', ...none }) }, 'peers');
-      expect(ran).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: http://localhost:8080 knows no peers\n' });
+      expect(ran).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: http://localhost:8080 has no peers\n' });
     }
   });
 });
@@ -186,7 +186,7 @@ describe('watch', () => {
       '/v1/events?kinds=evicted%2Cleft&since=2',
       '/v1/events?kinds=evicted%2Cleft&since=2',
     ]);
-    expect(ran.stderr).toBe('repram-node: trying again: http://localhost:8080 ended the stream\n');
+    expect(ran.stderr).toBe('repram-node: reconnecting: http://localhost:8080 closed the stream\n');
     const [first = 0, second = 0] = ran.pauses;
     expect(first).toBeGreaterThanOrEqual(250);
     expect(second).toBeGreaterThanOrEqual(500);
@@ -209,12 +209,12 @@ describe('watch', () => {
 
   test.each([
     [failing('ECONNREFUSED'), 5, 'cannot reach http://localhost:8080: connection refused'],
-    [answering(404, 'Not found'), 1, 'http://localhost:8080 answered 404: Not found'],
-    [answering(503, 'Too many readers of events'), 5, 'answered 503: Too many readers of events'],
+    [answering(404, 'Not found'), 1, 'http://localhost:8080 returned 404: Not found'],
+    [answering(503, 'Too many readers of events'), 5, 'returned 503: Too many readers of events'],
     [
       answering(200, 'event: joined\ndata: {"kind":"joined"}\n\n'),
       5,
-      'does not answer /v1/events as a REPRAM node does',
+      'is not a REPRAM node: unexpected response to /v1/events',
     ],
   ])('exits if the first stream fails: %#', async (stream, code, message) => {
     const ran = await run({ stream }, 'watch');

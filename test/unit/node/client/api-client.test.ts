@@ -94,14 +94,14 @@ test.each(['short', 'a token of the tests', `${adminToken}\nx: y`])(
   'rejects the admin token %j without revealing it',
   (token) => {
     const create = () => bench(() => ({}), { adminToken: token });
-    expect(create).toThrow('an admin token takes 16 to 1024 letters');
+    expect(create).toThrow('invalid admin token: expected 16 to 1024 letters');
     expect(create).not.toThrow(token);
   },
 );
 
 test('does not mistake a foreign response for a successful removal', async () => {
   const { client } = bench(() => ({ status: 200, body: Buffer.from('{"status":"ok"}') }));
-  await expect(client.removeNode('b')).rejects.toThrow('as a REPRAM node does');
+  await expect(client.removeNode('b')).rejects.toThrow('is not a REPRAM node: unexpected response');
 });
 
 describe('a redirected client', () => {
@@ -150,7 +150,7 @@ describe('a redirected client', () => {
       return { status: 307, headers: { location: 'http://b:2/v1/data/k' } };
     });
     await expect(client.get('k')).rejects.toThrow(
-      'cannot reach http://b:2, where http://a:1 sent it: connection refused',
+      'cannot reach http://b:2 (redirected from http://a:1): connection refused',
     );
   });
 });

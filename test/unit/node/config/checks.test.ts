@@ -96,24 +96,24 @@ test('uses an explicit storage cap, and warns if it does not fit in memory', () 
     '251',
     'REPRAM_MAX_STORAGE_MB',
     [
-      'max-storage-mb 251 (REPRAM_MAX_STORAGE_MB) does not fit into 300.0 MiB of memory (cgroup): the system ends the ' +
-        'node before it refuses a write',
+      'max-storage-mb 251 (REPRAM_MAX_STORAGE_MB) is too large for 300.0 MiB of memory (cgroup); the node may be ' +
+        'killed before its storage is full',
     ],
   ]);
 });
 
 test('a certificate needs its key, and a CA file needs both', () => {
   const env = { REPRAM_TLS_CERT_FILE: 'a.pem' };
-  expect(problemsOf({ env })).toEqual(['REPRAM_TLS_CERT_FILE needs --tls-key-file (REPRAM_TLS_KEY_FILE) as well']);
+  expect(problemsOf({ env })).toEqual(['REPRAM_TLS_CERT_FILE also requires --tls-key-file (REPRAM_TLS_KEY_FILE)']);
   expect(problemsOf({ env: { ...env, REPRAM_TLS_KEY_FILE: 'a.key' } })).toEqual([]);
   expect(problemsOf({ flags: { 'tls-ca-file': 'ca.pem' } })).toEqual([
-    expect.stringMatching(/^--tls-ca-file needs --tls-cert-file .* and --tls-key-file /),
+    expect.stringMatching(/^--tls-ca-file also requires --tls-cert-file .* and --tls-key-file /),
   ]);
 });
 
 test('a TLS mode needs a certificate', () => {
   const missing = '--tls-cert-file (REPRAM_TLS_CERT_FILE) and --tls-key-file (REPRAM_TLS_KEY_FILE)';
-  expect(problemsOf({ flags: { 'tls-mode': 'allow' } })).toEqual([`--tls-mode needs ${missing} as well`]);
+  expect(problemsOf({ flags: { 'tls-mode': 'allow' } })).toEqual([`--tls-mode also requires ${missing}`]);
 });
 
 test('rejects an empty certificate variable instead of falling back to plaintext', () => {
@@ -123,7 +123,7 @@ test('rejects an empty certificate variable instead of falling back to plaintext
 test.each(['\n', ' '])('does not echo a private key passed instead of its path (lines joined by %j)', (separator) => {
   const key = ['-----BEGIN PRIVATE KEY-----', 'hunter2', '-----END PRIVATE KEY-----'].join(separator);
   const problems = problemsOf({ env: { REPRAM_TLS_CERT_FILE: 'a.pem', REPRAM_TLS_KEY_FILE: key } });
-  expect(problems.join()).toContain('it is what such a file holds');
+  expect(problems.join()).toContain('it looks like the contents of a PEM file');
   expect(problems.join()).not.toContain('hunter2');
 });
 
@@ -147,42 +147,41 @@ describe('rejects, naming the option:', () => {
     [
       'a group without a size or logical id',
       { flags: { group: 'g' } },
-      '--group makes this node a manager of a group; ' +
-        'give --group-size (REPRAM_GROUP_SIZE) and --logical-id (REPRAM_LOGICAL_ID) as well',
+      '--group makes this node a manager, which also requires ' +
+        '--group-size (REPRAM_GROUP_SIZE) and --logical-id (REPRAM_LOGICAL_ID)',
     ],
     [
       'a logical id without a group',
       { env: { REPRAM_LOGICAL_ID: 'L1' }, flags: { 'group-size': '3' } },
-      '--group-size makes this node a manager of a group; give --group (REPRAM_GROUP) as well',
+      '--group-size makes this node a manager, which also requires --group (REPRAM_GROUP)',
     ],
     [
       'a logical id above the group size',
       { env: SEAT, flags: { 'logical-id': 'L4' } },
-      '--logical-id: a group of 3 (REPRAM_GROUP_SIZE) has no L4; takes L1 to L3',
+      '--logical-id: L4 is out of range for a group of 3 (REPRAM_GROUP_SIZE); expected L1 to L3',
     ],
     [
       'a manager that accepts no inbound connections',
       { env: SEAT, flags: { inbound: 'false' } },
-      '--inbound: other nodes have to reach a manager, which REPRAM_GROUP makes this node; takes auto or true',
+      '--inbound must be auto or true: REPRAM_GROUP makes this node a manager, and managers must be reachable',
     ],
     [
       'a command without a group',
       { env: { REPRAM_HEAL_COMMAND: 'x' } },
-      'REPRAM_HEAL_COMMAND starts managers of the group of this node, which has none; ' +
-        'give --group, --group-size, --logical-id',
+      'REPRAM_HEAL_COMMAND requires this node to be in a manager group; ' + 'set --group, --group-size, --logical-id',
     ],
     [
       'both a command and a URL',
       { env: { ...SEAT, REPRAM_HEAL_COMMAND: 'x' }, flags: { 'heal-url': 'http://hook.test' } },
-      'REPRAM_HEAL_COMMAND and --heal-url both say what starts managers; give one of them',
+      'REPRAM_HEAL_COMMAND and --heal-url both set the provisioner; use only one',
     ],
     [
       'credentials in the URL',
       { env: { ...SEAT, REPRAM_HEAL_URL: 'http://me:secret@hook.test' } },
-      'REPRAM_HEAL_URL: "http://me:secret@hook.test" is not allowed',
+      'REPRAM_HEAL_URL: invalid value "http://me:secret@hook.test"',
     ],
-    ['a malformed logical id', { env: { ...SEAT, REPRAM_LOGICAL_ID: '2' } }, 'REPRAM_LOGICAL_ID: "2" is not allowed'],
-    ['a blank command', { env: SEAT, flags: { 'heal-command': ' ' } }, '--heal-command: " " is not allowed'],
+    ['a malformed logical id', { env: { ...SEAT, REPRAM_LOGICAL_ID: '2' } }, 'REPRAM_LOGICAL_ID: invalid value "2"'],
+    ['a blank command', { env: SEAT, flags: { 'heal-command': ' ' } }, '--heal-command: invalid value " "'],
   ])('%s', (_, input, message) => {
     expect(problemsOf(input)).toEqual([expect.stringContaining(message)]);
   });
@@ -190,7 +189,10 @@ describe('rejects, naming the option:', () => {
 
 test('startNode rejects a contradictory configuration', async () => {
   const config = { ...configOf({}), group: 'g', groupSize: 3, logicalId: 4 };
-  const expected = { code: 'BAD_CONFIG', message: expect.stringContaining('--logical-id: a group of 3') };
+  const expected = {
+    code: 'BAD_CONFIG',
+    message: expect.stringContaining('--logical-id: L4 is out of range for a group of 3'),
+  };
   await expect(startNode(config)).rejects.toThrow(expect.objectContaining(expected));
 });
 
@@ -198,14 +200,14 @@ describe('warns', () => {
   const warningsOf = (env: Record<string, string>) => resolve({ env: { ...SEAT, ...env } }).warnings;
 
   test('that a manager cannot start others, unless it is the only one', () => {
-    expect(warningsOf({})).toEqual([expect.stringContaining('this manager can start no others')]);
+    expect(warningsOf({})).toEqual([expect.stringContaining('this manager cannot start replacements')]);
     expect(warningsOf({ REPRAM_GROUP_SIZE: '1', REPRAM_LOGICAL_ID: 'L1' })).toEqual([]);
     expect(warningsOf({ REPRAM_HEAL_URL: 'http://hook.test' })).toEqual([]);
   });
 
   test('that a heal token has no heal URL', () => {
     const env = { REPRAM_HEAL_COMMAND: 'x', REPRAM_HEAL_TOKEN: TOKEN };
-    expect(warningsOf(env)).toEqual([expect.stringContaining('a token for --heal-url is given')]);
+    expect(warningsOf(env)).toEqual([expect.stringContaining('the heal token has no effect without --heal-url')]);
   });
 });
 
@@ -227,8 +229,8 @@ describe('root list keys', () => {
 
   test.each([
     ['cannot read "keys"', {}],
-    ['holds no key', { keys: '# nothing\n' }],
-    ['is no list of public keys', { keys: 'AAAA' }],
+    ['contains no keys', { keys: '# nothing\n' }],
+    ['invalid key file', { keys: 'AAAA' }],
   ])('from a bad file are rejected: %s', (message, files) => {
     const result = resolve({ env: OF_FILE, files });
     expect(result).toMatchObject({ ok: false, problems: [expect.stringContaining(message)] });
@@ -237,7 +239,7 @@ describe('root list keys', () => {
   test('are limited to eight across all sources', () => {
     const keys = Array.from({ length: 8 }, (_, i) => Buffer.alloc(32, i).toString('base64'));
     expect(collectPublicKeys([KEY], 'f', 'place', () => keys.join('\n')).problems).toEqual([
-      'place: 9 keys are given; a node trusts at most 8',
+      'place: too many keys (9); the limit is 8',
     ]);
   });
 
@@ -246,7 +248,7 @@ describe('root list keys', () => {
     expect(resolve({ env: { [`REPRAM_OMEGA_${source}`]: text } })).toMatchObject({
       ok: false,
       problems: [
-        expect.stringMatching(new RegExp(`^REPRAM_OMEGA_${source} gives a signed root list, but there is no key`)),
+        expect.stringMatching(new RegExp(`^REPRAM_OMEGA_${source} requires a public key to verify the root list`)),
       ],
     });
   });
@@ -254,9 +256,12 @@ describe('root list keys', () => {
   test('cause a warning if unused, and a single error if invalid', () => {
     expect(resolve({ env: { REPRAM_OMEGA_PUBKEY: KEY } })).toMatchObject({
       ok: true,
-      warnings: [expect.stringContaining('has no effect; set --omega-domain')],
+      warnings: [expect.stringContaining('has no effect because no root list is configured; set --omega-domain')],
     });
     const bad = resolve({ env: { REPRAM_OMEGA_DOMAIN: 'n.test', REPRAM_OMEGA_PUBKEY: 'AAAA' } });
-    expect(bad).toMatchObject({ ok: false, problems: [expect.stringContaining('is not 32 bytes in base64')] });
+    expect(bad).toMatchObject({
+      ok: false,
+      problems: [expect.stringContaining('is not a base64-encoded 32-byte key')],
+    });
   });
 });

@@ -64,7 +64,7 @@ describe('problems', () => {
 describe('checks between options', () => {
   test('rejects a minimum TTL above the maximum, naming both values and their sources', () => {
     expect(problemsOf({ env: { REPRAM_MAX_TTL: '100', REPRAM_MIN_TTL: '5m' } })).toEqual([
-      'min-ttl 300 (REPRAM_MIN_TTL) must not be above max-ttl 100 (REPRAM_MAX_TTL)',
+      'min-ttl 300 (REPRAM_MIN_TTL) must not exceed max-ttl 100 (REPRAM_MAX_TTL)',
     ]);
   });
 
@@ -83,31 +83,31 @@ describe('checks between options', () => {
 
   test('rejects a ping timeout above the ping interval', () => {
     expect(problemsOf({ flags: { 'ping-timeout': '1500ms' } })).toEqual([
-      'ping-timeout 1500ms (--ping-timeout) must not be above ping-interval 1s (profile lan)',
+      'ping-timeout 1500ms (--ping-timeout) must not exceed ping-interval 1s (profile lan)',
     ]);
     expect(problemsOf({ flags: { 'ping-interval': '200ms', 'ping-timeout': '300ms' } })).toEqual([
-      'ping-timeout 300ms (--ping-timeout) must not be above ping-interval 200ms (--ping-interval)',
+      'ping-timeout 300ms (--ping-timeout) must not exceed ping-interval 200ms (--ping-interval)',
     ]);
   });
 
   test.each([
-    [{ REPRAM_JOIN_POLICY: 'token' }, 'REPRAM_JOIN_POLICY: join tokens cannot be verified'],
-    [{ REPRAM_JOIN_TOKEN_FILE: 'token' }, 'REPRAM_JOIN_TOKEN_FILE: the join token cannot be verified'],
-    [{ REPRAM_JOIN_TOKEN: 'token' }, 'REPRAM_JOIN_TOKEN: the join token cannot be verified'],
+    [{ REPRAM_JOIN_POLICY: 'token' }, 'REPRAM_JOIN_POLICY: cannot verify join tokens'],
+    [{ REPRAM_JOIN_TOKEN_FILE: 'token' }, 'REPRAM_JOIN_TOKEN_FILE: cannot verify the join token'],
+    [{ REPRAM_JOIN_TOKEN: 'token' }, 'REPRAM_JOIN_TOKEN: cannot verify the join token'],
   ])('%j needs a cluster secret', (env, problem) => {
-    const remedy = 'since there is no cluster secret; set REPRAM_CLUSTER_SECRET or --cluster-secret-file';
-    expect(problemsOf({ env })).toEqual([`${problem}, ${remedy}`]);
+    const remedy = 'without a cluster secret; set REPRAM_CLUSTER_SECRET or --cluster-secret-file';
+    expect(problemsOf({ env })).toEqual([`${problem} ${remedy}`]);
     expect(problemsOf({ env: { ...env, REPRAM_CLUSTER_SECRET: 's' } })).toEqual([]);
   });
 
   test('also-accept-unsigned requires a secret, and conflicts with the token join policy', () => {
     const env = { REPRAM_ALSO_ACCEPT_UNSIGNED: 'yes' };
     expect(problemsOf({ env })).toEqual([
-      expect.stringContaining('there is no cluster secret; set REPRAM_CLUSTER_SECRET'),
+      expect.stringContaining('without a cluster secret; set REPRAM_CLUSTER_SECRET'),
     ]);
     expect(problemsOf({ env: { ...env, REPRAM_CLUSTER_SECRET: 's' } })).toEqual([]);
     expect(problemsOf({ env: { ...env, REPRAM_CLUSTER_SECRET: 's', REPRAM_JOIN_POLICY: 'token' } })).toEqual([
-      'REPRAM_JOIN_POLICY keeps nobody out next to REPRAM_ALSO_ACCEPT_UNSIGNED; give one of them',
+      'REPRAM_JOIN_POLICY cannot be enforced together with REPRAM_ALSO_ACCEPT_UNSIGNED; remove one of them',
     ]);
   });
 
@@ -126,15 +126,11 @@ describe('warnings', () => {
     ['REPRAM_MAX_STORAGE', 'REPRAM_MAX_STORAGE_MB'],
     ['REPRAM_SECRET', 'REPRAM_CLUSTER_SECRET or REPRAM_CLUSTER_SECRET_FILE or REPRAM_ALSO_ACCEPT_SECRET'],
   ])('suggest a name for the unknown variable %s', (name, suggestion) => {
-    expect(warningsOf({ [name]: 'x' })).toEqual([
-      `${name} is not a variable of this node and has no effect; did you mean ${suggestion}?`,
-    ]);
+    expect(warningsOf({ [name]: 'x' })).toEqual([`ignoring unknown variable ${name}; did you mean ${suggestion}?`]);
   });
 
   test('make no suggestion if no name is similar, and never show the value', () => {
-    expect(warningsOf({ REPRAM_ZZZZZZ: 'hunter2' })).toEqual([
-      'REPRAM_ZZZZZZ is not a variable of this node and has no effect',
-    ]);
+    expect(warningsOf({ REPRAM_ZZZZZZ: 'hunter2' })).toEqual(['ignoring unknown variable REPRAM_ZZZZZZ']);
   });
 
   test('are reported even if there are errors', () => {

@@ -32,20 +32,20 @@ describe('the cluster secret', () => {
 
   const refused: readonly (readonly [string, GivenInput, string])[] = [
     ['an empty file name', { env: { REPRAM_CLUSTER_SECRET_FILE: '' } }, 'REPRAM_CLUSTER_SECRET_FILE'],
-    ['an empty file', { env: { REPRAM_CLUSTER_SECRET_FILE: '/empty' } }, 'holds no secret'],
-    ['a file with only a newline', { env: { REPRAM_CLUSTER_SECRET_FILE: '/newline' } }, 'holds no secret'],
+    ['an empty file', { env: { REPRAM_CLUSTER_SECRET_FILE: '/empty' } }, '"/empty" is empty'],
+    ['a file with only a newline', { env: { REPRAM_CLUSTER_SECRET_FILE: '/newline' } }, '"/newline" is empty'],
     ['a missing file', { env: { REPRAM_CLUSTER_SECRET_FILE: '/gone' } }, 'cannot read "/gone"'],
     [
       'both a variable and a file',
       { env: { REPRAM_CLUSTER_SECRET: 'hunter2', REPRAM_CLUSTER_SECRET_FILE: '/s' } },
-      'both give the cluster secret',
+      'both set the cluster secret',
     ],
     [
       'both a variable and a file flag',
       { env: { REPRAM_CLUSTER_SECRET: 'hunter2' }, flags: { 'cluster-secret-file': '/s' } },
-      'both give',
+      'both set',
     ],
-    ['flag', { flags: { 'cluster-secret': 'hunter2' } }, 'every user of the machine can read the flags'],
+    ['a flag', { flags: { 'cluster-secret': 'hunter2' } }, 'other users can see them in the process list'],
     ['a flag without a value', { flags: { 'cluster-secret': true } }, 'REPRAM_CLUSTER_SECRET_FILE'],
     ['a key in the configuration file', { flags: { config: 'f.toml' } }, 'cluster_secret_file'],
   ];
@@ -61,28 +61,28 @@ describe('the cluster secret', () => {
     const result = resolve({ env: { REPRAM_CLUSTER_SECRET: blank } });
     expect(result).toMatchObject({ ok: true, config: { clusterSecrets: [] } });
     expect(result.warnings).toEqual([
-      expect.stringContaining('REPRAM_CLUSTER_SECRET is empty: messages are not signed'),
+      expect.stringContaining('REPRAM_CLUSTER_SECRET is empty, so messages are unsigned'),
     ]);
     const both = resolve({ env: { REPRAM_CLUSTER_SECRET: blank, REPRAM_CLUSTER_SECRET_FILE: '/s' }, files });
     expect(both).toMatchObject({ ok: true, config: { clusterSecrets: ['hunter2'] }, warnings: [] });
   });
 
   test.each([
-    ['hunter2\n', 'a line end'],
-    ['hunter2 ', 'white space'],
+    ['hunter2\n', 'whitespace or a newline'],
+    ['hunter2 ', 'starts or ends with whitespace'],
     ['"hunter2"', 'quotes'],
     ['\u201chunter2\u201d', 'quotes'],
-    ['# for production\nhunter2', 'a comment'],
-    ['# hunter2', 'a comment'],
-    ['hunter2 # prod', 'a comment'],
-    ['REPRAM_CLUSTER_SECRET=hunter2', 'NAME=value'],
-    ['export SECRET="hunter2"', 'NAME=value'],
-    ['cluster-secret: hunter2', 'NAME=value'],
-    ['# hunter\nSECRET=hunter2', 'NAME=value'],
+    ['# for production\nhunter2', 'a # comment'],
+    ['# hunter2', 'a # comment'],
+    ['hunter2 # prod', 'a # comment'],
+    ['REPRAM_CLUSTER_SECRET=hunter2', 'a prefix like NAME='],
+    ['export SECRET="hunter2"', 'a prefix like NAME='],
+    ['cluster-secret: hunter2', 'a prefix like NAME='],
+    ['# hunter\nSECRET=hunter2', 'a prefix like NAME='],
     ['hunter2\nhunter2', 'a line break'],
-    ['hunter\u200b2', 'nobody sees'],
-    ['hunter\u00a02', 'no plain space'],
-    ['$(SECRET)', 'in place of its value'],
+    ['hunter\u200b2', 'an invisible character'],
+    ['hunter\u00a02', 'other than a plain space'],
+    ['$(SECRET)', 'an unexpanded variable'],
     ['hunter\uFFFD', 'UTF-8'],
   ])('keeps %j unchanged to match other nodes, and warns without revealing it', (secret, why) => {
     const places: readonly GivenInput[] = [
@@ -101,7 +101,7 @@ describe('the cluster secret', () => {
   test('keeps a carriage return from an env file, with a warning', () => {
     const result = resolve({ env: { REPRAM_CLUSTER_SECRET: 'hunter2\r' } });
     expect(result).toMatchObject({ ok: true, config: { clusterSecrets: ['hunter2\r'] } });
-    expect(result.warnings).toEqual([expect.stringContaining('a line end')]);
+    expect(result.warnings).toEqual([expect.stringContaining('whitespace or a newline')]);
   });
 
   test.each([
@@ -169,27 +169,31 @@ describe('additional secrets', () => {
     [
       'an empty variable',
       { env: { ...first, REPRAM_ALSO_ACCEPT_SECRET: '' } },
-      'REPRAM_ALSO_ACCEPT_SECRET: this value',
+      'REPRAM_ALSO_ACCEPT_SECRET: invalid value (not shown)',
     ],
     [
       'an empty list of files',
       { env: { ...first, REPRAM_ALSO_ACCEPT_SECRET_FILE: ' , ' } },
       'REPRAM_ALSO_ACCEPT_SECRET_FILE',
     ],
-    ['an empty file', { env: first, flags: { 'also-accept-secret-file': '/empty' } }, '"/empty" holds no secret'],
+    ['an empty file', { env: first, flags: { 'also-accept-secret-file': '/empty' } }, '"/empty" is empty'],
     ['a missing file', { env: first, flags: { 'also-accept-secret-file': '/gone' } }, 'cannot read "/gone"'],
     [
       'a copy of the signing secret',
       { env: first, flags: { 'also-accept-secret-file': '/same' } },
-      'REPRAM_CLUSTER_SECRET and --also-accept-secret-file ("/same") give the same secret',
+      'REPRAM_CLUSTER_SECRET and --also-accept-secret-file ("/same") contain the same secret',
     ],
     [
       'a file listed twice',
       { env: first, flags: { 'also-accept-secret-file': '/third,/third' } },
-      'give the same secret',
+      'contain the same secret',
     ],
-    ['a missing signing secret', { env: { REPRAM_ALSO_ACCEPT_SECRET: 'hunter2' } }, 'there is none to sign with'],
-    ['flag', { env: first, flags: { 'also-accept-secret': 'hunter2' } }, 'use REPRAM_ALSO_ACCEPT_SECRET, '],
+    [
+      'a missing signing secret',
+      { env: { REPRAM_ALSO_ACCEPT_SECRET: 'hunter2' } },
+      'requires a cluster secret to sign with',
+    ],
+    ['a flag', { env: first, flags: { 'also-accept-secret': 'hunter2' } }, 'use REPRAM_ALSO_ACCEPT_SECRET, '],
     ['a key in the configuration file', { env: first, flags: { config: 'f.toml' } }, 'also_accept_secret_file'],
   ];
 
@@ -208,7 +212,7 @@ describe('additional secrets', () => {
     };
     expect(configOf(given(7)).clusterSecrets).toHaveLength(8);
     expect(problemsOf(given(8))).toEqual([
-      '9 secrets are given (REPRAM_CLUSTER_SECRET, --also-accept-secret-file); a node takes at most 8',
+      'too many secrets (9 from REPRAM_CLUSTER_SECRET, --also-accept-secret-file); the limit is 8',
     ]);
   });
 });
@@ -237,20 +241,20 @@ describe('the admin token', () => {
   });
 
   test.each<[GivenInput, string]>([
-    [{ env: { REPRAM_ADMIN_TOKEN: 'hunter2-hunter2' } }, 'it has 15 characters; takes 16 to 1024'],
-    [{ env: { REPRAM_ADMIN_TOKEN: 'hunter2'.padEnd(1025, 'x') } }, 'takes 16 to 1024'],
+    [{ env: { REPRAM_ADMIN_TOKEN: 'hunter2-hunter2' } }, 'too short (length 15); expected 16 to 1024'],
+    [{ env: { REPRAM_ADMIN_TOKEN: 'hunter2'.padEnd(1025, 'x') } }, 'expected 16 to 1024'],
     [
       { env: { REPRAM_ADMIN_TOKEN: `"${TOKEN}"` } },
-      'REPRAM_ADMIN_TOKEN: this value is not allowed: it stands in quotes',
+      'REPRAM_ADMIN_TOKEN: invalid value (not shown): it is wrapped in quotes',
     ],
-    [{ env: { REPRAM_ADMIN_TOKEN_FILE: '/commented' } }, 'the token in "/commented" is not allowed: it has a comment'],
-    [{ env: { REPRAM_ADMIN_TOKEN_FILE: '/short' } }, 'it has 7 characters; it takes 16'],
-    [{ env: { REPRAM_ADMIN_TOKEN_FILE: '/words' } }, 'the token in "/words" is not allowed'],
+    [{ env: { REPRAM_ADMIN_TOKEN_FILE: '/commented' } }, 'invalid token in "/commented": it contains a # comment'],
+    [{ env: { REPRAM_ADMIN_TOKEN_FILE: '/short' } }, 'too short (length 7); expected 16'],
+    [{ env: { REPRAM_ADMIN_TOKEN_FILE: '/words' } }, 'invalid token in "/words"'],
     [{ env: { REPRAM_ADMIN_TOKEN_FILE: '' } }, 'REPRAM_ADMIN_TOKEN_FILE'],
     [{ flags: { 'admin-token-file': '/gone' } }, '--admin-token-file: cannot read "/gone"'],
-    [{ env: { REPRAM_ADMIN_TOKEN: TOKEN }, flags: { 'admin-token-file': '/t' } }, 'both give the admin token'],
+    [{ env: { REPRAM_ADMIN_TOKEN: TOKEN }, flags: { 'admin-token-file': '/t' } }, 'both set the admin token'],
     [{ flags: { 'admin-token': TOKEN } }, 'use REPRAM_ADMIN_TOKEN, REPRAM_ADMIN_TOKEN_FILE or --admin-token-file'],
-    [{ flags: { config: 'f.toml' } }, 'name that with admin_token_file'],
+    [{ flags: { config: 'f.toml' } }, 'put the secret in a separate file and set admin_token_file'],
   ])('is rejected without being revealed: %#', (input, message) => {
     const problems = problemsOf({ files: tokens, ...input });
     expect(problems).toEqual([expect.stringContaining(message)]);

@@ -20,10 +20,10 @@ describe('environment', () => {
 
   describe('variables that Kubernetes sets for a Service', () => {
     test.each([
-      ['repram', 'REPRAM_SERVICE_HOST and 7 more ignored'],
-      ['repram-http', 'REPRAM_HTTP_PORT and 7 more ignored'],
-      ['repram-gossip', 'REPRAM_GOSSIP_PORT and 7 more ignored'],
-      ['repram-seed-1', 'REPRAM_SEED_1_SERVICE_HOST and 7 more ignored'],
+      ['repram', 'ignoring REPRAM_SERVICE_HOST and 7 more'],
+      ['repram-http', 'ignoring REPRAM_HTTP_PORT and 7 more'],
+      ['repram-gossip', 'ignoring REPRAM_GOSSIP_PORT and 7 more'],
+      ['repram-seed-1', 'ignoring REPRAM_SEED_1_SERVICE_HOST and 7 more'],
     ])('named %s are ignored with a single warning', (name, line) => {
       const result = resolve({ env: service(name) });
       expect(result).toMatchObject({ ok: true, config: { httpPort: 8080, gossipPort: 9090 } });
@@ -55,8 +55,8 @@ describe('environment', () => {
     test('cause a warning if older nodes would read a name differently', () => {
       const env = { REPRAM_ENCLAVE: '"default"', REPRAM_NODE_ID: 'n1 # the first', REPRAM_HTTP_PORT: '"80"' };
       expect(resolve({ env }).warnings).toEqual([
-        expect.stringContaining('REPRAM_NODE_ID: what follows the #'),
-        expect.stringContaining('REPRAM_ENCLAVE: the quotes'),
+        expect.stringContaining('REPRAM_NODE_ID: the text after #'),
+        expect.stringContaining('REPRAM_ENCLAVE: ignoring the quotes'),
       ]);
     });
 
@@ -80,7 +80,7 @@ describe('environment', () => {
     });
 
     test('around a name causes a warning if older nodes would keep it', () => {
-      const told = expect.stringMatching(/^(--enclave|f:enclave): the white space around it is left out/);
+      const told = expect.stringMatching(/^(--enclave|f:enclave): ignoring whitespace around the name/);
       expect(places('enclave', 'orders ').map((place) => resolve(place).warnings)).toEqual([[], [told], [told]]);
     });
 
@@ -89,7 +89,7 @@ describe('environment', () => {
         expect(resolve(place)).toMatchObject({
           ok: true,
           config: { enclave: 'ord\u200bers' },
-          warnings: [expect.stringContaining('nobody sees')],
+          warnings: [expect.stringContaining('an invisible character')],
         });
       }
     });
@@ -97,7 +97,9 @@ describe('environment', () => {
 
   test('rejects an unexpanded variable reference, and mentions Kubernetes', () => {
     expect(problemsOf({ env: { REPRAM_NODE_ID: '$(POD_NAME)' } })).toEqual([
-      expect.stringMatching(/^REPRAM_NODE_ID: "\$\(POD_NAME\)" is not allowed: it names a variable.*Kubernetes/),
+      expect.stringMatching(
+        /^REPRAM_NODE_ID: invalid value "\$\(POD_NAME\)": it contains an unexpanded variable.*Kubernetes/,
+      ),
     ]);
   });
 });
@@ -132,7 +134,7 @@ describe('file', () => {
 
     test('reports a bad value with its file and key', () => {
       expect(problemsOf(withFile('http_port = 70000'))).toEqual([
-        'r.toml:http_port: "70000" is not allowed; takes a port from 0 to 65535 (--http-port, REPRAM_HTTP_PORT, http_port in the file)',
+        'r.toml:http_port: invalid value "70000"; expected a port from 0 to 65535 (flag --http-port, variable REPRAM_HTTP_PORT, config key http_port)',
       ]);
     });
 
@@ -140,9 +142,9 @@ describe('file', () => {
       ['htp_port = 1', 'r.toml: unknown key "htp_port"; did you mean http_port?'],
       ['http-port = 1', 'r.toml: unknown key "http-port"; did you mean http_port?'],
       ['port = 1', 'r.toml: unknown key "port"; did you mean http_port or gossip_port?'],
-      ['[http_port]\na = 1', 'r.toml: http_port takes a string, a number, a boolean or a list of strings'],
-      ['peers = [1]', 'r.toml: peers takes a string, a number, a boolean or a list of strings'],
-      ['node_id = 2026-01-01', 'r.toml: node_id takes a string, a number, a boolean or a list of strings'],
+      ['[http_port]\na = 1', 'r.toml: http_port must be a string, number, boolean or list of strings'],
+      ['peers = [1]', 'r.toml: peers must be a string, number, boolean or list of strings'],
+      ['node_id = 2026-01-01', 'r.toml: node_id must be a string, number, boolean or list of strings'],
       ['__proto__ = 1', 'r.toml: unknown key "__proto__"'],
       ['"toString" = 1', 'r.toml: unknown key "toString"'],
       ['"\\u001b[2J" = 1', 'r.toml: unknown key "\\x1b[2J"'],
@@ -163,10 +165,10 @@ describe('file', () => {
     test.each([
       [
         'enclave = “blue”',
-        'r.toml:1:11: Invalid TOML document: invalid value; the line has a U+201C, which looks like a plain quote',
+        'r.toml:1:11: Invalid TOML document: invalid value; the line contains U+201C, which only looks like a plain quote',
       ],
-      ['a = 1\nb\u00a0= 1', /:2:2: .*; the line has a U\+00A0, which looks like a plain space$/],
-      ['cache_dir = "C:\\repram"', /control character, as .* between double quotes in TOML; use single ones/],
+      ['a = 1\nb\u00a0= 1', /:2:2: .*; the line contains U\+00A0, which only looks like a plain space$/],
+      ['cache_dir = "C:\\repram"', /control character \(in TOML, use single quotes to keep .* literal\)/],
     ])('explains typographic characters or Windows backslashes in %j', (toml, problem) => {
       expect(problemsOf(withFile(toml))).toEqual([
         typeof problem === 'string' ? problem : expect.stringMatching(problem),
@@ -175,7 +177,7 @@ describe('file', () => {
 
     test('is named in the error if it cannot be read', () => {
       expect(problemsOf({ flags: { config: '/gone' } })).toEqual([
-        `the configuration file "/gone" cannot be read: ENOENT: no such file or directory, open '/gone'`,
+        `cannot read config file "/gone": ENOENT: no such file or directory, open '/gone'`,
       ]);
     });
   });

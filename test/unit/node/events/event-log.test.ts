@@ -76,7 +76,7 @@ describe('EventLog', () => {
     expect(log.lines).toMatchObject([
       {
         level: 'error',
-        message: 'a listener to events failed',
+        message: 'an event listener threw an error',
         fields: { kind: 'recovery-started', reason: 'my fault' },
       },
     ]);

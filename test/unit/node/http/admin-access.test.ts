@@ -47,23 +47,23 @@ describe('without a token', () => {
   });
 
   test.each([
-    ['192.0.2.1', LOCAL, 'comes from another machine'],
-    ['::ffff:192.0.2.1', LOCAL, 'comes from another machine'],
-    ['', LOCAL, 'comes from another machine'],
-    ['127.0.0.1', { ...LOCAL, 'x-forwarded-for': '127.0.0.1' }, 'through a proxy: it has the header "x-forwarded-for"'],
+    ['192.0.2.1', LOCAL, 'came from another machine'],
+    ['::ffff:192.0.2.1', LOCAL, 'came from another machine'],
+    ['', LOCAL, 'came from another machine'],
+    ['127.0.0.1', { ...LOCAL, 'x-forwarded-for': '127.0.0.1' }, 'through a proxy (it has a "x-forwarded-for" header)'],
     ['127.0.0.1', { ...LOCAL, forwarded: 'for=127.0.0.1' }, 'through a proxy'],
     ['127.0.0.1', { ...LOCAL, via: '1.1 proxy' }, 'through a proxy'],
     ['127.0.0.1', { ...LOCAL, 'x-real-ip': '127.0.0.1' }, 'through a proxy'],
     ['127.0.0.1', { ...LOCAL, 'x-forwarded-host': 'localhost' }, 'through a proxy'],
-    ['127.0.0.1', { host: 'rebound.example:8080' }, 'names the host "rebound.example:8080"'],
-    ['127.0.0.1', { host: 'localhost.example' }, 'names the host'],
-    ['127.0.0.1', { host: '127.0.0.1.example' }, 'names the host'],
-    ['127.0.0.1', {}, 'names the host ""'],
-    ['127.0.0.1', { ...LOCAL, origin: 'https://page.example' }, 'a web page of "https://page.example"'],
-    ['127.0.0.1', { ...LOCAL, origin: 'http://localhost:3000' }, 'a web page'],
-    ['127.0.0.1', { ...LOCAL, origin: 'null' }, 'a web page'],
-    ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'cross-site' }, 'a web page'],
-    ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'same-site' }, 'a web page'],
+    ['127.0.0.1', { host: 'rebound.example:8080' }, 'is addressed to "rebound.example:8080"'],
+    ['127.0.0.1', { host: 'localhost.example' }, 'is addressed to'],
+    ['127.0.0.1', { host: '127.0.0.1.example' }, 'is addressed to'],
+    ['127.0.0.1', {}, 'is addressed to ""'],
+    ['127.0.0.1', { ...LOCAL, origin: 'https://page.example' }, 'a web page at "https://page.example"'],
+    ['127.0.0.1', { ...LOCAL, origin: 'http://localhost:3000' }, 'web page'],
+    ['127.0.0.1', { ...LOCAL, origin: 'null' }, 'web page'],
+    ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'cross-site' }, 'web page'],
+    ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'same-site' }, 'web page'],
   ])('rejects other requests, and explains why and what to do: %s, %j', (address, headers, why) => {
     const refusal = access.refusalOf(fakeRequest(headers, address));
     expect(refusal).toMatchObject({ status: 401, headers: ['WWW-Authenticate', 'Bearer'] });

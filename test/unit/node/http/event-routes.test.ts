@@ -29,7 +29,7 @@ describe('event query', () => {
       [
         'kinds=joined,toString',
         undefined,
-        '"toString" is none; allowed: joined, returned, suspect, cleared, evicted, left,',
+        'unknown kind "toString"; allowed: joined, returned, suspect, cleared, evicted, left,',
       ],
       ['since=', undefined, 'Invalid since'],
       ['since=-1', undefined, 'Invalid since "-1"'],

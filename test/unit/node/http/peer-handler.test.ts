@@ -145,8 +145,8 @@ describe('replica requests', () => {
   });
 
   test.each([
-    [{ from: 'nobody' }, 'Not a member here: introduce yourself first'],
-    [{ enclave: 'other' }, 'Of another enclave or cluster: its data is none of this node’s'],
+    [{ from: 'nobody' }, 'Not a member: join the cluster first'],
+    [{ enclave: 'other' }, 'Wrong enclave or cluster: this node does not replicate your data'],
   ])('with %j are rejected and change nothing', (parts, text) => {
     expect(textOf(ask(handler(), REPLICA_PATH, giveOf(0, parts), undefined))).toEqual([403, text]);
     expect(bench.store.get('k')).toBeUndefined();
@@ -298,7 +298,7 @@ describe('an old message', () => {
 
   test.each([
     ['this node', 'self', 'peer', [403, 'Stale message']],
-    ['another node', 'former', 'peer', [421, 'Misdirected: this is another node']],
+    ['another node', 'former', 'peer', [421, 'Misdirected: this is not the node you addressed']],
     ['another node, with a bad signature', 'former', 'stranger', [403, 'Invalid signature']],
   ] as const)('gets the right rejection if it is a PING for %s', (_whom, to, signer, expected) => {
     const timestampS = Math.floor(bench.clock.nowMs() / 1000) - 600;

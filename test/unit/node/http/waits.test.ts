@@ -45,9 +45,11 @@ test('limits waiting requests in total and per address', () => {
   const { metrics, waits, hold } = setUp();
   waits.limitConnections(16);
   for (const address of ['192.0.2.1', '192.0.2.1', '192.0.2.2', '192.0.2.3']) void hold(address, 'k', 1000);
-  expect(waits.refusalOf('192.0.2.1')).toBe('Too many requests of this address wait for values: at most 2');
+  expect(waits.refusalOf('192.0.2.1')).toBe(
+    'Too many requests from this address are waiting for values: the limit is 2',
+  );
   expect(waits.refusalOf('192.0.2.2')).toBeUndefined();
   for (const address of ['4', '5', '6', '7']) void hold(`192.0.2.${address}`, 'k', 1000);
-  expect(waits.refusalOf('192.0.2.8')).toBe('Too many requests wait for values: at most 8');
+  expect(waits.refusalOf('192.0.2.8')).toBe('Too many requests are waiting for values: the limit is 8');
   expect(metrics.value('repram_waits_refused_total')).toBe(2);
 });

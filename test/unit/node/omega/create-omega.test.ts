@@ -75,8 +75,8 @@ describe('create omega', () => {
       expect(omega({})).toBeUndefined();
       expect(omega({ peers: [PEER] })).toBeUndefined();
       expect(log.messages('info')).toEqual([
-        expect.stringContaining('this node knows nobody; set --omega-domain'),
-        expect.stringContaining('joins through the peers given by hand'),
+        expect.stringContaining('this node cannot find others; set --omega-domain'),
+        expect.stringContaining('joining through the configured peers'),
       ]);
       expect(omega({ network: 'private' })).toBeUndefined();
       expect(log.lines).toHaveLength(2);
@@ -127,7 +127,7 @@ describe('create omega', () => {
     it('uses explicit peers instead of the list on a public network, and before it on a private one', async () => {
       const publicNode = await started({ omegaDomain: 'net.test', peers: [PEER] });
       expect(publicNode.seeds()).toEqual([PEER]);
-      expect(log.messages('warn')).toEqual([expect.stringContaining('instead of the signed root list')]);
+      expect(log.messages('warn')).toEqual([expect.stringContaining('--peers overrides the signed root list')]);
       publicNode.stop();
       const privateNode = await started({ omegaDomain: 'net.test', peers: [PEER, SELF], network: 'private' });
       expect(privateNode.seeds()).toEqual([PEER, SELF, { host: 'b.test', port: 8080 }]);

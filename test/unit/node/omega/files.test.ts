@@ -75,9 +75,9 @@ it.each([
 
 test('describes a full disk in words, and an unknown error by its code', () => {
   expect([faultText('ENOSPC'), faultText('EXYZ')]).toEqual(['the disk is full (ENOSPC)', 'EXYZ']);
-  expect([unwritable('it', 'EROFS', 'it takes a file'), unwritable('it', 'EISDIR', 'it takes a file')]).toEqual([
-    'it cannot be written (EROFS): the file system is read-only',
-    'it cannot be written (EISDIR): it takes a file',
+  expect([unwritable('--out', 'EROFS', 'expected a file'), unwritable('--out', 'EISDIR', 'expected a file')]).toEqual([
+    'cannot write to --out (EROFS): the file system is read-only',
+    'cannot write to --out (EISDIR): expected a file',
   ]);
-  expect(unwritable('it', 'EXYZ')).toBe('it cannot be written (EXYZ)');
+  expect(unwritable('--out', 'EXYZ')).toBe('cannot write to --out (EXYZ)');
 });

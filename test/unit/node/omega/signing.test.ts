@@ -88,10 +88,13 @@ describe('Signer', () => {
   });
 
   it.each([
-    ['cannot be read (ENOENT)', () => files.files.delete('/key')],
-    ['it is not base64', () => files.files.set('/key', 'secret words')],
-    ['do not belong together', () => files.files.set('/key', Buffer.alloc(64, 1).toString('base64'))],
-    ['names no node', () => files.files.set('/nodes', '')],
+    ['cannot read the key file "/key" (ENOENT)', () => files.files.delete('/key')],
+    ['expected a base64-encoded', () => files.files.set('/key', 'secret words')],
+    [
+      'public half does not match its private half',
+      () => files.files.set('/key', Buffer.alloc(64, 1).toString('base64')),
+    ],
+    ['contains no nodes', () => files.files.set('/nodes', '')],
     [
       'more than 1000 nodes',
       () => files.files.set('/nodes', Array.from({ length: 1001 }, (_, i) => `n${i}:1`).join('\n')),

@@ -53,7 +53,7 @@ describe('a command that starts managers', () => {
     ["sh -c 'echo no such machine >&2; exit 3'", 'describe', 'absent', 'exit code 3: no such machine'],
     ["sh -c 'exit 3'", 'start', 'failed', 'exit code 3'],
     ["sh -c 'exit 1'", 'describe', 'failed', 'exit code 1'],
-    ['kill -9 $$;', 'start', 'failed', 'the command was ended by SIGKILL'],
+    ['kill -9 $$;', 'start', 'failed', 'the command was killed by SIGKILL'],
     ['/nowhere/provision.sh', 'start', 'failed', 'exit code 127'],
   ])('%s with the verb %s: %s', async (line, verb, kind, detail) => {
     expect(await run(line, verb)).toEqual({ kind, detail: expect.stringContaining(detail) });
@@ -76,14 +76,14 @@ describe('a command that starts managers', () => {
   test('is killed with its children on timeout', async () => {
     const line = `sh -c 'sleep 600 & echo $! > ${folder}/slow; wait'`;
     const answer = await run(line, 'start', { healTimeoutMs: 1000 });
-    expect(answer).toEqual({ kind: 'failed', detail: 'the command took longer than 1s and was killed' });
+    expect(answer).toEqual({ kind: 'failed', detail: 'the command timed out after 1s and was killed' });
     const pid = await pidIn('slow');
     await expect.poll(() => isRunning(pid)).toBe(false);
   });
 
   test('fails if it cannot be spawned', async () => {
     const answer = await run('true', 'start', { clusterSecrets: ['a\0b'] });
-    expect(answer).toEqual({ kind: 'failed', detail: expect.stringContaining('the command cannot be run') });
+    expect(answer).toEqual({ kind: 'failed', detail: expect.stringContaining('cannot run the command') });
   });
 });
 
@@ -99,7 +99,7 @@ describe('a command that ends in &', () => {
     const answer = await run(`touch ${folder}/touched &`, verb);
     expect(answer).toEqual({
       kind: 'failed',
-      detail: `a command that ends in & can start managers, and not ${verb} them`,
+      detail: `a command that ends in & can only start managers; it cannot ${verb} them`,
     });
     expect(() => readFileSync(join(folder, 'touched'))).toThrow('ENOENT');
   });

@@ -38,7 +38,7 @@ test('logs a stall, and does not blame clock skew for the messages it delayed', 
   clock.advance(1000);
   read();
   expect(log.lines).toEqual([
-    { level: 'warn', message: expect.stringContaining('this process stood still'), fields: { seconds: 40 } },
+    { level: 'warn', message: expect.stringContaining('this process was paused'), fields: { seconds: 40 } },
   ]);
   clock.advance(10_000);
   read();
@@ -49,6 +49,6 @@ test.each([3600, -3600])('logs a clock jump of %i s once', (aheadS) => {
   clock.jump(aheadS * 1000);
   clock.advance(10_000);
   expect(log.lines).toEqual([
-    { level: 'warn', message: expect.stringContaining('the clock of this machine jumped'), fields: { aheadS } },
+    { level: 'warn', message: expect.stringContaining('the system clock jumped'), fields: { aheadS } },
   ]);
 });

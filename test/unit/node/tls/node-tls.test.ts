@@ -74,7 +74,7 @@ test('warns once about unusable files, and keeps the previous ones', async () =>
   links.set(first.tlsKeyFile, second.tlsKeyFile);
   for (let looks = 0; looks < 4; looks++) await look();
   expect(changes).toEqual([]);
-  expect(log.messages('warn')).toEqual([expect.stringContaining('first.key" holds the key of another certificate')]);
+  expect(log.messages('warn')).toEqual([expect.stringContaining('first.key" does not match the certificate')]);
 });
 
 test('warns daily about an expiring certificate, and logs an error once it has expired', async () => {
@@ -88,7 +88,7 @@ test('warns daily about an expiring certificate, and logs an error once it has e
   // The last warning was less than a day ago.
   await look(DAY_MS - LOOK_MS);
   await look();
-  expect(log.messages('error')).toEqual(['the TLS certificate of this node has expired: others refuse it']);
+  expect(log.messages('error')).toEqual(["this node's TLS certificate has expired and peers will reject it; renew it"]);
 });
 
 test("warns if the certificate does not cover the node's address", async () => {
@@ -130,26 +130,24 @@ test.each<readonly [string, (ca: string) => string]>([
   const tlsCaFile = written('damaged.pem', ca, damaged(other), '\n', ca);
   await expect(start({ ...first, tlsCaFile })).rejects.toMatchObject({
     code: 'BAD_CONFIG',
-    message: expect.stringMatching(
-      /^--tls-ca-file ".*damaged.pem" holds a certificate that cannot be read \(number 2, /,
-    ),
+    message: expect.stringMatching(/^--tls-ca-file ".*damaged.pem" contains an unreadable certificate \(number 2, /),
   });
 });
 
 test.each<readonly [string, keyof TlsFiles, string, string]>([
-  ['an encrypted key', 'tlsKeyFile', 'pkcs8 -topk8 -passout pass:pw -in first.key', 'a key that is encrypted'],
+  ['an encrypted key', 'tlsKeyFile', 'pkcs8 -topk8 -passout pass:pw -in first.key', 'contains an encrypted key'],
   [
     'an encrypted key in the legacy format',
     'tlsKeyFile',
     'ec -aes128 -passout pass:pw -in first.key',
-    'a key that is encrypted',
+    'contains an encrypted key',
   ],
-  ['a key in DER', 'tlsKeyFile', 'pkcs8 -topk8 -nocrypt -outform DER -in first.key', 'it is a private key in DER'],
-  ['a certificate in DER', 'tlsCertFile', 'x509 -outform DER -in first.pem', 'it is a certificate in DER'],
-  ['a CA in DER', 'tlsCaFile', 'x509 -outform DER -in ca.pem', 'it is a certificate in DER'],
-  ['PKCS #7', 'tlsCertFile', 'crl2pkcs7 -nocrl -certfile first.pem', 'no certificate in PEM, but "PKCS7"'],
-  ['PKCS #7 in DER', 'tlsCertFile', 'crl2pkcs7 -nocrl -outform DER -certfile first.pem', 'it is a PKCS #7 file'],
-  ['PKCS #12', 'tlsKeyFile', 'pkcs12 -export -passout pass:pw -inkey first.key -in first.pem', 'it is a PKCS #12 file'],
+  ['a key in DER', 'tlsKeyFile', 'pkcs8 -topk8 -nocrypt -outform DER -in first.key', 'found a DER private key'],
+  ['a certificate in DER', 'tlsCertFile', 'x509 -outform DER -in first.pem', 'found a DER certificate'],
+  ['a CA in DER', 'tlsCaFile', 'x509 -outform DER -in ca.pem', 'found a DER certificate'],
+  ['PKCS #7', 'tlsCertFile', 'crl2pkcs7 -nocrl -certfile first.pem', 'no PEM certificate (found "PKCS7")'],
+  ['PKCS #7 in DER', 'tlsCertFile', 'crl2pkcs7 -nocrl -outform DER -certfile first.pem', 'found a PKCS #7 file'],
+  ['PKCS #12', 'tlsKeyFile', 'pkcs12 -export -passout pass:pw -inkey first.key -in first.pem', 'found a PKCS #12 file'],
 ])('identifies %s, and suggests a command that converts it', async (_, name, made, what) => {
   const path = certificates.path('pasted');
   const openssl = (command: string, ...more: readonly string[]) =>
@@ -168,39 +166,39 @@ test.each<readonly [string, keyof TlsFiles, string, string]>([
 test("explains that the node's certificate must come before its CA's", async () => {
   const tlsCertFile = written('upside-down.pem', certificates.read('between.pem'), certificates.read('below.pem'));
   await expect(start({ ...below, tlsCertFile })).rejects.toThrow(
-    'holds the certificate of this key below that of a CA; it comes first: cat NODE.pem CA.pem > chain.pem',
+    "the node's certificate must come before the CA's; reorder them with: cat NODE.pem CA.pem > chain.pem",
   );
 });
 
 test.each<readonly [string, () => TlsFiles, string]>([
-  ['that is missing', () => ({ ...first, tlsKeyFile: '/missing' }), '--tls-key-file "/missing" cannot be read: ENOENT'],
+  ['that is missing', () => ({ ...first, tlsKeyFile: '/missing' }), 'cannot read --tls-key-file "/missing": ENOENT'],
   [
     'that contains no certificate',
     () => ({ ...first, tlsCertFile: first.tlsKeyFile }),
-    'first.key" holds no certificate',
+    'first.key" contains no PEM certificate',
   ],
   [
     'whose key is truncated',
     () => ({ ...first, tlsKeyFile: written('cut.key', certificates.read('first.key').slice(0, 90)) }),
-    'a private key that cannot be read: copy it there again',
+    'an unreadable private key; copy it again',
   ],
   [
     "that contains another certificate's key",
     () => ({ ...first, tlsKeyFile: second.tlsKeyFile }),
-    'the key of another certificate',
+    'does not match the certificate',
   ],
-  ['from another CA', () => ({ ...first, tlsCaFile: certificates.path('other.pem') }), 'of another CA'],
+  ['from another CA', () => ({ ...first, tlsCaFile: certificates.path('other.pem') }), 'issued by another CA'],
   [
     'from a CA whose root is missing',
     () => ({ ...below, tlsCaFile: certificates.path('between.pem') }),
-    'the root above it: add the root',
+    'not its root CA; add the root',
   ],
   [
     'without the intermediate CA',
     () => ({ ...below, tlsCaFile: certificates.path('ca.pem') }),
-    'lacks one between them: add that below it',
+    'an intermediate certificate is missing; if so, append it',
   ],
-  ['that has expired', () => certificates.issue('ca', 'old', { days: -1 }), 'old.pem": the certificate has expired'],
+  ['that has expired', () => certificates.issue('ca', 'old', { days: -1 }), 'old.pem": the certificate expired at'],
 ])('fails to start with a file %s', async (_, config, reason) => {
   const opening = NodeTls.open(config(), files, clock.nowMs());
   await expect(opening).rejects.toMatchObject({ code: 'BAD_CONFIG', message: expect.stringContaining(reason) });

@@ -113,7 +113,7 @@ describe('the log', () => {
     expect(log.lines).toEqual([
       {
         level: 'warn',
-        message: expect.stringContaining('refused as stale'),
+        message: expect.stringContaining('rejected a stale message'),
         fields: { peer: 'peer', ageMs: 600_000 },
       },
     ]);
