@@ -41,9 +41,13 @@ describe('conditional writes', () => {
   test('an invalid etag throws before any request is sent', async () => {
     await repram.put('k', 'x').catch(() => undefined);
     node.calls.length = 0;
-    await expect(repram.delete('k', { etag: undefined } as object)).rejects.toThrow(/^etag undefined is no version/);
-    await expect(repram.replace('k', 'x', {} as { etag: string })).rejects.toThrow(/^etag undefined is no version/);
-    await expect(repram.replace('k', 'x', { etag: '"a"\n"b"' })).rejects.toThrow(/is no version/);
+    await expect(repram.delete('k', { etag: undefined } as object)).rejects.toThrow(
+      /^option 'etag' must be .*; got undefined$/,
+    );
+    await expect(repram.replace('k', 'x', {} as { etag: string })).rejects.toThrow(
+      /^option 'etag' must be .*; got undefined$/,
+    );
+    await expect(repram.replace('k', 'x', { etag: '"a"\n"b"' })).rejects.toThrow(/^option 'etag' must be /);
     expect(node.calls).toEqual([]);
   });
 
@@ -70,7 +74,7 @@ describe('conditional writes', () => {
     expect(node.calls).toEqual(['PUT k', 'HEAD k', 'PUT k']);
     const now = node.get('k')?.tag ?? '';
     loseFirst('PUT');
-    await expect(repram.replace('k', '3', { etag: now })).rejects.toThrow(/^it is not known whether 'k' was written: /);
+    await expect(repram.replace('k', '3', { etag: now })).rejects.toThrow(/^'k' may or may not have been written: /);
     expect(await repram.get('k')).toBe('3');
   });
 
@@ -173,14 +177,16 @@ describe('a claim', () => {
     const claim = await repram.claim('name', { ttl: 1 });
     const lost = aborted(claim.signal);
     node.mishap = () => 503;
-    expect(await lost).toMatchObject({ message: "'name' may have another holder: it was not renewed in time" });
+    expect(await lost).toMatchObject({ message: "lost the claim on 'name': it was not renewed in time" });
     await claim.release();
   });
 
   test.each([Promise.resolve(1), new Map([[1, 2]]), new Uint8Array(2), () => 1])(
     'rejects %o as its value, because JSON cannot represent it',
     async (value) => {
-      await expect(repram.claim('name', { value })).rejects.toThrow(/^the value of a claim is text or JSON, not /);
+      await expect(repram.claim('name', { value })).rejects.toThrow(
+        /^the value of a claim must be a string or JSON-serializable; got /,
+      );
       expect(node.calls).toEqual([]);
     },
   );

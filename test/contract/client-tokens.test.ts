@@ -112,15 +112,17 @@ test('the clients send their token and report why it was rejected', async () => 
   await expect.poll(() => reader?.get('a-key-of-a-client')).toBe('a-value-of-a-client');
   const readerBySession = await connectBySession(first.port, { token: READER });
   for (const client of [reader, readerBySession]) {
-    await expect(client?.put('k', 'x')).rejects.toThrow('403: The client token of "reader" is for reading only');
+    await expect(client?.put('k', 'x')).rejects.toThrow('403: The client token of "reader" is read-only');
   }
   await expect(connect(first.url).get('k')).rejects.toMatchObject({ name: 'Refused', status: 401 });
-  expect(() => connect(first.url, { token: 'token-of-\nnobody' })).toThrow(/^a token has letters(?!.*nobody)/);
+  expect(() => connect(first.url, { token: 'token-of-\nnobody' })).toThrow(
+    /^invalid token: expected only letters(?!.*nobody)/,
+  );
   await first.client.put('own', 'the program of a node needs none');
   const options = { url: first.url, timeoutMs: 30_000 };
   const api = new ApiClient({ request: createHttpRequest() }, { ...options, token: READER });
   expect((await api.status()).node_id).toBe('first');
-  await expect(new ApiClient({ request: createHttpRequest() }, options).status()).rejects.toThrow('answered 401');
+  await expect(new ApiClient({ request: createHttpRequest() }, options).status()).rejects.toThrow('returned 401');
 });
 
 test('removing a token from the file revokes it and closes its streams, without affecting other tokens', async () => {
@@ -146,7 +148,7 @@ test('removing a token from the file revokes it and closes its streams, without 
   expect((await kept.next()).value).toMatchObject({ key: 'later/2' });
   await kept.return();
   await turnTo('3', 'a-token-in-a-bad-file\n');
-  await expect.poll(() => log.messages('warn').join()).toContain('line 1: a name has');
+  await expect.poll(() => log.messages('warn').join()).toContain('line 1: invalid name');
   expect(await statusOf('GET', '/v1/keys', bearer(LATER))).toBe(200);
 });
 

@@ -65,24 +65,24 @@ describe('nodes', () => {
   test.each(['', '%00', '%zz', '%ff', 'x'.repeat(257)])('cannot be addressed by the invalid id %j', async (id) => {
     const answer = await askLocally(node.port, 'GET', `/v1/cluster/nodes/${id}`);
     expect(answer).toMatchObject({ status: 400, body: expect.anything() });
-    expect(answer.body.toString()).toMatch(/^Invalid id: it must be/);
+    expect(answer.body.toString()).toMatch(/^Invalid id: must be/);
     expect(await metric(node.port, 'repram_malformed_requests_total')).toBe(1);
   });
 });
 
 describe('removing a node', () => {
   test.each<[RemovalAnswer, number, string]>([
-    [{ kind: 'unknown' }, 404, 'No node "b" is known here'],
-    [{ kind: 'self' }, 400, 'drain it instead'],
+    [{ kind: 'unknown' }, 404, 'Node "b" not found'],
+    [{ kind: 'self' }, 400, 'drain it with POST /v1/cluster/drain instead'],
     [
       { kind: 'alive', detail: 'it answered a probe' },
       409,
-      'alive: it answered a probe. force=true removes it all the',
+      'alive: it answered a probe. Use force=true to remove it anyway',
     ],
     [
       { kind: 'below-quorum', enclave: 'e', live: 1, needed: 2 },
       409,
-      'enclave "e" has 1 live node, and a majority is 2',
+      'enclave "e" with 1 live node, but a majority is 2',
     ],
     [{ kind: 'already-removed' }, 200, '{"status":"already_removed"}'],
     [{ kind: 'outside' }, 503, 'This node was removed from its cluster'],
@@ -109,7 +109,7 @@ describe('removing a node', () => {
   test.each(['force', 'force=', 'force=1', 'force=True', 'force=true&force=false'])('rejects ?%s', async (query) => {
     const answer = await askLocally(node.port, 'DELETE', `/v1/cluster/nodes/b?${query}`);
     expect(answer.status).toBe(400);
-    expect(answer.body.toString()).toMatch(/^Invalid force ".*": it must be true or false$/);
+    expect(answer.body.toString()).toMatch(/^Invalid force ".*": must be true or false$/);
     expect(node.operations.asked).toEqual([]);
   });
 });

@@ -30,8 +30,8 @@ test('a seed in another cluster does not merge the two clusters, and both sides 
   const blue = await start('blue', [], { cluster: 'blue' });
   const green = await start('green', [], { cluster: 'green' });
   const stray = await start('stray', [blue, green], { cluster: 'blue' });
-  await says(green, 'a node of another cluster is kept out');
-  await says(stray, 'a seed turns this node away: it is of another cluster');
+  await says(green, 'rejected a node from another cluster');
+  await says(stray, 'rejected by a seed: it belongs to another cluster');
   expect(await get(stray, '/v1/topology')).toMatchObject({ peers: [{ id: 'blue' }] });
   expect(await get(blue, '/v1/topology')).toMatchObject({ peers: [{ id: 'stray' }] });
   expect(await get(green, '/v1/topology')).toMatchObject({ peers: [] });
@@ -39,17 +39,17 @@ test('a seed in another cluster does not merge the two clusters, and both sides 
 });
 
 test.each([
-  ['it has a different secret', ['one'], ['two'], 'it has another cluster secret'],
-  ['it has no secret', ['one'], [], 'it has a cluster secret, and this node has none'],
-  ['the cluster has no secret', [], ['two'], 'it has no cluster secret, and this node has one'],
+  ['it has a different secret', ['one'], ['two'], 'it has a different cluster secret'],
+  ['it has no secret', ['one'], [], 'it has a cluster secret but this node has none'],
+  ['the cluster has no secret', [], ['two'], 'it has no cluster secret but this node has one'],
 ])('a node that is rejected because %s reports the reason and is not ready', async (_why, theirs, own, detail) => {
   const seed = await start('seed', [], { clusterSecrets: theirs });
   const node = await start('node', [seed], { clusterSecrets: own });
-  await says(node, `a seed turns this node away: ${detail}`);
-  expect(node.log.messages('info')).not.toContain('a seed could not dial this node');
+  await says(node, `rejected by a seed: ${detail}`);
+  expect(node.log.messages('info')).not.toContain('a seed could not connect to this node');
   expect(await get(node, '/v1/status')).toMatchObject({
     status: 'healthy',
-    alone: { cause: 'secret', detail: expect.stringContaining(`127.0.0.1:${seed.port} turns it away: ${detail}`) },
+    alone: { cause: 'secret', detail: expect.stringContaining(`rejected by 127.0.0.1:${seed.port}: ${detail}`) },
   });
   const readiness = await ask(node.port, 'GET', '/readyz?verbose');
   expect([readiness.status, readiness.body.toString()]).toEqual([503, expect.stringContaining(detail)]);
@@ -59,8 +59,8 @@ test('a new node with the secret but without a required join token is rejected, 
   const clusterSecrets = ['shared'];
   const first = await start('first', [], { clusterSecrets, joinPolicy: 'token' });
   const stranger = await start('stranger', [first], { clusterSecrets });
-  await says(first, 'a node that no member knows is kept out');
-  await says(stranger, 'a new node needs a join token there: there is none');
+  await says(first, 'rejected an unknown node');
+  await says(stranger, 'it requires a join token, but no join token was given');
   expect((await ask(stranger.port, 'PUT', '/v1/data/stray', { body: 'x' })).status).toBe(202);
   for (const node of [first, stranger]) expect(await get(node, '/v1/topology')).toMatchObject({ peers: [] });
   expect((await ask(first.port, 'GET', '/v1/data/stray')).status).toBe(404);

@@ -49,10 +49,10 @@ const outcomes: readonly (readonly [string, ChangeOutcome, number, RegExp, Recor
   ['a created value', { kind: 'written', entry: written, isNew: true }, 201, /^OK$/, OWN],
   ['a replaced value', { kind: 'written', entry: written, isNew: false }, 200, /^OK$/, OWN],
   ['a deleted value', { kind: 'deleted', entry: written }, 200, /^Deleted$/, {}],
-  ['nothing to delete', { kind: 'absent' }, 404, /nothing to delete/, {}],
-  ['a mismatch with the current value', { kind: 'unmet', present }, 412, /^Nothing has changed: .*"other"/, OTHER],
-  ['a mismatch with an absent value', { kind: 'unmet' }, 412, /^Nothing has changed: .* there is no value/, {}],
-  ['no majority', { kind: 'undecided', why: 'no majority' }, 503, /^Nothing has changed: no majority/, SOON],
+  ['nothing to delete', { kind: 'absent' }, 404, /^Nothing to delete/, {}],
+  ['a mismatch with the current value', { kind: 'unmet', present }, 412, /^Precondition failed: .*"other"/, OTHER],
+  ['a mismatch with an absent value', { kind: 'unmet' }, 412, /^Precondition failed: the key has no value/, {}],
+  ['no majority', { kind: 'undecided', why: 'no majority' }, 503, /^Nothing was changed: no majority/, SOON],
   ['too many concurrent writes', { kind: 'overloaded' }, 503, /^Too many writes/, SOON],
   ['an unknown outcome', { kind: 'unknown' }, 504, /consistency=quorum/, {}],
   ['a full store', { kind: 'full' }, 507, /capacity/, {}],
@@ -93,7 +93,7 @@ describe('a conditional write', () => {
     for (const header of ['If-Match: abc', 'If-None-Match: "a" b', 'If-Match: ,']) {
       const answers = [await change('PUT', [header]), await change('DELETE', [header])];
       expect(answers).toMatchObject([{ status: 400 }, { status: 400 }]);
-      expect(answers[0]?.body.toString()).toMatch(/^Invalid If-(None-)?Match .* its quotes/);
+      expect(answers[0]?.body.toString()).toMatch(/^Invalid If-(None-)?Match .* a quoted ETag/);
     }
     expect(await change('DELETE')).toMatchObject({ status: 200 });
     expect([write.mock.calls, remove.mock.calls]).toEqual([[], [['k', undefined]]]);

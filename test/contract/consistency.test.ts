@@ -33,7 +33,7 @@ describe('a single node', () => {
         expect((await ask(node.port, method, `/v1/data/k?consistency=${level}`)).status).toBe(400);
       }
       const { body } = await get(node, `k?consistency=${level}`);
-      expect(body.toString()).toMatch(/^Invalid consistency ".*": it must be one or quorum$/);
+      expect(body.toString()).toMatch(/^Invalid consistency ".*": must be one or quorum$/);
     },
   );
 });

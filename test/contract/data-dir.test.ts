@@ -23,7 +23,7 @@ test('a node keeps its id and starts despite an unreadable migration record', as
   expect(await metric(second.port, 'repram_move_records_unreadable_total')).toBe(1);
   const headers = ['Host: localhost'];
   const { tasks } = json(await ask(second.port, 'GET', '/v1/cluster/tasks', { headers }));
-  const detail = expect.stringMatching(/^it is no JSON object, or not complete; see move\.unreadable-/);
+  const detail = expect.stringMatching(/^it is truncated or not a JSON object; see move\.unreadable-/);
   expect(tasks).toMatchObject([{ kind: 'move-record', state: 'failed', target: first.nodeId, steps: [{ detail }] }]);
   await second.stop();
 });
@@ -46,7 +46,7 @@ test('a restarted node rejects conditional writes that could conflict with earli
   await first.stop();
   const second = await startTestNode({ dataDir });
   const refusal = await ask(second.port, 'PUT', '/v1/data/lock', { headers, body: 'x' });
-  expect([refusal.status, String(refusal.body)]).toEqual([503, expect.stringContaining('before a restart')]);
+  expect([refusal.status, String(refusal.body)]).toEqual([503, expect.stringContaining('before the restart')]);
   const begun = await ask(second.port, 'POST', '/v1/cluster/begin', { headers: ['Host: localhost'] });
   expect(json(begun)).toEqual({ status: 'begun' });
   await expect.poll(() => create(second.port)).toBe(201);

@@ -139,7 +139,7 @@ describe('GET /v1/events', () => {
     const node = await start();
     const strange = await ask(node.port, 'GET', '/v1/events?kinds=joined,died');
     expect(strange.status).toBe(400);
-    expect(strange.body.toString()).toMatch(/^Invalid kinds: ".+" is none; allowed: joined, .*healing-failed$/);
+    expect(strange.body.toString()).toMatch(/^Invalid kinds: unknown kind ".+"; allowed: joined, .*healing-failed$/);
     expect((await ask(node.port, 'GET', '/v1/events?since=yesterday')).status).toBe(400);
     expect((await ask(node.port, 'GET', '/v1/events', { headers: ['Last-Event-ID: x'] })).status).toBe(400);
     const posted = await ask(node.port, 'POST', '/v1/events');
@@ -181,7 +181,7 @@ describe('GET /v1/events', () => {
     expect(readers.every(({ answer }) => answer.statusCode === 200)).toBe(true);
     const refused = await ask(node.port, 'GET', '/v1/events');
     expect(refused).toMatchObject({ status: 503, headers: { 'retry-after': '10' } });
-    expect(refused.body.toString()).toBe('Too many readers of events: at most 64');
+    expect(refused.body.toString()).toBe('Too many subscribers to events: the limit is 64');
     expect((await ask(node.port, 'GET', '/v1/health')).status).toBe(200);
     readers[0]?.close();
     await expect.poll(async () => (await read(node.port)).answer.statusCode).toBe(200);
@@ -198,7 +198,7 @@ describe('GET /v1/events', () => {
     expect(readers.every(({ answer }) => answer.statusCode === 200)).toBe(true);
     const refused = await ask(node.port, 'GET', '/v1/events', { headers: ['X-Forwarded-For: 192.0.2.1'] });
     expect(refused).toMatchObject({ status: 503, headers: { 'retry-after': '10' } });
-    expect(refused.body.toString()).toBe('Too many readers of events at this address: at most 16');
+    expect(refused.body.toString()).toBe('Too many subscribers to events from this address: the limit is 16');
     expect((await read(node.port, '', { 'x-forwarded-for': '192.0.2.2' })).answer.statusCode).toBe(200);
     readers[0]?.close();
     await expect.poll(async () => (await read(node.port, '', greedy)).answer.statusCode).toBe(200);

@@ -43,7 +43,7 @@ async function converse(port: number, pieces: readonly string[]): Promise<string
  * Matches a response whose body contains an ETag. Tags differ in length, so `Content-Length` is compared without the
  * tag.
  */
-const WITH_TAG = /Content-Length: (\d+)(\r\n(?:.+\r\n)*\r\n.*?the value that is there is) ("[^"]+")/g;
+const WITH_TAG = /Content-Length: (\d+)(\r\n(?:.+\r\n)*\r\n.*?the current ETag is) ("[^"]+")/g;
 
 describe('a node responds the same with and without the fast lane', () => {
   let nodes: readonly RunningNode[];

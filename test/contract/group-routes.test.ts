@@ -67,10 +67,10 @@ test('an unknown group returns 404 and lists the known groups', async () => {
     ['POST', 'x/resume'],
   ] as const) {
     const answer = await askLocally(method, `${PATH}/${path}`);
-    expect([answer.status, answer.body.toString()]).toEqual([404, 'No group "x" is known here, but "managers"']);
+    expect([answer.status, answer.body.toString()]).toEqual([404, 'Group "x" not found; known groups: "managers"']);
   }
   node.groups.reports = [];
-  expect((await askLocally('GET', `${PATH}/x`)).body.toString()).toBe('No group "x" is known here, nor any other');
+  expect((await askLocally('GET', `${PATH}/x`)).body.toString()).toBe('Group "x" not found; there are no groups');
   expect([await client.group('x'), await client.groupPlan('x')]).toEqual([undefined, undefined]);
   await expect(client.pauseGroup('x')).rejects.toMatchObject({ code: 'REQUEST_FAILED', meta: { status: 404 } });
 });

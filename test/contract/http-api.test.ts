@@ -211,8 +211,14 @@ test('an internal error returns 500 without details, and logs the request and th
   ws.send(encodeCalls([[1, { operation: OPERATIONS.GET, key: 'k' }]]));
   await expect.poll(() => answers.get(1)).toMatchObject({ status: 500 });
   const where = { reason: 'broken', stack: expect.stringContaining('at MemoryStore') };
-  const request = { message: 'a request failed', fields: { method: 'GET', path: '/v1/data/k', ...where } };
-  const call = { message: 'a call failed', fields: { operation: 'GET', key: 'k', ...where } };
+  const request = {
+    message: 'request failed with an internal error',
+    fields: { method: 'GET', path: '/v1/data/k', ...where },
+  };
+  const call = {
+    message: 'session call failed with an internal error',
+    fields: { operation: 'GET', key: 'k', ...where },
+  };
   expect(log.lines.filter(({ level }) => level === 'error')).toMatchObject([request, request, call]);
 });
 

@@ -92,9 +92,10 @@ describe('a write with an invalid or unsupported header', () => {
   ])('is rejected and stores nothing: %s → %i', async (header, status) => {
     await put('conditional', 'before');
     const answer = await put('conditional', 'after', [header]);
+    const [name] = header.split(':');
     expect([answer.status, answer.body.toString()]).toEqual([
       status,
-      expect.stringMatching(new RegExp(`^(Nothing has changed: .*|Invalid )${header.split(':')[0]}`, 'i')),
+      expect.stringMatching(new RegExp(`^(Invalid ${name}|${name} is not supported)`, 'i')),
     ]);
     expect((await get('conditional')).body.toString()).toBe('before');
   });
@@ -247,7 +248,9 @@ describe('TTL', () => {
     const { status, body } = await put(`no-ttl${query}`, 'x', headers);
     expect([status, body.toString()]).toEqual([
       400,
-      expect.stringMatching(/^Invalid (ttl|X-TTL) ".+": it takes whole seconds above 0, such as 300, 300s, 5m or 1h$/),
+      expect.stringMatching(
+        /^Invalid (ttl|X-TTL) ".+": expected a positive duration in whole seconds, such as 300, 300s, 5m or 1h$/,
+      ),
     ]);
     expect((await get('no-ttl')).status).toBe(404);
   });
@@ -318,7 +321,7 @@ describe('listing', () => {
     const answer = await fetch(`${node.url}/v1/keys?prefix=list/&limit=${limit}`);
     expect([answer.status, await answer.text()]).toEqual([
       400,
-      expect.stringMatching(/^Invalid limit ".*whole number/),
+      expect.stringMatching(/^Invalid limit ".*positive integer/),
     ]);
   });
 

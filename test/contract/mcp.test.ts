@@ -79,7 +79,7 @@ test('a read-only client token can only read, and a request without a token is r
   expect(await call(node, READ, reader)).toMatchObject({ content: [{ text: expect.stringContaining('"data"') }] });
   expect(await call(node, STORE, reader)).toMatchObject({
     isError: true,
-    content: [{ text: expect.stringContaining('for reading only') }],
+    content: [{ text: expect.stringContaining('is read-only') }],
   });
   await rm(directory, { recursive: true });
 });

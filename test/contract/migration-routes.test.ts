@@ -66,7 +66,7 @@ test.each([
 ])('the outcome %s returns %i with the reason', async (kind, status) => {
   node.moves.answer = { kind, reason: 'b is dead' };
   const answer = await askLocally('POST', PATH, JSON.stringify(WISH));
-  expect([answer.status, answer.body.toString()]).toEqual([status, 'Refused: b is dead']);
+  expect([answer.status, answer.body.toString()]).toEqual([status, 'Cannot migrate: b is dead']);
   await expect(client.migrate(WISH)).rejects.toMatchObject({ meta: { status } });
   await expect(client.migrate({ ...WISH, dryRun: true })).rejects.toMatchObject({ meta: { status } });
 });
@@ -75,12 +75,15 @@ test.each([
   ['', 'The body must be a JSON object: { "source": ID, "target": ID, "dry_run": false }'],
   ['source=b', 'The body must be a JSON object'],
   ['["b", "c"]', 'The body must be a JSON object'],
-  ['{"target": "c"}', 'The field source is missing. The body takes { "source": ID'],
-  ['{"source": "b"}', 'The field target is missing'],
-  ['{"source": "", "target": "c"}', 'Invalid source: it must be a node id, 1 to 256 bytes'],
-  ['{"source": "b", "target": 7}', 'Invalid target: it must be a node id'],
-  ['{"source": "b", "target": "c", "dry_run": "yes"}', 'Invalid dry_run: it must be true or false'],
-  ['{"source": "b", "target": "c", "dryrun": true}', 'Unknown field "dryrun"; did you mean dry_run?'],
+  ['{"target": "c"}', 'Missing field source. Expected { "source": ID'],
+  ['{"source": "b"}', 'Missing field target'],
+  ['{"source": "", "target": "c"}', 'Invalid source: must be a node id of 1 to 256 bytes'],
+  ['{"source": "b", "target": 7}', 'Invalid target: must be a node id'],
+  ['{"source": "b", "target": "c", "dry_run": "yes"}', 'Invalid dry_run: must be true or false'],
+  [
+    '{"source": "b", "target": "c", "dryrun": true}',
+    'Unknown field "dryrun" (expected { "source": ID, "target": ID, "dry_run": false }); did you mean dry_run?',
+  ],
   ['{"source": "b", "target": "c", "__proto__": true}', 'Unknown field "__proto__"'],
 ])('rejects the body %s', async (body, text) => {
   const answer = await askLocally('POST', PATH, body);
@@ -101,13 +104,13 @@ test('cancels a migration, or explains why it cannot', async () => {
     return [status, body.toString()];
   };
   node.moves.cancelled = 'unreachable';
-  expect(await answers()).toEqual([504, expect.stringContaining('Its target "c" does not answer')]);
+  expect(await answers()).toEqual([504, expect.stringContaining('The migration target "c" is not responding')]);
   node.moves.cancelled = 'too-late';
-  expect(await answers()).toEqual([409, expect.stringContaining('it has come to its cutover')]);
+  expect(await answers()).toEqual([409, expect.stringContaining('it has already reached the cutover')]);
   node.moves.known = [moveTask('move-1', { state: 'done' })];
-  expect(await answers()).toEqual([409, 'It cannot be cancelled any more: it is done']);
+  expect(await answers()).toEqual([409, 'Cannot cancel the migration: it has already finished (done)']);
   node.moves.known = [];
-  expect(await answers()).toEqual([404, 'No migration "move-1" is known here']);
+  expect(await answers()).toEqual([404, 'Migration "move-1" not found']);
 });
 
 test.each([

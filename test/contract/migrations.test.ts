@@ -58,7 +58,7 @@ test('nodes report their capacity, and a target that is too small is rejected', 
   expect(await client.topology()).toMatchObject({ storage: { keys: 0, bytes: 0, max_bytes: null } });
   expect(await small.topology()).toMatchObject({ storage: { max_bytes: 2 ** 20 } });
   for (const key of ['k', 'l']) await client.put(key, Buffer.alloc(2 ** 20));
-  const refusal = expect.stringContaining('a holds 2.0 MiB, and small may hold 1.0 MiB');
+  const refusal = expect.stringContaining('a stores 2.0 MiB, but small is limited to 1.0 MiB');
   for (const asked of [client, small]) {
     await expect(asked.migrate({ source: 'a', target: 'small' })).rejects.toMatchObject({ message: refusal });
   }

@@ -105,7 +105,7 @@ describe('the mux server', () => {
     ws.send(encodeFrames([post(1), post(2)]));
     await waitUntil(() => answers.length === 2);
     expect(answers.map(({ status }) => status)).toEqual([500, 200]);
-    expect(log.messages('error')).toEqual(['a message failed']);
+    expect(log.messages('error')).toEqual(['failed to handle a peer message']);
   });
 
   it.each([

@@ -54,7 +54,7 @@ describe.each(Object.entries(SERVERS))('%s', (name, listener) => {
       ...[repram.wait('k', { for: 1 }), repram.keep('k', 'v'), repram.keys(), repram.list(), first()],
     ];
     await Promise.all(
-      calls.map((call) => expect(call).rejects.toThrow(/^http:.* is no REPRAM node, and answered \d+/)),
+      calls.map((call) => expect(call).rejects.toThrow(/^http:.* is not a REPRAM node: it returned \d+/)),
     );
   });
 
@@ -79,16 +79,16 @@ describe.each(Object.entries(SERVERS))('%s', (name, listener) => {
       client.node('n'),
       client.events().next(),
     ];
-    await Promise.all(calls.map((call) => expect(call).rejects.toThrow(/no REPRAM node/)));
+    await Promise.all(calls.map((call) => expect(call).rejects.toThrow(/not a REPRAM node/)));
   });
 });
 
 test('a URL that ends in /v1 fails reads and writes with a hint', async () => {
   const repram = connect(`${node.url}/v1`);
-  const words = /answered 404: Not found \(the URL of a node ends before \/v1\)$/;
+  const words = /returned 404: Not found \(leave \/v1 out of the node URL\)$/;
   await expect(repram.put('k', 'v')).rejects.toThrow(words);
   const reads = [repram.get('k'), repram.exists('k'), repram.keys()];
-  await Promise.all(reads.map((call) => expect(call).rejects.toThrow(/\/v1\)$/)));
+  await Promise.all(reads.map((call) => expect(call).rejects.toThrow(/\/v1 out of the node URL\)$/)));
 });
 
 test("a rejection by a proxy keeps its error class and includes the proxy's message", async () => {
@@ -97,7 +97,7 @@ test("a rejection by a proxy keeps its error class and includes the proxy's mess
     name: 'TooLarge',
     status: 413,
     isFromNode: false,
-    message: `${url} is no REPRAM node, and answered 413: too large for me`,
+    message: `${url} is not a REPRAM node: it returned 413: too large for me`,
   });
   await expect(connect(await serve((_req, res) => res.end())).get('k')).rejects.toBeInstanceOf(NotReachable);
 });
@@ -107,10 +107,14 @@ describe('ApiClient explains the failure', () => {
     new ApiClient({ request: createHttpRequest() }, { url, timeoutMs });
 
   test.each<[string, RequestListener, string]>([
-    ['never arrives', () => undefined, 'no answer within 0.1 s'],
-    ['never ends', (_req, res) => void res.writeHead(200).write('x'), 'no answer within 0.1 s'],
-    ['is too long', (_req, res) => res.end(Buffer.alloc(MAX_VALUE_BYTES + 1)), `longer than ${MAX_VALUE_BYTES}`],
-    ['is cut off', (_req, res) => res.writeHead(200, { 'content-length': 5 }).write('x', () => res.destroy()), 'broke'],
+    ['never arrives', () => undefined, 'no response within 0.1 s'],
+    ['never ends', (_req, res) => void res.writeHead(200).write('x'), 'no response within 0.1 s'],
+    ['is too long', (_req, res) => res.end(Buffer.alloc(MAX_VALUE_BYTES + 1)), `larger than ${MAX_VALUE_BYTES}`],
+    [
+      'is cut off',
+      (_req, res) => res.writeHead(200, { 'content-length': 5 }).write('x', () => res.destroy()),
+      'connection closed before the response was complete',
+    ],
   ])('if the response %s', async (how, listener, why) => {
     const call = clientAt(await serve(listener), how.includes('never') ? 100 : undefined).get('k');
     await expect(call).rejects.toMatchObject({ code: 'REQUEST_FAILED', message: expect.stringContaining(why) });
@@ -124,7 +128,7 @@ describe('ApiClient explains the failure', () => {
         .end('nonsense\r\n\r\n'),
     );
     const url = `http://127.0.0.1:${await listening(server)}`;
-    await expect(clientAt(url).get('k')).rejects.toThrow('what answers there does not speak HTTP');
+    await expect(clientAt(url).get('k')).rejects.toThrow('the server does not speak HTTP');
     await new Promise((resolve) => server.close(resolve));
     const why = `cannot reach ${url}: connection refused; is a node running there?`;
     await expect(clientAt(url).get('k')).rejects.toThrow(why);
@@ -135,6 +139,6 @@ describe('ApiClient explains the failure', () => {
     // undici ignores a request's abort signal until it has connected.
     const connecting = { request: () => new Promise(() => undefined) } as unknown as Dispatcher;
     const client = new ApiClient({ request: requestOver(async () => connecting) }, { url: 'vanished', timeoutMs: 20 });
-    await expect(client.get('k')).rejects.toThrow('no answer within 0.02 s');
+    await expect(client.get('k')).rejects.toThrow('no response within 0.02 s');
   });
 });

@@ -82,7 +82,9 @@ test('routes about the node itself are not redirected', async () => {
   expect((await ask(source.port, 'GET', '/v1/cluster/tasks')).status).toBe(401);
   const { status, body } = await ask(source.port, 'GET', '/readyz?verbose');
   expect(status).toBe(503);
-  expect(body.toString()).toContain(`[-] serving: clients are sent to 127.0.0.1:${nodes[1].port}`);
+  expect(body.toString()).toContain(
+    `[-] serving: replaced by 127.0.0.1:${nodes[1].port}; clients are redirected there`,
+  );
 });
 
 test('curl -L reads and writes through the redirect', async () => {

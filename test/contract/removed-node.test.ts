@@ -28,7 +28,9 @@ test('a removed node hands over its values, rejects data requests and reports th
   );
   await operator.removeNode('c', { force: true });
   const readiness = async () => (await ask(port, 'GET', '/readyz?verbose')).body.toString();
-  await expect.poll(readiness).toContain('[-] member: removed by a; others hold what it held: restart the node');
+  await expect
+    .poll(readiness)
+    .toContain('[-] member: removed by a; its data has been handed over, so you can restart it');
 
   const calls = [
     ['GET', 'data/k'],

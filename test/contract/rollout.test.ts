@@ -38,7 +38,7 @@ test('a node in an unknown enclave is not ready and blocks a rollout until an op
     .poll(() => operatorOf(first).next())
     .toEqual({ ok: true, detail: 'all 2 nodes are ready', cluster_id: expect.stringMatching(/^[\da-f]{16}$/) });
   const strange = await start({ nodeId: 'strange', peers: [seedAt(first)], enclave: 'defualt' });
-  await expect.poll(async () => (await readiness(strange))[1]).toContain('no other node is in its enclave, defualt');
+  await expect.poll(async () => (await readiness(strange))[1]).toContain('no other node is in enclave defualt');
   await expect.poll(async () => (await operatorOf(first).next()).detail).toMatch(/^strange is not ready: .*defualt/);
   expect(await operatorOf(strange).begin()).toEqual({ status: 'begun' });
   await strange.caughtUp;
@@ -51,7 +51,7 @@ test('a node that a seed rejects is not ready, even if its other seeds are down'
   const gone = await start();
   await gone.stop();
   const wrong = await start({ peers: [seedAt(gone), seedAt(first)], clusterSecrets: ['the secret of another'] });
-  await expect.poll(async () => (await readiness(wrong))[1]).toContain('it has another cluster secret');
+  await expect.poll(async () => (await readiness(wrong))[1]).toContain('it has a different cluster secret');
   expect((await readiness(wrong))[0]).toBe(503);
 });
 
@@ -74,7 +74,7 @@ test('next reports not ok while the node is stopping or the cluster is merging',
   repair.isMerging = true;
   expect(await next()).toMatchObject({ ok: false, detail: expect.stringContaining('have just merged') });
   serving.isDraining = true;
-  expect(await next()).toEqual({ ok: false, detail: 'the node that was asked stops', cluster_id: 'c1' });
+  expect(await next()).toEqual({ ok: false, detail: 'the node you asked is shutting down', cluster_id: 'c1' });
   server.close();
 });
 
@@ -83,7 +83,7 @@ test("a node that cannot fit the cluster's values is not ready, but stays ready 
   await first.client.put('long', 'x'.repeat(2000), { ttl: 600 });
   const small = await start({ peers: [seedAt(first)], maxStorageBytes: 2000 });
   await small.caughtUp;
-  expect(await readiness(small)).toEqual([503, expect.stringContaining('1 value does not fit into its storage')]);
+  expect(await readiness(small)).toEqual([503, expect.stringContaining('1 value does not fit in storage')]);
   const large = await start({ peers: [seedAt(first)], maxStorageBytes: 5000 });
   await expect.poll(async () => (await readiness(large))[0]).toBe(200);
   await first.client.put('longer', 'x'.repeat(4000), { ttl: 600 });

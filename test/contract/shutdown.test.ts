@@ -161,13 +161,13 @@ test('each shutdown step is logged as it finishes, including moving a child and 
   await parent.stop();
   const steps = log.lines.flatMap(({ fields: { step, state, detail } }) => (step ? [[step, state, detail]] : []));
   expect(steps.slice(3)).toEqual([
-    ['data', 'done', '2 members hold all of 1 value'],
-    ['goodbye', 'done', '2 members took it'],
+    ['data', 'done', '1 value stored on 2 members'],
+    ['goodbye', 'done', 'acknowledged by 2 members'],
   ]);
   expect(steps.slice(0, 3)).toEqual(
     expect.arrayContaining([
-      ['readiness', 'done', 'not ready any more, and clients are turned away'],
-      ['writes', 'done', 'all that were begun are answered'],
+      ['readiness', 'done', 'reporting not ready and rejecting clients'],
+      ['writes', 'done', 'all pending writes were answered'],
       ['children', 'done', '1 of 1 moved to another node: child'],
     ]),
   );

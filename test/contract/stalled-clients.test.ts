@@ -190,7 +190,7 @@ test('the server stops reading from a pipelining client until its responses are 
 describe('a node whose clients do not read', () => {
   const from = (address: string) => [`X-Forwarded-For: ${address}`];
 
-  test('limits the memory for unread responses, and evicts those of the greediest address', async () => {
+  test('limits the memory for unread responses, and evicts from the address that uses the most', async () => {
     const node = await startTestNode({ trustProxy: true, maxStorageBytes: 64 * 1024 * 1024 });
     onTestFinished(() => node.stop());
     const put = (fill: number) => ask(node.port, 'PUT', '/v1/data/k', { body: Buffer.alloc(MAX_VALUE_BYTES, fill) });

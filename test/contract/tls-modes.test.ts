@@ -120,16 +120,12 @@ describe('a node with incompatible TLS settings is not ready and explains why', 
   const optionsOf = (tlsMode: TlsMode | undefined) => (tlsMode === undefined ? {} : { ...files, tlsMode });
 
   test.each<[TlsMode | undefined, TlsMode | undefined, string]>([
-    [PLAIN, 'prefer', 'it speaks no TLS, and this node dials with it: start this node with --tls-mode allow'],
-    [PLAIN, 'require', 'it speaks no TLS, and this node dials with it: start this node with --tls-mode allow'],
-    [
-      'allow',
-      'require',
-      'it dials without TLS, and this node takes nothing else: start this node with --tls-mode prefer',
-    ],
-    ['prefer', PLAIN, 'it dials with TLS, and this node speaks none: start this node with --tls-mode allow'],
-    ['require', 'allow', 'it takes TLS only, and this node dials without: start this node with --tls-mode prefer'],
-    ['require', PLAIN, 'it takes TLS only, and this node dials without: start this node with --tls-mode prefer'],
+    [PLAIN, 'prefer', 'it has TLS disabled but this node connects with TLS; start this node with --tls-mode allow'],
+    [PLAIN, 'require', 'it has TLS disabled but this node connects with TLS; start this node with --tls-mode allow'],
+    ['allow', 'require', 'it connects without TLS but this node requires TLS; start this node with --tls-mode prefer'],
+    ['prefer', PLAIN, 'it connects with TLS but this node has TLS disabled; start this node with --tls-mode allow'],
+    ['require', 'allow', 'it requires TLS but this node connects without TLS; start this node with --tls-mode prefer'],
+    ['require', PLAIN, 'it requires TLS but this node connects without TLS; start this node with --tls-mode prefer'],
   ])('if the cluster uses %s and the node uses %s', async (theirs, own, detail) => {
     const seed = await start(optionsOf(theirs));
     const node = await start({ ...optionsOf(own), peers: [{ host: '127.0.0.1', port: seed.port }] });
@@ -149,7 +145,7 @@ describe('a node with incompatible TLS settings is not ready and explains why', 
     const node = await start({ ...optionsOf(own), peers, inbound: 'false' });
     await expect
       .poll(async () => JSON.parse((await askAt(node.url, '/v1/status')).text))
-      .toMatchObject({ alone: { detail: expect.stringContaining('only one of them speaks TLS') } });
+      .toMatchObject({ alone: { detail: expect.stringContaining('only one side uses TLS') } });
     expect((await askAt(node.url, '/readyz')).status).toBe(503);
   });
 
@@ -157,7 +153,7 @@ describe('a node with incompatible TLS settings is not ready and explains why', 
     const seed = await start(files);
     const stranger = certificates.issue('other', 'stranger');
     const node = await start({ ...stranger, peers: [{ host: '127.0.0.1', port: seed.port }] });
-    const detail = 'one of the two does not accept the certificate of the other';
+    const detail = "one node rejects the other's certificate";
     await expect
       .poll(() => askAt(node.url, '/readyz?verbose'))
       .toMatchObject({ status: 503, text: expect.stringContaining(detail) });

@@ -107,8 +107,8 @@ test("a node's own client works even if the built-in fetch rejects a dispatcher 
 });
 
 test.each([
-  [undefined, 'no certificate was shown'],
-  ['stranger', 'of another CA'],
+  [undefined, 'no certificate was presented'],
+  ['stranger', 'issued by another CA'],
   ['expired', 'the certificate has expired'],
 ])('a caller with the certificate %s is rejected as a peer but accepted as a client', async (name, reason) => {
   const log = new RecordingLog();
@@ -145,14 +145,14 @@ test('put with --ca-file reports that the node raised the TTL', async () => {
   const node = await start({ minTtlSeconds: 300 });
   const place = ['--url', `https://127.0.0.1:${node.port}`, '--ca-file', certificates.path('ca.pem')];
   const { stdout, stderr } = await run({}, 'put', 'note', 'hello', '--ttl', '5', ...place);
-  expect([stdout, stderr]).toEqual(['stored\n', expect.stringContaining('raised the 5 s asked for')]);
+  expect([stdout, stderr]).toEqual(['stored\n', expect.stringContaining('raised the TTL from 5 s to 300 s')]);
 });
 
 test('resuming a TLS session does not bypass the certificate check for peers', async () => {
   const { port } = await start();
   const options = { method: 'POST', agent: new Agent() };
   for (const isResumed of [false, true]) {
-    const text = expect.stringContaining('no certificate was shown');
+    const text = expect.stringContaining('no certificate was presented');
     expect(await ask(port, '/v1/bootstrap', undefined, options)).toMatchObject({ status: 403, text, isResumed });
   }
 });
@@ -166,15 +166,15 @@ test('both sides log a warning if a node has a different CA or no TLS', async ()
   const whyOf = ({ lines }: RecordingLog): string => JSON.stringify(lines.filter(({ level }) => level === 'warn'));
 
   await start({ ...strangers, tlsCaFile: certificates.path('other.pem'), peers }, foreign);
-  await expect.poll(() => whyOf(foreign)).toContain('of another CA');
-  await expect.poll(() => whyOf(log)).toContain('it broke off');
+  await expect.poll(() => whyOf(foreign)).toContain('issued by another CA');
+  await expect.poll(() => whyOf(log)).toContain('the client aborted the handshake');
 
   const second = new RecordingLog();
   const other = await start({}, second);
   const none = { tlsCertFile: undefined, tlsKeyFile: undefined, tlsCaFile: undefined };
   await start({ ...none, peers: [{ host: '127.0.0.1', port: other.port }] }, plain);
   await expect.poll(() => whyOf(plain)).toContain('This port speaks HTTPS');
-  await expect.poll(() => whyOf(second)).toContain('it speaks plain HTTP');
+  await expect.poll(() => whyOf(second)).toContain('the client sent plain HTTP');
 });
 
 test('new connections get a renewed certificate, and existing connections stay open', async () => {
@@ -200,7 +200,7 @@ test('new connections get a renewed certificate, and existing connections stay o
     expect(await ask(port, '/', undefined, { agent })).toMatchObject({ certificate: 'CN=member', isReused: false });
     isRenewed = true;
     clock.advance(LOOK_MS);
-    await expect.poll(() => log.messages('info')).toEqual(['new TLS files are in use']);
+    await expect.poll(() => log.messages('info')).toEqual(['reloaded the TLS files']);
     expect(await ask(port, '/')).toMatchObject({ text: 'here', certificate: 'CN=renewed' });
     expect(await ask(port, '/', undefined, { agent })).toMatchObject({ text: 'here', isReused: true });
   } finally {
