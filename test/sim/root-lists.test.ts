@@ -26,13 +26,13 @@ describe('the root list invariants', () => {
     const used = await listed();
     const seeds = used.node.omega?.seeds() ?? [];
     Object.assign(used.node.omega ?? {}, { seeds: () => seeds });
-    await expect(used.world.run(901_000)).rejects.toThrow('only root lists that were signed');
+    await expect(used.world.run(901_000)).rejects.toThrow('only signed, unexpired root lists');
     const { world, node } = await listed();
     const former = node.omega?.status();
     world.discovery.publish([{ host: '10.1.1.1', port: 1 }], world.trueMs / 1000 + 700);
     void node.omega?.refresh();
     await world.run(2000);
     lie(node, (status) => ({ ...status, ...(former?.list && { list: former.list }) }));
-    await expect(world.run(2000)).rejects.toThrow('no root list is older');
+    await expect(world.run(2000)).rejects.toThrow('never goes back to an older root list');
   });
 });

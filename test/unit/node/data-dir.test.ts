@@ -99,7 +99,7 @@ describe('the migration record', () => {
 
   test('has the format that docs/configuration.md shows', async () => {
     const text = await readFile(new URL('../../../docs/configuration.md', import.meta.url), 'utf8');
-    const [shown = ''] = /^\{"format":.*\n/m.exec(text) ?? [];
+    const [shown = ''] = /^\{"format":1,"checksum":.*\n/m.exec(text) ?? [];
     const read = readRecord(shown);
     expect(read.ok && recordText(read.record)).toBe(shown);
   });

@@ -173,31 +173,23 @@ const BEGIN = '<!-- options: a test compares this section with the options of th
 
 const END = '<!-- end of options -->';
 
+/** Placeholders of the types whose allowed values need no explanation. */
+const OBVIOUS = ['boolean', 'command', 'directory', 'domain', 'file', 'file,…'];
+
 function row(option: Option<never>): string {
-  const names = option.isSecret ? ['none', 'none'] : [`\`${flagOf(option)}\``, `\`${fileKeyOf(option)}\``];
+  const name = option.isSecret ? variableOf(option) : flagOf(option);
   const fallback = formatDefault(option);
   const shown = fallback.startsWith('(') ? fallback.slice(1, -1) : `\`${fallback}\``;
-  const cells = [
-    names[0],
-    `\`${variableOf(option)}\``,
-    names[1],
-    shown,
-    `${option.summary}. Takes ${option.type.allowed}.`,
-  ];
-  return `| ${cells.join(' | ')} |`;
+  const { placeholder, allowed } = option.type;
+  const range = OBVIOUS.includes(placeholder) ? '' : `. Allowed: ${allowed.replace(/, with unit .*/, '')}`;
+  return `| \`${name}\` | ${shown} | ${option.summary}${range} |`;
 }
 
 function renderedOptions(): string {
   const sections = GROUPS.map((group) => {
     const options = SETTING_NAMES.map((name) => OPTIONS[name] as unknown as Option<never>);
     const rows = options.filter((option) => option.group === group).map(row);
-    return [
-      `### ${group}`,
-      '',
-      '| flag | variable | file key | default | meaning |',
-      '| --- | --- | --- | --- | --- |',
-      ...rows,
-    ].join('\n');
+    return [`### ${group}`, '', '| option | default | meaning |', '| --- | --- | --- |', ...rows].join('\n');
   });
   return `\n\n${sections.join('\n\n')}\n\n`;
 }
