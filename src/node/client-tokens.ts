@@ -17,7 +17,10 @@ export const LOOK_MS = 2000;
 
 const MAX_FILE_BYTES = 256 * 1024;
 
-/** The owner of a token. `ask` is for other nodes, which may only fetch the topology. `write` includes `read`. */
+/**
+ * The owner of a token and what it may do. `write` includes `read`. `ask` is for other nodes and only allows fetching
+ * the topology.
+ */
 export interface TokenHolder {
   readonly name: string;
   readonly may: 'ask' | 'read' | 'write';

@@ -95,7 +95,8 @@ export function createCore(
   const store = new MemoryStore(ports, { maxBytes: config.maxStorageBytes }, config.maxTtlSeconds);
   const keys = new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned);
   const tokens = new JoinTokens(ports, self, keys);
-  // Remembered members need no join token: after a full cluster restart, no node is a known member yet.
+  // Members from the cluster file need no join token. After a full cluster restart the member table is empty, so they
+  // would otherwise be rejected as unknown.
   const remembered = platform.clusterFile?.former?.members.map(({ address }) => address) ?? [];
   const invited = config.joinPolicy === 'token' ? { tokens, exempt: [...config.peers, ...remembered] } : undefined;
   const ageBound = new AgeBound(ports, { maxAgeMs: keys.areRequired ? config.maxMessageAgeMs : 0 });

@@ -191,6 +191,7 @@ async function readCluster(directory: string): Promise<ClusterRecord | undefined
   throw new RepramError('BAD_CONFIG', `cannot read ${quoted(path)}: ${record}. ${advice}`);
 }
 
+/** Writes `cluster.json`. `former` is the record that was found at startup. */
 class ClusterJson implements ClusterFile {
   readonly former: ClusterRecord | undefined;
   readonly #directory: string;
@@ -278,6 +279,7 @@ async function syncDirectory(path: string): Promise<void> {
   }
 }
 
+/** Keeps the migration record in `move.json`. */
 class MoveFile implements MoveMemory {
   fault: string | undefined;
   readonly #path: string;

@@ -95,7 +95,7 @@ export async function drainAndStop(
     const given = isAttached || hasGivenAll ? settled : handOver.run(settled, over.signal);
     const replaced = gossip.voters.leave(over.signal);
     await Promise.race([Promise.all([given, replaced]), clock.sleep(timeoutMs * SHARE_OF_DATA, over.signal)]);
-    // Count now: from here on, other members may leave too and pass on the values they received.
+    // Record the count now. Later, other members may leave too and hand our values on, which would distort it.
     unshared = handOver.unshared;
     steps.end('data', handedOver());
     tree.stop();

@@ -82,7 +82,8 @@ async function run(
     return platformCode(error) === 'ENOENT' ? NO_PROGRAM : NOT_RUNNABLE;
   }
   onRunning(command);
-  // By default, Ctrl-Z and Ctrl-\ would stop only this process. The command would keep running while its claim expires.
+  // Ignore Ctrl-Z and forward Ctrl-\. By default they would stop only this process, and the command would keep running
+  // while its claim expires.
   const ignore = (): void => undefined;
   const quit = (): void => pressOn(io, command, 'SIGQUIT');
   process.on('SIGTSTP', ignore).on('SIGQUIT', quit);

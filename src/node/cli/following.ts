@@ -43,7 +43,7 @@ export interface Followed {
   readonly task: ClusterTask;
   /** Set if contact with all nodes was lost. */
   readonly lost?: RepramError;
-  /** Set if the node running the task stopped as planned and there is no other node to ask for the result. */
+  /** Set if the node running the task stopped as planned, and no other node is available to report the result. */
   readonly isStopped?: true;
   /** Set to the exit code if a signal interrupted the command. */
   readonly interrupted?: number;

@@ -103,7 +103,11 @@ export function say(io: CliIo, line: string): Promise<void> {
   return io.stderr.write(`repram-node: ${line}\n`);
 }
 
-/** Reads an input to its end. @throws RepramError `BAD_USAGE` with the message `tooLong` if it exceeds `maxBytes` */
+/**
+ * Reads an input to its end.
+ *
+ * @throws RepramError `BAD_USAGE` with the message `tooLong` if the input exceeds `maxBytes`
+ */
 export async function readInput(
   source: AsyncIterable<Uint8Array>,
   maxBytes: number,

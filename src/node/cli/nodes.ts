@@ -27,7 +27,7 @@ function heardText({ self, last_heard_ms: ms }: ClusterNode): string {
   return amount === undefined ? 'now' : `${amount} ago`;
 }
 
-/** Shows a live or suspect node as `silent` if it has no role, which means it didn't respond to this query. */
+/** Shows a live or suspect node as `silent` if it didn't respond to this query. Such a node has no `role`. */
 function stateText({ self, state, role }: ClusterNode): string {
   const isSilent = !self && role === undefined && (state === 'alive' || state === 'suspect');
   return isSilent ? 'silent' : state;

@@ -39,7 +39,11 @@ export async function tell(io: CliIo, { json }: ClientFlags, answer: object, tex
   return EXIT.ok;
 }
 
-/** Returns the result of a lookup. @throws RepramError `NOT_FOUND` if `known` is `undefined` */
+/**
+ * Returns the result of a lookup.
+ *
+ * @throws RepramError `NOT_FOUND` if `known` is `undefined`
+ */
 export function found<T>({ url }: ApiClient, name: string, known: T | undefined): T {
   if (known !== undefined) return known;
   throw new RepramError('NOT_FOUND', `${name} not found at ${url}`);

@@ -126,8 +126,8 @@ export function processIo(): CliIo {
     startNode: async (config) => (await import('../node.js')).startNode(config),
     checkStart: async (config) => (await import('../inputs.js')).checkStart(config),
     onSignal: (signal, handler) => {
-      // Node.js undoes nohup's effect, so ignore SIGHUP ourselves if there is no terminal. Windows is the exception: it
-      // kills the process a few seconds after its window closes, even if all streams are redirected.
+      // Node.js undoes nohup's effect, so ignore SIGHUP ourselves if there is no terminal. Don't ignore it on Windows,
+      // which kills the process a few seconds after its window closes, even if all streams are redirected.
       const isIgnored = signal === 'SIGHUP' && TERMINALS.length === 0 && process.platform !== 'win32';
       process.on(signal, isIgnored ? () => undefined : handler);
     },

@@ -41,7 +41,8 @@ function readableRows({ status, members, quorum, storage, memory, ...others }: N
 }
 
 /**
- * A node reports `healthy` whenever it is serving, even if writes can't succeed. This shows the more specific state.
+ * Replaces `healthy` with `not ready` or `no quorum` if either applies. A node reports `healthy` whenever it is
+ * serving, even if writes can't succeed.
  */
 function judged(status: NodeStatus): NodeStatus {
   const { quorum, waiting } = status;

@@ -119,7 +119,10 @@ async function underWay(client: ApiClient): Promise<ClusterMigration> {
   throw new RepramError('BAD_USAGE', `several migrations are running; specify one of ${ids}`);
 }
 
-/** Follows a migration. If the node we are polling is the source, it will stop, so this is handled like a drain. */
+/**
+ * Follows a migration. The source node stops at the end, so if we are polling the source, we follow the migration like
+ * a drain.
+ */
 async function followToItsEnd(
   io: CliIo,
   clients: Clients,

@@ -96,12 +96,12 @@ export class ApiClient {
     this.url = node.origin + node.prefix;
   }
 
-  /** `GET /v1/status`. */
+  /** Fetches the node's status from `GET /v1/status`. */
   status(): Promise<NodeStatus> {
     return this.#json('/v1/status', ({ nodeStatus }) => nodeStatus);
   }
 
-  /** `GET /v1/topology`. */
+  /** Fetches the node's peers from `GET /v1/topology`. */
   topology(): Promise<Topology> {
     return this.#json(TOPOLOGY_PATH, ({ topology }) => topology);
   }
@@ -346,8 +346,8 @@ export class ApiClient {
   }
 
   /**
-   * Sends the client token only to the configured node, or to the same path on a node it redirects to. That leaks
-   * nothing, because the node that chose the target has already seen the token.
+   * Sends the client token only to the configured node, or to the same path on a redirect target. Following a redirect
+   * leaks nothing, because the redirecting node has already seen the token.
    */
   #shownAt({ origin, path: there }: Place, path: string): Pick<HttpCall, 'headers'> {
     const isNode = there === path || (origin === this.#node.origin && there === this.#node.prefix + path);

@@ -36,7 +36,9 @@ export function idPath(parent: string, id: string): string {
   throw new RepramError('BAD_USAGE', `id must be 1 to ${MAX_ID_BYTES} bytes of text without control characters`);
 }
 
-/** Builds the `Authorization` header. Throws `BAD_USAGE` if the token is invalid, calling it `what` in the message. */
+/**
+ * Builds the `Authorization` header. Throws `BAD_USAGE` if the token is invalid. `what` names the token in that error.
+ */
 export function authorization(token: string | undefined, what = 'client token'): Readonly<Record<string, string>> {
   if (token === undefined) return {};
   const parsed = bearerToken.parse(token);

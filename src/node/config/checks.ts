@@ -164,7 +164,7 @@ export function groupProblems(
 ): readonly string[] {
   const placeOf = (field: ShownField): string => nameOf(field, origins);
   const given = SEAT.filter((field) => config[field] !== undefined || faulty.has(field));
-  // A node with a data directory may omit the logical id. It is then a spare, and gets its id through a migration.
+  // A node with a data directory may omit the logical id. Such a node is a spare, and gets its id through a migration.
   const isSpare = config.dataDir !== undefined && given.length === 2 && !given.includes('logicalId');
   const missing = isSpare ? [] : SEAT.filter((field) => !given.includes(field)).map((field) => OPTIONS[field]);
   const [first] = given;

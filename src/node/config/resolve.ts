@@ -41,8 +41,8 @@ function limitText({ bytes, from }: MemoryLimit): string {
 }
 
 /**
- * Whether the node would run out of memory before reaching its storage limit. A limit of 0 is deliberate, so it doesn't
- * count.
+ * Whether the node would run out of memory before reaching its storage limit. Returns false for 0 (unlimited), because
+ * the operator chose that deliberately.
  */
 function isBeyond({ bytes }: MemoryLimit, capBytes: number): boolean {
   return capBytes > 0 && capBytes > bytes - PROGRAM_BYTES;

@@ -39,7 +39,10 @@ export interface Option<T> {
   readonly summary: string;
   readonly type: ValueType<Exclude<T, undefined>>;
   readonly fallback: T;
-  /** Describes the default in the help, if `fallback` is `undefined` or depends on the machine. Defaults to `none`. */
+  /**
+   * Describes the default in the help, if `fallback` is `undefined` or depends on the machine. If omitted, the help
+   * shows `none`.
+   */
   readonly unset?: string;
   /** The value is never shown, and can't be set by a flag or in the config file. */
   readonly isSecret?: true;
@@ -197,7 +200,9 @@ export function parseLifetime(text: string): number | undefined {
 /** Describes what `parseLifetime` accepts, for messages. */
 export const LIFETIME_FORM = 'a positive duration in whole seconds, such as 300, 300s, 5m or 1h';
 
-/** A TTL limit in seconds. If `min` is 0, the value 0 is accepted and means 1 second, the shortest possible TTL. */
+/**
+ * A TTL limit in seconds. If `min` is 0, an input of 0 is accepted and treated as 1 second, the shortest possible TTL.
+ */
 export function lifetime({ min, max }: Range): ValueType<number> {
   return {
     placeholder: 'duration',

@@ -81,7 +81,7 @@ export class EventLog implements NodeEvents {
 
 /** The events that a reader missed. */
 export interface Replay<Event> {
-  /** `events` continues from this id without a gap. */
+  /** The id after which `events` starts. Nothing is missing from there on. */
   readonly from: number;
   /** True if events between the reader's position and `from` may have been lost. */
   readonly hasGap: boolean;

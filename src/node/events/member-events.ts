@@ -119,7 +119,7 @@ export class HealingEvents {
   readonly #clock: Pick<ClusterClock, 'monotonicMs' | 'sinceMs'>;
   readonly #tasks: Pick<TaskBook, 'get'>;
   readonly #createdMs: number;
-  /** Ids of the tasks for which `healing-started` was emitted. Bounded by the size of the task book. */
+  /** Ids of the tasks for which `healing-started` was emitted. Bounded by the number of tasks that the node retains. */
   readonly #begun = new Set<string>();
 
   constructor(clock: Pick<ClusterClock, 'monotonicMs' | 'sinceMs'>, tasks: Pick<TaskBook, 'get'>) {

@@ -238,7 +238,7 @@ function cut(socket: Socket, counter: Counter): void {
 
 /**
  * Larger values are written in parts of this size, and progress is measured between parts. Smaller parts would save
- * memory but slow down fast clients: with 128 KiB they lose a third of their time.
+ * memory but slow down fast clients: 128 KiB parts cost them a third of their time.
  */
 const PART_BYTES = 1024 * 1024;
 

@@ -198,8 +198,8 @@ export const MAX_STALL_MS = 10_000;
 export const MIN_PROGRESS_BYTES: number = 16 * 1024;
 
 /**
- * We count checks instead of measuring time. If the whole process is paused, data that arrived during the pause is then
- * read before the next check.
+ * Number of checks per `MAX_STALL_MS`. Counting checks instead of measuring time tolerates a paused process: data that
+ * arrived during the pause is read before the next check.
  */
 const CHECKS_PER_STALL = 10;
 

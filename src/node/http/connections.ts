@@ -2,7 +2,8 @@ import { type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 
 /**
- * A connection is paused once this many pipelined requests are queued. Requests from the same read are still queued.
+ * A connection is paused once this many pipelined requests are queued. Requests that were already read from the socket
+ * may exceed the limit.
  */
 const MAX_WAITING = 100;
 

@@ -158,15 +158,15 @@ export function positionOf(req: IncomingMessage, search: URLSearchParams): Parse
   return refuse(`Invalid ${name} ${quoted(position)}: expected an event id, or 0 for all retained events`);
 }
 
-/** Maximum bytes that a client may leave unread, on top of the stream's opening. */
+/** Maximum bytes that a client may leave unread, not counting the events sent when the stream opens. */
 export const MAX_BACKLOG_BYTES: number = 256 * 1024;
 
 /** A client is considered gone if it has unread data at this many consecutive heartbeats. */
 const MAX_STALLED_HEARTBEATS = 4;
 
 /**
- * A single event stream. Its backlog is limited to the size of its opening plus `MAX_BACKLOG_BYTES`. A client that
- * reads too slowly is disconnected, and can reconnect to get the events it missed.
+ * A single event stream. Its backlog is limited to `MAX_BACKLOG_BYTES` plus the events sent when it opens. A client
+ * that reads too slowly is disconnected, and can reconnect to get the events it missed.
  */
 export class EventStream {
   readonly #res: ServerResponse;
@@ -174,7 +174,7 @@ export class EventStream {
   readonly #maxBacklogBytes: number;
   #stalledHeartbeats = 0;
 
-  /** @param opening always written in full, so the caller must limit its size */
+  /** @param opening the stream's first bytes. They are always written in full, so the caller must limit their size. */
   constructor(res: ServerResponse, opening: Buffer, onSlow: () => void) {
     this.#res = res;
     this.#onSlow = onSlow;

@@ -194,7 +194,8 @@ class Lane {
     // needs no wakeup for the next, and a wakeup costs as much as serving a read.
     let isAnswered = false;
     const onAnswer = (answer: HttpReply): void => {
-      // A write that threw partway through may still reach its quorum later, while the next request is waiting.
+      // Ignore a second answer. A write that threw has already been answered with a 500, but may still reach its quorum
+      // later.
       if (isAnswered) return;
       isAnswered = true;
       setImmediate(() => this.#send(answer));

@@ -81,8 +81,8 @@ export const PART_LENGTH: number = 64 * 1024;
 const KEYS_AT_A_TIME = 64;
 
 /**
- * Maximum number of keys scanned per batch. If so many have expired that the batch comes up short, the part ends early,
- * because the scan has already used up its time.
+ * Maximum number of keys scanned per batch. Skipping expired keys takes time too, so a batch that reaches this limit
+ * ends the current part early.
  */
 const LOOKS_AT_A_TIME = 2000;
 

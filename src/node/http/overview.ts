@@ -116,7 +116,8 @@ export class ClusterOverview {
   }
 
   /**
-   * A transient sends no probes. It treats the members listed by its parent as alive while they respond to the survey.
+   * Lists a transient's possible parents. A transient sends no probes, so it shows each one as alive unless it fails to
+   * answer the `Survey`.
    */
   #candidates(): readonly OverviewNode[] {
     const candidates = [...this.#parts.core.tree.transient.members].sort(byId);

@@ -142,8 +142,8 @@ export class PeerHandler {
       return ACCEPTED;
     }
     const { gossip, ageBound } = this.#core;
-    // A stale PING meant for another node must not look as if it reached that node. Revealing that it was misdirected
-    // is harmless.
+    // Report a misdirected PING as such even if it is stale. Otherwise the sender would think that it reached the
+    // intended node. The reply reveals nothing secret.
     if (!ageBound.admits(message)) return gossip.isMisdirected(message) ? MISDIRECTED : staleAnswer(ageBound);
     if (gossip.serving.isDraining && (message.type === 'PUT' || message.type === 'PUTS')) return DRAINING;
     const receipt = gossip.receive(message);
@@ -169,8 +169,8 @@ export class PeerHandler {
     const decoded = decodeBootstrapRequest(body);
     if (!decoded.ok) return this.#refuse(decoded.error);
     const { request } = decoded;
-    // A joining node with a secret would reject all our unsigned replies, so we reject it here. Older nodes are
-    // admitted anyway, because on their own they would lose the data written to them.
+    // We have no secret, and a joining node with one would reject all our unsigned replies, so reject it now. Older
+    // nodes are admitted anyway, because on their own they would lose the data written to them.
     if (!keys.areGiven && signature && request.extension) return SIGNED;
     ageBound.met(request.nodeId, request.clockMs);
     const clock = request.clockMs === undefined ? {} : { clockMs: ageBound.clock.wallMs() };
@@ -183,9 +183,10 @@ export class PeerHandler {
   }
 
   /**
-   * Handles a join request on a transient. A joining node that is unreachable gets the list of members it could attach
-   * to, because an older node would assume that it is the whole cluster if we rejected it. Our own parent gets a 421,
-   * so that it doesn't mistake us for a separate cluster when it may be the only member.
+   * Handles a join request on a transient. A joiner that accepts no inbound connections gets a list of possible
+   * parents. If we rejected it instead, an older node would assume that it is the whole cluster.
+   *
+   * Our own parent gets a 421. It may be the only member, and must not mistake us for a separate cluster.
    */
   #referElsewhere(body: Uint8Array): PeerReply {
     const { members, status } = this.#core.tree.transient;

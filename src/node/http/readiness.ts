@@ -95,9 +95,10 @@ function peersCheck({ gossip, belonging, tree, self }: Core): ReadinessCheck {
 }
 
 /**
- * A transient without a parent is still ready: it serves its own data and queues writes until it attaches. The check
- * fails if the node was meant to be reachable but isn't. Its copies don't count towards a quorum, so a cluster of such
- * nodes would have no replicas.
+ * A transient without a parent is still ready: it serves its own data and queues writes until it attaches.
+ *
+ * The check fails if the node became a transient only because its configured address is unreachable. A transient's
+ * copies don't count towards a quorum, so a cluster of such nodes would have no replicas.
  */
 function treeCheck({ self, hasOwnAddress, tree: { role, substrate, transient } }: Core): ReadinessCheck {
   if (role === 'substrate')

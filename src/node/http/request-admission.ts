@@ -170,7 +170,8 @@ export class RequestAdmission {
   }
 
   /**
-   * Rate limit check for the fast lane, which only serves direct clients. If it fails, the router sends the rejection.
+   * Rate limit check for the fast lane, which only serves direct clients. Sends no response: a request over the limit
+   * falls through to the router, which rejects it.
    */
   admitsPlain(socket: Socket): boolean {
     return this.#clients.takeIfAny(networkOf(socket));

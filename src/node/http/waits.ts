@@ -157,7 +157,7 @@ export class Waits {
     this.#isTurnComing = false;
   }
 
-  /** Wakes the waiters that have timed out. This can be many at once, and is all of them if the node is leaving. */
+  /** Wakes the waiters that have timed out. If the node is leaving, that is all of them. */
   #wakeOverdue(): void {
     const nowMs = this.#nowMs();
     for (const ofKey of this.#byKey.values()) {

@@ -53,7 +53,9 @@ export interface Omega {
   stop(): void;
   /** Looks for a newer list. Resolves once a refresh that started at or after this call has finished. */
   refresh(): Promise<void>;
-  /** Looks for a newer list even if a refresh is running, unless a source has just returned one. */
+  /**
+   * Like `refresh`, but doesn't wait for a running refresh to finish. Does nothing shortly after a successful refresh.
+   */
   refreshNow(): void;
   /** Calls `listener` whenever a new list is accepted. */
   subscribe(listener: () => void): void;
@@ -154,8 +156,8 @@ function keysOf({ omegaPublicKeys }: OmegaConfig): readonly Uint8Array[] {
 }
 
 /**
- * On a public network, configured peers replace the roots of the list, as on older nodes. On a private one, the roots
- * are added after them.
+ * Combines the configured peers with the roots. On a public network the peers replace the roots, as on older nodes. On
+ * a private network the peers come first, then the roots.
  */
 function seedsOf({ network, peers }: OmegaConfig, roots: readonly HostPort[]): readonly HostPort[] {
   if (peers.length > 0 && network === 'public') return peers;

@@ -1,6 +1,6 @@
 /**
- * Debounces errors from polled files. A file may be half written, or only one of a pair may be updated yet. An error is
- * therefore reported once, and only if the next poll finds it again.
+ * Debounces errors from polled files. A poll may catch a file half written, or a new certificate before its key. An
+ * error is therefore reported only if the next poll finds it again, and only once.
  */
 export class LastingFault {
   #last: { readonly text: string; readonly isTold: boolean } | undefined;

@@ -16,8 +16,8 @@ const VERSIONS = {
 } as const;
 
 /**
- * Each memory ulimit and the usage it applies to. That usage includes reserved address space, which takes no real
- * memory.
+ * Patterns for each memory ulimit and the current usage that counts against it. Usage includes reserved address space,
+ * which takes no real memory.
  */
 const ULIMITS = [
   [/^Max address space +(\d+)/m, /^VmSize:\s+(\d+)/m],

@@ -22,7 +22,7 @@ export type KeyChange = {
   readonly at: string;
 } & (({ readonly kind: 'written' } & EntryFacts) | { readonly kind: 'expired' | 'deleted'; readonly key: string });
 
-/** Each recording starts in one of `RECORDS` id ranges of size `IDS`. Ids have at most 15 digits. */
+/** The size of one id range. Each recording starts in a random one of `RECORDS` ranges. Ids have at most 15 digits. */
 const IDS = 2 ** 30;
 const RECORDS = 2 ** 19;
 

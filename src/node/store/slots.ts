@@ -14,14 +14,14 @@ const END_MS = 4;
 const NUMBERS = 5;
 
 /**
- * Markers shorter than this don't affect an entry's hash, because replicas disagree about end times by a few
- * milliseconds.
+ * A marker only affects the hash if it outlives the value by at least this long, because replicas disagree about end
+ * times by a few milliseconds.
  */
 const KEPT_IN_DIGEST_MS = 1000;
 
 const NO_VALUE: ValuePlace = { buffer: new ArrayBuffer(0), offset: 0, length: 0 };
 
-/** Maximum number of interned writer names. A cluster only reaches this if names are forged. */
+/** Maximum number of interned ids of writing nodes. A cluster only reaches this if ids are forged. */
 const MAX_ORIGINS = 4096;
 
 /**
@@ -37,7 +37,7 @@ export class Slots {
   /** 1 for each slot that holds a marker: see `Entry`. */
   #markers = new Uint8Array(1024);
   readonly #free: number[] = [];
-  /** Interned writer names, since each message brings its own copy of the string. Bounded by `MAX_ORIGINS`. */
+  /** Interned ids of writing nodes, since each message brings its own copy of the string. Bounded by `MAX_ORIGINS`. */
   readonly #names = new Map<string, string>();
 
   /**
@@ -92,7 +92,7 @@ export class Slots {
     this.#numbers[NUMBERS * slot + END_MS] = Math.max(endMs, this.endMs(slot));
   }
 
-  /** When the store has to free the slot. */
+  /** When the slot must be freed: the end time for a marker, otherwise the expiry time. */
   dueMs(slot: number): number {
     return this.isMarker(slot) ? this.endMs(slot) : this.expiresAtMs(slot);
   }

@@ -34,7 +34,9 @@ export interface Credentials extends Pems {
   readonly certificate: X509Certificate;
   /** When the certificate or the last CA expires, whichever is earlier, in milliseconds since the epoch. */
   readonly expiresMs: number;
-  /** When renewal becomes overdue: a quarter of the validity period before expiry, but at most 30 days. */
+  /**
+   * When renewal becomes overdue: 30 days before `expiresMs`, or a quarter of the validity period if that is shorter.
+   */
   readonly renewByMs: number;
 }
 

@@ -21,8 +21,9 @@ export const MAX_QUEUED_BYTES: number = 64 * 1024 * 1024;
  * - `bulk`: writes. Several connections keep a large write from delaying small ones.
  * - `control`: probes and topology. A separate lane keeps queued writes from making a peer look dead.
  * - `replica`: repair. These requests are large and can wait.
- * - `join`: join requests, each on a new connection. An attempt made during a network outage succeeds only seconds
- *   after it ends, because the kernel backs off. The limit allows four new attempts a second until the first times out.
+ * - `join`: join requests, each on a new connection. The kernel backs off during a network outage, so a pending attempt
+ *   can take seconds to notice that the network is back. The limit allows four new attempts a second until the first
+ *   times out.
  */
 export const LANE_CONNECTIONS = { bulk: 16, control: 2, replica: 2, join: 20 } as const;
 

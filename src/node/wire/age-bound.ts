@@ -142,8 +142,8 @@ export class AgeBound {
 const MAX_WARNED_PEERS = 1000;
 
 /**
- * Whether a message's timestamp is checked. It is if the sender is a repram-node peer and replaying the message would
- * do harm.
+ * Whether to check a message's timestamp. True if the sender is a repram-node peer and replaying the message would do
+ * harm.
  */
 function isDated(message: Exclude<Message, { readonly type: 'PUT' }>): boolean {
   switch (message.type) {

@@ -5,8 +5,8 @@ import type { NodeConfig } from '../config/node-config.js';
 export const SIGNATURE_HEADER = 'x-repram-signature';
 
 /**
- * The response from a node without a secret to a signed join request. Most such joiners would reject its unsigned
- * messages anyway. Joiners match this exact text, so it must not change.
+ * Sent by a node without a secret in response to a signed join request. Most nodes that sign would reject this node's
+ * unsigned messages anyway. Joiners match this text, so it must not change.
  */
 export const NO_SECRET = 'Signed, and this node has no cluster secret';
 

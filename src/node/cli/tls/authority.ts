@@ -58,8 +58,9 @@ export class Authority {
   }
 
   /**
-   * Loads a CA. @throws RepramError `BAD_USAGE` unless the CA was made by `create`. The error never includes key
-   * material.
+   * Loads an existing CA.
+   *
+   * @throws RepramError `BAD_USAGE` unless the CA was made by `create`. The error never includes key material.
    */
   static async read({ cert, key }: Pems): Promise<Authority> {
     try {
