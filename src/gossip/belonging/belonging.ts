@@ -24,11 +24,14 @@ import {
   isSettled,
 } from './state.js';
 
-/** How long a node that finds no cluster waits for one to contact it. Clusters retry missing seeds every second. */
+/**
+ * How long a node that finds no cluster waits to be contacted. A running cluster retries its missing seeds every
+ * second.
+ */
 export const LISTEN_MS = 2000;
 /** How long a new node waits for slower seeds before it joins the only cluster that has answered. */
 const ASK_MS = 500;
-/** The longest time that writes, quorum reads and attaching children wait for a starting node to settle. */
+/** Maximum time that writes, quorum reads and attaching children wait for a starting node to find its cluster. */
 const MAX_HOLD_MS = 1000;
 /** How long to keep looking for a member that shut down gracefully. */
 export const RETURN_MS: number = 60 * 1000;
@@ -36,7 +39,7 @@ export const RETURN_MS: number = 60 * 1000;
 export const CHECK_MS = 5000;
 /** Maximum number of former members to contact in addition to the seeds. */
 const MAX_FORMER = 16;
-/** The joiner and the failure detector log the other causes. */
+/** The causes that this class logs. The joiner and the failure detector log the rest. */
 const LOGGED_CAUSES: ReadonlySet<AloneCause> = new Set(['enclave', 'itself']);
 
 /** The settings that a starting node needs to find its cluster. */
@@ -82,7 +85,7 @@ export class Belonging {
   readonly reachability: Reachability;
   /** Resolves when this node has found or started its cluster. */
   readonly settled: Promise<void>;
-  /** Set by the tree. */
+  /** Reports whether this node has a parent. The attachment tree sets this callback. */
   attachment: () => Attachment | undefined = () => undefined;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
@@ -189,8 +192,8 @@ export class Belonging {
   /** The addresses at which this node looks for its cluster: the seeds and former members. */
   get places(): readonly Seed[] {
     const seeds = this.#seeds.current();
-    // The failure detector already probes lost members. Only send one a join request if it answered with another
-    // cluster identity.
+    // The failure detector already probes lost members, so send a join request only to those whose address answered
+    // with another cluster identity.
     const absent = this.#state === 'minority' ? this.#roster.absent : [];
     const lost = absent.filter(({ address }) => this.#sightings.isAt(address));
     const former = [...this.remembered, ...this.#cutOff, ...lost].slice(0, MAX_FORMER);
@@ -266,7 +269,10 @@ export class Belonging {
     this.#handle('undialable');
   }
 
-  /** Called when a transient attaches. It adopts its parent's identity and saves the members that the parent listed. */
+  /**
+   * Called when this node attaches to a parent. It adopts the parent's cluster identity and saves the members that the
+   * parent listed.
+   */
   attached(identity: ClusterIdentity | undefined, members: () => readonly RosterEntry[]): void {
     if (identity !== undefined && identity.id !== '') this.#peers.self.identity = identity;
     this.#handle('attached');
@@ -343,7 +349,10 @@ export class Belonging {
     );
   }
 
-  /** Runs only after a full round of requests, so that every seed has had a chance to reject this node. */
+  /**
+   * Decides whether startup can finish. Runs only after a full round of requests, so that every seed has had a chance
+   * to reject this node.
+   */
   #reviewStart(): void {
     if (this.#peers.identity.id === '' && this.#seedsLeadNowhere) this.#recall();
     const live = this.#peers.members.live();
@@ -397,7 +406,10 @@ export class Belonging {
     return oldest.instance;
   }
 
-  /** A cluster restored from the data directory doesn't need confirmation from the seeds. */
+  /**
+   * Whether the cluster that this node started has other members, including most of the seeds. A cluster restored from
+   * the data directory doesn't need the seeds.
+   */
   get #isConfirmed(): boolean {
     const seeds = this.book.onePerMachine(this.#seeds.current());
     const here = seeds.filter((seed) => this.book.stateOf(seed) === 'met' || this.book.stateOf(seed) === 'itself');
@@ -437,7 +449,7 @@ export class Belonging {
     if (this.isSettled) this.actions.add('announce');
   }
 
-  /** Skips saving during shutdown, because all other members may be leaving at the same time. */
+  /** Saves the cluster record, except during shutdown, when all other members may be leaving too. */
   #save(): void {
     if (!this.isSettled || this.#state === 'transient' || this.#peers.serving.isDraining) return;
     this.#memory.save(() => this.#roster.entries);
@@ -470,7 +482,10 @@ export class Belonging {
     };
   }
 
-  /** This node keeps contacting these members, because they may restart with wrong seeds or none. */
+  /**
+   * Members that recently shut down. This node keeps contacting them, because they may restart with wrong seeds or
+   * none.
+   */
   get #recentlyLeft(): readonly Member[] {
     const sinceMs = this.#ports.clock.monotonicMs() - RETURN_MS;
     return [...this.#peers.members.all()].filter((member) => member.state === 'left' && member.sinceMs > sinceMs);

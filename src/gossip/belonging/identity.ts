@@ -6,7 +6,9 @@ import type { Log } from '../ports/ports.js';
 import type { Self } from '../self.js';
 import type { ClusterIdentity, NodeInfo } from '../wire/message.js';
 
-/** Announced until the node has found or started a cluster. Earlier releases announce no identity at all. */
+/**
+ * The identity that a node announces until it has found or started a cluster. Earlier releases announce none at all.
+ */
 export const NO_IDENTITY: ClusterIdentity = { id: '', epoch: 0 };
 
 /** A total order on identities, so that connected nodes converge on the same one. */
@@ -44,12 +46,16 @@ export class Identity {
     return this.#joining?.identity ?? this.#self.identity;
   }
 
-  /** @param known the member with the same node id, if there is one */
+  /**
+   * Whether the node must be rejected because of its cluster identity.
+   *
+   * @param known the member with the same node id, if there is one
+   */
   excludes(info: NodeInfo, known: Member | undefined): boolean {
     const theirs = info.extension?.identity?.id;
     if (theirs === undefined || theirs === this.id || theirs === this.#joining?.identity.id) return false;
     if (known === undefined || isGone(known)) return true;
-    // Older nodes report their peers without an instance.
+    // A member first reported by an older node has no known instance, so match it by address.
     const isSameNode = known.extension === undefined && sameHostPort(addressOf(info), known.address);
     return !isSameNode && !isSameProcess(info, known);
   }

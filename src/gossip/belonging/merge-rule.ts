@@ -17,13 +17,13 @@ export interface MergeFacts {
   readonly book: Pick<SeedBook, 'findingOf' | 'stateOf' | 'onePerMachine'>;
   /** The members saved in the data directory, if they belong to this node's current cluster. */
   readonly remembered: readonly { readonly address: HostPort }[] | undefined;
-  /** Whether the short wait for slow seeds is over. */
+  /** Whether the grace period for slow seeds is over. */
   readonly hasAsked: boolean;
   /** Whether this node's own cluster has had time to answer or to contact this node. */
   readonly hasListened: boolean;
   /** Whether the operator set this node's id, which then stays the same across restarts. */
   readonly hasChosenId: boolean;
-  /** Whether this node saw that cluster while its own cluster had a working majority. */
+  /** Whether this node saw the given cluster while its own cluster had a working majority. */
   isSeparate(clusterId: string): boolean;
   holdsValues(): boolean;
 }
@@ -85,7 +85,8 @@ export function joinsCaller(facts: MergeFacts, links: JoinerLinks): 'yes' | 'lat
 }
 
 /**
- * The first node of a cluster often has no seeds. Decides whether this seedless node could be the caller's first node.
+ * Whether this node, which has no seeds, could be the first node of the caller's cluster. First nodes often have no
+ * seeds.
  */
 function mayBeTheirSeed(facts: MergeFacts, { expects }: JoinerLinks): boolean {
   if (expects !== undefined) return !facts.hasChosenId;
@@ -131,13 +132,13 @@ export function isConfigured({ seeds }: MergeFacts, seed: Seed): boolean {
   return seeds.current().some((known) => formatSeed(known) === name);
 }
 
-/** If a starting node has already joined a cluster, it only needs to find its enclave in that cluster. */
+/** Whether this node is still starting but has already joined a cluster. It then only needs to find its enclave. */
 function hasJustJoined({ state, self, members }: MergeFacts): boolean {
   if (state === 'seeking') return self.identity.id !== '' && members.live().length > 0;
   return state === 'returning' && members.live().some(({ extension }) => extension?.seeking !== true);
 }
 
-/** Nodes with the same seeds, or the same root list, are meant to be one cluster. */
+/** Whether both nodes have the same seeds or root list, which means that they belong in one cluster. */
 function sharesSeeds(facts: MergeFacts, links: JoinerLinks): boolean {
   return seedDigests(facts).some((digest) => links.seedDigests.includes(digest));
 }
@@ -155,8 +156,8 @@ function seedDigests({ seeds }: MergeFacts): readonly number[] {
 }
 
 /**
- * Members that restart together without data directories come back as a new cluster. One matching address is not enough
- * evidence.
+ * Whether the other cluster runs at the addresses of this node's former members. That happens when members restart
+ * together without data directories. One matching address is not enough evidence.
  */
 function runsOnFormerMachines({ members, remembered = [] }: MergeFacts, theirs: readonly NodeInfo[]): boolean {
   const former = [...members.all(), ...remembered];
@@ -188,7 +189,10 @@ function countSeeds(
   };
 }
 
-/** A provisional cluster doesn't count as an alternative, because it will join whichever cluster this node picks. */
+/**
+ * Whether this is the only cluster that the seeds lead to. Provisional clusters normally don't count, because they will
+ * join whichever cluster this node picks.
+ */
 function isOnlyChoice({ seeds, book, hasAsked }: MergeFacts, { identity, isProvisional }: OtherCluster): boolean {
   const findings = book.onePerMachine(seeds.current()).map((seed) => book.findingOf(seed));
   if (!hasAsked && (!seeds.areComplete || findings.includes(undefined))) return false;

@@ -10,7 +10,9 @@ export const FAILED_DIAL_BACKS = 3;
 export const LEAST_DOUBT_MS = 2000;
 /** Delay before retrying a failed dial-back. */
 export const DIAL_AGAIN_MS = 500;
-/** The longest time that reads and writes wait for the check. It never finishes if the seed stops answering. */
+/**
+ * Maximum time that reads and writes wait for the reachability check, which never finishes if the seed stops answering.
+ */
 export const LONGEST_DOUBT_MS = 6000;
 
 /**
@@ -19,7 +21,10 @@ export const LONGEST_DOUBT_MS = 6000;
  */
 export const LOOK_MS = 30_000;
 const SILENT_PERIODS = 15;
-/** One interval without messages isn't enough for a warning, because the process may have been paused. */
+/**
+ * Consecutive intervals without messages before a warning is logged. One isn't enough, because the process may have
+ * been paused.
+ */
 const SILENCES = 2;
 
 export const UNREACHED_WARNING =
@@ -35,11 +40,12 @@ export interface ReachabilityOptions {
 }
 
 /**
- * Determines whether other nodes can dial this one. One successful dial-back or incoming message proves that they can.
- * A negative result is final and ends the node's membership, so it requires several failures.
+ * Determines whether other nodes can connect to this one. A seed tests this by connecting back to the joining node (a
+ * dial-back). One successful dial-back or incoming message is proof. A negative result is final and ends the node's
+ * membership, so it requires several failures.
  *
- * Afterwards, this class logs a warning if other nodes answer this node but never contact it. By then they have evicted
- * it, and they send no updates to dead members.
+ * After the check, this class warns if other nodes answer this node but never contact it. Such a node has been evicted,
+ * and wouldn't find out otherwise, because dead members get no updates.
  */
 export class Reachability {
   readonly #clock: Clock;
@@ -121,7 +127,7 @@ export class Reachability {
     if (!isDialable) this.#onUndialable();
   }
 
-  /** Members that run repram-node probe each other, so messages should keep arriving. */
+  /** Whether this node should be receiving messages. Members that run repram-node probe each other regularly. */
   get #isAwaited(): boolean {
     return this.#peers.members.live().some(isCapable);
   }

@@ -9,7 +9,10 @@ import type { NodeInfo, OtherCluster } from '../wire/message.js';
 export interface SeedGroup {
   readonly label?: string | undefined;
   readonly seeds: readonly Seed[];
-  /** A signed list has an expiry, so its addresses are current. An address in a configuration file may be stale. */
+  /**
+   * Whether the seeds come from a signed list. Such a list expires, so its addresses are current, unlike those in a
+   * configuration file.
+   */
   readonly isSigned?: boolean | undefined;
 }
 
@@ -106,9 +109,9 @@ export class SeedBook {
   }
 
   /**
-   * Returns the seeds that still need to be contacted. Otherwise a node that starts at one of these addresses, and
-   * doesn't know this node, would start its own cluster. Skips removed nodes that need a join token, since they must
-   * ask to join themselves.
+   * Returns the seeds that aren't members and are due for another request. Without these requests, a node that starts
+   * at such an address and doesn't know this node would start its own cluster. Removed nodes that need a join token are
+   * skipped, because they must initiate the join.
    */
   unmet(seeds: readonly Seed[]): readonly Seed[] {
     const nowMs = this.#clock.monotonicMs();

@@ -50,7 +50,7 @@ export class Sightings {
     return [...this.#encounters.values()].some((seen) => seen.lastMs > sinceMs && sameHostPort(seen.address, address));
   }
 
-  /** A cluster that ran alongside this node's working cluster can't be its successor. */
+  /** Whether the cluster ran alongside this node's working cluster. If so, it can't be this cluster's successor. */
   isSeparate(id: string): boolean {
     return this.#encounters.get(id)?.isSeparate === true;
   }

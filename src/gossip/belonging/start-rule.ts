@@ -25,7 +25,7 @@ export interface StartFacts {
 
 type Started = 'a cluster' | 'an enclave';
 
-/** `wait` has no reason if a decision is expected shortly. */
+/** A `wait` verdict omits `reason` if a decision is expected shortly. */
 export type StartVerdict =
   | { readonly kind: 'arrived' }
   | { readonly kind: 'start'; readonly what: Started }
@@ -56,8 +56,8 @@ export function judgeStart(facts: StartFacts): StartVerdict {
 }
 
 /**
- * A rollout restarts one node at a time, so a typo in the enclave name affects only one. A quorum of such nodes means a
- * new enclave.
+ * Decides whether to start a new enclave in a running cluster. A rollout restarts one node at a time, so a typo in the
+ * enclave name affects only one node. If a quorum of nodes uses the name, it is intentional.
  */
 function judgeEnclave(facts: StartFacts, settled: readonly Member[]): StartVerdict {
   const { self, members, remembered, quorum, hasListened, cameFirst } = facts;
@@ -78,7 +78,10 @@ function judgeCluster(facts: StartFacts): StartVerdict {
   return judgeSeeds(facts);
 }
 
-/** If most seeds have no saved cluster, they would have started a new one without the returning node anyway. */
+/**
+ * Whether most seeds are running and have no saved cluster. If so, they needn't wait for a returning node, because they
+ * could have started a cluster without it.
+ */
 function areMostSeedsNew({ members, seeds, book }: StartFacts): boolean {
   const returning = members.live().filter(({ extension }) => extension?.returning);
   const all = book.onePerMachine(seeds.current());
@@ -87,8 +90,9 @@ function areMostSeedsNew({ members, seeds, book }: StartFacts): boolean {
 }
 
 /**
- * If a majority of the enclave's former members is starting here, the enclave can't be running anywhere else. A node
- * that has met no other node keeps waiting.
+ * Decides whether to resume the cluster or enclave saved in the data directory. That is safe once a majority of the
+ * enclave's former members is starting, because the enclave can't then be running elsewhere. A node that has met no
+ * other node always waits.
  */
 function judgeReturn(
   { self, members, book, hasListened }: StartFacts,
@@ -113,8 +117,8 @@ function judgeReturn(
 }
 
 /**
- * No cluster exists if every seed refuses connections or is still looking, or if most seeds are running and still
- * looking.
+ * Decides from the seeds' answers whether to start a cluster. No cluster can exist yet in two cases: every seed refuses
+ * connections or is looking for a cluster too, or most seeds are running and looking.
  */
 function judgeSeeds({ members, seeds, book, remembered, hasListened, isCalled }: StartFacts): StartVerdict {
   const others = book.onePerMachine(seeds.current()).filter((seed) => book.stateOf(seed) !== 'itself');

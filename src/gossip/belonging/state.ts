@@ -57,7 +57,7 @@ export interface BelongingTransition {
   readonly action?: BelongingAction;
 }
 
-/** Events that a row doesn't list change nothing. */
+/** The transitions out of one state. Unlisted events are ignored. */
 type Row = Readonly<Partial<Record<BelongingEvent, BelongingTransition>>>;
 
 const STARTING: Row = {

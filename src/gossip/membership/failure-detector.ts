@@ -11,15 +11,15 @@ import { type DetectorTiming, type LocalHealth, restMs } from './timing.js';
 import { REFUSALS_TO_EVICT } from './transitions.js';
 
 /**
- * Maximum number of concurrent probes. Verified and unverified members have separate limits, so that nodes known only
- * by hearsay can't delay the probing of verified members.
+ * Maximum number of concurrent probes. Verified and unverified members have separate limits, so that a flood of
+ * second-hand reports can't delay the probing of verified members.
  */
 export const MAX_PROBES_IN_FLIGHT = 64;
 
 /** A timer that fires more than this many milliseconds late indicates an overloaded machine. */
 const BEHIND_MS = 10;
 
-/** Minimum interval between probes of a dead member that other nodes keep mentioning. */
+/** Minimum interval between probes of a dead member that other nodes keep reporting as alive. */
 const MENTIONED_PROBE_INTERVAL_MS = 10_000;
 
 /** How long a member must be unresponsive before another node at its address counts as its replacement. */
@@ -48,9 +48,12 @@ export class FailureDetector {
   readonly #congestions: Counter;
   readonly #verifiedLane = new ProbeLane(MAX_PROBES_IN_FLIGHT);
   readonly #unverifiedLane = new ProbeLane(MAX_PROBES_IN_FLIGHT);
-  /** When a hint last triggered a probe of each member, within the last period. Bounded by the member table. */
+  /** Time of each member's last probe triggered by `hint`, within the last period. Bounded by the member table. */
   readonly #hintedMs = new Map<string, number>();
-  /** Members that got a second hint in the same period. Bounded by the member table and cleared on every tick. */
+  /**
+   * Members for which `hint` was called again in the same period. Bounded by the member table and cleared on every
+   * tick.
+   */
   readonly #hinted = new Set<string>();
   /**
    * When each dead member was last probed because another node mentioned it. Bounded by the member table and pruned on
@@ -147,8 +150,9 @@ export class FailureDetector {
   }
 
   /**
-   * An overloaded machine probes less often, because its false suspicions would only add to the load. A node that only
-   * misses replies keeps its pace, because other nodes wait for its verdict on an unresponsive member.
+   * Runs one probe period. An overloaded machine probes less often, because its false suspicions would only add to the
+   * load. Missing replies alone don't slow the probes, because other nodes may be waiting for this node to confirm a
+   * suspicion.
    */
   #tick(lateMs: number): void {
     this.#isBehind = lateMs > BEHIND_MS;
@@ -236,9 +240,9 @@ export class FailureDetector {
   }
 
   /**
-   * The request succeeded, which resets the count of failed probes, but the PONG may arrive in a separate request. If
-   * no PONG arrives, either another node has taken over the address, or the member doesn't know this node and needs an
-   * introduction.
+   * Waits for the PONG after a successful probe request, because it may arrive as a separate request. The count of
+   * failed probes is already reset. If no PONG arrives, either another node has taken over the address, or the member
+   * doesn't know this node and needs an introduction.
    */
   async #awaitPong(member: Member, startedMs: number): Promise<void> {
     if (member.heardMs >= startedMs) return;
@@ -252,11 +256,11 @@ export class FailureDetector {
   }
 
   /**
-   * Whether the member has been unresponsive for a long time, and another node has sent messages from its address
-   * since.
+   * Whether another node has replaced the member: the member has sent nothing for `SUCCESSION_SILENCE_MS`, and another
+   * node has since sent messages from its address.
    *
-   * If the member never sent a message, the time counts from `sinceMs`. Otherwise `sinceMs` is unreliable, because a
-   * reply from the successor clears the suspicion that the restart raised.
+   * The silence is measured from the member's last message, or from `sinceMs` if it never sent one. `sinceMs` is only a
+   * fallback, because a reply from the new node clears the suspicion and resets it.
    */
   #isSucceeded(member: Member): boolean {
     const silentSinceMs = Number.isFinite(member.heardMs) ? member.heardMs : member.sinceMs;
@@ -266,8 +270,9 @@ export class FailureDetector {
   }
 
   /**
-   * Counts at most one failure per half period, so probes that fail together count once. The member is marked as
-   * replaced if another node answers at its address and this is the third refusal, or the member is already dead.
+   * Records a failed probe, at most one per half period, so that probes that fail together count once. If another node
+   * answers at the member's address, the member is marked as replaced on the third refusal, or immediately if it is
+   * already dead.
    */
   #failed(member: Member, result: Exclude<RoundResult, 'answered' | 'vouched' | 'open'>): void {
     const sinceLastMs = this.#ports.clock.monotonicMs() - member.failedProbeMs;
@@ -281,7 +286,9 @@ export class FailureDetector {
     this.#ports.log.debug('probe failed', { peer: member.id, result, failedProbes: member.failedProbes });
   }
 
-  /** A refused probe fails fast, so the retry doesn't need to wait for the member's turn. */
+  /**
+   * Retries a refused probe after half a period. Refusals are fast, so there is no need to wait for the member's turn.
+   */
   #lookAgain(id: string): void {
     if (this.#secondLooks.has(id) || this.#stopped) return;
     const timer = this.#ports.clock.setTimer(this.#timing.periodMs / 2, () => {

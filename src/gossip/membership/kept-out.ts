@@ -94,7 +94,7 @@ export class OtherClusters {
 /** Number of false evictions after which a member is still readmitted immediately. */
 const FORGIVEN_FLAPS = 5;
 
-/** How long a false eviction is remembered. */
+/** How long a false eviction counts against a member. */
 const FLAP_MEMORY_MS = 300_000;
 
 const FIRST_HOLD_MS = 5000;

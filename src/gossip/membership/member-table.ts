@@ -141,7 +141,7 @@ export class MemberTable {
     return (this.#verified.get(enclave) ?? 0) + Number(enclave === this.#self.enclave);
   }
 
-  /** How much this node's own copy counts towards a quorum: 0 while it is a learner. */
+  /** 1 if this node's own copy counts towards a quorum, or 0 while the node is a learner (see `countsForQuorum`). */
   get ownCopies(): 0 | 1 {
     return this.#self.learner ? 0 : 1;
   }
@@ -175,7 +175,8 @@ export class MemberTable {
   }
 
   /**
-   * Like `learn`, but skips the token check. For a node that presented a valid join token, or that this node contacted.
+   * Like `learn`, but skips the token check. Use it for a node that presented a valid join token, or that this node
+   * contacted itself.
    */
   admit(info: NodeInfo): boolean {
     return this.#take(info, 'direct', true);
@@ -270,8 +271,8 @@ export class MemberTable {
   }
 
   /**
-   * Applies the removal of a node. Until it expires, the tombstone bars the removed process and every incarnation up to
-   * the tombstone's. Returns whether the tombstone is new to this node.
+   * Applies the removal of a node. Until the tombstone expires, it blocks the removed process and any other process
+   * with the same or a lower incarnation. Returns whether the tombstone is new to this node.
    */
   remove(tombstone: Tombstone): boolean {
     const isNew = this.tombstones.set(tombstone) === 'new';
@@ -290,8 +291,8 @@ export class MemberTable {
   }
 
   /**
-   * Records that the member left permanently, in `incarnation` or by default in its known incarnation. Only a later
-   * incarnation, or an older node with the same id, can rejoin.
+   * Records that the member left permanently. `incarnation` defaults to the known one. Only a later incarnation, or an
+   * older node with the same id, can rejoin.
    */
   leave(id: string, incarnation = 0): void {
     const member = this.#members.get(id);

@@ -86,14 +86,18 @@ export function spreads({ speaksExtension, extension }: Member): boolean {
 }
 
 /**
- * Whether the member's copies count towards a quorum. A learner's copies don't, but the learner still counts when the
- * quorum size is calculated. That way a migration never reduces the number of copies a write needs.
+ * Whether the member's copies count towards a quorum. A learner is the new node in a migration. Its copies don't count
+ * yet, but it is included when the quorum size is calculated, so a migration never reduces the number of copies a write
+ * needs.
  */
 export function countsForQuorum({ verified, extension }: Member): boolean {
   return verified && extension?.learner === undefined;
 }
 
-/** Two clusters may use the same node ids, so the id alone doesn't show that a message comes from this member. */
+/**
+ * Whether `instance` could be this member's process. The node id alone isn't proof, because two clusters may use the
+ * same ids.
+ */
 export function mayBeProcessOf({ extension, formerInstance }: Member, instance: string | undefined): boolean {
   return (
     instance === undefined || extension === undefined || instance === extension.instance || instance === formerInstance
@@ -200,8 +204,8 @@ export function isAnotherProcess({ member, previous }: MemberEvent): boolean {
 }
 
 /**
- * Returns a human-readable reason for an eviction. The eviction may rest on other members' reports, with few local
- * failures, so a single refusal is enough to report refused connections.
+ * Returns a readable reason for an eviction. One refused probe is enough to report refused connections, because the
+ * eviction may rest mostly on other members' reports.
  */
 export function evictionCause({ refusals }: Member): string {
   return refusals > 0 ? 'refuses connections' : 'does not answer';

@@ -226,9 +226,9 @@ export class UpdateReceiver {
   readonly #self: Self;
   readonly #serving: Serving;
   /**
-   * A sign of life is only forwarded if it is at least this much newer than the known one. The margin exceeds an
-   * update's transit time. A reported age doesn't grow in transit, so without the margin two members could keep sending
-   * each other ever newer signs of life.
+   * How much newer than the known sign of life a report must be to get forwarded. Reports carry an age, which doesn't
+   * grow in transit, so each hop makes the sign look slightly newer. This margin exceeds the transit time, which keeps
+   * two members from bouncing a report back and forth.
    */
   readonly #laterByMs: number;
   readonly #members: MemberTable;
@@ -330,7 +330,7 @@ export class UpdateReceiver {
     if (member.state !== 'suspect') return;
     this.#takeHeard(claim.id, claim.incarnation, claim.silentMs);
     if (!this.#isConfirmation(claim) || !this.#watch.suspicions.confirm(member.id, claim.by, claim.kind)) return;
-    // Forward the known incarnation. With a higher one, the claim would override updates about the current process.
+    // Forward the claim with the known incarnation. A higher one would override updates about the current process.
     this.#sender.tell({ ...claim, incarnation: incarnationOf(member) });
     if (claim.kind === 'dead') this.#detector.hint(member.id);
     this.#watch.judge(member);
@@ -395,7 +395,10 @@ export class UpdateReceiver {
     return { ...told, incarnation: Math.min(told.incarnation, mostMs) };
   }
 
-  /** Raises the tombstone to the known incarnation, so that a later refutation can't override the removal. */
+  /**
+   * Raises the tombstone's incarnation to the known one, so that a refutation that the removed process has already sent
+   * can't override the removal.
+   */
   #raised(told: Tombstone): Tombstone {
     const isKnown = this.#members.get(told.id)?.extension?.instance === told.instance;
     return isKnown ? { ...told, incarnation: Math.max(told.incarnation, this.#incarnationOf(told.id)) } : told;

@@ -29,9 +29,10 @@ export class ProbeRota {
   }
 
   /**
-   * Returns the member to probe now, if any. Call once per period. While any member is suspect, this also returns a
-   * member between turns: the one halfway around the ring. `members` is cached by identity, so it must never be
-   * mutated.
+   * Returns the member to probe now, if any. Call once per period. While any member is suspect, it also returns the
+   * member halfway around the ring between turns.
+   *
+   * @param members cached by identity, so never mutate it
    */
   next(members: readonly Member[], clusterMs: number): Member | undefined {
     const turn = Math.floor(clusterMs / this.#turnMs);

@@ -8,7 +8,9 @@ import { isCapable, isGone, isLive, type Member, speaksExtension } from './membe
 import type { DetectorTiming, LocalHealth } from './timing.js';
 import type { UpdateSender } from './update-sender.js';
 
-/** This node counts as stalled if a timer is late by both this fraction of its duration and `LATE_MS`. */
+/**
+ * This node counts as stalled if a timer is late by at least this fraction of its duration and by at least `LATE_MS`.
+ */
 const LATE_SHARE = 0.25;
 const LATE_MS = 100;
 
@@ -54,7 +56,8 @@ export class ProbeRound {
   }
 
   /**
-   * @param isAccused whether the member is being reported as suspect or dead. The probe notifies it, so it can refute
+   * @param isAccused whether the member is being reported as suspect or dead. If so, the probe includes that report, so
+   * that the member can refute it
    */
   async run(member: Member, isAccused: boolean): Promise<RoundResult> {
     // An unverified member may have just started on a machine that is busy starting other nodes. Use the longest

@@ -15,13 +15,13 @@ import type { UpdateSender } from './update-sender.js';
 /** Total weight of evidence needed for an eviction, from local probe failures and other members' reports. */
 const EVICTING_WEIGHT = 3;
 
-/** Weight of another member's report that the suspect is dead, which stands for three failed probes by that member. */
+/** Weight of another member's report that the suspect is dead. That member has had three failed probes of its own. */
 const WEIGHT_OF_A_DEATH = 2;
 
 /**
- * Consecutive failed probes that evict a member that still sends messages but that no node can reach. This takes a
- * minute, since a round with indirect probes lasts two periods. The limit is stretched like the suspicion timeout,
- * because 30 rounds in a row can fail under heavy packet loss.
+ * Consecutive failed probes after which a member is evicted even though it still sends messages. This takes a minute,
+ * since a round with indirect probes lasts two periods. The limit grows with packet loss, like the suspicion timeout,
+ * because 30 rounds in a row can fail on a bad network.
  */
 const UNREACHABLE_FAILED_PROBES = 30;
 
@@ -36,13 +36,14 @@ const MIN_PERIODS = 3;
 const MIN_PERIODS_UNDER_LOSS = 6;
 
 /**
- * Periods that other nodes get to contradict a suspicion after it is announced. Stretched like the suspicion timeout.
+ * Periods that other nodes get to contradict an announced suspicion. Grows with packet loss, like the suspicion
+ * timeout.
  */
 const REPLY_PERIODS = 2;
 
 /**
- * Once this many members have marked a suspect dead, this node's own bad connection matters less, so the suspicion
- * timeout is stretched by at most `HURRIED_STRETCH`.
+ * Once this many members have marked a suspect dead, local packet loss is an unlikely explanation. The suspicion
+ * timeout's multiplier is then capped at `HURRIED_STRETCH`.
  */
 const DEATHS_TO_HURRY = 3;
 const HURRIED_STRETCH = 2;
@@ -78,15 +79,13 @@ export interface Circumstances {
 }
 
 /**
- * Collects the evidence against suspects and decides when it is enough to evict.
+ * Collects the evidence against suspects and decides when it is enough to evict. Eviction needs three failed probes, at
+ * least one of them by this node. A report from a member that has marked the suspect dead counts as two.
  *
- * A refused connection is certain evidence. Three refused probes evict, and at least one must be this node's own. A
- * report from a member that has marked the suspect dead counts as two.
- *
- * A timeout is weaker evidence. Eviction then needs three failed probes and an expired suspicion timeout, which starts
- * long and shrinks with each confirmation (Lifeguard's LHA-Suspicion). The timeout runs from the last sign of life that
- * any node reports, not from the first suspicion. It therefore limits the detection time, and a member survives any
- * shorter pause.
+ * A refused connection is certain evidence, so the eviction is immediate. After timeouts, the suspicion timeout must
+ * expire too. It starts long and shrinks with each confirmation (Lifeguard's LHA-Suspicion). It runs from the last sign
+ * of life that any node reports, not from the first suspicion. This limits the detection time, and a member survives
+ * any shorter pause.
  */
 export class Suspicions {
   readonly #clock: Clock;
@@ -218,7 +217,7 @@ export class Suspicions {
   }
 }
 
-/** A `dead` claim weighs more than a `suspect` claim, so it may displace one. */
+/** Makes room for a `dead` claim by dropping a `suspect` claim, which weighs less. */
 function makeRoom(confirmations: Map<string, 'suspect' | 'dead'>, claim: 'suspect' | 'dead'): boolean {
   if (claim === 'suspect') return false;
   for (const [by, said] of confirmations) if (said === 'suspect') return confirmations.delete(by);
@@ -324,9 +323,9 @@ export class SuspicionWatch {
   /**
    * Whether this node should probe the suspect in this period.
    *
-   * After a failed local probe it should, but less often the more members are failing, or an overloaded machine would
-   * never catch up. Among the nodes that only heard about the suspicion, a few probe at random, and all probe before
-   * they evict.
+   * If its own last probe failed, it keeps probing. The rate drops as more members fail, or an overloaded machine would
+   * never catch up. If it only heard about the suspicion, it probes with a small probability, and always before it
+   * evicts.
    */
   wantsProbe(member: Member): boolean {
     if (member.failedProbes > 0) return this.#ports.rng.next() * this.#health.silenceFactor(member.id) < 1;

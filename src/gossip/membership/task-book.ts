@@ -21,7 +21,7 @@ export class TaskBook {
   /** Emits each new or changed task, whichever node changed it. */
   readonly changes: EventQueue<Task>;
   readonly #clock: Pick<ClusterClock, 'clusterMs'>;
-  /** By id. Bounded by `MAX_TASKS`: every node drops the task that finished first. */
+  /** Keyed by task id. Bounded by `MAX_TASKS`; see `#makeRoom`. */
   readonly #tasks = new Map<string, Task>();
 
   constructor({ clock, log, metrics }: TaskBookPorts) {
@@ -72,14 +72,19 @@ export class TaskBook {
     return [...this.#tasks.values()].filter((task) => !this.#isOver(task));
   }
 
-  /** The choice must not depend on arrival order, or members would keep sending each other the tasks they dropped. */
+  /**
+   * Drops the oldest finished task, or the oldest task if all are running. The choice must not depend on arrival order,
+   * or members would keep sending each other the tasks they dropped.
+   */
   #makeRoom(): void {
     const tasks = [...this.#tasks.values()].sort(byRecency);
     const last = tasks.findLast((task) => task.state !== 'running') ?? tasks.at(-1);
     if (last !== undefined) this.#tasks.delete(last.id);
   }
 
-  /** Uses cluster time because task timestamps do. The local clock may be days behind. */
+  /**
+   * Whether the task has expired. Uses cluster time, like task timestamps, because the local clock may be days behind.
+   */
   #isOver({ changedMs }: Task): boolean {
     return Math.abs(this.#clock.clusterMs() - changedMs) >= TASK_MEMORY_MS;
   }

@@ -83,7 +83,7 @@ const MAX_REST_PERIODS = 3;
 
 /**
  * Returns how long an overloaded machine waits before its next gossip or probe round. The delay is capped, because a
- * very late timer means that the node was paused and should resume work.
+ * very late timer indicates a pause rather than overload.
  */
 export function restMs({ periodMs }: DetectorTiming, lateMs: number): number {
   return Math.min(LATE_FACTOR * lateMs, MAX_REST_PERIODS * periodMs);

@@ -78,7 +78,7 @@ export class Tombstones {
     return lifted !== undefined && (isSameRemoval(lifted) || tombstone.incarnation <= lifted.incarnation);
   }
 
-  /** A new removal needs a higher incarnation than any removal that was undone, regardless of the remover's clock. */
+  /** Raises a new tombstone's incarnation above any removal that was undone, regardless of the remover's clock. */
   aboveLifted(tombstone: Tombstone): Tombstone {
     const lifted = this.#lifted.get(processOf(tombstone));
     return lifted === undefined || !this.isLifted(tombstone)
@@ -139,8 +139,8 @@ export class Tombstones {
 export function tombstoneFor(member: Member, removedAtMs: number, by: string): Tombstone {
   return {
     id: member.id,
-    // Nodes that don't know the instance compare only incarnations. An incarnation starts at the process's start time
-    // and rises by one per refutation, so the process can't reach this value unless its clock was ahead.
+    // Nodes that don't know the instance compare only incarnations. An incarnation begins as the process's start time
+    // and rises by one per refutation, so the removed process can't reach the removal time unless its clock was ahead.
     incarnation: Math.max(incarnationOf(member), removedAtMs),
     ...(speaksExtension(member) && { instance: member.extension.instance }),
     removedAtMs,
@@ -163,7 +163,7 @@ export function compareTombstones(a: Tombstone, b: Tombstone): number {
   );
 }
 
-/** A newline is a safe separator, because node ids contain no control characters. */
+/** Returns the map key for a process. A newline is a safe separator, because node ids contain no control characters. */
 function processOf({ id, instance = '' }: Tombstone): string {
   return `${id}\n${instance}`;
 }

@@ -37,8 +37,8 @@ function isLaterProcess(said: NodeExtension, known: NodeExtension | undefined): 
 }
 
 /**
- * Whether the member may have lost earlier updates. An address change alone doesn't count, or two nodes with the same
- * id would take turns arriving forever.
+ * Whether the event counts as an arrival, after which the member may have lost earlier updates. An address change alone
+ * doesn't count, or two nodes with the same id would cause endless arrivals.
  */
 export function arrives(kind: MemberEventKind, previous: Member, member: Member): boolean {
   if (kind === 'moved') return incarnationOf(member) !== incarnationOf(previous);
@@ -137,8 +137,8 @@ export function introduced(known: Member, info: NodeInfo, nowMs: number): Verdic
 }
 
 /**
- * Handles hearsay about the known incarnation. Hearsay never revives a member. It can only change the address of an
- * older node that isn't both alive and reachable.
+ * Handles a second-hand report about the known incarnation. Such a report never revives a member. It can only change an
+ * older node's address, and only if that node isn't alive and reachable at its known address.
  */
 export function mentioned(known: Member, info: NodeInfo): Verdict | undefined {
   const settled = known.state === 'alive' && known.reachable;
@@ -147,8 +147,8 @@ export function mentioned(known: Member, info: NodeInfo): Verdict | undefined {
 }
 
 /**
- * Three refusals in a row evict, but timeouts alone don't (see `Suspicions`). For a dead member, a failed probe cancels
- * an earlier reply.
+ * Handles a failed probe. Three refusals in a row evict, but timeouts alone don't (see `Suspicions`). A dead member
+ * that had answered is marked unreachable again.
  */
 export function probeFailed(known: Member, certain: boolean, nowMs: number): Verdict | undefined {
   if (!isLive(known)) return known.reachable ? { fields: { reachable: false } } : undefined;
@@ -207,7 +207,7 @@ export function removed(): Verdict {
   return { fields: { ...GONE, state: 'removed' }, kind: 'removed' };
 }
 
-/** The removal was undone. `mentioned` makes the failure detector probe the member. */
+/** Handles an undone removal. The `mentioned` event makes the failure detector probe the member. */
 export function restored(): Verdict {
   return { fields: { state: 'dead', verified: true }, kind: 'mentioned' };
 }
@@ -246,8 +246,8 @@ function detailsOf(info: NodeInfo, known: Member): Details {
 }
 
 /**
- * A process keeps its manager seat until it exits, but earlier releases omit the seat when they forward a description.
- * An older node that replaces a manager doesn't inherit the seat.
+ * Returns the extension data to store. Earlier releases omit a manager's seat when they forward its description, so the
+ * known seat is kept while the process is the same. An older node that replaces a manager doesn't inherit the seat.
  */
 function extensionOf({ extension }: NodeInfo, known: Member): NodeExtension | undefined {
   if (known.extension?.seat === undefined) return extension ?? known.extension;

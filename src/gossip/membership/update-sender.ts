@@ -210,7 +210,10 @@ export class UpdateQueue {
     return picked.map((item) => item.at(nowMs));
   }
 
-  /** Always at least 1, so that a node that believes it is alone doesn't lose its updates. */
+  /**
+   * Returns the update's transmission limit. It is at least 1, so that a node that believes it is alone doesn't lose
+   * its updates.
+   */
   #limitOf({ update }: QueuedUpdate, nodes: number): number {
     const { multiplier = RETRANSMIT_MULTIPLIER } = this.#options;
     return Math.max(1, retransmitLimit(nodes, update.kind === 'dead' ? multiplier * DEATH_FACTOR : multiplier));
@@ -345,8 +348,8 @@ export class UpdateSender {
   }
 
   /**
-   * Returns the fields to piggyback on a probe or reply (none for an older node). Gossip rounds only reach live
-   * members, so this is how a member learns that it is marked as left. It then refutes, unless it really is leaving.
+   * Returns the fields to piggyback on a probe or reply (none for an older node). If the member is marked as left, they
+   * say so, because gossip rounds only reach live members. The member then refutes that, unless it really is leaving.
    */
   along(member: Member): Pick<PingMessage, 'capacity' | 'updates'> {
     if (!speaksExtension(member)) return {};

@@ -60,9 +60,9 @@ interface KeyDiff {
 
 /** Number of branches whose leaves are compared in one request. */
 const BRANCHES_AT_A_TIME = 32;
-/** Maximum number of local keys compared in one batch. Also the number of differences collected before a transfer. */
+/** Maximum number of local keys compared in one batch, and of differences collected before a transfer. */
 const KEYS_AT_A_TIME = 4096;
-/** A write younger than this may still be in flight, so a replica without it doesn't count as having missed it. */
+/** Writes newer than this may still be in flight, so a replica doesn't count as having missed them yet. */
 export const SETTLING_MS = 1000;
 /** A session that takes longer than this is aborted, so that another replica can be tried. */
 export const MAX_SESSION_MS = 120_000;
@@ -330,7 +330,7 @@ class Selection {
   there: Terms = {};
   /** Number of values skipped because the receiver has no room for them. */
   leftOut = 0;
-  /** The part of `leftOut` that this node has no room for. */
+  /** How many of the `leftOut` values were skipped because this node, not the peer, is full. */
   unheld = 0;
   readonly #clock: ClusterClock;
   readonly #store: Store;

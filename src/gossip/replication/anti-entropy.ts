@@ -6,7 +6,7 @@ import { AntiEntropySession, type Ask, type OneWay, type SessionOutcome } from '
 import { BRANCHES } from './key-space.js';
 import type { LocalReplica } from './local-replica.js';
 
-/** Interval between sessions when all is quiet. `HURRIED_PERIOD_MS` applies while writes may be missing. */
+/** Normal interval between sessions. `HURRIED_PERIOD_MS` applies while writes may be missing. */
 export const QUIET_PERIOD_MS = 10_000;
 const HURRIED_PERIOD_MS = 1000;
 /** How long sessions stay frequent after the last sign of a missed write, so that the write can reach every replica. */
@@ -15,15 +15,16 @@ export const HURRY_MS = 15_000;
 const AGAIN_MS = 50;
 const MAX_IN_A_ROW = 8;
 /**
- * After this many consecutive sessions that fail, or that find differences but transfer nothing, the interval returns
- * to normal. Two nodes may never agree, because writes keep arriving, their TTL limits differ, or one clock is far
+ * Stop running sessions at the faster rate after this many in a row have failed, or have found differences but
+ * transferred nothing. Two nodes may never agree if writes keep arriving, their TTL limits differ, or one clock is far
  * ahead.
  */
 const MAX_FRUITLESS = 15;
 /** How often a node that is catching up, but has no partner, checks whether it is done. */
 const LOOK_MS = 100;
 /**
- * How long the members leave a newly started node to catch up by itself. Otherwise they would all send it everything.
+ * How long members wait before they initiate a sync with a newly started node. The node catches up by itself, and would
+ * otherwise receive all the data from every member.
  */
 export const LEFT_ALONE_MS = 60_000;
 /** A starting node stops waiting for its remaining partners after this long without progress. */
@@ -47,7 +48,7 @@ export interface Partner {
 /**
  * How much data this node may be missing.
  *
- * - `catching-up`: since it started, it hasn't yet synced with every partner it must.
+ * - `catching-up`: it hasn't finished its initial sync with all required partners.
  * - `new`: it started recently and hasn't synced with any partner.
  * - `settled`: it is as up to date as any other node.
  */
@@ -244,7 +245,7 @@ export class AntiEntropy {
     this.#dueMs = Number.POSITIVE_INFINITY;
   }
 
-  /** If a session is already running, it schedules the next one when it finishes. */
+  /** Starts a session unless one is running. A running session schedules the next when it finishes. */
   #begin(again: string | undefined): void {
     if (this.#session === undefined) this.#running = this.#compare(again);
   }
@@ -352,7 +353,7 @@ class CatchUp {
     this.#progressedMs = this.#clock.monotonicMs();
   }
 
-  /** While this node is inactive, having no partners doesn't mean that it is alone. */
+  /** Suspends catch-up, so that an inactive node doesn't conclude from having no partners that it is alone. */
   stop(): void {
     this.#isActive = false;
   }

@@ -20,7 +20,7 @@ const STALLED_MS = 2000;
 const AGAIN_MS = 100;
 /** Maximum backoff for a member that keeps accepting nothing. */
 const MAX_AGAIN_MS = 500;
-/** An empty transfer that checks whether a member is staying. The member has `STAYS_MS` to answer. */
+/** An empty transfer that checks whether a member is shutting down too. The member has `STAYS_MS` to answer. */
 const OFFER = { op: 'give', entries: [] } as const;
 const STAYS_MS = 1000;
 
@@ -29,7 +29,7 @@ const STAYS_MS = 1000;
  * doesn't know this node yet.
  */
 const REFUSALS = 3;
-/** Approximate batch size for those writes. */
+/** Approximate batch size when values are sent as ordinary writes. */
 const WRITTEN_BYTES = 16 * 1024;
 
 /** Delay before retrying when no other node could accept the remaining values. */
@@ -38,9 +38,9 @@ const OFFERED_AGAIN_MS = 1000;
 /** How well this node's values are replicated on other nodes. */
 export interface Copies {
   readonly values: number;
-  /** Number of members that are staying and have all the values. */
+  /** Number of remaining members that have all the values. */
   readonly holders: number;
-  /** Number of such members needed for a quorum once this node is gone. */
+  /** Number of `holders` needed for a quorum once this node is gone. */
   readonly wanted: number;
 }
 
@@ -107,7 +107,7 @@ export class HandOver {
     this.#values = this.#countValues();
   }
 
-  /** Number of values with no known copy on a node that is staying. */
+  /** Number of values with no known copy on a remaining node. */
   get unshared(): number {
     if (!this.#isSettled) return this.#countValues();
     const underWay = [...this.#takers.values()].map(({ session }) => session?.unshared ?? this.#held);
@@ -152,7 +152,7 @@ export class HandOver {
     await flushed;
   }
 
-  /** A dead member that answers becomes alive again and receives values like any other. */
+  /** Tries the dead members. Any that answers is marked alive and receives values like the others. */
   async #askDead(): Promise<void> {
     const { enclave } = this.#peers.self;
     const dead = this.#members.dead().filter((member) => member.enclave === enclave && speaksExtension(member));

@@ -5,8 +5,8 @@ import { bothRemarks, type Remark } from './remarks.js';
 import type { Waiter } from './write-batcher.js';
 
 /**
- * A stopping voter accepts no writes, so it can't report whether one of its decisions has overtaken them. Assume that
- * one has.
+ * The remark assumed for a stopping voter. It accepts no writes, so it can't report whether a conditional write has
+ * overtaken them.
  */
 const UNSAID: Remark = { isOvertaken: true, clusterMs: 0 };
 

@@ -12,8 +12,8 @@ export const MAX_HINTS = 65_536;
 /** Interval between attempts to resend missed writes. */
 const PERIOD_MS = 1000;
 /**
- * How long a write may be resent to an older node. All nodes must still remember its id. Otherwise they would treat a
- * forwarded copy as a new write, and older nodes would keep the value for another full TTL.
+ * How long a write may be resent to an older node. It must be shorter than the deduplication window. Otherwise nodes
+ * would treat a forwarded copy as a new write, and older nodes would keep the value for another full TTL.
  */
 export const RESEND_TO_OLDER_MS = 55_000;
 const RESEND_TIMEOUT_MS = 5000;
@@ -108,7 +108,8 @@ export class HintedHandoff {
   }
 
   /**
-   * A repram-node peer known only by hearsay can look like an older node until it answers. Its hints are dropped here.
+   * Resends the hints for all older nodes. Drops the hints for members that turned out to run repram-node, which can
+   * look like older nodes until they answer.
    */
   #resendAll(): void {
     for (const id of this.#hints.keys()) {

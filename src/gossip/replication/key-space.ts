@@ -138,9 +138,7 @@ export function* walkLeaves(
   }
 }
 
-/**
- * Whether `cursor` comes after `former` in a walk through `leaves`. Checking this guarantees that paging terminates.
- */
+/** Whether `cursor` comes after `former` in a walk through `leaves`. This check guarantees that paging terminates. */
 export function leadsOn(leaves: readonly number[], cursor: string, former: string | undefined): boolean {
   const at = leaves.indexOf(leafOf(cursor));
   if (at < 0 || former === undefined) return at >= 0;

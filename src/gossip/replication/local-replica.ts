@@ -17,8 +17,8 @@ export const MAX_BATCH_BYTES: number = 128 * 1024;
 const ENTRY_COST = 128;
 
 /**
- * Time over which a new node ramps up to the full inbound rate. Until its code is JIT-compiled it needs several times
- * more CPU, which it may share with a node that is serving writes.
+ * Time over which a new node ramps up to the full inbound repair rate. Until its code is JIT-compiled, the node needs
+ * several times more CPU, and it may share that CPU with a node that is serving writes.
  */
 export const WARM_UP_MS = 5000;
 
@@ -154,7 +154,7 @@ export function* batches<T>(
   if (batch.length > 0) yield batch;
 }
 
-/** Whether a replica with these terms would keep the entry, or its marker. */
+/** Whether a replica with these limits would keep the entry or its marker. */
 export function livesUnder(
   { maxTtl = Number.POSITIVE_INFINITY, markers }: Terms,
   entry: Entry,

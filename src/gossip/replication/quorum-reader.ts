@@ -321,8 +321,8 @@ class Reading {
   }
 
   /**
-   * The version whose value the remaining replicas don't need to send. It is never a version that another replica
-   * reported as expired, because the next replica may still have that value.
+   * The version that further replicas needn't send a value for. A version that one replica reported as expired doesn't
+   * qualify, because the next replica may still have the value.
    */
   get known(): Version | undefined {
     return this.#entry?.version ?? this.#own;

@@ -23,7 +23,8 @@ export function quorumSize(replicas: number, replication: number): number {
 /**
  * Returns the number of copies that a read must check to see every durable write, including the reader's own copy. That
  * is replicas - quorumSize + 1, but never less than the write quorum. If `replication` covers all nodes, this is a
- * majority. If `replication` is lower, it is more, because a write may then be on any small subset of the nodes.
+ * majority. A lower `replication` needs a larger read quorum, because a write may then be on any small subset of the
+ * nodes.
  */
 export function readQuorumSize(replicas: number, replication: number): number {
   const written = quorumSize(replicas, replication);

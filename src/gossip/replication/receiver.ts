@@ -14,7 +14,7 @@ import { forwards, writeTargets } from './quorum.js';
 import type { Remark } from './remarks.js';
 import type { ExpiredKey } from './requests.js';
 
-/** How long a write from an older node can be in flight. This is the request timeout of older nodes. */
+/** How long a write from an older node can be in flight, which is the request timeout of those nodes. */
 const ON_ITS_WAY_MS = 5000;
 
 /** The range of TTLs that a node allows. */
@@ -149,8 +149,9 @@ export class Applier {
   /**
    * Chooses a version for a write from an older node. Older nodes have no versions and keep whichever write arrives
    * last. The write therefore beats the local value, unless that value was created while the write was in flight. The
-   * transit time is estimated from the write's timestamp, if the timestamp is plausible. Two writes sent directly by
-   * the same older node share a clock, so the later one wins regardless of arrival order.
+   * transit time is estimated from the write's timestamp, if that is plausible.
+   *
+   * Two writes sent directly by the same older node share a clock, so the later one wins regardless of arrival order.
    */
   #afterHeld({ key, timestampS }: PutMessage, derived: Version, isFromOlder: boolean): Version {
     const known = this.#store.lastVersion(key);
@@ -272,7 +273,7 @@ export class Receiver {
       return 'ignored';
     }
     // Only the origin sets `wantsReply`, so the flag proves that the origin is alive, even on a duplicate. A forwarded
-    // write doesn't.
+    // write proves nothing about the origin.
     if (message.wantsReply) members.heard(message.from);
     const outcome = this.#take(message, origin);
     if ((outcome === 'applied' || outcome === 'outdated') && !this.isSpread(message)) this.#forward(message);
@@ -280,8 +281,9 @@ export class Receiver {
   }
 
   /**
-   * A write with an exact version is deduplicated by that version, so its id isn't stored. Ids of writes from older
-   * nodes must be stored, because those nodes keep forwarding a write as long as any node treats it as new.
+   * Deduplicates and applies a write. A write that carries its own version is deduplicated by that version, so its id
+   * isn't stored. Writes from older nodes are deduplicated by id, because those nodes keep forwarding a write as long
+   * as any node treats it as new.
    */
   #take(message: PutMessage, origin: Member | undefined): ReceiveOutcome {
     const { dedup, writes } = this.#applier;
@@ -323,9 +325,7 @@ export class Receiver {
     return enclave !== self.enclave || isForeign(self, message);
   }
 
-  /**
-   * A forwarded write doesn't ask for a reply. Its receivers send their ACKs to the origin, not to the forwarding node.
-   */
+  /** Forwards a write without asking for a reply. The receivers send their ACKs to the origin, not to this node. */
   #forward(message: PutMessage): void {
     const peers = this.#peers.members.enclavePeers();
     if (!forwards(peers.length)) return;

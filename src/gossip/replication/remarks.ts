@@ -5,14 +5,15 @@ import { MAX_FORMER } from '../voting/register.js';
 import type { AckMessage } from '../wire/message.js';
 
 /**
- * A replica acknowledges a write even if it has a higher version. That is usually correct, because the two writes are
- * concurrent and either may win. In two cases, however, the write should win but would be lost, so the ACK carries a
- * remark:
+ * A warning in an ACK that the write may be lost.
+ *
+ * A replica acknowledges a write even if it already stores a higher version. That is usually correct, because the two
+ * writes are concurrent and either may win. In two cases, however, the new write should have won:
  *
  * - A conditional write got a higher version without having seen this write.
  * - The writer's clock was behind cluster time, so an earlier write has the higher version.
  *
- * The writer then checks whether the write was lost, and if so repeats it under a new version.
+ * After a remark, the writer checks whether the write was lost, and if so repeats it under a new version.
  */
 export interface Remark {
   /** A voter may have ordered a conditional write after this write without seeing it. */
@@ -24,7 +25,11 @@ export interface Remark {
 /** Clocks have millisecond resolution, so a smaller difference may be rounding. */
 const ROUNDING_MS = 2;
 
-/** @param position the write's index in the acknowledged batch */
+/**
+ * Extracts the remark for one write from an ACK.
+ *
+ * @param position the write's index in the acknowledged batch
+ */
 export function remarkIn({ overtaken, clusterMs = 0 }: AckMessage, position = 0): Remark | undefined {
   const isOvertaken = overtaken?.includes(position) === true;
   return isOvertaken || clusterMs > 0 ? { isOvertaken, clusterMs } : undefined;

@@ -108,7 +108,7 @@ export class Repair {
     return this.catchUp.kind === 'over';
   }
 
-  /** Number of the enclave's values that this node has had no room for. Stays 0 once the node has held them all. */
+  /** Number of the enclave's values that this node had no room for. Once the node has held them all, this stays 0. */
   get unheld(): number {
     return this.#partners.unheld;
   }
@@ -129,8 +129,8 @@ export class Repair {
   }
 
   /**
-   * Members that join through a merge aren't catching up, so sync with them right away instead of treating them as
-   * newcomers.
+   * Called after a merge. The new members aren't catching up, so they skip the usual sync delay for newly started
+   * nodes.
    */
   merged(): void {
     this.#mergedMs = this.#ports.clock.monotonicMs();
@@ -207,8 +207,8 @@ export class Repair {
 }
 
 /**
- * Minimum delay before syncing with a member that has just joined. A member that has run for longer than
- * `LEFT_ALONE_MS` waits only this long, because it isn't catching up and may have values that others are missing.
+ * Minimum delay before syncing with a member that has just joined. It applies to a member that has been running for
+ * longer than `LEFT_ALONE_MS`, which isn't catching up and may have values that others are missing.
  */
 export const MET_MS = 15_000;
 /** While catching up, this node syncs with each member once and only receives entries. */
@@ -249,7 +249,10 @@ class MemberPartners implements Partners {
     return this.#hasHeldAll ? 0 : Math.max(0, ...this.#unheld.values());
   }
 
-  /** Syncing with ten members is enough in a larger enclave, because every write is forwarded to all members. */
+  /**
+   * Returns the members that this node must still sync with. Ten are enough in a larger enclave, because every write is
+   * forwarded to all members.
+   */
   awaited(): readonly string[] {
     return this.#members
       .enclavePeers()
@@ -307,7 +310,8 @@ class MemberPartners implements Partners {
   }
 
   /**
-   * The incarnation starts out as the process's start time on the member's own clock, so it gives the member's uptime.
+   * Returns how long to delay the first sync with a new member. Its uptime is estimated from its incarnation, which
+   * begins as its start time.
    */
   #leftAloneMs(member: Member): number {
     const sinceStartMs = Math.max(0, this.#clock.nowMs() - incarnationOf(member));

@@ -13,7 +13,7 @@ import type { Applier } from './receiver.js';
 import type { Repair } from './repair.js';
 import type { HeldKey, QuestionOf, ReplicaAnswer, ReplicaOp, ReplicaReply, ReplicaRequest } from './requests.js';
 
-/** Maximum number of entries scanned for one reply, and therefore also returned. */
+/** Maximum number of entries scanned or returned for one reply. */
 const MAX_ENTRIES = 4096;
 /** Overhead of one listed key in bytes, excluding the key itself. */
 const LISTED_COST = 64;

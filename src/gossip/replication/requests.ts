@@ -39,7 +39,7 @@ export interface KeyVersion {
 export interface HeldKey extends KeyVersion {
   /** Size of the value. */
   readonly bytes: number;
-  /** The entry would already be expired on the requester, so it only matters there if it replaces an older value. */
+  /** Set if the entry would already be expired on the requester, which then needs it only to replace an older value. */
   readonly gone?: true;
   /** How much longer the version is remembered, if the entry has a `keptUntilMs`. */
   readonly keptMs?: number;
@@ -125,7 +125,7 @@ interface Replies {
     readonly lineage?: readonly Version[];
   };
   readonly give: {
-    /** Number of entries that don't need to be resent, which is all except those that didn't fit. */
+    /** Number of entries that don't need to be resent. Only entries that didn't fit are excluded. */
     readonly taken: number;
     /** Number of entries that the responder was missing. */
     readonly stored?: number;

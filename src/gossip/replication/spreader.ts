@@ -12,17 +12,17 @@ import { type Batch, type BatchListener, type Pace, type Write, WriteBatcher } f
 
 /** How long a member that missed writes is skipped as a relay. */
 const PASSED_OVER_MS = 5000;
-/** Interval for refreshing the connections used for writes. It is shorter than the idle timeout. */
+/** Interval for refreshing the connections used for writes. Must be shorter than the idle timeout. */
 const KEEP_MS = 20_000;
 /** Delay between the last membership change and refreshing the connections, since changes come in bursts. */
 const SETTLED_MS = 1000;
 
 /**
- * Delivers writes to every member of the enclave, about once each. `WriteBatcher` does the sending, and missed writes
- * go to `Repair`.
+ * Delivers each write to every member of the enclave, with few duplicates. `WriteBatcher` does the sending, and missed
+ * writes go to `Repair`.
  *
- * A large enclave is split into groups. Each group's relay is its first member that is able to relay. A node sends its
- * writes to its own group's relay, which forwards them to the rest of that group and to the relays of the other groups.
+ * A large enclave is split into groups, and the first eligible member of each group is its relay. A node sends its
+ * writes to its own group's relay, which forwards them to the rest of that group and to the other relays.
  */
 export class Spreader implements BatchListener {
   readonly #ports: GossipPorts;
@@ -64,7 +64,7 @@ export class Spreader implements BatchListener {
     this.#ticker.start();
   }
 
-  /** Also flushes all queued writes. */
+  /** Stops the timers and flushes all queued writes. */
   stop(): void {
     this.#ticker.stop();
     this.#connecting?.cancel();
@@ -116,7 +116,8 @@ export class Spreader implements BatchListener {
   }
 
   /**
-   * Includes unverified members that haven't failed a probe, so that a node that has just started reaches all members.
+   * This node's position in the ring. Includes unverified members that haven't failed a probe, so that a node that has
+   * just started reaches all members.
    */
   get #place(): Place {
     const enclave = this.#peers.members.enclavePeers();

@@ -9,9 +9,9 @@ import { askTimeoutMs } from './replica-client.js';
 /**
  * How urgently a member needs a write.
  *
- * - `now`: a client is waiting for this copy. It is sent at the end of the current event loop turn.
+ * - `now`: a client is waiting for this copy. It is sent as soon as the pending events have been handled.
  * - `soon`: the copy is needed to reach the configured replication.
- * - `later`: the copy is an extra one.
+ * - `later`: the copy exceeds the configured replication.
  */
 export type Pace = 'now' | 'soon' | 'later';
 
@@ -68,15 +68,15 @@ interface Gathered extends Batch {
   isDue: boolean;
 }
 
-/** The send queue for one member and part. */
+/** The send queue for one member and one relay range (`Part`). */
 interface Line {
   /** The batch being filled. */
   gathered: Gathered | undefined;
-  /** Whether the line is waiting out the interval between two messages. */
+  /** Whether the queue is waiting out the interval between two messages. */
   isPausing: boolean;
 }
 
-/** Is notified of delivery problems. */
+/** Receives notifications of delivery problems. */
 export interface BatchListener {
   /** Called when the member didn't accept these writes on the first attempt. */
   late(batch: Batch): void;
@@ -94,11 +94,12 @@ export class WriteBatcher {
   readonly #writeTimeoutMs: number;
   readonly #listener: BatchListener;
   /**
-   * Keyed by member and part. Idle lines are dropped only when the membership changes. Adding and deleting an entry for
-   * every message would leave old hash tables behind, and V8 keeps their entries alive until a full garbage collection.
+   * Keyed by member and part. Idle queues are dropped only when the membership changes. Adding and deleting an entry
+   * for every message would leave old hash tables behind, and V8 keeps their entries alive until a full garbage
+   * collection.
    */
   readonly #lines = new Map<string, Line>();
-  /** Number of lines that are pausing. */
+  /** Number of queues with `isPausing` set. */
   #pauses = 0;
   #prompt = PROMPT_MESSAGES;
   /** Full batches waiting to be sent on the next turn of the event loop. */
@@ -180,7 +181,10 @@ export class WriteBatcher {
     });
   }
 
-  /** The interval is jittered, so that members don't all get their messages at the same moment. */
+  /**
+   * Starts the interval before the next message. It is jittered, so that members don't all get their messages at the
+   * same moment.
+   */
   #pause(line: Line, pace: Pace): void {
     const { clock, rng } = this.#ports;
     const pauseMs = pace === 'soon' ? SOON_MS : LATER_MS;

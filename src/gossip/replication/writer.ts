@@ -306,7 +306,10 @@ export class Writer {
     if (kind === 'removed') this.#verdict = { memberId: member.id, waited, answered: waited - this.#pending.size };
   }
 
-  /** The client gets `pending` if the write isn't confirmed within the write timeout. */
+  /**
+   * Confirms that a write with a remark wasn't lost. The client gets `pending` if that takes longer than the write
+   * timeout.
+   */
   async #confirm(value: Value, entry: Entry, remark: Remark, done: OnWritten): Promise<void> {
     const deadlineMs = entry.createdMs + this.#options.writeTimeoutMs;
     const standing = this.#repeatIfLost(value, entry, remark, deadlineMs);
@@ -317,7 +320,7 @@ export class Writer {
     this.#held--;
   }
 
-  /** Returns the entry of the attempt that succeeded, or `undefined` if no attempt is known to have. */
+  /** Repeats the write if it was lost. Returns the entry that took effect, or `undefined` if the outcome is unknown. */
   async #repeatIfLost(value: Value, entry: Entry, remark: Remark, deadlineMs: number): Promise<Entry | undefined> {
     const fate = await fateOf(this.#clock, entry, remark, (key) => this.#decisions.lineage(key));
     if (fate === 'stands') return entry;

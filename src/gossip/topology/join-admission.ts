@@ -79,7 +79,10 @@ export class JoinAdmission {
     return isTwin || !this.#peers.members.hasOtherIdentity(joiner) ? this.#admit(request) : this.#receiveOther(request);
   }
 
-  /** The joiner has another identity. Either this node joins the joiner's cluster, or it describes its own. */
+  /**
+   * Handles a joiner with a different cluster identity. This node either joins the joiner's cluster or replies with a
+   * description of its own.
+   */
   async #receiveOther(request: BootstrapRequest): Promise<JoinDecision> {
     const { self, members } = this.#peers;
     const joiner = infoOf(request);
@@ -149,11 +152,13 @@ export class JoinAdmission {
 
   /**
    * Answers a joiner that the member table rejected. A removed process is refused, but a new process with its id may
-   * join. If the new process's clock is behind, the answer lists it with the barred incarnation, so that it can retry
-   * with a higher one.
+   * join. If the new process's clock is behind, the answer contains the barred incarnation, so that it can retry with a
+   * higher one.
    *
-   * The removed instance is unknown in two cases. If the removed node was an older node, the joiner must be a different
-   * process. If only earlier releases forwarded the removal, a join token shows that the joiner is meant to return.
+   * The tombstone names no instance in two cases:
+   *
+   * - The removed node was an older node. The joiner runs repram-node, so it must be a different process.
+   * - Only earlier releases forwarded the removal. A join token then shows that the joiner is meant to return.
    */
   #turnAway(joiner: NodeInfo, isInvited: boolean): JoinDecision {
     const { members } = this.#peers;
@@ -213,8 +218,8 @@ export class JoinAdmission {
   }
 
   /**
-   * Lists the joiner with the incarnation on record. If that is later than its own, the joiner can raise its own above
-   * it.
+   * Returns the joiner's entry with the incarnation on record. If the joiner's own incarnation is lower, it learns
+   * which value it must exceed.
    */
   #asKnown(joiner: NodeInfo): NodeInfo {
     const known = this.#peers.members.get(joiner.id)?.extension;

@@ -74,7 +74,7 @@ export interface MadeToken {
 
 /** Creates and checks join tokens, and remembers which single-use tokens have been used. */
 export class JoinTokens {
-  /** Emits uses at this node, which must be announced to all members. */
+  /** Emits each token use at this node, so that it can be announced to all members. */
   readonly uses: EventQueue<TokenUse>;
   readonly #clock: ClusterClock;
   readonly #ports: Pick<Ports, 'rng'>;

@@ -23,7 +23,8 @@ export const ALIAS_REST_MS: number = 5 * 60 * 1000;
  */
 export const NEXT_SEED_MS = 250;
 /**
- * Replaces `NEXT_SEED_MS` once a seed accepts the connection. It is probably busy with other joiners, like the rest.
+ * Used instead of `NEXT_SEED_MS` once a seed accepts the connection. That seed is probably busy with other joiners, and
+ * the next one would be too.
  */
 const NEXT_SEED_BUSY_MS = 2000;
 /** How long a busy seed may take to answer. A new request would make it start over. */
@@ -122,7 +123,9 @@ export class Joiner {
     }
   }
 
-  /** Two running nodes with one id would fight over it, so their clusters can't merge. */
+  /**
+   * Whether a node id exists in both clusters. If so, they can't merge, because the two nodes would fight over the id.
+   */
   #sharesIds(seed: Seed, theirs: readonly NodeInfo[]): boolean {
     const { self, members } = this.#peers;
     const ours = new Map(
@@ -144,8 +147,8 @@ export class Joiner {
   }
 
   /**
-   * Asks a random member of the other cluster whether it has a seed in this cluster. The seed that this node contacted
-   * may not be the member with that configuration.
+   * Asks a random member of the other cluster whether it has a seed in this cluster. Any of its members may have such a
+   * seed, not just the one that this node contacted.
    */
   async #isWantedByAnother(
     seed: Seed,

@@ -13,12 +13,12 @@ import { View, type ViewAnswer } from './view.js';
 const FIRST_SYNC_MS = 1000;
 
 /**
- * Maximum number of members to probe because a peer doesn't list them. When two clusters meet, that could be all of
- * them.
+ * Maximum number of members to probe because a peer doesn't list them. When two clusters meet, the peer lists none of
+ * this node's members.
  */
 const MAX_DOUBTED = 8;
 
-/** Maximum number of recent tasks to send to an earlier release, which doesn't report the tasks it knows. */
+/** Maximum number of recent tasks to send to an earlier release, which doesn't report the tasks it already has. */
 const MAX_TOLD_BLINDLY = 16;
 
 /**

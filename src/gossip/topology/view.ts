@@ -75,7 +75,7 @@ function bucketsThatDiffer(ours: ViewDigest, theirs: ViewDigest): readonly boole
 
 /**
  * Returns the entries in the selected buckets, sorted by position. Any slice of the result then covers a contiguous
- * range of positions, so even a truncated reply syncs that range, however fine the next digest is.
+ * range of positions. Even a truncated reply therefore syncs that range, regardless of the next digest's bucket count.
  */
 export function entriesIn<Item>(
   entries: readonly ViewEntry<Item>[],

@@ -44,17 +44,17 @@ export interface ClaimsFile {
 const AHEAD_MS = 10_000;
 
 /**
- * Saves the voters and the expiry of this node's votes in the data directory.
+ * Saves the voter list and the expiry of this node's votes in the data directory.
  *
  * A restarted process has forgotten its earlier votes. If no other node can supply them, nothing may be decided until
- * they have all expired, or a claim could be granted twice. The same applies while the other voters may still be
- * running without this node.
+ * they have all expired, or a claim could be granted twice. The node must also wait while the other voters may still be
+ * deciding without it.
  */
 export class ClaimsMemory {
   readonly #clock: Pick<ClusterClock, 'monotonicMs' | 'wallMs'>;
   readonly #file: ClaimsFile | undefined;
   #former: ClaimsRecord | undefined;
-  /** Monotonic time, like `#coveredMs`. */
+  /** Monotonic time at which this process started. `#coveredMs` is monotonic too. */
   readonly #startedMs: number;
   #coveredMs = Number.NEGATIVE_INFINITY;
   /** Offset of the wall clock from monotonic time when the record was last written. */

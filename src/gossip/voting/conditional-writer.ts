@@ -174,8 +174,8 @@ export class ConditionalWriter {
   }
 
   /**
-   * Rejects a write whose condition has already failed without running a vote. On a contended key, those votes would
-   * delay other writers.
+   * Fails a write early, without a vote, if its condition is already false. On a contended key, such votes would delay
+   * other writers.
    */
   async #unmetNow(key: string, condition: Condition): Promise<ChangeOutcome | undefined> {
     const seen = await this.#decider.look(key);

@@ -29,7 +29,9 @@ export interface Proposal {
    * @param present its `bytes` are empty, unless an older node wrote the value
    */
   plan(present: Present): Plan;
-  /** Whether to announce the existing decision to all nodes, because its proposer may have died before doing so. */
+  /**
+   * Whether to announce the existing decision to all nodes, because its proposer may have died before announcing it.
+   */
   readonly isToBeTold?: true;
   /** The proposal only completes or aborts other proposals, and never creates a new version. */
   readonly isConcluding?: true;
@@ -67,7 +69,10 @@ type Told = Extract<StepResult, { readonly kind: 'told' }>;
 interface Knowledge {
   /** The most recently accepted proposal. It may or may not have reached a majority. */
   readonly decided: Decided | undefined;
-  /** Whether `decided` is known to be final: every reply has accepted it, or one reports that a majority has. */
+  /**
+   * Whether `decided` is known to be final: every responding voter has accepted it, or one of them reports that a
+   * majority has.
+   */
   readonly isAgreed: boolean;
   /** The key's newest state: `decided`, or a later plain write. */
   readonly newest: Decided | undefined;
@@ -237,7 +242,8 @@ class Attempt {
   }
 
   /**
-   * Retries with a request for the value. Backs off if the value was already requested and no responding voter had it.
+   * Arranges a retry that also requests the value's bytes. Backs off if they were already requested and no responding
+   * voter had them.
    */
   #askForValue(): Again {
     const again = this.#needsValue ? 'silent' : 'at-once';

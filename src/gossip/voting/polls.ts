@@ -10,7 +10,7 @@ import { majorityOf, type Voter, type VoterList } from './voter-list.js';
 export const VOTE_TIMEOUT_MS = 1000;
 /** If a poll has no majority after this long, it asks all remaining voters too. */
 const LATE_MS = 50;
-/** How long a voter that failed to answer is asked last. */
+/** For this long after a voter fails to answer, it is asked last. */
 const SILENT_MS = 5000;
 /**
  * Limits on the steps and value bytes per request, since larger messages need their own connection. The last step may
@@ -59,7 +59,10 @@ class Poll {
   #open: number;
   #promised: Ballot | undefined;
   #isFull = false;
-  /** A voter that is catching up may be missing a plain write. The poll then waits for all voters, up to `LATE_MS`. */
+  /**
+   * Set if a voter is catching up and may be missing a plain write. The poll then waits for all voters, up to
+   * `LATE_MS`.
+   */
   #hearsAll = false;
   #isLate = false;
   #settle: ((outcome: PollOutcome) => void) | undefined;
@@ -230,8 +233,8 @@ class VoteSender {
   }
 
   /**
-   * Keeps one round of requests in flight at a time. Sending is deferred by one turn, so that it includes the steps
-   * triggered by the last reply.
+   * Schedules a send, keeping one round of requests in flight at a time. Waiting one event loop turn lets the batch
+   * include the steps triggered by the last reply.
    */
   #arm(): void {
     if (this.#isBusy || this.#queue.length === 0) return;

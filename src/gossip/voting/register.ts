@@ -5,8 +5,8 @@ import { isDeletion, type Version } from '../version.js';
 export type Ballot = Version;
 
 /**
- * Appended to a ballot's origin if the proposer won't create a new version. It is a suffix because earlier releases
- * would reject a new field.
+ * Appended to a ballot's origin if the proposer won't create a new version. A separate field isn't an option, because
+ * earlier releases would reject it.
  */
 export const NO_CHANGE_SUFFIX = '=';
 

@@ -59,8 +59,8 @@ interface Register {
  * The CASPaxos acceptor. It stores this voter's promises and accepted values, with one register per key and no log
  * (Rystsov, "CASPaxos: Replicated State Machines without logs", arXiv 1802.07000).
  *
- * A key is forgotten once it has expired on every replica. Its promise then becomes the floor for all unknown keys, so
- * forgetting a key never breaks a promise.
+ * A key is forgotten once it has expired on every replica. Its promised ballot then becomes the minimum ballot for all
+ * unknown keys, so forgetting a key never breaks a promise.
  */
 export class Registers {
   readonly #clock: ClusterClock;
@@ -72,7 +72,7 @@ export class Registers {
   readonly #changes = new Yallist<Register>();
   #floor = LOWEST;
   #serials = 1;
-  /** Bounded by `#registers`. */
+  /** Registers whose accepted value hasn't reached the store yet. Bounded by `#registers`. */
   #unshared: Register[] = [];
   #forgetting: Timer | undefined;
   #sharing: Timer | undefined;

@@ -135,7 +135,10 @@ export class Succession {
     });
   }
 
-  /** When starting a new era, ignore the lost list that the era replaces. */
+  /**
+   * Whether a reported list supersedes the proposal. When a new era is starting, the lost list that it replaces doesn't
+   * count.
+   */
   #isLater(list: VoterList, before: VoterList | undefined, { after }: Question): boolean {
     return before === undefined ? list.era.losses >= after.era.losses : compareLists(list, before) > 0;
   }

@@ -83,7 +83,7 @@ export class VoterChoice {
 
   async ask(member: Member, question: QuestionOf<'voters'>, timeoutMs: number): Promise<ReplicaOutcome<'voters'>> {
     const outcome = await this.#client.ask<'voters'>(member, question, timeoutMs);
-    // Earlier releases reject this request because they don't know it.
+    // Releases without voting reject this request.
     if (outcome.kind === 'rejected') this.#silent.add(member.id);
     else this.#silent.delete(member.id);
     return outcome;

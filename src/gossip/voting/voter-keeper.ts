@@ -31,7 +31,7 @@ const TURN_MS = 200;
 const LEAVE_MS = 2000;
 /** Number of random members to ask for the list, or to announce it to. */
 const ASKED = 3;
-/** Probability per review that a node starts a new era although it isn't first in line. */
+/** Probability per review that a node starts a new era even though another node should go first. */
 const LATER_SHARE = 0.1;
 /**
  * How long a lone node waits before making itself the only voter. If it was restarted, its former cluster will contact
@@ -68,9 +68,8 @@ export interface VotersReport {
 }
 
 /**
- * Keeps the enclave supplied with voters. It finds the current list, creates the first list if there is none, and
- * replaces voters that are gone. `VoterChoice` picks the nodes, `Succession` decides each change, and `Voters` holds
- * the result.
+ * Maintains the enclave's voter list. It finds the current list, creates the first one if there is none, and replaces
+ * voters that are gone. `VoterChoice` picks the nodes, `Succession` decides each change, and `Voters` holds the result.
  */
 export class VoterKeeper {
   readonly #ports: GossipPorts;
@@ -320,8 +319,8 @@ export class VoterKeeper {
     const isFirst = !members
       .enclavePeers()
       .some((member) => isCapable(member) && member.id < self.id && !this.#choice.isOlder(member));
-    // After a loss, any node tries occasionally, because the first in line may have started later and not know about
-    // the loss.
+    // Normally the node with the lowest id starts the era. After a loss, the others try occasionally too, because that
+    // node may have started later and not know about the loss.
     const isOthers = losses === 0 ? !isFirst : !isFirst && this.#ports.rng.next() > LATER_SHARE;
     if (isOthers || this.#voters.isLeaving || members.ownCopies === 0) return AGAIN_MS;
     const waitMs = losses === 0 ? this.#firstWaitMs : 0;
@@ -405,8 +404,8 @@ export class VoterKeeper {
 }
 
 /**
- * A release without voting rejects the request with 400. A 403 only means that the member doesn't know this process
- * yet.
+ * Whether the member answered the voter list request. A 400 counts, because it means that the release has no voting. A
+ * 403 doesn't: the member just doesn't know this process yet.
  */
 function isAnswer(outcome: ReplicaOutcome<'voters'>): boolean {
   return outcome.kind === 'ok' || (outcome.kind === 'rejected' && outcome.status === 400);

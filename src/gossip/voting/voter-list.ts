@@ -83,8 +83,9 @@ export function isIn(voters: readonly Voter[], { instance }: Pick<Voter, 'instan
 }
 
 /**
- * Whether a voter from `before` may vote in `next` without first learning from the others. Any majority of `next` that
- * has no new voter must overlap every majority of `before`. If it might not, all voters must learn.
+ * Whether a voter from `before` may vote in `next` without first learning from the others. This is safe if every
+ * majority of `next` either includes a new voter, which has learned, or overlaps every majority of `before`. Otherwise
+ * all voters must learn.
  */
 export function keepsMemory(before: VoterList, next: VoterList, voter: Pick<Voter, 'instance'>): boolean {
   const follows = compareEras(before.era, next.era) === 0 && next.number === before.number + 1;

@@ -64,7 +64,7 @@ export class Voters implements VotersView, ElectorView {
   /** Instances that other nodes report as permanently gone. Bounded like `#learnt`. */
   readonly #gone = new Set<string>();
   #isPreparing = false;
-  /** Monotonic time. */
+  /** Monotonic time at which this node last learned the past decisions. */
   #preparedMs = Number.NEGATIVE_INFINITY;
   /** Whether an operator has declared that no claims are still held. */
   #isTold = false;
@@ -124,8 +124,8 @@ export class Voters implements VotersView, ElectorView {
   isGoneForGood({ id, instance, incarnation, address }: Voter): boolean {
     const { self, members } = this.#peers;
     if (instance === self.instance) return false;
-    // A voter at this node's own address must have exited. Its incarnation may still be higher if the clock was ahead
-    // when it started.
+    // Another process at this node's address must have exited. Its incarnation isn't checked, because it may be higher
+    // if the clock was ahead at the time.
     if (address === this.#address) return true;
     const member = members.get(id);
     const known = id === self.id ? self : member?.extension;
@@ -229,8 +229,8 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /**
-   * Handles a vote request. Ignores a request older than the vote timeout, because its TTLs would start too late. If
-   * the sender's clock is merely behind, the reply carries the cluster time and the sender retries.
+   * Handles a vote request. Requests older than the vote timeout are ignored, because their TTLs would start counting
+   * too late. A sender whose clock is just behind learns the cluster time from the reply and retries.
    */
   receiveVote({ era, number, steps, clusterMs }: ReplicaRequest<'vote'>): ReplicaReply<'vote'> {
     const list = this.#list;
@@ -277,8 +277,8 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /**
-   * Whether this node could become a voter immediately, because it has learned most past decisions. If not, it starts
-   * learning. It doesn't wait for catch-up, because leaving a seat empty that long could cost the majority.
+   * Whether this node has learned most past decisions and could become a voter immediately. If not, it starts learning.
+   * It needn't have caught up on values, because leaving a seat empty that long could cost the majority.
    */
   isPrepared(): boolean {
     const list = this.#list;
@@ -334,7 +334,7 @@ export class Voters implements VotersView, ElectorView {
     const isOver = (): boolean => this.#list !== list || this.#isStopped || this.#knowsAll;
     const judge = (): void => {
       const needed = majorityOf(list.former.length);
-      // This node may be a previous voter that never received that list, in which case it has nothing to contribute.
+      // This node can't learn from itself. It may be on the previous list without ever having voted under it.
       const mayTell = (voter: Voter): boolean => voter.instance !== self.instance && !this.isGoneForGood(voter);
       const canTell = list.former.filter((voter) => known.has(voter.instance) || mayTell(voter)).length;
       const hasEnded = clock.monotonicMs() - sinceMs >= list.longestSeconds * 1000 || this.#isTold;
