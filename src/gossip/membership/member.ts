@@ -86,9 +86,9 @@ export function spreads({ speaksExtension, extension }: Member): boolean {
 }
 
 /**
- * Whether the member's copies count towards a quorum. A learner is the new node in a migration. Its copies don't count
- * yet, but it is included when the quorum size is calculated, so a migration never reduces the number of copies a write
- * needs.
+ * Whether the member's copies count towards a quorum. A learner is a node that is about to replace another in a
+ * migration, or has been replaced. Its copies don't count, but it is included when the quorum size is calculated, so a
+ * migration never reduces the number of copies a write needs.
  */
 export function countsForQuorum({ verified, extension }: Member): boolean {
   return verified && extension?.learner === undefined;
