@@ -16,7 +16,7 @@ export async function withFolder<T>(use: (folder: string) => Promise<T>): Promis
   const folder = mkdtempSync(join(tmpdir(), 'repram-bench-'));
   // Retry, because servers may write to the folder until they exit.
   const remove = (): void => rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
-  // A signal exits the process without running the `finally` block.
+  // On a signal, the process exits without running the `finally` block.
   process.once('exit', remove);
   try {
     return await use(folder);

@@ -181,7 +181,7 @@ async function isHealthy(port: number): Promise<boolean> {
   }
 }
 
-/** Restarts one node repeatedly, so its files are in the page cache. */
+/** Restarts the same node repeatedly, so that its files are in the page cache. */
 export const startup: Measurement = {
   id: 'startup',
   title: `Startup of one node, ${STARTS} times`,

@@ -98,8 +98,8 @@ Open http://127.0.0.1:${ports[0]}/ in a browser to see the cluster. Press Ctrl-C
 }
 
 /**
- * Drains all nodes and waits for them to exit. `theyKnow` means that they already got the signal. Calling this again
- * more than a second later kills them.
+ * Drains all nodes and waits for them to exit. `theyKnow` means that the nodes already got the signal. A second call,
+ * more than a second later, kills them.
  */
 async function stop(code, theyKnow = false) {
   if (stoppingSinceMs !== undefined) {

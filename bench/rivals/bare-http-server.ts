@@ -4,7 +4,7 @@ import type { BareOrder } from './bare-servers.js';
 // Answers every request with the same headers and the same body:
 //   node bare-http-server.js '{"port":9000,"headers":["Content-Length","1"],"body":"x"}'
 
-/** The same as in repram-node, because the value appears in the Keep-Alive header. */
+/** Matches repram-node's timeout, because the value appears in the Keep-Alive header. */
 const KEEP_ALIVE_MS = 75_000;
 
 const { port, headers, body } = JSON.parse(process.argv[2] ?? '') as BareOrder;

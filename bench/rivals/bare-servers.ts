@@ -35,7 +35,7 @@ export const bareHttp: System = {
   withServers: (use) => withServer([process.execPath, PROGRAM], use),
 };
 
-/** An upper limit for the older Go nodes, which do more work per read. */
+/** Shows the upper limit for the older Go nodes, which do more work per read. */
 export const bareGo: System = {
   ...BARE,
   id: 'go',

@@ -92,7 +92,7 @@ const LOADS: Readonly<Record<LoadName, LoadPlan>> = {
     },
   },
   get: { method: 'GET', connections: [16, 64], titles: { ...READ_TITLES, rate: 'reads' } },
-  /** The latency of each first read includes the time to open all connections. */
+  /** A connection's first read includes the time to open all connections. */
   crowd: { method: 'GET', connections: [1000], titles: { ...READ_TITLES, rate: 'reads, all opened at once' } },
   create: {
     method: 'PUT',

@@ -165,7 +165,7 @@ async function run(protocol: Protocol, { url, connections, seconds }: Load, exch
   });
 }
 
-/** Writes each key that the loads use once. */
+/** Writes every key that the loads use, once each. */
 export async function fill(protocol: Protocol, port: number, connections: number): Promise<void> {
   const { judge } = protocol.PUT;
   const shares = requestsOf(protocol, 'PUT', connections);

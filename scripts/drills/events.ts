@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { request } from 'undici';
 import { signalGroup, startGroup } from '../lib/node-process.js';
 
-/** Wakes a single waiter. */
+/** A signal that wakes a single waiter. */
 class Bell {
   #wake: () => void = () => undefined;
 

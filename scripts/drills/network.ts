@@ -16,7 +16,7 @@ const PORT = 8080;
 export class NamespaceNetwork {
   readonly #places: Place[] = [];
 
-  /** Only call this under `runInside`, because nothing is torn down. */
+  /** Only use this under `runInside`, because the network is never torn down. */
   constructor(count: number) {
     run(['ip', 'link', 'add', BRIDGE, 'type', 'bridge']);
     run(['ip', 'address', 'add', `${OWN}/24`, 'dev', BRIDGE]);

@@ -18,7 +18,7 @@ export async function loopbackPlaces(count: number): Promise<readonly Place[]> {
   return (await freePorts(count)).map((port) => ({ host: '127.0.0.1', port, enter: [] }));
 }
 
-/** A member, as listed in a node's topology. */
+/** A member, as listed by `/v1/topology`. */
 interface Listed {
   readonly id: string;
   readonly state?: string;

@@ -288,8 +288,8 @@ export class Tally {
 }
 
 /**
- * Connections per node, each with one write in flight. Enough that a due write finds a free one, unless all nodes are
- * slow.
+ * Connections per node, each with one write in flight. Enough that a write never waits for a connection, unless all
+ * nodes are slow.
  */
 const LANES = 64;
 /** The delay before retrying a node that is down. */

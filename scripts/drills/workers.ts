@@ -17,7 +17,7 @@ const PAUSE_MS = 20;
 const BATCH = 20;
 const AHEAD = 1000;
 const MOST_WORK_MS = 20;
-/** On one task in this many, the worker stalls past the end of its claim without noticing. */
+/** Once in this many tasks, the worker stalls until its claim has expired, without noticing. */
 const STALL_EVERY = 500;
 const STALL_MS = 1.5 * CLAIM_S * 1000;
 
@@ -78,7 +78,7 @@ export class Beliefs {
   }
 }
 
-/** Returns whether a claim is certain to still be valid. Its lifetime cannot have started before it was requested. */
+/** Returns true if the claim is certainly still valid. Its lifetime cannot have started before it was requested. */
 function isHeld({ askedMs }: Own): boolean {
   return performance.now() < askedMs + CLAIM_S * 1000;
 }

@@ -159,7 +159,7 @@ export class Managers {
     rmSync(this.#directory, { recursive: true });
   }
 
-  /** Returns true if any manager accepted the order. */
+  /** Returns true if any manager accepted the command. */
   async #order(order: 'pause' | 'resume'): Promise<boolean> {
     for (const manager of this.running) {
       if ((await this.#ask(manager, `/${order}`, 'POST')) !== undefined) return true;

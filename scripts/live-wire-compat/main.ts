@@ -36,7 +36,7 @@ interface SoloRun {
   readonly environment?: Readonly<Record<string, string>>;
 }
 
-/** An already running node is checked in this order too, so checks that may leave bogus members behind come late. */
+/** A node given by `--node` runs all of these in order, so checks that may leave bogus members behind come late. */
 const SOLO_RUNS: readonly SoloRun[] = [
   { about: 'clients', groups: [identityGroup, headersGroup, valuesGroup, ttlGroup, keysGroup] },
   { about: 'peers', groups: [joiningGroup, writesGroup, deliveriesGroup] },

@@ -554,7 +554,7 @@ describe('a node without a data directory', () => {
     expect(again.get('k')).toBeDefined();
   });
 
-  test('starts a second cluster if no member knows its new address, and `next` reports that it is not safe to stop', async () => {
+  test('starts a second cluster if no member knows its new address, and `next` reports that stopping it is not safe', async () => {
     const [first] = await site.startAll('n', ALL, () => ({ seeds: ALL }));
     await site.stop(first);
     const [moved] = await site.startAll('n', [1], () => ({ port: 9000, seeds: ALL.map((seed) => at(seed, 9000)) }));
@@ -590,7 +590,7 @@ describe('a join refusal lasts only while the refusing node runs', () => {
     expect([...statuses]).toEqual([201]);
   });
 
-  test('a node returns 201 once the seed that rejected it is gone', async () => {
+  test('a node returns 201 for writes once the seed that rejected it is gone', async () => {
     const [wrong] = await site.startAll('old', [2], () => ({ config: { cluster: 'old' } }));
     const [node] = await site.startAll('new', [1], () => ({ seeds: [2], config: { cluster: 'new' } }));
     expect(await site.put(node, 'k')).toBe(202);

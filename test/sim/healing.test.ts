@@ -251,7 +251,7 @@ describe('two sides of a partition that have each restored the group', () => {
   const machines = (nodes) => nodes.map(({ machine }) => machine);
 
   test.each([1, 2, 3, 4, 5, 6, 7, 8])(
-    'reunite: the first manager in each slot keeps it, and duplicates are destroyed (seed %i)',
+    'reunite, keep the first manager in each slot and destroy the duplicates (seed %i)',
     async (seed) => {
       world = new World(seed);
       const { managers, nodes } = await started(4);
@@ -288,7 +288,7 @@ describe('two sides of a partition that have each restored the group', () => {
     }
   });
 
-  test('keep values that existed only on an isolated manager that was replaced', async () => {
+  test('keep values that existed only on an isolated, replaced manager', async () => {
     const { managers, nodes } = await started(3);
     const [first, , alone] = nodes;
     managers.provisioning = (ask, _, by) =>

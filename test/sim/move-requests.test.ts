@@ -64,7 +64,7 @@ test('refuses to cancel a migration that has reached its cutover', async () => {
 
 const begin = (source, target, options = {}) => answered(movesAt('a').begin({ source, target }, options));
 
-test('the requested node knows of the migration immediately, and all others within a second', async () => {
+test('the node that received the request lists the migration immediately, and all others within a second', async () => {
   const { kind, task } = await begin('c', 'd');
   expect([kind, task]).toMatchObject(['accepted', { kind: 'move', target: 'c', by: 'd', state: 'running' }]);
   expect(movesAt('a').get(task.id)).toMatchObject({ target: 'c', by: 'd' });

@@ -333,7 +333,7 @@ describe('with a full disk', () => {
     expect([leftOver(), seats.get('c').disk.text, seats.get('d').disk.text]).toEqual([[], '', '']);
   });
 
-  test('on the new node, a migration at its last step still completes and leaves no record to resume', async () => {
+  test('on the new node, a migration that has reached its last step still completes and leaves no record to resume', async () => {
     fillsAt('d', 'before checkpoint Complete');
     await begin('c', 'd');
     expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);

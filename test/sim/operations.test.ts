@@ -166,7 +166,7 @@ describe('an unresponsive node', () => {
 });
 
 describe('a removal is refused', () => {
-  test('for a node that answers, unless forced; a force-removed node reports who removed it', async () => {
+  test('for a node that answers, unless forced; after a forced removal, the node reports who removed it', async () => {
     expect(await remove(a, e)).toMatchObject({ kind: 'alive', detail: expect.stringContaining('available') });
     expect(e.core.serving.removal).toBeUndefined();
     expect(await remove(a, e, true)).toMatchObject({ kind: 'accepted' });

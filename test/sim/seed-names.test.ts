@@ -6,7 +6,7 @@ const MINUTE_MS = 60_000;
 const SERVICE = { host: 'service.test', port: 8080 } as const;
 
 describe('a seed name that resolves to several nodes', () => {
-  test('joins separate groups even if it previously resolved to each node itself', async () => {
+  test('merges separate groups even if the name previously resolved to the querying node itself', async () => {
     const world = new World(1);
     const nodes: SimNode[] = [];
     /** For each node, the index of the node that the name resolves to. */

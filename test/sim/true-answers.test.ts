@@ -70,7 +70,7 @@ describe('a quorum read on a node that has just restarted', () => {
   });
 
   test.each([1, 2])(
-    'finds a decided value in an enclave of two, whether or not node %i was the voter',
+    'finds a decided value in an enclave of two after node %i restarts, whether or not it was the voter',
     async (number) => {
       await startCluster(2);
       expect((await site.result(write(node(number), 'k', 'decided'))).kind).toBe('written');
@@ -104,7 +104,7 @@ describe('a quorum read on a node that has just restarted', () => {
   });
 });
 
-/** In the second case the other nodes reject the write as stale. */
+/** In the second case, the clock is so far behind that the other nodes reject the write as stale. */
 test.each([
   [3000, 201, 'new'],
   [3_600_000, 202, 'previous'],
@@ -286,7 +286,7 @@ describe('a value that was replaced while an offline laptop had a copy', () => {
     expect(site.holders('k')).toBe('');
   });
 
-  test('does not come back after the only member has handed over to a new member', async () => {
+  test('does not come back after the only member has handed its data to a new member', async () => {
     const only = site.start('n1', 1, { config: { minTtlSeconds: 1 } });
     await site.run(3);
     await startLaptop();

@@ -14,7 +14,7 @@ export interface Change {
   readonly before?: VariablesOf;
   /** The new variables for each round. A round reaches all nodes before the next one starts. */
   readonly rounds: readonly VariablesOf[];
-  /** For a wrong change: the reason that the first changed node must report. */
+  /** For a misconfiguration: the reason for not being ready that the first changed node must report. */
   readonly says?: RegExp;
   /** Set if the node can't detect the problem alone, so the operator must rely on `repram-node next`. */
   readonly asksNext?: true;

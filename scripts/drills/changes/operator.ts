@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { CLI, eventually } from '../../lib/node-process.js';
 import type { DrillNode } from '../nodes.js';
 
-/** Nodes in other network namespaces accept an operator's commands only with a token. */
+/** Nodes in other network namespaces require a token for operator commands. */
 export const ADMIN: Readonly<Record<string, string>> = { REPRAM_ADMIN_TOKEN: 'the-admin-token-of-this-drill' };
 
 const PATIENCE_MS = 60_000;
@@ -20,7 +20,11 @@ export function expect(holds: boolean, otherwise: string): void {
   if (!holds) throw new Error(otherwise);
 }
 
-/** Polls until the condition holds. @throws if that takes more than a minute */
+/**
+ * Polls until the condition holds.
+ *
+ * @throws if that takes more than a minute
+ */
 export async function expectSoon(what: string, condition: () => Promise<unknown> | unknown): Promise<void> {
   await eventually(condition, what, PATIENCE_MS, LOOK_EVERY_MS);
 }
@@ -66,7 +70,7 @@ export async function expectClusterId(nodes: readonly DrillNode[], expected: str
   }
 }
 
-/** Waits until `next` says yes on all nodes, and checks that they all have this `cluster_id`. */
+/** Waits until `next` approves a stop on all nodes, and checks that they all have this `cluster_id`. */
 export async function expectOneCluster(nodes: readonly DrillNode[], id: string): Promise<void> {
   await order(nodes, 'next', '--wait', `${PATIENCE_MS / 1000}s`);
   await expectClusterId(nodes, id);

@@ -58,7 +58,11 @@ export class RolledCluster {
     return node;
   }
 
-  /** Starts all nodes at once. @throws if a node isn't ready in time */
+  /**
+   * Starts all nodes at once.
+   *
+   * @throws if a node isn't ready in time
+   */
   async start(variablesOf: VariablesOf = () => ({})): Promise<void> {
     const said = await Promise.all(this.#stage.places.map((_, number) => this.#begin(number, variablesOf)));
     const objection = said.find((text) => text !== undefined);
@@ -71,7 +75,11 @@ export class RolledCluster {
     return this.#begin(number, variablesOf, patience);
   }
 
-  /** Restarts the nodes one at a time. @throws if a node isn't ready in time */
+  /**
+   * Restarts the nodes one at a time.
+   *
+   * @throws if a node isn't ready in time
+   */
   async roll(variablesOf: VariablesOf = () => ({})): Promise<void> {
     for (const number of this.#stage.places.keys()) {
       const said = await this.restart(number, variablesOf);
@@ -89,7 +97,11 @@ export class RolledCluster {
     return node;
   }
 
-  /** Sends load to a node once it is ready. @throws if it isn't ready in time */
+  /**
+   * Sends load to a node once it is ready.
+   *
+   * @throws if the node isn't ready in time
+   */
   async admit(node: DrillNode): Promise<void> {
     await expectReady(node);
     this.#serving.add(node);
@@ -130,8 +142,9 @@ export async function expectReady(node: DrillNode): Promise<void> {
 }
 
 /**
- * Waits until the node reports this reason for not being ready. @throws if it becomes ready or reports a different
- * reason
+ * Waits until the node reports this reason for not being ready.
+ *
+ * @throws if the node becomes ready or reports a different reason
  */
 export async function expectWaiting(node: DrillNode, reason: RegExp): Promise<void> {
   const said = await untilReady(node, { timeoutMs: START_MS, enough: reason });
@@ -144,7 +157,7 @@ async function untilReady(
   node: DrillNode,
   { timeoutMs, enough, asksNext = false }: Patience = { timeoutMs: START_MS },
 ): Promise<string | undefined> {
-  let said: string | undefined = 'does not answer';
+  let said: string | undefined = 'no response from /readyz';
   await msUntil({ timeoutMs, everyMs: LOOK_EVERY_MS }, async () => {
     said = await objectionOf(node, asksNext);
     return said === undefined || node.hasExited || enough?.test(said) === true;

@@ -2,7 +2,7 @@ import type { Change, Variables } from './changes.js';
 import type { RolledCluster } from './rolled-cluster.js';
 import { type Tally, type Terms, Trial } from './trial.js';
 
-/** The result of a change or a scenario. */
+/** The result of one row of the drill. */
 export interface Outcome extends Tally {
   readonly change: Pick<Change, 'name' | 'says'>;
   readonly terms: Terms;

@@ -20,7 +20,7 @@ export interface Terms {
 export interface Tally {
   /** Values that are missing or stale at the end, on the worst node. */
   readonly lost: number;
-  /** Writes that were not answered 201. */
+  /** Writes that didn't return 201. */
   readonly failed: number;
   readonly seconds: number;
 }
@@ -45,7 +45,11 @@ export class Trial {
     this.cluster = new RolledCluster(stage, common);
   }
 
-  /** Doesn't start any nodes. @param common variables for every node */
+  /**
+   * Doesn't start any nodes.
+   *
+   * @param common variables for every node
+   */
   static async open(terms: Terms, common: Variables, places?: readonly Place[]): Promise<Trial> {
     return new Trial(terms, await Stage.open(terms.nodes, places), common);
   }
@@ -57,7 +61,11 @@ export class Trial {
     this.#startedMs = performance.now();
   }
 
-  /** Writes new values that every node must hold in the end. @throws if a write isn't answered 201 */
+  /**
+   * Writes new values that every node must have at the end.
+   *
+   * @throws if a write doesn't return 201
+   */
   async keep(through: readonly DrillNode[], count: number, label = ''): Promise<void> {
     await fill(through, count, KEPT + label);
     this.#kept += count;

@@ -22,7 +22,7 @@ interface Absence {
   end(victim: DrillNode): unknown;
   /** Whether the victim restarts, which resets its counters. */
   readonly restarts: boolean;
-  /** How many members the victim may rightly evict, because it can't reach them either. */
+  /** How many members the victim is expected to evict, because it can't reach them either. */
   readonly evictionsOfVictim: number;
 }
 

@@ -16,8 +16,8 @@ const REFUSED = 69;
 /** Delays the root list until the node's retry backoff has grown to seconds. */
 const LATE_MS = 4000;
 /**
- * Corrupted records offered to a node per run, each with one bit flipped. Must be below the number of records that a
- * node reads from one source.
+ * Corrupted records offered to a node per run, each with one bit flipped. Must be below the node's limit on records per
+ * source.
  */
 const TURNED = 12;
 const LIFETIME_S = 3600;
@@ -28,7 +28,7 @@ interface Run {
   readonly silentMs: number | undefined;
   /** Time from the response with the root list until the transient is attached. */
   readonly attachedMs: number | undefined;
-  /** Starts with an expired cache that didn't fail as expected. */
+  /** The number of starts with an expired cache that didn't fail as they should. */
   readonly notRefused: number;
   readonly turnedTaken: number;
 }

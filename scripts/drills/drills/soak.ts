@@ -42,7 +42,7 @@ const CATCH_UP_MS = 120_000;
 const LOOK_EVERY_MS = 1000;
 /** Keys read from each node per check. */
 const SAMPLE = 100;
-/** After a kill, all writes from this period before it are verified on the other nodes. */
+/** After a kill, the other nodes are checked for all writes made within this time before the kill. */
 const LAST_WORDS_MS = 500;
 const GROWTH = 1.15;
 const NAMED_FAULTS = 10;

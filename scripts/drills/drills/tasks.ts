@@ -20,9 +20,9 @@ const DISTURBED_EVERY_MS = 2000;
 const KILLED_MS = 500;
 const STOPPED_MS = 1500;
 /**
- * In each round of ROUND disturbances, the last node is cut off at CUT_AT and reconnected at BACK_AT. Nothing else
- * happens at BACK_AT: a node has just been killed, and losing two nodes for good at the same time could mean losing a
- * majority of the voters.
+ * Disturbances come in rounds of ROUND. The last node is cut off at step CUT_AT and reconnected at step BACK_AT. No
+ * other fault is injected at BACK_AT, because a node has just been killed, and losing two nodes at once could cost the
+ * voters their majority.
  */
 const ROUND = 6;
 const CUT_AT = 3;

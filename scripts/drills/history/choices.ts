@@ -9,7 +9,10 @@ export class Choices {
     this.#rng = new SeededRng(seed);
   }
 
-  /** An independent sequence. Each concurrent task needs its own, or timing would decide who draws which number. */
+  /**
+   * Returns an independent sequence. Each concurrent task needs its own, or timing would affect the numbers that it
+   * draws.
+   */
   fork(): Choices {
     return new Choices(randomInt(this.#rng, 2 ** 32));
   }

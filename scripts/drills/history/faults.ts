@@ -13,9 +13,9 @@ export interface Scene {
   readonly victim: DrillNode;
   /** The fault's sequence number in the run, used to give each fault its own keys. */
   readonly number: number;
-  /** Waits until `next` says yes on all nodes. Returns false if that times out. */
+  /** Waits until `next` approves a stop on all nodes. Returns false on timeout. */
   untilNext(): Promise<boolean>;
-  /** Reports that conditional writes failed although `next` had said yes. */
+  /** Reports that conditional writes failed although `next` had approved the stop. */
   onBlocked(stopped: DrillNode): void;
 }
 
@@ -71,7 +71,7 @@ async function crashAfterWrite({ recorder, victim, number }: Scene): Promise<voi
   }
 }
 
-/** Tests the promise of `next`: after a crash, kills a second node as soon as `next` says yes. */
+/** Tests that `next` can be trusted: after a crash, kills a second node as soon as `next` approves. */
 async function crashAfterNext(scene: Scene): Promise<void> {
   const { cluster, choices, victim } = scene;
   const second = choices.oneOf(cluster.without(victim));
@@ -114,8 +114,8 @@ function briefly(outage: Outage): Fault['apply'] {
 }
 
 /**
- * The victim returns with long-lived values that were overwritten while it was away, by values that have long since
- * expired.
+ * Keeps the victim away while its long-lived values are overwritten by short-lived ones. By the time it returns, the
+ * newer values have long expired.
  */
 async function longAbsence(scene: Scene): Promise<void> {
   const { cluster, network, recorder, choices, victim, number } = scene;

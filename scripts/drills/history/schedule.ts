@@ -6,7 +6,7 @@ import type { Choices } from './choices.js';
 import { BLOCKED_MS, type Fault, LONG_ABSENCE, PARTITION, PROCESS_FAULTS, type Scene } from './faults.js';
 
 const NEXT_TIMEOUT_MS = 60_000;
-/** Short, because a premature yes may be wrong for only a moment. */
+/** Poll often, because a premature approval may be unsafe for only a moment. */
 const NEXT_EVERY_MS = 10;
 const MIN_CALM_MS = 500;
 const MAX_CALM_MS = 2000;
@@ -20,7 +20,7 @@ interface Setup extends Pick<Scene, 'cluster' | 'network' | 'recorder'> {
   readonly print: Progress;
 }
 
-/** Applies one fault at a time, and waits after each until `next` says yes on all nodes. */
+/** Applies one fault at a time, and waits after each until `next` approves a stop on all nodes. */
 export class Schedule {
   readonly #setup: Setup;
   /** Never trimmed, because a run is finite. The same goes for `#waitsMs`. */
@@ -96,7 +96,7 @@ export class Schedule {
     return tookMs !== undefined;
   }
 
-  /** Returns one line for each node whose `next` doesn't say yes. */
+  /** Returns one line for each node on which `next` doesn't approve a stop. */
   async #objections(): Promise<readonly string[]> {
     const { cluster, adminToken } = this.#setup;
     const headers = { Authorization: `Bearer ${adminToken}` };

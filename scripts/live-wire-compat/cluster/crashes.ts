@@ -240,8 +240,8 @@ export const idlenessGroup = group<Arena>('Idleness', {
   [`idle.pair-cpu: Two-node clusters stay idle too, although each node has fewer peers than replication - 1 (storm check) (Messages: SYNC, trap)`]:
     async (arena) => {
       const { pairs } = await sampleIdle(arena);
-      // Two older nodes are known to cause a storm. repram-node never takes part, so a pair that includes it must stay
-      // idle.
+      // Two older nodes are known to cause a message storm. repram-node never joins in, so any pair that includes
+      // repram-node must stay idle.
       const strictPairs = pairs.filter((pair) => pair.some(({ node }) => arena.isStrictFor(node.kind)));
       const held = new Set(strictPairs.flat().map(({ node }) => node));
       return judgeCpu(pairs.flat(), (node) => held.has(node));

@@ -119,12 +119,15 @@ export const replicationGroup = group<Arena>('Replication', {
 });
 
 const ATTEMPTS = 4;
-/** If more than this much of the current second has passed, wait for the next one so that both writes fit in. */
+/**
+ * If more than this much of the current second has passed, wait for the next second, so that both writes get the same
+ * timestamp.
+ */
 const EARLY_MS = 150;
 
 /**
- * Writes on `first` and then on `second` within the same wire timestamp. Returns false if the second rolled over in
- * between.
+ * Writes on `first` and then on `second`, so that both writes get the same whole-second timestamp. Returns false if the
+ * clock moved on to the next second in between.
  */
 async function overwriteWithinSecond(arena: Arena, key: string, first: KindNode, second: KindNode): Promise<boolean> {
   const { nodes } = await arena.main();

@@ -165,7 +165,7 @@ export class ListBench {
 /** An unreachable joiner. It needs no cleanup: the node evicts it or is stopped first. */
 const JOINER = { node_id: 'wire-compat-joiner', address: '127.0.0.1', gossip_port: 1, http_port: 1 };
 
-/** A started process as the checks of root lists see it. */
+/** Adapts a running node for the root list checks. */
 export function listedNode(node: KindNode): ListedNode {
   return {
     endpoint: node.endpoint,

@@ -39,7 +39,9 @@ export const childrenGroup = group<Subject>('Children', {
       found.unless(new Set(ids).size === ids.length, 'the topology has duplicate nodes');
       return found.verdict(subject.strict, `${ids.length} nodes`);
     }),
-  /** The most common older node: a TypeScript node embedded in an agent's MCP server, with no port of its own. */
+  /**
+   * Simulates the most common older node: a TypeScript node embedded in an agent's MCP server, with no port of its own.
+   */
   'child.embedded: A node that announces port 0 gets the member list, does not become a member, and can read and write as a child (WebSocket attachment)':
     childCheck(async (nursery) => {
       const { subject } = nursery;
@@ -200,7 +202,7 @@ export const childrenGroup = group<Subject>('Children', {
 const isPut = (messageId: string) => (message: WireMessage) =>
   message.type === 'PUT' && message.message_id === messageId;
 
-/** An enclave with a single member, so that its fan-out isn't random. */
+/** This enclave has a single member, so its fan-out isn't random. */
 const APART = 'tree-elsewhere';
 
 /** Waits for traffic to settle, then counts the PUTs for `key` that each child received. */

@@ -190,7 +190,10 @@ async function untilProbed({ timing }: Subject, { inbox }: Recorder): Promise<vo
   await quiet(timing.quietMs);
 }
 
-/** Timing out is fine: an older node may take longer to evict, and then we check only what it has sent so far. */
+/**
+ * Waits until the peer is evicted. Timing out is fine: an older node may take longer, and then we check only what it
+ * has sent so far.
+ */
 async function untilGone(subject: Subject, { id }: Recorder): Promise<void> {
   await eventually(async () => !(await subject.lists(id)), 'eviction', subject.timing.answerMs, 50).catch(() => {});
 }

@@ -252,7 +252,7 @@ export class Subject {
     return { min: await this.#minTtl(), max: await this.originalTtl(this.key('ttl-max')) };
   }
 
-  /** If the minimum is one second, the value may expire before we read it, so a 404 means 1. */
+  /** If the minimum TTL is one second, the value may expire before we read it, so a 404 means 1. */
   async #minTtl(): Promise<number> {
     const answer = await this.read(this.key('ttl-min'));
     return answer.status === 404 ? 1 : Number(answer.headers['x-original-ttl']);

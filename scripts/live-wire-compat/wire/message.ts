@@ -1,6 +1,6 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 
-/** Reads and writes wire v1 JSON messages for the harness. Makes no assumptions about fields that no rule mentions. */
+/** Reads and writes wire v1 JSON messages for the harness. Assumes nothing about fields that wire v1 doesn't define. */
 
 export interface WireNodeInfo {
   readonly id: string;

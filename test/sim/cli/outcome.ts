@@ -32,7 +32,7 @@ export function lostOutcome(job: Job, invariant: string, detail: string, realMs:
 
 /** Builds the outcome of a run that timed out after `limitMs` of real time. */
 export function lateOutcome(job: Job, limitMs: number): Outcome {
-  return lostOutcome(job, 'a run ends', `timed out after ${limitMs / 1000} s of real time`, limitMs);
+  return lostOutcome(job, 'every run finishes in time', `timed out after ${limitMs / 1000} s of real time`, limitMs);
 }
 
 export function replayCommand({ scenario, seed }: Job): string {

@@ -35,8 +35,8 @@ function contained<Value>(run: () => Promise<Value>): Promise<Contained<Value>> 
       resolve({ value });
     };
     process.on('uncaughtException', onEscape).on('unhandledRejection', onEscape).on('beforeExit', onIdle);
-    // Node.js reports an unhandled rejection only after the microtasks have run. Wait for that, so that this run gets
-    // the blame.
+    // Node.js reports an unhandled rejection only after the microtasks have run. Wait for that, so that the error is
+    // attributed to this run.
     run().then((value) => setImmediate(onEnd, value), onEscape);
   });
 }
@@ -58,7 +58,7 @@ export async function play(job: Job, onEvent?: (event: LoggedEvent) => void): Pr
   const realMs = performance.now() - startedMs;
   if ('escaped' in result) {
     return {
-      outcome: lostOutcome(job, 'nothing escapes from a run', detailOf(result.escaped), realMs),
+      outcome: lostOutcome(job, 'no run has an uncaught error', detailOf(result.escaped), realMs),
       isClean: false,
     };
   }

@@ -63,7 +63,7 @@ export class WorkerProcess {
 
 function dead(job: Job, how: string, startedMs: number): Played {
   return {
-    outcome: lostOutcome(job, 'the process of a run lives to its end', how, performance.now() - startedMs),
+    outcome: lostOutcome(job, 'no worker process dies during a run', how, performance.now() - startedMs),
     isClean: false,
   };
 }

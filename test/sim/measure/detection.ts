@@ -6,7 +6,10 @@ import type { WorldObserver } from '../world/observer.js';
 import { World } from '../world/world.js';
 import type { Figures, Measurement } from './results.js';
 
-/** The periodic timers of a standing cluster's nodes start within this window, which is one topology sync interval. */
+/**
+ * In a cluster from `standingCluster`, the nodes' periodic timers start within this window, which is one topology sync
+ * interval.
+ */
 export const PHASES_MS = 30_000;
 
 const PORT = 8080;

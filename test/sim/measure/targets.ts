@@ -19,7 +19,9 @@ interface Bound {
 /** Bytes per second, for any node at any cluster size. */
 const MOST_IDLE_BYTES = 10_000;
 
-/** Body bytes per second per node. At any size, a probe takes 600 and the member and replica digests about 30. */
+/**
+ * Body bytes per second per node. At any cluster size, probes take 600, and the member and replica digests about 30.
+ */
 const IDLE_BODY_BYTES = 1000;
 
 const BOUNDS: readonly Bound[] = [

@@ -18,7 +18,7 @@ import { type Cast, isOurs, PerNode } from './ledger.js';
 import type { TreeWatch } from './tree.js';
 import { readFrame, readMessage } from './wire.js';
 
-/** The prober has two lanes. */
+/** The failure detector has separate limits for probes to verified and unverified members. */
 const MAX_PROBES = 2 * MAX_PROBES_IN_FLIGHT;
 
 /** Checks that no queue, table or store exceeds its limit. Most limits are checked once a second. */
@@ -125,29 +125,30 @@ export class BoundsHold implements Invariant {
 }
 
 /**
- * A node describes itself to a peer once per interval for each of three reasons: to request a sync, to introduce
- * itself, and to finish an answer. Answers can be slow, so twice as many may fall into one interval. The allowance is
- * granted again when the peer joins, returns, restarts or moves.
+ * Limit for the SYNCs about itself that a node sends to one peer per interval. It may send one for each of three
+ * reasons: to request a sync, to introduce itself, and to finish an answer. Answers can be slow, so twice as many may
+ * fall into one interval. The same number is allowed again whenever the peer joins, returns, restarts or changes
+ * address.
  */
 const SYNCS_PER_INTERVAL = 2 * 3;
 
 /**
- * Limit for the SYNCs above that request a reply, which go only to nodes that reply immediately. There are two reasons
- * to send one: to request a sync (scheduled or in response), and to introduce the node. The limit is doubled because
- * one may still be queued when the next is due.
+ * Limit for those SYNCs that request a reply. They go only to nodes that reply immediately, for two reasons: to request
+ * a sync (scheduled or in response), and to introduce the sender. The limit is doubled because one SYNC may still be
+ * queued when the next is due.
  */
 const ASKS_PER_INTERVAL = 2 * 2;
 
 /**
- * Limit for probes of one node in ten periods: 11 regular probes (counting both ends of the window), 11 for hints, and
- * 2 when in doubt.
+ * The limit for probes to one node in ten periods is 11 regular probes (counting both ends of the window), 11 triggered
+ * by `FailureDetector.hint`, and 2 when in doubt.
  */
 const PROBE_PERIODS = 10;
 const PROBES_IN_TEN_PERIODS = 11 + 11 + 2;
 
 /**
- * Limit for sending the same message to one address. A busy peer gets about ten attempts before the deadline, and one
- * address may have up to two ids.
+ * Limit for sending the same message to one address. A busy peer gets about ten attempts before the deadline, and up to
+ * two ids may share an address.
  */
 const SENDS_OF_A_MESSAGE = 24;
 

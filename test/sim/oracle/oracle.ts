@@ -22,13 +22,13 @@ export type { AtRestOptions, AtRestReport } from './rest.js';
 const SCAN_INTERVAL_MS = 1000;
 
 /**
- * Checks all invariants while a world runs. It registers them as observers, feeds them stored entries through the
- * ledger, and has them scan all processes once a second. The first violation ends the run (see `World.violated`).
+ * Checks all invariants while a world runs. The oracle registers each invariant as an observer, notifies it of stored
+ * entries, and has it scan all processes once a second. The first violation ends the run (see `World.violated`).
  */
 export class Oracle implements WorldObserver {
   /** Scenarios must report unreachable nodes here. */
   readonly removals: RemovedStayAway;
-  /** Exposed so that scenarios that never come to rest can run this check themselves. */
+  /** Public so that a scenario can run this check itself if it never calls `atRest`. */
   readonly registers: KeysAreRegisters;
   /** Tracks which transient is attached to which parent. */
   readonly tree: TreeWatch;

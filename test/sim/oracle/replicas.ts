@@ -92,8 +92,8 @@ export class ExpiredIsGone implements Invariant {
   }
 
   /**
-   * Returns true if the node has just resumed from a stall and only now learned that cluster time is ahead. A write
-   * that was queued during the stall looks new to such a node.
+   * Returns true if the node has just resumed from a stall and only now learned that cluster time is ahead of its
+   * clock. A write that was queued during the stall looks new to such a node.
    */
   #cannotDate(node: SimNode): boolean {
     const metMs = leadMs(node) - (this.#leadMs.get(node) ?? 0);

@@ -169,8 +169,8 @@ const LONE_ROUNDS_PER_INTERVAL = 120;
 const MENTIONS_PER_INTERVAL = 4;
 
 /**
- * Replicas that can't become equal run a session every second while repair is urgent, which covers 15 s and 15 futile
- * attempts. Each session takes four requests.
+ * Replicas that can't become equal run one session per second while repair is urgent. That lasts for 15 s plus 15
+ * futile attempts. Each session takes four requests.
  */
 const VAIN_SESSIONS = 15 + 19;
 const REQUESTS_OF_A_SESSION = 4;

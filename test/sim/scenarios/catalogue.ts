@@ -21,7 +21,7 @@ import { FALSE_ACKS, unsigned, WRITERS } from './traps/writes.js';
 import { treeAbroad, treeCrowd, treeEarly, treeFaults, treeFull, treeLateCount, treeRough } from './tree.js';
 import { treeLosses } from './tree-losses.js';
 
-/** Scenarios that each target one bug that random scenarios rarely trigger. */
+/** Traps: scenarios that each target one bug that random scenarios rarely trigger. */
 const TRAPS: readonly Scenario[] = [
   ...FALSE_ACKS,
   ...WRITERS,

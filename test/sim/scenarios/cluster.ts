@@ -5,7 +5,7 @@ import type { Machine } from '../world/links.js';
 import { SimDisk, type SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 
-/** Allows TTLs as short as a second, so that values expire within a run. */
+/** Allows TTLs as short as one second, so that values expire within a run. */
 const CONFIG: Partial<NodeConfig> = { minTtlSeconds: 1 };
 
 const START_MS = 1000;
@@ -40,7 +40,7 @@ interface ClusterOptions {
  */
 export class Cluster {
   readonly world: World;
-  /** Bounded by the scenario. */
+  /** Bounded by the number of nodes that the scenario adds. */
   readonly seats: Seat[] = [];
   /** All seats share this array, so earlier nodes also know the seeds that are added later. */
   readonly #seeds: HostPort[] = [];

@@ -50,7 +50,7 @@ async function writeAndRead(world: World, hosts: readonly SimHost[], isForAll: b
 
 const MINUTE_MS = 60_000;
 
-/** With 101 nodes, a write reaches a sample of them and the nodes they forward it to. Repair does the rest. */
+/** With 101 nodes, a write goes to a sample of the nodes, which forward it. Repair reaches the rest. */
 export const joinStorm: Scenario = {
   name: 'join-storm',
   summary: '100 nodes join through one node at the same time; all list each other within 20 s',

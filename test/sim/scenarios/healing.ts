@@ -31,8 +31,8 @@ function watchManagers(world: World, managers: SimManagers, coolDownMs: number):
 }
 
 /**
- * A manager never steps down for a later holder of its slot, unless it was replaced while it was away. The other holder
- * may have exited since.
+ * Checks that a manager never steps down for a node that took its slot later, unless the manager was replaced while it
+ * was away. The other node may have exited since.
  */
 function watchSeniority(world: World, managers: SimManagers): void {
   const endedMs = new Map<SimHost, number>();
@@ -48,7 +48,7 @@ function watchSeniority(world: World, managers: SimManagers): void {
       if (!(host instanceof SimNode) || host.config.group !== managers.name || !hasSteppedDown(host)) return;
       const isSettled = host.core.serving.removal === undefined ? isEarlier : isAnother;
       if (world.everyHost.some((other) => isSettled(other, host))) return;
-      world.violated('no manager steps down for a later one', `${host.id} stepped down`);
+      world.violated('no manager steps down for a later holder of its slot', `${host.id} stepped down`);
     },
   });
 }
@@ -63,8 +63,9 @@ function hasSteppedDown({ id, core }: SimNode): boolean {
 }
 
 /**
- * A majority never consents to starting the same slot twice within one cool-down. The exception is a partition in which
- * both sides have restored the group: slots then have two holders, and each side has its own majority.
+ * Checks that a majority never consents to starting the same slot twice within one cool-down. The exception is a
+ * partition in which both sides have restored the group: slots then have two holders, and each side has its own
+ * majority.
  */
 function watchConsents(world: World, managers: SimManagers, coolDownMs: number): void {
   const startedMs = new Map<SimHost, number>();
@@ -85,7 +86,7 @@ function watchConsents(world: World, managers: SimManagers, coolDownMs: number):
       world.violated('a majority consents to a slot only once per cool-down', `L${place}, by ${by.id}`);
     },
   };
-  /** Whether `giver` was already running, with another node in the same slot, when the rival start was agreed. */
+  /** Whether `giver` was already running when another holder of its slot consented to the rival start. */
   const wasThereTwice = (giver: SimNode, rival: Agreed): boolean =>
     rival.givers.some((other) => other !== giver && placeOf(other) === placeOf(giver)) &&
     (startedMs.get(giver) ?? 0) <= rival.atMs;
@@ -108,7 +109,7 @@ class Trouble {
   readonly #root: SimNode;
   readonly #managers: SimManagers;
   readonly #rng: Rng;
-  /** Bounded by the run. */
+  /** Bounded by the number of nodes in the run. */
   readonly #toLeave = new Set<SimNode>();
   #isOver = false;
 

@@ -25,7 +25,7 @@ interface Place {
 
 /** Runs random migrations between nodes while injecting faults. */
 export class Movers {
-  /** Bounded by the run. */
+  /** Bounded by the number of nodes in the run. */
   readonly places: Place[] = [];
   readonly #world: World;
   readonly #rng: Rng;

@@ -44,7 +44,7 @@ const OBSERVED_MS = 20_000;
 /** Two older nodes that know fewer peers than the replication factor requires answer each other's SYNCs forever. */
 export const oldStorm: Scenario = {
   name: 'old-storm',
-  summary: '2 older nodes below the replication factor flood each other with SYNCs; the current node does not join in',
+  summary: '2 older nodes with too few peers flood each other with SYNCs; the current node does not join in',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { config: { replication: 5 } }), 1);
     startOld(world, 2, addressesOf(cluster), 5);

@@ -11,8 +11,8 @@ const ALL_TOGETHER_MS = 35_000;
 const MINUTE_MS = 60_000;
 
 /**
- * If all peers are unresponsive, a node suspects its own link and evicts later: after 27 periods, stretched by a factor
- * of four.
+ * If all peers are unresponsive, a node suspects its own link and evicts them later: after 27 periods, each four times
+ * as long as usual.
  */
 export const ALONE_MS = 115_000;
 

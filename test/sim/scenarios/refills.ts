@@ -72,7 +72,7 @@ export function lateJoiner(count: number): Scenario {
 export const fastRestart: Scenario = {
   name: 'fast-restart',
   summary:
-    'each of 5 nodes is killed and restarted within 0.1 s; all notice within 4 s, and it has every value within 10 s',
+    '5 nodes are killed in turn and restarted within 0.1 s; peers notice within 4 s, and each is refilled within 10 s',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world), 5);
     const writes = await filled(cluster, 200, 100);

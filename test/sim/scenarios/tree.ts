@@ -59,7 +59,7 @@ const ALL_TOGETHER_MS = 35_000;
 export const treeAbroad: Scenario = {
   name: 'tree-abroad',
   summary:
-    'transients with seeds only in another enclave find their own, write through the other while cut off, and return',
+    'transients seeded only with another enclave find their own, use the other while their own is cut off, and return',
   play: async (world, oracle) => {
     const cluster = await running(new Cluster(world, { seeds: FOREIGN }), FOREIGN);
     const abroad = cluster.seats.slice();
@@ -238,10 +238,10 @@ export const treeEarly: Scenario = {
 
 const WITHOUT_ONE_MS = 20_000;
 
-/** A transient that finds no room keeps retrying. After 20 s, its backoff can be 30 s. */
+/** A transient that finds no parent with a free slot keeps retrying. After 20 s, its backoff can be 30 s. */
 const ROOM_FOUND_MS = 35_000;
 
-/** There is one spare slot. While a substrate is down, two transients have none. */
+/** There is only one spare slot, so while a substrate is down, two transients have no parent. */
 export const treeFull: Scenario = {
   name: 'tree-full',
   summary: '8 transients share 3 substrates with 3 slots each; they wait while no slot is free and then reattach',

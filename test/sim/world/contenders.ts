@@ -148,7 +148,7 @@ export class Contenders {
       operation.fence = outcome.entry.version.ms;
       if (operation.needs === 'whatever') operation.needs = 'anything';
     }
-    // The deletion found no value. Record it as a failed condition that any value would have met.
+    // The deletion found no value. Record it as a failed condition that required the key to exist.
     if (outcome?.kind === 'absent') operation.needs = 'anything';
   }
 }

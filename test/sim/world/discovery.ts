@@ -36,7 +36,7 @@ export class Discovery {
   /** Machines that can't reach DNS. Bounded by the number of machines in the run. */
   readonly cutOff = new Set<Machine>();
   readonly #rng: () => Rng;
-  /** In the order of publication. Bounded by the scenario. */
+  /** In order of publication. Bounded by the length of the run. */
   readonly #published: string[] = [];
   readonly #genuine = new Set<string>();
   /** Each machine's disk, which survives process restarts. */

@@ -82,7 +82,7 @@ export interface LinkAcceptance {
   accept(link: ChildLink): void;
 }
 
-/** A process that listens on a machine. */
+/** A process that listens for connections on a machine. */
 export interface Listener {
   readonly process: SimProcess;
   /** True if the process accepts CBOR-encoded writes. */

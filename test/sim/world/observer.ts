@@ -61,8 +61,8 @@ export interface LoggedEvent {
 }
 
 /**
- * Passes every event of a run to a listener, in order, and hashes it. Two runs have the same digest exactly if they had
- * the same events.
+ * Passes every event of a run to a listener, in order, and hashes it. Two runs have the same digest if and only if they
+ * had the same events.
  */
 export class EventLog {
   readonly #hash: Hash = createHash('sha256');

@@ -9,7 +9,7 @@ import { InvariantViolated, type Violation, type WorldObserver } from './observe
  */
 const runMicrotasks: () => void = compileCheckpoint();
 
-/** The flag is never reset, because it is process-wide and other threads may be compiling this at the same time. */
+/** The V8 flag is never reset, because it is process-wide and other threads may be compiling this at the same time. */
 function compileCheckpoint(): () => void {
   setFlagsFromString('--allow-natives-syntax');
   return new Function('%PerformMicrotaskCheckpoint()') as () => void;
@@ -236,7 +236,7 @@ export class Stepper {
       return this.#clock.step(untilMs);
     } catch (error) {
       const detail = error instanceof Error ? (error.stack ?? error.message) : String(error);
-      this.violated('nothing ends a process', detail);
+      this.violated('no process throws an uncaught error', detail);
       return true;
     }
   }
@@ -247,7 +247,7 @@ export class Stepper {
     if (this.#momentMs !== nowMs) this.#stepsNow = 0;
     this.#momentMs = nowMs;
     if (++this.#stepsNow > MAX_STEPS_PER_MOMENT)
-      this.violated('time goes on', 'livelock: too many steps without time advancing');
+      this.violated('simulated time advances', 'livelock: too many steps without time advancing');
     this.#observer.stepped?.(this.#ran);
     this.#ran.clear();
     if (this.#violation !== undefined) throw new InvariantViolated(this.#violation, this.#seed);

@@ -18,7 +18,7 @@ export function isReady(node: SimNode): boolean {
   return readinessOf(node.core).ready;
 }
 
-/** A world with numbered machines, for tests about which node belongs to which cluster. SIM_SEED picks another seed. */
+/** A world with numbered machines, for testing which cluster each node ends up in. Set SIM_SEED to use another seed. */
 export class Site {
   readonly world: World;
 

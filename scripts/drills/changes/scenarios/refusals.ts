@@ -39,7 +39,7 @@ export const staleRefusal: Scenario = {
     await expectWaiting(first, /another cluster/);
     await cluster.stop(seed);
 
-    // A stale rejection is only visible while the node is alone: it would answer 202 and fail quorum reads.
+    // Check while the node is still alone: if it remembered the rejection, it would return 202 and fail quorum reads.
     await cluster.admit(first);
     await trial.load();
     const { status } = await first.request(`/v1/data/${KEPT}0?consistency=quorum`);

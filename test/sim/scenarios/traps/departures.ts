@@ -26,7 +26,10 @@ const newName: Scenario = {
   },
 };
 
-/** While a dead node is being detected, its successor accepts the steady stream of news sent to that address. */
+/**
+ * A dead node's successor accepts the steady stream of news sent to its address. That must not delay the dead node's
+ * eviction.
+ */
 const newNameInBusyTimes: Scenario = {
   name: 'new-name-in-busy-times',
   summary: 'a node is replaced at its address while others keep joining; the successor does not keep the old id alive',
@@ -161,7 +164,10 @@ export const loneSurvivor: Scenario = {
 
 const LATE_MS = 4000;
 
-/** Late answers count as failed probes, but the next answer clears the suspicion. */
+/**
+ * Member events that are harmless here: a late answer counts as a failed probe, but the next answer clears the
+ * suspicion.
+ */
 const PASSING: ReadonlySet<MemberEventKind> = new Set(['suspected', 'cleared']);
 
 /** Delays messages from `from` to `to` by `LATE_MS`, or removes the delay if `isLate` is false. */
@@ -234,8 +240,9 @@ const PERIOD_MS = 50;
 const WATCHED_MS = 20_000;
 
 /**
- * Sends 20 messages per second about a dead member, or in its name. In a small cluster, regular probes reach a dead
- * member at most once per second. Messages in its name may add one probe per second, and hearsay one every ten seconds.
+ * Sends 20 messages per second about a dead member, or in its name. In a small cluster, a dead member gets at most one
+ * regular probe per second. Messages in its name may add one probe per second, and hearsay may add one every ten
+ * seconds.
  */
 function talkOfTheDead(isItself: boolean): Scenario {
   const perSecond = isItself ? 2 : 1.1;

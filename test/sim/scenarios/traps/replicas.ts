@@ -100,7 +100,7 @@ const HOUR_MS = 3_600_000;
 const YEAR_MS = 365 * 24 * HOUR_MS;
 const OFF_MS = [0, HOUR_MS, -HOUR_MS, YEAR_MS, -YEAR_MS];
 
-/** Nodes with different TTL limits store different values for a while. */
+/** Nodes with different TTL limits disagree for a while, because a value expires earlier on some of them. */
 const ttlRanges: Scenario = {
   name: 'ttl-ranges',
   summary: 'a node never keeps a value beyond its own maximum TTL, whether it arrived by write or by repair',
@@ -114,7 +114,7 @@ const ttlRanges: Scenario = {
     if (writer === undefined || strict?.node === undefined) return;
     world.clients.put(writer, 'default/long-lived', 60);
     await world.run(1000);
-    // Add several nodes, because any that catches up from the strict node gets a TTL that is already clamped.
+    // Add several nodes, because a node that catches up from the strict node gets a TTL that is already clamped.
     const late = cluster.add(4, 'default', { maxTtlSeconds: 10 });
     for (const seat of late) cluster.start(seat);
     await world.run(10_000);

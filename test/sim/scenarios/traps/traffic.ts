@@ -200,7 +200,7 @@ interface Load {
   readonly of: string;
   readonly writes: number;
   readonly bytes: number;
-  /** The queue limit per peer, in the unit of `measure`. `share` is the most that one write adds to the queue. */
+  /** The queue limit per peer, in the unit of `measure`. `share` is the maximum that one write adds to the queue. */
   readonly bound: number;
   readonly share: number;
   readonly measure: 'queuedRequests' | 'queuedBytes';
