@@ -618,7 +618,7 @@ class _Connections:
         while idle:
             try:
                 connection = idle.pop()
-            except IndexError:  # Another thread was faster.
+            except IndexError:  # Another thread took the last one.
                 return None
             if _now() < connection.idle_until and connection.wire.is_quiet():
                 connection.wire.attempt = attempt
@@ -647,12 +647,12 @@ def _end_all(idle: Mapping[Tuple[int, str], List[_Connection]]) -> None:
 
 # --- Nodes
 
-# A node counts as hung if it responds to nothing for this many seconds. The last node left to try gets longer, since it
+# A node counts as hung after this many seconds without any response. The last node left to try gets longer, since it
 # may just be busy.
 _HANGS = 1
 _LAST_HANGS = 10
 
-# Before a call that must not be applied twice, the node gets a health check unless it has responded within this many
+# A call that must not be applied twice is preceded by a health check, unless the node has responded within this many
 # seconds. Sending the call to a dead node would leave its outcome unknown.
 _SURE = 5
 
@@ -944,7 +944,8 @@ class _Watch:
 
 # --- Claims
 
-# Renewals per TTL, and attempts per renewal interval. A claim survives two failed renewals.
+# How many times a claim is renewed per TTL, and how many attempts each renewal gets. A claim survives two failed
+# renewals.
 _RENEWALS = 3
 _ATTEMPTS = 4
 

@@ -134,7 +134,8 @@ interface FileReaderLike {
 }
 
 /**
- * Returns the size in bytes. Strings that are certainly within the limit aren't encoded, so their size may be too low.
+ * Returns the size in bytes. Skips encoding if a string is certainly within the limit, so the result can be an
+ * underestimate.
  */
 function sizeOf(body: Body): number {
   if (typeof body !== 'string' || 3 * body.length <= MAX_VALUE_BYTES) return body.length;

@@ -53,7 +53,7 @@ function textOf(value: unknown): string {
   return `{"holder":"${holder.join('')}"${told}}`;
 }
 
-/** Rejects when `signal` aborts, and releases the claim if the attempt in flight still acquires it. */
+/** Rejects when `signal` aborts. If the attempt in flight then acquires the claim anyway, releases the claim. */
 function unlessAborted(
   taking: Promise<Claim | undefined>,
   signal: AbortSignal | undefined,
@@ -111,7 +111,10 @@ function isOf({ text }: Claimant, entry: Entry | undefined): entry is Entry {
   return entry !== undefined && new TextDecoder().decode(entry.bytes()) === text;
 }
 
-/** The earliest time the claim can expire. The node starts the TTL only after we sent the request at `startMs`. */
+/**
+ * Returns the earliest time the claim can expire. The node's TTL cannot start before `startMs`, when we sent the
+ * request.
+ */
 function endOf({ ttl }: Decided, startMs: number): number {
   return startMs + ttl * 1000;
 }

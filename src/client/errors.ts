@@ -122,7 +122,7 @@ function reasonOf(error: unknown): string {
   return FAILURES[code] ?? (detail || code || message);
 }
 
-/** Whether the call is worth retrying, on another node or later. */
+/** Whether the call is worth retrying, either on another node or later. */
 export function isPassing(error: unknown): boolean {
   if (!(error instanceof Refused)) return error instanceof NotReachable || error instanceof OutcomeUnknown;
   return !error.isFromNode || error.status >= 500 || [405, 408, 429].includes(error.status);
@@ -134,7 +134,7 @@ const UNCHANGED: readonly number[] = [501, 503, 507];
 /** Error codes that mean the request was never sent. */
 const UNSENT = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused)$/;
 
-/** Whether the node may have applied the request despite this error, which comes from a node or from `fetch`. */
+/** Whether the node may have applied the request despite this error. Accepts errors from a node or from `fetch`. */
 export function mayHaveHappened(error: unknown): boolean {
   if (error instanceof Refused) return error.status >= 500 && !(error.isFromNode && UNCHANGED.includes(error.status));
   if (error instanceof ClientError) return false;

@@ -20,8 +20,8 @@ export function parseDuration(text: string): number | undefined {
 }
 
 /**
- * Matches an API path at the end of a pasted URL. It must be stripped from the node URL: under a prefix such as
- * `/v1/data/`, every call would address the wrong key.
+ * Matches an API path at the end of a pasted URL. If a path such as `/v1/data/` stayed in the node URL, every call
+ * would address the wrong key.
  */
 const OWN_PATH = /\/v1\/(?:cluster|data|events|health|keys|metrics|status|topology|watch)(?:\/.*)?$/s;
 

@@ -58,7 +58,7 @@ export function infoOf({ key, size, original_ttl: ttl, remaining_ttl: expiresIn,
  */
 export async function askInfo(nodes: Nodes, item: string | Details, query: ListQuery): Promise<KeyInfo | undefined> {
   if (typeof item !== 'string') return infoOf(item);
-  // Another kind of client wrote this key. `fetch` can't request it, but it still belongs in the list.
+  // `fetch` can't request the keys `.` and `..`, but other clients can write them, so list them without metadata.
   if (!isSendable(item)) return { key: item, size: 0, ttl: 0, expiresIn: 0, version: '' };
   return headInfo(item, await nodes.ask({ method: 'HEAD', path: dataPath(item), signal: query.signal }, query.urls));
 }

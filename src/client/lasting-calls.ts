@@ -4,7 +4,10 @@ import type { Nodes } from './nodes.js';
 import { later, onAbort, pause } from './time.js';
 import type { Entry, Presence, Written } from './types.js';
 
-/** Renewals per TTL, and attempts per renewal interval. Several can fail before the value expires. */
+/**
+ * How many times a value is renewed per TTL, and how many attempts each renewal gets. This lets several attempts fail
+ * before the value expires.
+ */
 export const RENEWALS = 3;
 export const ATTEMPTS = 4;
 

@@ -68,14 +68,14 @@ const EXPECTED = { GET: [200, 304, 404], HEAD: [200, 304, 404], PUT: [201, 202],
 const EXPECTED_OF_CHANGE: readonly number[] = [200, 201, 412];
 
 /**
- * A node counts as hung if it responds to nothing for this many milliseconds. The last node left to try gets longer,
- * since it may just be busy.
+ * A node counts as hung after this many milliseconds without any response. The last node left to try gets longer, since
+ * it may just be busy.
  */
 const HANGS_MS = 1000;
 const LAST_HANGS_MS = 10_000;
 
 /**
- * Before a call that must not be applied twice, the node gets a health check unless it has responded within this many
+ * A call that must not be applied twice is preceded by a health check, unless the node has responded within this many
  * milliseconds. Sending the call to a dead node would leave its outcome unknown.
  */
 const SURE_MS = 5000;
@@ -270,7 +270,7 @@ export class Nodes {
         const bytes = new Uint8Array(await response.arrayBuffer());
         this.#pulse.heard(url);
         const facts = factsIn(response.headers);
-        // A 404 with a body means an unknown path rather than a missing key, except for DELETE.
+        // Except for DELETE, a 404 with a body means an unknown path rather than a missing key.
         const isAnswer =
           isFromNode(response) &&
           isExpected(call, response.status) &&

@@ -25,7 +25,7 @@ export class Pulse {
     return (this.#heardMs.get(url) ?? Number.NEGATIVE_INFINITY) >= sinceMs;
   }
 
-  /** Calls `onHung` if the node responds to nothing for `ms`. Returns a function that stops watching. */
+  /** Calls `onHung` if the node sends no response at all for `ms`. Returns a function that stops watching. */
   watch(url: string, ms: number, onHung: () => void): () => void {
     let sinceMs = performance.now();
     let isAsked = false;

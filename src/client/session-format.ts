@@ -76,7 +76,7 @@ export const BY_HTTP = 307;
 /** Maximum body size of a call or an answer. A larger body would delay the other calls on the session. */
 export const MAX_BODY_BYTES: number = 64 * 1024;
 
-/** A batch is sent as soon as it reaches this size. Its last call may take it over the limit. */
+/** A batch is sent as soon as it reaches this size, so its last call may take it over the limit. */
 export const MAX_BATCH_BYTES: number = 64 * 1024;
 
 /** Maximum message size that a node accepts: a full batch plus one call with the largest key and body. */

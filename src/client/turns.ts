@@ -96,8 +96,8 @@ function ended(before: Promise<void>, { endMs, signal }: Patience): Promise<void
 }
 
 /**
- * Tries to acquire the claim whenever it appears to be free. Retries after errors, but throws if the last attempt
- * before the deadline failed with one.
+ * Tries to acquire the claim whenever it appears to be free, and retries after temporary errors. If the deadline passes
+ * right after an error, throws that error.
  */
 async function awaitTurn<T>(
   nodes: Nodes,
@@ -108,7 +108,7 @@ async function awaitTurn<T>(
 ): Promise<T | undefined> {
   let spreadMs = SPREAD_MS;
   let turn = first;
-  // Errors don't postpone the next attempt, because a proxy may be rejecting every long poll.
+  // Errors don't postpone this time. Otherwise a proxy that rejects every long poll would block all attempts.
   let tryMs = timeToTry(first.holder, spreadMs);
   let fault: unknown;
   while (turn.taken === undefined && performance.now() < endMs) {

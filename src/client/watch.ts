@@ -115,8 +115,8 @@ export class Watch {
   }
 
   /**
-   * Whether checking a key on an older node can wait for a later poll. Keys that predate the watch rarely need
-   * reporting.
+   * Whether the check of a key on an older node can be put off until a later poll. Keys that existed before the watch
+   * started rarely need to be reported.
    */
   #canBeLater(key: string, looks: ReadonlySet<string>): boolean {
     if (this.#known.has(key)) return !looks.has(key);
@@ -146,7 +146,10 @@ function isMissing(error: unknown): boolean {
   return error instanceof Refused && error.status === 404;
 }
 
-/** Backoff after a failure, in milliseconds. A dropped connection adds none, since the node may be back right away. */
+/**
+ * Returns the extra backoff after a failure, in milliseconds. It is 0 for a dropped connection, since the node may be
+ * back right away.
+ */
 function restMs(error: unknown): number {
   if (error instanceof Busy && Number.isFinite(error.retryAfterMs)) return error.retryAfterMs;
   return (error as Error).cause instanceof TimeUp ? ROUND_MS : 0;

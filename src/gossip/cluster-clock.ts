@@ -4,8 +4,7 @@ import { compareReadings, type Reading, readingAfter, type Version } from './ver
 
 /**
  * The maximum cluster time: the first millisecond of the year 9000. The clock stops there, and only the logical counter
- * advances. Versions can still go up to the largest time that a message can carry, so an entry with a later version can
- * be overwritten.
+ * advances. Messages can carry later times, so a write can still replace an entry whose version is past this limit.
  */
 export const LATEST_MS = 221_845_392_000_000;
 
@@ -43,8 +42,8 @@ const SET_MS = 100;
 export class ClusterClock implements Clock {
   readonly #clock: Clock;
   /**
-   * Wall clock minus monotonic time at startup. A wall clock that shows the start of 1970, as on a machine without a
-   * battery, is treated as one day later.
+   * Wall clock minus monotonic time at startup. A wall clock earlier than `EARLIEST_MS`, as on a machine without a
+   * clock battery, counts as `EARLIEST_MS`.
    */
   readonly #originMs: number;
   readonly #startedMs: number;
@@ -84,7 +83,7 @@ export class ClusterClock implements Clock {
   /**
    * Returns a version for a new write, higher than any that this node has issued or seen.
    *
-   * @param known the version being replaced, which may be later than `follow` accepts
+   * @param known the version being replaced. It may be past `LATEST_MS`, in which case `follow` has ignored it.
    */
   version(origin: string, known: Reading = this.#last): Version {
     const latest = compareReadings(known, this.#last) > 0 ? known : this.#last;

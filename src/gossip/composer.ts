@@ -90,9 +90,7 @@ export class Composer {
     return { type: 'PING', ...this.#envelope(), to };
   }
 
-  /**
-   * @param along extra fields, such as piggybacked updates and the process that conflicts with the pinger's incarnation
-   */
+  /** @param along extra fields, such as piggybacked updates, or another process known under the pinger's id */
   pong(to: string, along: Pick<PongMessage, 'known' | 'knownIsGone' | 'capacity' | 'updates'> = {}): PongMessage {
     return { type: 'PONG', ...this.#envelope(), to, nodeInfo: selfInfo(this.#self), ...along };
   }

@@ -6,7 +6,7 @@ const DONE = Promise.resolve();
 
 /**
  * Delivers every event to all listeners, in order, after the call that raised the event has returned. The state may
- * have changed again by then, so a listener should rely either on the event alone or on the current state.
+ * have changed again by then, so a listener must not assume that the event still matches the current state.
  */
 export class EventQueue<Event> {
   readonly #log: Log;

@@ -46,7 +46,7 @@ import type {
 export interface GossipOptions extends MembershipOptions, WriterOptions, LocalReplicaOptions {
   readonly syncIntervalMs: number;
   readonly tagOf: VotingOptions['tagOf'];
-  /** The file that records when this node's votes expire, so that the time survives a restart. */
+  /** The file that records when this node's votes expire, so that the node still knows after a restart. */
   readonly claimsFile?: VotingOptions['claimsFile'];
   /** Set if unknown nodes need a join token. */
   readonly invited?: InvitedOnly | undefined;
@@ -70,7 +70,7 @@ const FROM_MEMBERS_ONLY: ReadonlySet<Message['type']> = new Set(['PUTS', 'NEWS',
 export class Gossip {
   readonly members: MemberTable;
   readonly otherClusters: OtherClusters;
-  /** How many more nodes may attach to this node, and to each member. */
+  /** The number of free child slots on this node and on each member. */
   readonly capacities: Capacities;
   /** Writes values, and waits for the quorum. */
   readonly writer: Writer;
@@ -244,8 +244,8 @@ export class Gossip {
   }
 
   /**
-   * Closes the connections to an address unless a live member uses it. A late message may have reopened a connection.
-   * Returns true if any were closed.
+   * Closes the connections to an address unless a live member uses it. This is needed because a late message can reopen
+   * a connection. Returns true if any were closed.
    */
   disconnect(address: HostPort): boolean {
     if (this.members.live().some((member) => sameHostPort(member.address, address))) return false;
@@ -351,8 +351,8 @@ export class Gossip {
   }
 
   /**
-   * If no ACK is returned, the sender finds another route to the nodes that this node was asked to forward the writes
-   * to.
+   * Applies a batch of writes, and forwards it if the sender asked for that. If this node returns no ACK, the sender
+   * reaches the remaining nodes by another route.
    */
   #receivePuts(message: PutsMessage): Receipt {
     const { from, messageId, part } = message;
@@ -374,8 +374,8 @@ export class Gossip {
   }
 
   /**
-   * A removed node stops taking part in the cluster but still answers requests. It keeps probing the other nodes until
-   * they have all its data, so that it knows which of them are alive.
+   * A removed node stops taking part in the cluster but still answers requests. Until its data is handed off, it keeps
+   * probing the other nodes to know which of them are alive.
    */
   #removed({ by }: Tombstone): void {
     const { log } = this.#ports;

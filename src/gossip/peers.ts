@@ -158,7 +158,8 @@ export class Sender {
     let first = patience && (await this.#sendFirst(member, message, patience));
     let remainingMs = deadlineMs - clock.monotonicMs();
     if (first?.kind === 'timeout') {
-      // This process was paused, so the age stated in the message may be far out of date.
+      // This process was paused past the deadline. Don't retry, because the age stated in the message may be far too
+      // low.
       if (remainingMs <= 0) return this.#conclude(first);
       first = undefined;
     }
@@ -187,8 +188,8 @@ export class Sender {
     const { address } = member;
     this.#sent[message.type].inc();
     const outcome = await this.#ports.transport.send(address, message, timeoutMs);
-    // Clock skew must not make a member look dead. A `stale` response proves that the member is alive only for a PING,
-    // because another process at the same address would reject any other message in the same way.
+    // Clock skew must not make a member look dead, so `stale` counts as a sign of life. That only works for a PING,
+    // which is addressed to one node. For other messages, `stale` could come from any process at the address.
     const isThere = outcome.kind === 'stale' && message.type === 'PING';
     if (isThere && member.address === address) this.#members.answered(member.id);
     if (outcome.kind !== 'ok') return outcome;
@@ -196,8 +197,8 @@ export class Sender {
     const isForeign = author !== undefined && this.#members.hasOtherIdentity(author);
     if (!isForeign && member.address === address && vouchesFor(member, message, outcome))
       this.#members.answered(member.id);
-    // A reply identifies its author, so it is valid whichever process sent it. Node lists and batch ACKs go only to the
-    // caller.
+    // A reply identifies its author, so it can be used even if another process sent it. Node lists and batch ACKs are
+    // only returned to the caller.
     if (outcome.reply !== undefined && message.type !== 'PUTS') this.replies.add(outcome.reply);
     return isForeign ? { kind: 'foreign' } : outcome;
   }
@@ -228,7 +229,7 @@ function vouchesFor(member: Member, message: Message, { reply, nodes }: Taken): 
 
 /** Timeout for delivering a notice to a member, in milliseconds. */
 const NOTICE_TIMEOUT_MS = 1000;
-/** How many members are notified of a new task before the request that created it is answered. */
+/** How many members get a new task directly, before the operator's request is answered. */
 const TOLD_AT_ONCE = 3;
 
 /** The result of sending a notice to all members. */
@@ -294,8 +295,8 @@ export class Notices {
   }
 
   /**
-   * Notifies a member of its own removal, which is the job of the node that received the removal request. Returns true
-   * if this node sent the notice.
+   * Notifies a member that it was removed. Only the node that received the removal request does this. Returns true if
+   * this node sent the notice.
    */
   async tellRemoved(member: Member): Promise<boolean> {
     const { self, composer, sender } = this.#peers;

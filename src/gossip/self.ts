@@ -27,9 +27,9 @@ export interface Self {
   seeking?: true | undefined;
   returning?: true | undefined;
   /**
-   * For each other instance with this node's id, how often this node has raised its incarnation to outrank it. Holds at
-   * most `MAX_CONFLICTS` entries. When full, a new instance is ignored if it is alive, and evicts the oldest entry if
-   * it is gone.
+   * Counts, for each other instance with this node's id, how often this node has raised its incarnation to outrank it.
+   * Holds at most `MAX_CONFLICTS` entries. If the map is full, a live instance is ignored, and an instance that is gone
+   * evicts the oldest entry.
    */
   readonly conflicts: Map<string, number>;
 }
@@ -38,9 +38,9 @@ export interface Self {
 const MAX_CONFLICTS = 8;
 
 /**
- * The margins by which successive conflicts raise the incarnation above the other instance's. A previous process that
- * refuted suspicions just before it exited is known under several incarnations, so it can cause several conflicts. The
- * margins grow so that a few raises cover any number of refutations.
+ * How far to raise the incarnation above the other instance's, for the first conflict, the second, and so on. A
+ * previous process that refuted suspicions just before it exited is known under several incarnations, so it can cause
+ * several conflicts. The steps grow so that a few raises cover any number of refutations.
  */
 const RAISES: readonly number[] = [1, 16, 256, 4096];
 
@@ -78,8 +78,8 @@ export function raiseAbove(self: Self, known: NodeExtension, isGone = false): In
 }
 
 /**
- * Returns true if the instance is tracked or there is room to track it. A node with a duplicate id may restart any
- * number of times. Once it is gone, its old instances must not stop this node from reclaiming the id.
+ * Returns true if the instance is tracked or can be added. An instance that is gone can always be added: a node with a
+ * duplicate id may have filled the map by restarting, and that must not stop this node from reclaiming the id.
  */
 function mayRemember(conflicts: Self['conflicts'], instance: string, isGone: boolean): boolean {
   if (conflicts.has(instance) || conflicts.size < MAX_CONFLICTS) return true;

@@ -24,15 +24,15 @@ export interface Version extends Reading {
 export const MAX_LOGICAL = 2_147_483_647;
 
 /**
- * A logical counter at or above this value marks an older node's version that was raised to beat a stored version, so
- * the version doesn't reflect when the write happened. Older nodes' own message counters never get this high.
+ * Logical counters from this value up mean that an older node's write had its version raised to beat a stored version.
+ * Such a version doesn't reflect when the write happened. Older nodes' own message counters never get this high.
  */
 export const RAISED: number = 2 ** 29;
 
 /**
- * The prefix that marks a version's origin as a deletion. It is followed by the process that made the deletion. A
- * deletion is an entry without a value. Older nodes treat it as an empty value and forward its version unchanged, so it
- * is safe to receive from any node.
+ * The prefix of `origin` in the version of a deletion. The instance of the deleting process follows it. A deletion is
+ * an entry without a value. Older nodes treat a deletion as an empty value and forward its version unchanged, so
+ * deletions are safe to receive from any node.
  */
 export const DELETED = '\u2421';
 const DELETED_UNIT = DELETED.charCodeAt(0);

@@ -80,7 +80,7 @@ export function cacheFileOf({ version, expiresS, nodes, signature }: RootList): 
 
 /**
  * Returns the signed line from a cache file, or `undefined` if the file is malformed. Field contents aren't checked
- * here, because the line is parsed and verified later. A field that contains a separator fails to parse then.
+ * here. The line is parsed and verified later, which also rejects a field that contains a separator.
  */
 export function lineOfCacheFile(text: string): string | undefined {
   // The second argument bounds the number of JSON values. Each value takes at least a byte.

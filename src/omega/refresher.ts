@@ -41,7 +41,10 @@ export const EXPIRY_CHECK_MS = 30_000;
 /** How long `refreshNow` does nothing after a successful refresh, in milliseconds. */
 export const FRESH_MS = 5000;
 
-/** A time before any expiry. Cached lists are verified at this time, so that expired ones still load. */
+/**
+ * A time before any expiry. The verifier gets this as the current time for cached lists, so that expired lists still
+ * load.
+ */
 const NO_TIME = Number.NEGATIVE_INFINITY;
 
 /**

@@ -68,7 +68,8 @@ export class SeedNames {
     name.isResolving = true;
     const found = (await this.#resolve(host)) ?? name.addresses;
     const addresses = [...new Set(found)].sort().slice(0, MAX_ADDRESSES_OF_A_NAME);
-    // If the first lookup returns a single address, the seeds stay the same.
+    // The first lookup only counts as a change if it finds several addresses. With one address, the seed stays as it
+    // is.
     const isChanged =
       addresses.join() !== name.addresses.join() && (addresses.length > 1 || name.resolvedMs !== undefined);
     Object.assign(name, { addresses, resolvedMs: this.#clock.monotonicMs(), isResolving: false });

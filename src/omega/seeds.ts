@@ -7,7 +7,7 @@ import { type ResolveName, SeedNames } from './seed-names.js';
 export interface SeedSource {
   /** The currently known seeds. */
   seeds(): readonly HostPort[];
-  /** The seeds without those from `--peers`, if `seeds` includes them. */
+  /** The seeds that come from the source itself, leaving out `--peers`. Defaults to `seeds()`. */
   ownSeeds?(): readonly HostPort[];
   /** Set if each seed is a single node, so that its name doesn't need to be resolved repeatedly. */
   readonly namesSingleNodes?: true;
@@ -21,8 +21,8 @@ export interface SeedSource {
   /** Whether the first refresh has finished. Until then, the seed list may be incomplete. Defaults to true. */
   readonly hasRefreshed?: boolean;
   /**
-   * A readable name for the source. Set if the source may list nodes that can't be found any other way. It is stored in
-   * `cluster.json` as part of `options`, so it must not change between releases.
+   * A readable name for the source, set if the source may list nodes that can't be found any other way. The name is
+   * stored in `cluster.json` as part of `options`, so it must not change between releases.
    */
   readonly label?: string;
   stop(): void;

@@ -15,7 +15,8 @@ import {
 } from './root-list.js';
 
 /**
- * Maximum number of lists that a source may return. During a key rotation, a source publishes two lists, one per key.
+ * Maximum number of lists that a source may return. More is an error. During a key rotation, a source publishes two
+ * lists, one per key.
  */
 const MAX_CANDIDATES = 16;
 /** Maximum document size in bytes. */

@@ -243,10 +243,11 @@ export class ClusterOperations implements Operations {
   }
 
   /**
-   * The nodes that answer must be a majority of the whole enclave, whatever `--replication` says. Otherwise both sides of a
-   * partition could remove each other. They are probed, because just after a partition they all still count as alive.
+   * The nodes that answer must be a majority of the whole enclave, whatever `--replication` says. Otherwise both sides
+   * of a partition could remove each other. Members are probed because, just after a partition, they all still count as
+   * alive.
    *
-   * @param lost dead members that only other nodes count
+   * @param lost dead members that only other nodes know about
    */
   async #quorumObjection({ id, enclave, verified }: Member, lost: readonly Member[]): Promise<BelowQuorum | undefined> {
     const { gossip, self } = this.#parts;
@@ -315,7 +316,7 @@ export class ClusterOperations implements Operations {
     this.#runner.note(task, steps, outcomeOf(steps));
   }
 
-  /** Whether this node is responsible for orphaned tasks, which falls to the live node with the lowest id. */
+  /** Whether this node is the live node with the lowest id, which makes it responsible for orphaned tasks. */
   get #isHeir(): boolean {
     const { self, gossip } = this.#parts;
     if (gossip.serving.removal !== undefined) return false;

@@ -83,8 +83,9 @@ function shortage({ id, enclave, answer }: NodeReport, here: readonly NodeReport
 }
 
 /**
- * A voter is a process, so a restarted node has to take a seat again and learn what was decided. If another voter is
- * lost before that, no majority is left. Only a voter's view counts: other nodes may have an old list.
+ * Voting state lives in a process, so a restarted node has to become a voter again and learn past decisions. If another
+ * voter is lost before that, no majority is left. Only reports from voters count, because other nodes may have an old
+ * voter list.
  */
 function votersObjection({ id, enclave, answer }: NodeReport, here: readonly NodeReport[]): string | undefined {
   if (!answer?.voters?.running.includes(id)) return undefined;

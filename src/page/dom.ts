@@ -1,4 +1,4 @@
-// All DOM updates go through these helpers. They insert text, never HTML.
+// Helpers for building and updating the DOM. They insert text, never HTML.
 
 const SVG = 'http://www.w3.org/2000/svg';
 

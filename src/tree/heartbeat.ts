@@ -8,8 +8,8 @@ const SILENT_TICKS = SILENCE_MS / TICK_MS;
 
 /**
  * Pings the other end of a link, and reports when no bytes have arrived for too long. Bytes of an incomplete frame
- * count too. Silence is measured in ticks rather than elapsed time, so that a process that was paused reads its pending
- * input before it gives up on the link.
+ * count too. The timeout is counted in ticks rather than elapsed time. That way, a process that was paused reads its
+ * pending input before it gives up on the link.
  */
 export class Heartbeat {
   readonly #link: Pick<Link, 'bytesReceived' | 'ping'>;

@@ -3,10 +3,10 @@ import type { Version } from '../version.js';
 /**
  * A value and its metadata. `bytes` must never be modified.
  *
- * An entry whose version has `isDeletion` set has no value. It hides older writes until they would have expired.
+ * A deletion (see `isDeletion`) is an entry without a value. It hides older writes until they would have expired.
  *
- * An entry may replace a value with a later expiry, which an offline replica may still store. When such an entry
- * expires, it remains as a **marker**: the key and version without the bytes. Only repair sees markers.
+ * An entry may replace a value that has a later expiry, and an offline replica may still store that value. So when such
+ * an entry expires, it remains as a **marker**: the key and version without the bytes. Only repair sees markers.
  */
 export interface Entry {
   readonly key: string;
@@ -69,11 +69,11 @@ export interface KeyPage {
  */
 export interface Store {
   /**
-   * Applies a write unless a newer version is stored. The store copies `entry.bytes` if they are a slice of a larger
-   * buffer, and otherwise keeps them, so they must not be modified.
+   * Applies a write unless a newer version is stored. The store may keep a reference to `entry.bytes`, so don't modify
+   * them afterwards. A slice of a larger buffer is copied.
    *
-   * @param isNew whether no other replica has the write yet. New writes can't use the capacity reserved for replicated
-   * ones
+   * @param isNew true if no other replica has the write yet. Some capacity is reserved for writes that other replicas
+   * have already accepted, and new writes can't use it.
    */
   put(entry: Entry, isNew?: boolean): PutOutcome;
   /** Returns the key's value. Hides deletions. */
@@ -82,7 +82,9 @@ export interface Store {
   entry(key: string): Entry | undefined;
   /** Returns the key's entry or its marker, for repair. */
   entryOrMarker(key: string): Entry | undefined;
-  /** An older version of the key may live until `untilMs` on another replica, so `lastVersion` must last that long. */
+  /**
+   * Makes `lastVersion` remember the key until `untilMs`, because another replica may have an older version until then.
+   */
   keepVersion(key: string, untilMs: number): void;
   /** Returns the key's expired version, if it is still remembered and nothing newer is stored. */
   expired(key: string): ExpiredVersion | undefined;

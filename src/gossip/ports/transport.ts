@@ -68,7 +68,7 @@ export type BootstrapOutcome =
   | { readonly kind: 'turned-away'; readonly reason: string }
   | { readonly kind: 'vacant' | 'failed'; readonly reason: string };
 
-/** Extends the timeout once the peer has accepted the connection, since it is then up and may just be busy. */
+/** A longer timeout that applies once the peer has accepted the connection. Such a peer is up and may just be busy. */
 export interface Patience {
   /** How long to wait for the response after the connection is accepted. */
   readonly answerMs: number;

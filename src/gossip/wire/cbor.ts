@@ -33,7 +33,8 @@ const library = new Encoder({
 }) as Encoder & { useBuffer(buffer: Uint8Array): void };
 
 /**
- * After encoding a larger item, we replace the library's buffer. Otherwise it would retain four times the item's size.
+ * After encoding an item larger than this, we replace the library's buffer. Otherwise the library would retain four
+ * times the item's size.
  */
 const MAX_KEPT_BYTES = 64 * 1024;
 
@@ -115,8 +116,8 @@ class Scan {
   }
 
   /**
-   * Reads the argument of a definite-length head. Returns `NaN` for an unsupported head, which fails all the checks
-   * above.
+   * Reads the argument of a definite-length head. Returns `NaN` for an unsupported head, so that the caller's range
+   * checks fail.
    */
   #argument(info: number): number {
     if (info < 24) return info;

@@ -34,10 +34,7 @@ export const MAX_MESSAGE_BYTES: number =
  */
 export const MAX_MESSAGE_VALUES = 8192;
 
-/**
- * Maximum number of JSON values in a batch of writes. A message of at most this many characters is always within the
- * limit.
- */
+/** Maximum number of JSON values in a batch of writes. A batch with at most this many characters can't exceed it. */
 export const MAX_PUTS_VALUES = 65_536;
 
 /** Maximum number of writes in a CBOR message. */

@@ -69,11 +69,11 @@ export interface Seat {
   /** From 1 to `size`, or 0 if the node has given up its slot. */
   readonly place: number;
   /**
-   * When the node took the slot, in milliseconds of cluster time. If two nodes hold the same slot, the earlier one
-   * keeps it.
+   * When the node took the slot, in milliseconds of cluster time. If two nodes claim the same slot, the node that took
+   * it first keeps it.
    */
   readonly since: number;
-  /** Id of the task for which a provisioner started the node, if any. Contains only letters, digits and hyphens. */
+  /** Id of the task that started this node through a provisioner, if any. Contains only letters, digits and hyphens. */
   readonly start?: string;
 }
 
@@ -113,7 +113,7 @@ export interface Task {
   readonly steps: readonly TaskStep[];
   /** Increases with each change. */
   readonly revision: number;
-  /** Both times are cluster time, in milliseconds. */
+  /** `beganMs` and `changedMs` are in cluster time. */
   readonly beganMs: number;
   readonly changedMs: number;
 }
@@ -299,8 +299,8 @@ export interface PingReqMessage extends MessageBase {
 }
 
 /**
- * The result of an indirect probe, with the message id of the PINGREQ. It is sent as a separate request, because a slow
- * response to the PINGREQ would delay probes of the helper, which share the same connections.
+ * The result of an indirect probe, with the message id of the PINGREQ. It is sent as a separate request. Holding the
+ * PINGREQ's response open would delay the requester's own probes of the helper, which use the same connections.
  */
 export interface PingAckMessage extends MessageBase {
   readonly type: 'PINGACK';
@@ -320,8 +320,8 @@ export interface ConsentMessage extends MessageBase {
 }
 
 /**
- * A request between the two nodes of a migration. The receiver accepts the message if it complies, and otherwise
- * declines it.
+ * A request between the two nodes of a migration. The receiver accepts the message if it does what is asked, and
+ * otherwise declines it.
  *
  * - `begin`: the receiver starts replacing `source`.
  * - `cancel`: the receiver abandons the migration.
@@ -420,7 +420,7 @@ export interface OtherCluster {
   readonly identity: ClusterIdentity;
   /** The seed started this cluster because it found no other. */
   readonly isProvisional: boolean;
-  /** The joiner was a member at the same address, or that address is one of the seed's own seeds. */
+  /** The joiner was a member at the same address, or the seed's own seed list includes the joiner's address. */
   readonly knowsYou: boolean;
   /**
    * The seed is configured for the joiner's cluster: one of its own seeds is in that cluster, or both nodes have the

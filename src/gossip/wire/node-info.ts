@@ -160,7 +160,7 @@ export function hostOnTheWire(host: string): string {
   return host.includes(':') ? `[${host}]` : host;
 }
 
-/** Limits for responses that list nodes, which are the responses to join requests and SYNCs. */
+/** Limits for responses that list nodes (to join requests and SYNCs). */
 export const NODE_LIST_BOUNDS: { readonly maxBytes: number; readonly maxValues: number } = {
   maxBytes: MAX_BOOTSTRAP_ANSWER_BYTES,
   maxValues: MAX_BOOTSTRAP_ANSWER_VALUES,

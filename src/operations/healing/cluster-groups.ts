@@ -114,8 +114,8 @@ export class ClusterGroups implements Groups {
   }
 
   /**
-   * Whether this node has met no other node since it started, and no operator has resumed healing. Managers that it
-   * started might be isolated too, and start more managers in an endless chain.
+   * Whether this node may be isolated: it has met no other node since it started, and no operator has resumed healing.
+   * Any managers it started could be isolated too and start more managers, in an endless chain.
    */
   #mayBeLost(name: string): boolean {
     return !this.#hasMetOthers && this.#orderOf(name)?.kind !== RESUME;
@@ -259,8 +259,8 @@ function placeIn(target: string): number {
 }
 
 /**
- * The state of a slot: that of its current or last known holder, `starting` while a new manager is being started, or
- * `missing` if no holder is known.
+ * The state of a slot. This is the member state of its current or last holder, `starting` while a new manager is being
+ * started, or `missing` if no holder is known.
  */
 export type PlaceState = MemberState | 'starting' | 'missing';
 

@@ -42,7 +42,10 @@ export class Healer {
   #isLooking = false;
   #isLeaving = false;
   #sizesAgree = true;
-  /** Backoff for starts, set if other managers didn't consent or a supposedly dead manager answered. */
+  /**
+   * No manager is started before this time. Set if other managers didn't consent, or if a supposedly dead manager
+   * answered.
+   */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: HealerParts, own: Place) {
@@ -67,7 +70,8 @@ export class Healer {
   }
 
   /**
-   * Releases the slot immediately on shutdown. Otherwise a later holder might still step down in favour of this node.
+   * Releases the slot immediately on shutdown. Otherwise this node's successor might still see it as the holder and
+   * step down.
    */
   stop(): void {
     if (!this.#isLeaving) this.giveUp();
@@ -115,7 +119,8 @@ export class Healer {
   async #look(): Promise<void> {
     const { clock, self } = this.#parts;
     const group = this.#group;
-    // Advance the clock, so that a node that starts later is always junior, regardless of its wall clock.
+    // Advance the clock past every known seat, so that a later node always ranks below earlier ones, whatever its wall
+    // clock says.
     for (const { seat } of group?.managers ?? []) clock.follow({ ms: seat.since, logical: 0 });
     // Announce the seat even if this node will have to yield, so that other managers learn which task started it.
     if (self.seat === undefined) return this.#isLetIn ? this.#takePlace() : undefined;
@@ -208,7 +213,7 @@ export class Healer {
     return group !== undefined && this.#parts.groups.acts(group).some((act) => act.by === by && act.place === place);
   }
 
-  /** Whether none of the dead holders of the empty slots answers. */
+  /** Probes the dead holders of the empty slots, and returns true if none of them answers. */
   async #areGone({ managers, holders }: GroupNow): Promise<boolean> {
     const dead = managers.flatMap(({ member, seat }) =>
       member?.state === 'dead' && !holders.has(seat.place) ? [member] : [],
@@ -291,8 +296,8 @@ export interface FormerManagersParts {
  * Removes dead managers that have been replaced, since they count towards quorums until then.
  *
  * The replacement must be ready, which means it has the data. In addition, the old process must have provably exited,
- * or a majority of nodes must have outlived it. A cut-off minority also replaces the other managers, and must not
- * remove the rest of the cluster.
+ * or a majority of nodes must have outlived it. Without this rule, a cut-off minority could replace the other managers
+ * and then remove the rest of the cluster.
  */
 class FormerManagers {
   readonly #parts: FormerManagersParts;

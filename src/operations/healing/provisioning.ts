@@ -68,8 +68,9 @@ export class Provisioning {
   }
 
   /**
-   * Destroys the leftovers of surplus managers, which lost their slot to an earlier holder and then left or died. The
-   * manager that started the surplus node cleans up, or else the slot's holder does. Both are sure to know the node.
+   * Destroys the resources of surplus managers, which lost their slot to an earlier holder and then left or died. The
+   * manager that started the surplus node does this, with the slot's holder as the fallback, because both are sure to
+   * know the node.
    */
   destroySurplus({ managers, holders }: GroupNow): void {
     const { gossip, self } = this.#parts;

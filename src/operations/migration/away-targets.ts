@@ -66,8 +66,8 @@ export class AwayTargets {
       runner.note(task, [...task.steps, { name: 'end', state: 'failed', detail }], 'failed');
       return Number.POSITIVE_INFINITY;
     }
-    // Other nodes may still reach the target, so only mark it as down if the task hasn't changed since this node lost
-    // it.
+    // Other nodes may still reach the target. Report the target as down only if the task hasn't changed since this node
+    // lost contact with it.
     const lostMs = clock.monotonicMs() - (gossip.members.get(task.by)?.sinceMs ?? Number.POSITIVE_INFINITY);
     const step = task.steps.at(-1);
     if (step?.state === 'running' && step.detail !== AWAY && unchangedMs >= lostMs) {

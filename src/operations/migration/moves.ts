@@ -48,7 +48,10 @@ export interface MoveParts {
   readonly answer: () => NodeAnswer;
   /** The replication factor. */
   readonly replication: number;
-  /** Maximum age of a migration that is resumed after a restart, and how long the other node may be down. */
+  /**
+   * How long the other node may be down before the migration is aborted. Also the maximum age of a migration that can
+   * be resumed after a restart.
+   */
   readonly abortAfterMs: number;
   /** Stops this node gracefully. */
   readonly stop: (why: string) => void;
@@ -314,8 +317,8 @@ export class Moves {
   }
 
   /**
-   * Handles a completed migration that replaced this node. If the node left gracefully, a process started afterwards is
-   * a normal member. If it was down during the cutover, it must still leave once.
+   * Handles a completed migration that replaced this node. If the node left gracefully, any later process is a normal
+   * member. If the node was down during the cutover, it still has to leave once after it comes back.
    */
   #wasReplaced(task: Task): void {
     const { clock, gossip, runner } = this.#parts;

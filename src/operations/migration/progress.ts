@@ -49,7 +49,8 @@ export class Progress {
     const rate = seconds > 0 ? Math.max(0, bytes - this.#former.bytes) / seconds : 0;
     const speed = `${sizeText(rate)}/s`;
     if (wanted === undefined) return `${values} keys, ${sizeText(bytes)}, ${speed}`;
-    // Both sides keep writing and expiring values, so only an anti-entropy session can finish the job.
+    // Writes and expiries continue on both sides, so the byte count can't tell when the nodes are in sync. Only an
+    // anti-entropy session can.
     if (bytes >= wanted.bytes) return `${values} keys, ${sizeText(bytes)}, comparing`;
     const isMoving = rate > 0 && nowMs - this.#last.sinceMs < STALLED_MS;
     const left = isMoving ? `, ${Math.ceil((wanted.bytes - bytes) / rate)} s left` : '';

@@ -180,7 +180,8 @@ export type Reached = (point: string) => Promise<void>;
 const AGAIN_MS = 10_000;
 
 /**
- * This node's migration record. Retries a failed deletion until it succeeds, so that a restart can't resume the record.
+ * This node's migration record. A failed deletion is retried until it succeeds, so that a restart can't resume a
+ * migration that is over.
  */
 export class OwnRecord {
   readonly #memory: MoveMemory;

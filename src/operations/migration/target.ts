@@ -72,7 +72,8 @@ export class TargetMove {
   }
 
   /**
-   * Called when other nodes have marked the migration as failed. It still continues if the source has started to leave.
+   * Called when other nodes have marked the migration as failed. The migration continues anyway if the source has
+   * started to leave.
    */
   wasGivenUp(): void {
     this.#isGivenUp = true;
@@ -96,7 +97,8 @@ export class TargetMove {
       // The work is done, so the old record is only needed if it holds a manager seat.
       if (record.payload.seat === undefined) await this.#parts.memory.forget();
     }
-    // A cancellation in the previous phase was already confirmed, so honour it even if the cutover is next.
+    // A cancellation during the previous phase was already confirmed to the operator, so honour it even if the cutover
+    // is next.
     if (this.#isCancelled) return CANCELLED;
     this.#record = record;
     await this.#parts.reached(`after checkpoint ${record.phase}`);
@@ -181,7 +183,7 @@ export class TargetMove {
     return { state: 'done', detail: `the new node is L${seat.place} of ${seat.group}` };
   }
 
-  /** Waits until the migration is cleared to continue. Returns the reason if it isn't. */
+  /** Waits until it is decided whether the migration may continue. Returns the reason if it may not. */
   async #decided(): Promise<string | undefined> {
     const { abortAfterMs, clock } = this.#parts;
     const patienceMs = { declined: PATIENCE_MS, gone: abortAfterMs };
@@ -253,8 +255,8 @@ export class TargetMove {
   }
 
   /**
-   * Whether a competing migration of the same source wins. A source that is down can't choose, so a migration that has
-   * reached the cutover wins, or else the one with the lower id.
+   * Whether this migration has to yield to another migration of the same source. A source that is down can't choose
+   * between them. The winner is the migration that has reached the cutover, or else the migration with the lower id.
    */
   #isSecond(): boolean {
     const { gossip } = this.#parts;

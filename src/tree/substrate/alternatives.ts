@@ -35,8 +35,8 @@ function byCapacity(rng: Rng, candidates: readonly Candidate[]): Candidate[] {
 /** A substrate with fewer children than this doesn't redirect new ones to balance load. */
 export const MIN_CHILDREN = 16;
 /**
- * A new child is redirected if another member's free capacity exceeds this node's by more than the slack. This is the
- * minimum slack.
+ * A new child is redirected if another member has more free capacity than this node, by more than a margin called the
+ * slack. This is the minimum slack.
  */
 export const MIN_SLACK = 4;
 /** The slack as a fraction of this node's child count, used if the result exceeds `MIN_SLACK`. */

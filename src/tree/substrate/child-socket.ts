@@ -12,7 +12,7 @@ import {
   type GoodbyeReason,
 } from './child-state.js';
 
-/** The rate limit for frames from one child. */
+/** The rate limit for frames from one child, and the burst allowed after an idle period. */
 export const FRAMES_PER_SECOND = 10_000;
 export const FRAME_BURST = 20_000;
 

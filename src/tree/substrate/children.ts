@@ -99,7 +99,7 @@ export class ChildrenRelease {
   readonly over: Promise<void>;
   readonly #clock: Clock;
   readonly #children: Children;
-  /** Two at most. */
+  /** Holds at most two timers. */
   readonly #timers: Timer[] = [];
   #resolveOver: () => void = () => undefined;
 

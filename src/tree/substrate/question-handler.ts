@@ -81,8 +81,8 @@ export class QuestionHandler {
   }
 
   /**
-   * If a child's cluster clock is behind, the entries it sends would expire too early. The responses to its other
-   * requests correct its clock.
+   * Checks that a request with entries is recent. If a child's cluster clock is behind, the entries it sends would
+   * expire too early. The responses to its other requests correct its clock.
    */
   #isRecent({ op, from, clusterMs }: ReplicaRequest, body: Uint8Array): boolean {
     return op !== 'give' || clusterMs === undefined || this.#age.admitsData(from, clusterMs, body.byteLength);

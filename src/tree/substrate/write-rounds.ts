@@ -33,7 +33,9 @@ export class WriteRounds {
   readonly #gossip: Gossip;
   readonly #children: Children;
   readonly #copies: Counter;
-  /** The writes for the next round. Exceeds the two limits only by what arrives in one turn of the event loop. */
+  /**
+   * The writes for the next round. Can exceed the queue limits, but only by what arrives in one turn of the event loop.
+   */
   #waiting: WriteDown[] = [];
   #waitingBytes = 0;
   #sending: Iterator<void> | undefined;

@@ -56,11 +56,11 @@ export class Attachment implements ParentListener, SearchListener {
   #hasSaidGoodbye = false;
   /** Previous parents whose links are still closing, which takes at most a second. */
   readonly #former = new Set<Parent>();
-  /** Why and since when (in monotonic time) a new parent is needed. `undefined` if none is needed. */
+  /** Why a new parent is needed, and since when (in monotonic time). `undefined` if none is needed. */
   #departure: { readonly cause: Departure; readonly sinceMs: number } | undefined;
   /** The backoff timer between searches. */
   #pause: Timer | undefined;
-  /** Both counters count consecutive occurrences. */
+  /** The number of consecutive failed searches, and of consecutive brief attachments. */
   #failedSearches = 0;
   #briefAttachments = 0;
   #isStopped = false;

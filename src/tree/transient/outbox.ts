@@ -251,7 +251,7 @@ export class Outbox {
     return this.#writes.size >= MAX_OUTBOX_WRITES || this.#bytes >= MAX_OUTBOX_BYTES;
   }
 
-  /** Each write keeps one ACK more than this, because an ACK may be revoked. */
+  /** The largest possible quorum. Each write keeps one more ACK than this, because an ACK may be revoked. */
   get #largestQuorum(): number {
     return quorumSize(Number.POSITIVE_INFINITY, this.#options.replication);
   }

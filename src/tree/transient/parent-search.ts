@@ -127,8 +127,8 @@ export class ParentSearch {
   #round: Round | undefined;
   #greeted: UpstreamLink | undefined;
   /**
-   * True if a candidate has redirected this node since it was last attached. A second redirect could send it back to
-   * the first candidate.
+   * True if a candidate has redirected this node since it was last attached. Only one redirect is allowed, because a
+   * second could send this node back to the first candidate.
    */
   #isRedirected = false;
   #nextTimer: Timer | undefined;
@@ -305,7 +305,8 @@ export class ParentSearch {
     if (round === undefined) return;
     if (reason === MORE_ROOM_ELSEWHERE && !this.#isRedirected) {
       this.#isRedirected = true;
-      // This candidate has capacity too, and its alternative may be unreachable from here, so retry it last.
+      // This candidate still has capacity, and its alternative may be unreachable from here, so try it again at the
+      // end.
       round.tried.delete(formatSeed(target.address));
       round.waiting.push(target);
     }

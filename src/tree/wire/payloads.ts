@@ -290,8 +290,8 @@ function readView(payload: JsonObject): ViewFrame | undefined {
 }
 
 /**
- * The location of a candidate's `room` on the wire. It is nested under `x` in a goodbye, which older nodes also read,
- * and is a plain field in a view.
+ * Where a candidate's capacity (`room`) goes on the wire. In a goodbye, which older nodes also read, it is nested under
+ * `x`. In a view it is a plain field.
  */
 type RoomPlace = 'extension' | 'plain';
 
