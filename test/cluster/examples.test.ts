@@ -19,23 +19,23 @@ async function outputOf(command: string, ...args: string[]): Promise<string> {
   return (await run(command, args, { env: environment() })).stdout;
 }
 
-test('the examples do what they say, with the built client', async () => {
+test('the handover and presence examples work with the built client', async () => {
   const [handover, presence] = await Promise.all([
     outputOf(process.execPath, 'examples/handover.mjs'),
     outputOf(process.execPath, 'examples/presence.mjs', '4s'),
   ]);
   expect(handover).toBe("received { title: 'What I found', pages: 3 }\n");
   expect(presence).toBe(
-    "present: 10\nnine have stopped: this goes on when they are gone, after 4s\npresent: [ 'workers/0' ]\n",
+    "present: 10\nnine workers stopped; waiting for their keys to expire in 4s\npresent: [ 'workers/0' ]\n",
   );
   expect(await node.client.exists('handover/report')).toBe(true);
 });
 
-/** The tasks that were done, by workers that ran side by side. */
+/** The tasks that the workers reported as done. */
 const doneIn = (outputs: readonly string[]): string[] =>
   [...outputs.join('').matchAll(/^done (.*)$/gm)].map(([, task = '']) => task);
 
-test('workers do every task once, in JavaScript and in Python', async ({ skip }) => {
+test('JavaScript and Python workers run every task exactly once', async ({ skip }) => {
   const tasks = Array.from({ length: 9 }, (_, i) => `task ${i}`);
   await Promise.all(tasks.map((task) => node.client.create(`queue/${task}`, task)));
   const javaScript = [1, 2, 3].map(() => outputOf(process.execPath, 'examples/queue.mjs'));
@@ -45,18 +45,18 @@ test('workers do every task once, in JavaScript and in Python', async ({ skip })
   });
   const outputs = await Promise.all([...javaScript, python]);
   expect(doneIn(outputs.map((output) => output ?? '')).sort()).toEqual(tasks);
-  skip(outputs.at(-1) === undefined, 'there is no Python here');
+  skip(outputs.at(-1) === undefined, 'Python is not installed');
 });
 
-test('the task of a worker that died is done by another one', async () => {
+test('another worker picks up the task of a dead worker', async () => {
   await node.client.create('queue/left', 'left');
   await node.client.create('claims/queue/left', 'of the one that died', { ttl: 2 });
   expect(doneIn([await outputOf(process.execPath, 'examples/queue.mjs')])).toEqual(['left']);
 });
 
-test('Python reads what it has written', async ({ skip }) => {
+test('the Python example reads back its own write', async ({ skip }) => {
   const output = await outputOf('python3', 'examples/notes.py').catch((error: NodeJS.ErrnoException) => {
-    skip(error.code === 'ENOENT', 'there is no Python here');
+    skip(error.code === 'ENOENT', 'Python is not installed');
     throw error;
   });
   expect(output).toMatch(/^from Python for \d+ s\n$/);

@@ -15,7 +15,7 @@ const CLIENTS = 6;
 const OPERATIONS_EACH = 40;
 const WRITE_TIMEOUT_S = 2;
 
-/** Keys that are written and read alike. */
+/** Keys that share the same TTLs and writers. */
 interface KeyGroup {
   readonly keys: readonly string[];
   readonly ttlSeconds: readonly number[];
@@ -40,7 +40,7 @@ describe('the history of three nodes, one of which is killed and restarted', () 
     else await client.write(pick(rng, group.writers), key, `v${++values}`, pick(rng, group.ttlSeconds));
   };
 
-  /** Lets all clients do their operations side by side; `meanwhile` begins when half of them are done. */
+  /** Runs all clients concurrently. `meanwhile` starts when half of the operations are done. */
   const burst = async (groups: readonly KeyGroup[], meanwhile?: () => Promise<unknown>): Promise<void> => {
     let done = 0;
     let event: Promise<unknown> | undefined;
@@ -54,13 +54,13 @@ describe('the history of three nodes, one of which is killed and restarted', () 
     await event;
   };
 
-  /** Writes each key on all nodes at once, so that the writes reach each node in another order. */
+  /** Writes each key on all nodes at once, so that each node sees the writes in a different order. */
   const contend = async (keys: readonly string[]): Promise<void> => {
     const writes = keys.flatMap((key) => cluster.nodes.map((node) => client.write(node, key, `v${++values}`, 30)));
     await Promise.all(writes);
   };
 
-  /** Reads a value of this TTL everywhere until it has expired everywhere. */
+  /** Writes a value with this TTL, then polls until it has expired on every node. */
   const outlive = async (node: NodeProcess, ttlSeconds: number): Promise<void> => {
     const key = `marker-${++values}`;
     await client.write(node, key, key, ttlSeconds);
@@ -70,10 +70,11 @@ describe('the history of three nodes, one of which is killed and restarted', () 
     }, `${key} to expire`);
   };
 
-  it(`shows no violation (with HISTORY_SEED=${SEED})`, async () => {
+  it(`has no violations (HISTORY_SEED=${SEED})`, async () => {
     const [first, doomed, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
     const anywhere = { keys: names('any', 8), ttlSeconds: [1, 1, 2, 30], writers: cluster.nodes };
-    // A node that is killed leaves writes behind that reached a quorum and not everybody. Those of the others reach both.
+    // A killed node can leave writes that reached a quorum but not every node. Writes on the two survivors always reach
+    // both.
     const steady = { keys: names('steady', 6), ttlSeconds: [1, 30, 30], writers: [first, third] };
     const late = { keys: names('late', 20), ttlSeconds: [1, 30, 30], writers: cluster.nodes };
 
@@ -85,7 +86,7 @@ describe('the history of three nodes, one of which is killed and restarted', () 
     await cluster.complete();
     await burst([anywhere, late]);
     await contend(late.keys);
-    // As long as any message of a write is tried for, so that none is under way when it is over.
+    // Wait out the write timeout. Retries stop by then, so no write is still in flight afterwards.
     await outlive(first, WRITE_TIMEOUT_S);
 
     const sinceMs = Date.now();
@@ -101,7 +102,7 @@ describe('the history of three nodes, one of which is killed and restarted', () 
     expectEventful(operations, doomed);
   });
 
-  /** A history in which nothing happened would satisfy every rule. */
+  /** Guards against an empty history, which would satisfy every rule. */
   const expectEventful = (operations: readonly Operation[], restarted: NodeProcess): void => {
     const reads = operations.filter((operation) => operation.kind === 'read');
     const found = reads.filter((read) => read.value !== undefined);

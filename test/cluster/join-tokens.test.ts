@@ -10,7 +10,7 @@ import { ProcessCluster } from '../support/process-cluster.js';
 
 const SECRET = 'a secret of this test';
 
-describe('three nodes that take in only whom they know, and who has a join token', () => {
+describe('three nodes with --join-policy token', () => {
   const cluster = new ProcessCluster({
     REPRAM_PROFILE: 'local',
     REPRAM_CLUSTER_SECRET: SECRET,
@@ -31,7 +31,7 @@ describe('three nodes that take in only whom they know, and who has a join token
     await rm(directory, { recursive: true, force: true });
   });
 
-  it('a member that is killed for good is replaced by a new node with a token, which also returns without it', async () => {
+  it('a new node with a token replaces a dead member, and rejoins after a restart although the token is used up', async () => {
     expect(await first.put('before', 'x')).toBe(201);
     await third.kill();
     await cluster.complete([first, second]);

@@ -15,7 +15,7 @@ describe('lifecycle', () => {
   };
   afterEach(() => cluster.stop());
 
-  it('a seed that knows nobody is found again after it was killed and restarted', async () => {
+  it('the cluster reconnects to a restarted seed that has no peers configured', async () => {
     fresh({ REPRAM_PROFILE: 'local' });
     const port = await freePort();
     const seed = await cluster.add('seed', port).start();
@@ -28,16 +28,16 @@ describe('lifecycle', () => {
     await cluster.complete();
   });
 
-  it('a node whose seeds come up later finds them without waiting for the recovery tick', async () => {
+  it('a node finds seeds that start later without waiting for the recovery tick', async () => {
     fresh();
     const port = await freePort();
     const early = await cluster.add('early', await freePort(), { REPRAM_PEERS: `127.0.0.1:${port}` }).start();
-    await eventually(async () => (await early.put('alone', 'x')) === 201, 'the node to begin a cluster');
+    await eventually(async () => (await early.put('alone', 'x')) === 201, 'the node to start a new cluster');
     await cluster.add('late', port).start();
     await cluster.complete();
   });
 
-  it('a node that runs alone lets others join after its package was replaced on disk', async () => {
+  it('a single node still accepts joins after its package is replaced on disk', async () => {
     fresh();
     const installed = await mkdtemp(resolve('build/installed-'));
     await cp(dirname(CLI), installed, { recursive: true });
@@ -51,27 +51,27 @@ describe('lifecycle', () => {
     await cluster.complete();
   });
 
-  it('a second signal ends a node that is still draining', async () => {
+  it('a second signal stops a node that is still draining', async () => {
     fresh();
     const node = await cluster.add('stuck', await freePort()).start();
     const upload = request(`${node.url}/v1/data/slow`, { method: 'PUT', headers: { 'content-length': '100' } });
     upload.on('error', () => undefined);
     upload.write('half');
-    await eventually(async () => (await node.metric('repram_bodies_held_bytes')) === 4, 'the upload to begin');
+    await eventually(async () => (await node.metric('repram_bodies_held_bytes')) === 4, 'the upload to start');
     node.signal('SIGTERM');
     await eventually(() => node.log.includes('draining'), 'draining');
     node.signal('SIGTERM');
     expect(await node.exited()).toBe(143);
   });
 
-  it('a port that is taken ends the start with exit code 69 and says why', async () => {
+  it('a node exits with 69 and explains why if its port is in use', async () => {
     fresh();
     const holder = createServer();
     const port = await listening(holder);
     const node = cluster.add('late', port);
     await node.spawn();
     expect(await node.exited()).toBe(69);
-    expect(node.log).toContain(`cannot bind 127.0.0.1:${port}: another process listens there`);
+    expect(node.log).toContain(`cannot bind 127.0.0.1:${port}: another process is already listening on it`);
     holder.close();
   });
 });

@@ -8,10 +8,10 @@ import { ProcessCluster } from '../support/process-cluster.js';
 
 const ME = { name: 'test', version: '1' };
 
-/** An agent with the client of an SDK. */
+/** An agent that uses an MCP SDK client. */
 class Agent {
   readonly #client;
-  /** What the server said and is no message of the protocol, among others. */
+  /** Client errors, including any server output that isn't a protocol message. */
   readonly faults: Error[] = [];
 
   constructor(client) {
@@ -35,7 +35,7 @@ class Agent {
   }
 }
 
-/** With an MCP server in a process of its own. */
+/** Creates an agent that talks to its own MCP server process over stdio. */
 function withProcess(env: Readonly<Record<string, string>>): Promise<Agent> {
   const variables = { PATH: process.env['PATH'] ?? '', REPRAM_LOG_LEVEL: 'debug', ...env };
   const [command, args] = [process.execPath, [CLI, 'mcp']];
@@ -65,7 +65,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-test('agents read, find and await what others leave, with a node of their own or that of others', async () => {
+test("agents read, list and wait for each other's values, through an embedded or a remote node", async () => {
   for (const [writer, reader] of [[embedded, remote] as const, [remote, embedded] as const]) {
     const key = writer === embedded ? 'notes/ü 1' : 'notes/2';
     const awaited = reader.call('wait', { key });
@@ -85,7 +85,7 @@ test('agents read, find and await what others leave, with a node of their own or
   expect(await remote.call('retrieve', { key: 'nobody' })).toBe('null — key not found or expired');
 });
 
-test('two agents that know a URL each, of different nodes, hand over ten notes', async () => {
+test('two agents connected to different nodes by URL hand over ten notes', async () => {
   const received = [];
   let after: string | undefined;
   for (let i = 0; i < 10; i++) {
@@ -98,7 +98,7 @@ test('two agents that know a URL each, of different nodes, hand over ten notes',
   expect(received).toEqual(Array.from({ length: 10 }, (_, i) => `note ${i}`));
 });
 
-test('an inbox gives its notes one by one, and says so when it is empty', async () => {
+test('an inbox returns its notes one by one, and reports when it is empty', async () => {
   for (const name of ['b', 'a']) await byUrl.call('store', { key: `inbox/ada/${name}`, data: name });
   for (const name of ['a', 'b']) {
     const key = `inbox/ada/${name}`;
@@ -107,7 +107,7 @@ test('an inbox gives its notes one by one, and says so when it is empty', async 
     expect(await byUrlToo.call('delete', { key })).toEqual({ deleted: true });
   }
   expect(await byUrlToo.call('wait', { prefix: 'inbox/ada/', timeout_seconds: 1 })).toBe(
-    'null — nothing under this prefix after 1 s',
+    'null — no value under this prefix after 1 s',
   );
   expect(agents().flatMap(({ faults }) => faults)).toEqual([]);
 });

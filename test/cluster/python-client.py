@@ -1,6 +1,6 @@
 """
-Tests of clients/python/repram.py against real nodes. `NODES` tells their URLs and processes, as JSON; the argument
-names a class.
+Tests of clients/python/repram.py against real nodes. `NODES` lists their URLs and process ids as JSON. The
+argument is the test class to run.
 """
 
 import http.client
@@ -27,7 +27,7 @@ from repram import connect  # noqa: E402
 NODES = json.loads(os.environ["NODES"])
 URLS = [node["url"] for node in NODES]
 
-# Line ends of all kinds, what URLs and JSON escape, and what is longer in UTF-16.
+# All kinds of line endings, characters that URLs and JSON escape, and one that needs a surrogate pair in UTF-16.
 ODD = "a/b ?#%&+=;:@'\"\\<>\r\n\t\x85\u2028é😀"
 
 
@@ -38,7 +38,7 @@ class Silent(BaseHTTPRequestHandler):
 
 @contextmanager
 def served(handler):
-    """A server on loopback, which ends with the block."""
+    """Runs a server on loopback for the duration of the block."""
     server = ThreadingHTTPServer(("127.0.0.1", 0), handler)
     threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
     try:
@@ -50,7 +50,7 @@ def served(handler):
 
 @contextmanager
 def through(proxy, variable):
-    """Has the environment name a proxy. Whatever is looked up, nothing else is asked."""
+    """Sets a proxy variable. Every name resolves to the proxy, so no other host is contacted."""
     found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", int(proxy.split(":")[2])))]
     environment = {variable: proxy.replace("//", "//me:secret@"), "no_proxy": ""}
     with mock.patch.dict(os.environ, environment), mock.patch("socket.getaddrinfo", return_value=found):
@@ -58,7 +58,7 @@ def through(proxy, variable):
 
 
 def way_to_node(loses):
-    """Stands between a client and the first node, and loses the answers to those requests of which `loses` says so."""
+    """Returns a handler that forwards to the first node, and drops the response if `loses(method)` is true."""
 
     class Way(Silent):
         protocol_version = "HTTP/1.1"
@@ -89,26 +89,26 @@ class Values(unittest.TestCase):
         self.repram = connect(URLS)
         self.addCleanup(self.repram.close)
 
-    def test_gives_back_text_bytes_and_json_as_they_were_written(self):
+    def test_round_trips_text_bytes_and_json(self):
         for value in (ODD, "", "\ufeffmarked"):
             self.assertTrue(self.repram.put("value", value).quorum)
             self.assertEqual(self.repram.get("value"), value)
         self.repram.put("value", b"\xff\x00")
         self.assertEqual(self.repram.get_bytes("value"), b"\xff\x00")
-        with self.assertRaisesRegex(repram.NotReadable, "'value' is not text"):
+        with self.assertRaisesRegex(repram.NotReadable, "'value' is not valid UTF-8"):
             self.repram.get("value")
         self.repram.put("value", {"any": ["json", None]})
         self.assertEqual(self.repram.get_json("value"), {"any": ["json", None]})
         self.assertIsNone(self.repram.get("nothing"))
 
-    def test_tells_the_lifetime_that_the_node_gave(self):
+    def test_reports_the_effective_ttl(self):
         written = self.repram.put("short", "x", ttl="1s")
         self.assertEqual((written.ttl, written.adjusted), (2, "raised"))
         entry = self.repram.get_entry("short", quorum=True)
         self.assertEqual((entry.ttl, entry.version), (2, written.version))
         self.assertLess(abs(entry.created_at.timestamp() - time.time()), 60)
 
-    def test_takes_keys_of_any_characters(self):
+    def test_accepts_any_characters_in_keys(self):
         keys = sorted(["odd/" + ODD, "odd/..", "odd/", "odd/%2F", "odd/\ue000"], key=str.encode)
         for key in [*keys, ".", ".."]:
             self.repram.put(key, key)
@@ -117,7 +117,7 @@ class Values(unittest.TestCase):
             self.assertEqual(list(self.repram.keys("odd/")), keys)
             self.assertEqual(list(self.repram.keys("odd/" + ODD)), ["odd/" + ODD])
 
-    def test_writes_under_a_condition(self):
+    def test_writes_conditionally(self):
         first = self.repram.create("one", "1", ttl=60)
         self.assertIsNone(self.repram.create("one", "2"))
         second = self.repram.replace("one", "2", etag=first)
@@ -140,7 +140,7 @@ class Values(unittest.TestCase):
         self.assertIsNone(self.repram.wait("no news", 0.3))
         self.assertLess(time.monotonic() - began, 8)
 
-    def test_watches_what_is_written_deleted_and_expires(self):
+    def test_watches_writes_deletions_and_expiry(self):
         self.repram.put("watched/old", "x")
         changes = self.repram.watch("watched/", existing=True, timeout="1m")
         self.assertEqual(next(changes).key, "watched/old")
@@ -153,7 +153,7 @@ class Values(unittest.TestCase):
         changes.close()
         self.assertEqual(list(self.repram.watch("nothing/", timeout=0.3)), [])
 
-    def test_serves_many_threads(self):
+    def test_works_from_many_threads(self):
         def use(number):
             for _ in range(5):
                 self.repram.put(f"thread/{number}", str(number))
@@ -162,7 +162,7 @@ class Values(unittest.TestCase):
         with ThreadPoolExecutor(8) as threads:
             list(threads.map(use, range(8)))
 
-    def test_ends_what_others_wait_for_when_it_is_closed(self):
+    def test_close_aborts_waits_and_releases_claims(self):
         client = connect(URLS)
         with ThreadPoolExecutor() as threads:
             claim = client.claim("closed")
@@ -174,31 +174,31 @@ class Values(unittest.TestCase):
         self.assertFalse(claim.held or claim.lost.is_set())
         self.assertIsNone(self.repram.get("closed", quorum=True))
 
-    def test_names_what_is_wrong_with_an_argument(self):
+    def test_explains_invalid_arguments(self):
         put, delete = self.repram.put, self.repram.delete
         for words, call in {
-            "a key is text, not 1": lambda: put(1, "x"),
-            "a key has 1 to 1024 bytes": lambda: put("é" * 600, "x"),
-            "half a surrogate pair": lambda: put("\ud800", "x"),
-            "ttl 'soon' is no time": lambda: put("a", "x", ttl="soon"),
-            "ttl 1.5 is not a whole number": lambda: put("a", "x", ttl=1.5),
-            "a value is text, bytes or JSON": lambda: put("a", object()),
-            "etag None is no version": lambda: delete("a", etag=None),
-            "a node is a URL": lambda: connect("ftp://localhost"),
-            "a token has letters": lambda: connect(token="two\r\nlines"),
-            "cannot read CAs from 'none.pem'": lambda: connect(ca_file="none.pem"),
+            "key must be a string; got 1": lambda: put(1, "x"),
+            "key must be 1 to 1024 bytes": lambda: put("é" * 600, "x"),
+            "unpaired surrogate": lambda: put("\ud800", "x"),
+            "'ttl' must be a duration .*; got 'soon'": lambda: put("a", "x", ttl="soon"),
+            "'ttl' must be a whole number of seconds; got 1.5": lambda: put("a", "x", ttl=1.5),
+            "value must be a string, bytes or JSON": lambda: put("a", object()),
+            "'etag' must be an entry.*; got None": lambda: delete("a", etag=None),
+            "invalid node URL .*: expected a URL": lambda: connect("ftp://localhost"),
+            "invalid token: expected only letters": lambda: connect(token="two\r\nlines"),
+            "cannot read CA file 'none.pem'": lambda: connect(ca_file="none.pem"),
         }.items():
             with self.subTest(words), self.assertRaisesRegex(repram.BadUsage, words):
                 call()
         with self.assertRaises(repram.TooLarge):
             put("a", bytes(11 * 1024 * 1024))
 
-    def test_takes_the_url_of_an_answer_for_that_of_its_node(self):
+    def test_accepts_a_value_url_as_the_node_url(self):
         with connect(URLS[0] + "/v1/data/some/key") as pasted:
             pasted.put("pasted", "x")
         self.assertEqual(connect(URLS[0]).get("pasted"), "x")
 
-    def test_says_of_a_busy_node_how_long_it_was_asked(self):
+    def test_reports_the_timeout_if_a_node_stays_busy(self):
         class Overloaded(Silent):
             calls = 0
 
@@ -213,11 +213,11 @@ class Values(unittest.TestCase):
                 self.wfile.write(b"Too many uploads")
 
         with served(Overloaded) as url, self.assertRaisesRegex(
-            repram.Busy, "answered 503: Too many uploads; it is busy for longer than the 0.5 s that were allowed"
+            repram.Busy, "returned 503: Too many uploads; cannot retry within the 0.5 s timeout"
         ):
             connect(url, timeout=0.5).get("a")
 
-    def test_says_what_answers_where_no_node_does(self):
+    def test_reports_a_server_that_is_not_a_node(self):
         class Page(Silent):
             def do_GET(self):
                 self.send_response(200)
@@ -225,13 +225,13 @@ class Values(unittest.TestCase):
                 self.wfile.write(b"<html>Log in")
 
         with served(Page) as url:
-            with self.assertRaisesRegex(repram.NotReachable, f"{url} is no REPRAM node, and answered 200$"):
+            with self.assertRaisesRegex(repram.NotReachable, f"{url} is not a REPRAM node: it returned 200$"):
                 connect(url).get("a")
             self.assertIsNone(connect([url, URLS[0]]).get("nothing"))
         with self.assertRaisesRegex(repram.NotReachable, "connection refused"):
             connect(url).get("a")
 
-    def test_makes_do_with_an_older_node(self):
+    def test_works_with_an_older_node(self):
         class Older(Silent):
             def do_PUT(self):
                 self.rfile.read(int(self.headers["Content-Length"]))
@@ -252,12 +252,12 @@ class Values(unittest.TestCase):
         with served(Older) as url:
             written = connect(url).put("old", "x", ttl=60)
             self.assertEqual((written.ttl, written.adjusted, written.version), (300, "raised", "2026-11-20T22:55:40Z"))
-            with self.assertRaisesRegex(repram.Refused, "answered 404"):
+            with self.assertRaisesRegex(repram.Refused, "returned 404"):
                 next(connect(url).watch())
             self.repram.put("older/1", "x")
             self.assertEqual(next(connect([url, URLS[0]]).watch("older/", existing=True)).key, "older/1")
 
-    def test_follows_to_the_node_that_has_taken_the_place_of_another(self):
+    def test_follows_a_redirect_from_a_replaced_node(self):
         class Former(Silent):
             def do_PUT(self):
                 self.rfile.read(int(self.headers["Content-Length"]))
@@ -275,7 +275,7 @@ class Values(unittest.TestCase):
             self.assertTrue(connect(url).replace("moved", "1", etag="*"))
         self.assertEqual(self.repram.get("moved", quorum=True), "1")
 
-    def test_goes_through_a_proxy_but_for_this_machine(self):
+    def test_uses_a_proxy_except_for_localhost(self):
         seen = []
 
         class Proxy(Silent):
@@ -300,7 +300,7 @@ class Claims(unittest.TestCase):
         self.repram = connect(URLS)
         self.addCleanup(self.repram.close)
 
-    def test_gives_a_name_to_one_thread_at_a_time(self):
+    def test_grants_a_claim_to_one_thread_at_a_time(self):
         holders, fences = [], []
 
         def take(client):
@@ -317,15 +317,15 @@ class Claims(unittest.TestCase):
         self.assertEqual(fences, sorted(set(fences)))
         self.assertEqual(len(fences), 15)
 
-    def test_tells_that_a_name_was_lost(self):
-        with self.assertRaisesRegex(repram.ClaimLost, "'lost' may have another holder"):
+    def test_reports_a_lost_claim(self):
+        with self.assertRaisesRegex(repram.ClaimLost, "lost the claim on 'lost'"):
             with self.repram.claim("lost", ttl=1) as held:
                 self.repram.put("lost", "by somebody")
                 self.assertTrue(held.lost.wait(10))
                 self.assertFalse(held.held)
         self.assertEqual(self.repram.get("lost", quorum=True), "by somebody")
 
-    def test_is_not_believed_after_the_program_stood_still(self):
+    def test_treats_a_claim_as_lost_after_a_long_pause(self):
         program = """if True:
             import sys, repram
             held = repram.connect().claim("still", ttl=1)
@@ -346,7 +346,7 @@ class Claims(unittest.TestCase):
 
 
 class Renewals(unittest.TestCase):
-    def test_keeps_a_name_for_longer_than_its_lifetime(self):
+    def test_keeps_a_claim_beyond_its_ttl(self):
         client = connect(URLS)
         with client.claim("kept", ttl=2, value="me") as held:
             self.assertIsNone(connect(URLS[1]).claim("kept", wait=2.5))
@@ -354,25 +354,25 @@ class Renewals(unittest.TestCase):
             self.assertTrue(held.held)
         self.assertIsNone(client.get("kept", quorum=True))
 
-    def test_finds_out_what_became_of_a_write_whose_answer_was_lost(self):
+    def test_recovers_claims_and_reports_writes_whose_response_was_lost(self):
         losses = []
         with served(way_to_node(lambda method: method in losses and not losses.remove(method))) as url:
             with connect(url) as client:
                 losses.append("PUT")
                 with client.claim("found", ttl=3, wait=0) as held:
                     losses.append("PUT")
-                    # Until it was renewed after that.
+                    # Wait long enough for the renewal whose response is lost, and for the next one.
                     self.assertFalse(held.lost.wait(2))
                     self.assertEqual(losses, [])
                 self.assertIsNone(client.get("found", quorum=True))
                 losses.append("PUT")
-                with self.assertRaisesRegex(repram.OutcomeUnknown, "whether 'unknown' was written"):
+                with self.assertRaisesRegex(repram.OutcomeUnknown, "'unknown' may or may not have been written"):
                     client.create("unknown", "x")
                 self.assertEqual(client.get("unknown", quorum=True), "x")
 
 
 class KilledNode(unittest.TestCase):
-    def test_is_left_for_the_next_one(self):
+    def test_fails_over_to_the_next_node(self):
         client = connect([URLS[2], *URLS[:2]])
         self.addCleanup(client.close)
         client.put("before", "x")
@@ -395,7 +395,7 @@ class HungNode(unittest.TestCase):
         os.kill(NODES[2]["pid"], signal.SIGSTOP)
         self.addCleanup(os.kill, NODES[2]["pid"], signal.SIGCONT)
 
-    def test_is_left_for_the_next_one_after_a_second(self):
+    def test_fails_over_to_the_next_node_after_a_second(self):
         def use(call):
             with connect([URLS[2], *URLS[:2]]) as client:
                 began = time.monotonic()
@@ -406,13 +406,13 @@ class HungNode(unittest.TestCase):
         with ThreadPoolExecutor() as threads:
             list(threads.map(use, calls))
 
-    def test_holds_nobody_for_longer_than_the_time_of_a_call(self):
+    def test_call_fails_at_its_timeout(self):
         began = time.monotonic()
-        with self.assertRaisesRegex(repram.NotReachable, "no answer within 0.5 s"):
+        with self.assertRaisesRegex(repram.NotReachable, "no response within 0.5 s"):
             connect(URLS[2], timeout=0.5).get("a")
         self.assertLess(time.monotonic() - began, 8)
 
-    def test_lets_nobody_believe_in_a_claim_for_longer_than_its_lifetime(self):
+    def test_claim_is_lost_if_it_cannot_be_renewed(self):
         os.kill(NODES[2]["pid"], signal.SIGCONT)
         client = connect(URLS[2])
         began = time.monotonic()
@@ -425,7 +425,7 @@ class HungNode(unittest.TestCase):
 
 
 class Token(unittest.TestCase):
-    def test_is_asked_for_and_shown(self):
+    def test_reports_a_bad_token_and_sends_the_configured_one(self):
         for status, token in ((401, ""), (403, "another-token-than-that")):
             for size in (1, 5_000_000):
                 with self.subTest(token=token, size=size), self.assertRaises(repram.Refused) as caught:
@@ -440,7 +440,7 @@ class Token(unittest.TestCase):
 
 
 class Https(unittest.TestCase):
-    def test_asks_for_a_certificate_of_the_ca(self):
+    def test_requires_a_certificate_from_the_ca(self):
         with self.assertRaisesRegex(repram.NotReachable, "certificate.*REPRAM_CA_FILE"):
             connect(URLS).get("a")
         with connect(URLS, ca_file=os.environ["CA_FILE"]) as client:

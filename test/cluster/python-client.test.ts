@@ -7,7 +7,7 @@ import { ProcessCluster } from '../support/process-cluster.js';
 
 const run = promisify(execFile);
 
-/** Another version may be named. */
+/** Set PYTHON to test another version. */
 const PYTHON = process.env['PYTHON'] ?? 'python3';
 const TOKEN = 'token-of-the-python-client';
 
@@ -25,11 +25,11 @@ afterAll(() => cluster.stop());
 
 interface TestedNode {
   readonly url: string;
-  /** Of a process that may be stopped. */
+  /** Set if the test may stop the node's process. */
   readonly pid?: number;
 }
 
-/** Runs tests that are written in Python. Fails with what they print. */
+/** Runs one Python test class. A failure includes its output. */
 async function runTests(name: string, nodes: readonly TestedNode[], env: NodeJS.ProcessEnv = {}): Promise<void> {
   const NODES = JSON.stringify(nodes.map(({ url, pid }) => ({ url, pid })));
   const options = { env: { PATH: process.env['PATH'], PYTHONDONTWRITEBYTECODE: '1', ...env, NODES } };
@@ -38,12 +38,12 @@ async function runTests(name: string, nodes: readonly TestedNode[], env: NodeJS.
 }
 
 test.concurrent('the Python client reads, writes, waits, watches and claims', async ({ skip }) => {
-  skip(!hasPython, 'there is no Python here');
+  skip(!hasPython, 'Python is not installed');
   await Promise.all(['Values', 'Claims', 'Renewals'].map((name) => runTests(name, cluster.nodes)));
 });
 
-test.concurrent('the Python client shows a token, and trusts a CA', async ({ skip }) => {
-  skip(!hasPython, 'there is no Python here');
+test.concurrent('the Python client sends a token and trusts a custom CA', async ({ skip }) => {
+  skip(!hasPython, 'Python is not installed');
   const certificates = new Certificates('ca');
   const files = certificates.issue('ca', 'node', { names: 'IP:127.0.0.1,DNS:node.invalid' });
   const nodes = [await startTestNode({ clientToken: TOKEN }), await startTestNode(files)] as const;
@@ -58,8 +58,8 @@ test.concurrent('the Python client shows a token, and trusts a CA', async ({ ski
   }
 });
 
-// The last one ends a node.
-test.for(['HungNode', 'KilledNode'])('the Python client goes on at another node: %s', async (name, { skip }) => {
-  skip(!hasPython, 'there is no Python here');
+// KilledNode must run last because it kills a node.
+test.for(['HungNode', 'KilledNode'])('the Python client fails over to another node: %s', async (name, { skip }) => {
+  skip(!hasPython, 'Python is not installed');
   await runTests(name, cluster.nodes);
 });

@@ -27,7 +27,7 @@ describe('three nodes', () => {
     }
   });
 
-  it('an overwrite through another node within the same second wins on all', async () => {
+  it('an overwrite through another node within the same second wins on all nodes', async () => {
     for (let round = 0; round < 10; round++) {
       expect(await first.put('contested', `old ${round}`)).toBe(201);
       expect(await second.put('contested', `new ${round}`)).toBe(201);
@@ -35,7 +35,7 @@ describe('three nodes', () => {
     }
   });
 
-  it('bytes of every value and no bytes at all replicate', async () => {
+  it('binary and empty values replicate', async () => {
     const everyByte = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
     expect(await first.put('binary', everyByte)).toBe(201);
     expect(await first.put('empty', '')).toBe(201);
@@ -43,7 +43,7 @@ describe('three nodes', () => {
     await everywhere('empty', '');
   });
 
-  it('a killed node is evicted by the others, writes go on, and it is back in every list after a restart', async () => {
+  it('a killed node is evicted, writes continue, and the node rejoins after a restart', async () => {
     await second.kill();
     await cluster.complete([first, third]);
     expect(await first.put('while-down', 'x')).toBe(201);
@@ -53,14 +53,14 @@ describe('three nodes', () => {
     await everywhere('back', 'y');
   });
 
-  it('a stopped node is evicted although its port still accepts connections, and returns when it goes on', async () => {
+  it('a paused node is evicted although its port still accepts connections, and rejoins when resumed', async () => {
     third.signal('SIGSTOP');
     await cluster.complete([first, second]);
     third.signal('SIGCONT');
     await cluster.complete();
   });
 
-  it('a node that is asked to stop leaves at once, finishes, and exits with 0', async () => {
+  it('a node leaves the cluster immediately on SIGTERM and exits with 0', async () => {
     third.signal('SIGTERM');
     expect(await third.exited()).toBe(0);
     expect(await first.peerIds()).toEqual([second.id]);

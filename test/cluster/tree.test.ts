@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { eventually, freePort, type NodeProcess } from '../../scripts/lib/node-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
-/** How long anything may take on a busy machine, in milliseconds. */
+/** Timeout for every wait, in milliseconds. Generous because the machine may be busy. */
 const PATIENCE_MS = 30_000;
 
 interface Status {
@@ -22,7 +22,7 @@ const attachedTo = (child: NodeProcess, ...parents: readonly NodeProcess[]): Pro
   );
 
 const holds = (node: NodeProcess, key: string): Promise<unknown> =>
-  eventually(async () => (await node.get(key)) !== undefined, `${node.id} to hold ${key}`, PATIENCE_MS);
+  eventually(async () => (await node.get(key)) !== undefined, `${node.id} to store ${key}`, PATIENCE_MS);
 
 const idsOf = (nodes: readonly NodeProcess[]): readonly string[] => nodes.map(({ id }) => id);
 
@@ -37,14 +37,18 @@ describe('a tree of processes', () => {
   });
   afterAll(() => cluster.stop());
 
-  // A process costs more than a test: those that the last one ended are started again, the others go on.
+  // Starting processes is slow, so reuse them. Only restart the substrates that the previous test killed.
   beforeEach(async () => {
     const substrates = [first, second];
     await Promise.all(substrates.filter((node) => node.hasExited).map((node) => node.start()));
     await cluster.complete(substrates);
     for (const node of substrates) {
       await eventually(async () => (await node.metric('repram_quorum_basis')) === 2, 'a quorum of two');
-      await eventually(async () => (await childrenOf(node)) === 0, 'the last children to be gone', PATIENCE_MS);
+      await eventually(
+        async () => (await childrenOf(node)) === 0,
+        "the previous test's children to detach",
+        PATIENCE_MS,
+      );
     }
   });
   afterEach(async () => {
@@ -65,10 +69,10 @@ describe('a tree of processes', () => {
     return node;
   };
 
-  /** How often `first` has turned away an id whose process answers. */
+  /** How often `first` has rejected a child because a live process already uses its id. */
   const refusals = () => first.metric('repram_tree_turned_away_total{cause="rival-alive"}');
 
-  it('a parent that is killed is replaced, and what was not acknowledged goes to the next one', async () => {
+  it('a child of a killed parent attaches to another one and resends its unacknowledged writes', async () => {
     const node = await child('orphan', first, second);
     const parent = (await parentOf(node)) === first.id ? first : second;
     const other = parent === first ? second : first;
@@ -82,7 +86,7 @@ describe('a tree of processes', () => {
     expect(await node.put('afterwards', 'x')).toBe(201);
   });
 
-  it('a transient that is killed and restarted under its id has its place again at once, and its data', async () => {
+  it('a transient restarted under the same id reattaches immediately and gets its data back', async () => {
     const node = await child('restarted', first);
     expect(await node.put('before', 'x')).toBe(201);
     const before = await refusals();
@@ -94,19 +98,19 @@ describe('a tree of processes', () => {
     expect(await childrenOf(first)).toBe(1);
   });
 
-  it('a transient that froze, and was replaced by a restart under its id, has lost its place', async () => {
+  it('a frozen transient loses its slot to a new process with the same id', async () => {
     const frozen = await child('frozen', first);
     frozen.signal('SIGSTOP');
     const next = await (await transient('frozen', [first])).start();
     await attachedTo(next, first);
     frozen.signal('SIGCONT');
-    // It goes elsewhere: it knows the other substrate, where nobody has its id.
-    await eventually(async () => (await parentOf(frozen)) !== first.id, 'the frozen one to notice', PATIENCE_MS);
+    // The old process moves to the other substrate, which has no child with its id.
+    await eventually(async () => (await parentOf(frozen)) !== first.id, 'the frozen process to notice', PATIENCE_MS);
     expect(await parentOf(next)).toBe(first.id);
     expect(await childrenOf(first)).toBe(1);
   });
 
-  it('a parent that is stopped like a machine that freezes is given up, and found again when it is all there is', async () => {
+  it('a child leaves a frozen parent, and returns to it when no other substrate is left', async () => {
     const node = await child('patient', first, second);
     const parent = (await parentOf(node)) === first.id ? first : second;
     const other = parent === first ? second : first;

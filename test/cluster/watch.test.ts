@@ -7,7 +7,7 @@ import { CLI, freePort } from '../../scripts/lib/node-process.js';
 import type { StreamEvent } from '../../src/node/events/node-event.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
-/** `repram-node watch` in a process of its own, of which a test waits for the events it prints. */
+/** Runs `repram-node watch` in a separate process, and lets a test wait for the events it prints. */
 class WatchProcess {
   readonly #child: ChildProcessByStdio<null, Readable, null>;
   readonly #lines: AsyncIterableIterator<string>;
@@ -21,18 +21,18 @@ class WatchProcess {
     this.#lines = createInterface(this.#child.stdout)[Symbol.asyncIterator]();
   }
 
-  /** The next event that is printed; none where the process ends instead. */
+  /** Returns the next event, or undefined if the process exits first. */
   async next(): Promise<StreamEvent | undefined> {
     const { done, value } = await this.#lines.next();
     return done ? undefined : (JSON.parse(value) as StreamEvent);
   }
 
-  /** The events up to the first that is meant, this one included. Rejects where the process ends before. */
+  /** Returns the events up to and including the first match. Rejects if the process exits first. */
   async until(isMeant: (event: StreamEvent) => boolean): Promise<StreamEvent[]> {
     const seen: StreamEvent[] = [];
     for (;;) {
       const event = await this.next();
-      if (event === undefined) throw new Error(`watch ended after ${seen.map(({ kind }) => kind).join(', ')}`);
+      if (event === undefined) throw new Error(`watch exited after ${seen.map(({ kind }) => kind).join(', ')}`);
       seen.push(event);
       if (isMeant(event)) return seen;
     }
@@ -42,14 +42,13 @@ class WatchProcess {
     this.#child.kill(signal);
   }
 
-  /** The exit code, or the signal that ended it. */
+  /** Resolves with the exit code, or with the signal that killed the process. */
   async exited(): Promise<number | NodeJS.Signals> {
     const child = this.#child;
     if (child.exitCode === null && child.signalCode === null) await once(child, 'exit');
     return child.exitCode ?? child.signalCode ?? 0;
   }
 
-  /** Ends the process at once, however it is. */
   async kill(): Promise<void> {
     this.signal('SIGKILL');
     await this.exited();
@@ -69,7 +68,7 @@ describe('repram-node watch', () => {
   afterEach(() => watch?.kill());
   afterAll(() => cluster.stop());
 
-  it('shows how a killed node is suspected, evicted, and back after its restart', async () => {
+  it('shows a killed node being suspected, evicted, and returning after a restart', async () => {
     const [first, second] = [cluster.node(0), cluster.node(1)];
     watch = new WatchProcess(first.url);
     const hello = await watch.next();
@@ -90,7 +89,7 @@ describe('repram-node watch', () => {
     expect(await watch.exited()).toBe(0);
   });
 
-  it('shows a node that leaves in order, and stays while the node it watches is restarted', async () => {
+  it('shows a graceful leave, and keeps running while the watched node restarts', async () => {
     const [first, second] = [cluster.node(0), cluster.node(1)];
     await cluster.complete();
     watch = new WatchProcess(first.url);
@@ -106,7 +105,7 @@ describe('repram-node watch', () => {
     expect(again.slice(0, 2)).toMatchObject([{ kind: 'hello' }, { kind: 'gap' }]);
   });
 
-  it('ends with 5 where nobody answers at first', async () => {
+  it('exits with 5 if the first connection fails', async () => {
     watch = new WatchProcess(`127.0.0.1:${await freePort()}`);
     expect(await watch.next()).toBeUndefined();
     expect(await watch.exited()).toBe(5);

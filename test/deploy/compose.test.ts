@@ -25,9 +25,9 @@ describe('Compose file', () => {
     installation.remove();
   });
 
-  it('keeps to the schema', () => {
-    // The schema was written before a file could name its project, and for a draft of JSON Schema in which `id` was a
-    // keyword. Its durations are those of Go.
+  it('matches the schema', () => {
+    // The schema predates the top-level `name` field, and uses an old JSON Schema draft in which `id` was a keyword.
+    // Its durations use Go's format.
     expect(project).toBe('repram');
     const schema = JSON.parse(JSON.stringify(composeSchema), (key, value) =>
       key === '$schema' || (key === 'id' && typeof value === 'string') ? undefined : value,
@@ -37,7 +37,7 @@ describe('Compose file', () => {
     expect(ajv.errors).toBeNull();
   });
 
-  it('leaves a node the time to stop in order', () => {
+  it('gives a node enough time to stop gracefully', () => {
     for (const { stop_grace_period: period } of Object.values(services)) {
       expect(Number.parseInt(period, 10)).toBeGreaterThan(STOPS_WITHIN_S);
     }
@@ -45,7 +45,7 @@ describe('Compose file', () => {
 
   it('starts nodes that find each other, are healthy, and share writes', async () => {
     const ports = await freePorts(names.length);
-    /** Host names of the services are ports of loopback here. */
+    /** Maps the services' host names to loopback ports. */
     const here = (text: string) =>
       names.reduce((line, name, i) => line.replace(`${name}:8080`, `127.0.0.1:${ports[i]}`), text);
     nodes = Object.entries(services).map(([name, { environment }], i) => {

@@ -6,7 +6,7 @@ import { Installation } from './support/nodes.js';
 
 const TEXT = readFileSync('deploy/docker/Dockerfile', 'utf8');
 
-/** The JSON form of an instruction. */
+/** Parses an instruction written in exec (JSON) form. */
 function commandOf(instruction: RegExp): readonly string[] {
   const [, command = 'null'] = instruction.exec(TEXT) ?? [];
   return JSON.parse(command);
@@ -16,11 +16,11 @@ describe('Dockerfile', () => {
   const installation = new Installation();
   afterAll(() => installation.remove());
 
-  it('has no mistakes that a linter finds', () => {
+  it('passes the linter', () => {
     expect(validate(TEXT)).toEqual([]);
   });
 
-  it('takes what a build leaves', () => {
+  it('copies only files that exist after a build', () => {
     const copies = [...TEXT.matchAll(/^COPY --from=build (.+) \S+$/gm)].flatMap(([, sources = '']) =>
       sources.split(' '),
     );
@@ -31,7 +31,7 @@ describe('Dockerfile', () => {
     expect(existsSync(command)).toBe(true);
   });
 
-  it('starts a node that its check finds healthy until it stops', async () => {
+  it('starts a node whose health check passes until it stops', async () => {
     const command = commandOf(/^ENTRYPOINT (\[.+\])$/m);
     const check = commandOf(/^ +CMD (\[.+\])$/m);
     const node = new NodeProcess('image', await freePort(), installation.env, { command });

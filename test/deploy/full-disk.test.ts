@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { CLI, eventually, freePort } from '../../scripts/lib/node-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
-/** Runs a program with a small disk of its own at `$DISK`, which no other process sees. */
+/** Runs a program with a small private tmpfs mounted at `$DISK`. */
 const withDisk = (program) => ['unshare', '-m', 'sh', '-c', `mount -t tmpfs -o size=64k tmpfs "$DISK" && ${program}`];
 const ALONE = { REPRAM_NETWORK: 'private', REPRAM_HOST: '127.0.0.1', REPRAM_HTTP_PORT: '0' };
 const FILL = 'head -c 100000 /dev/zero >"$DISK/fill" 2>/dev/null;';
@@ -28,7 +28,7 @@ const run = (program) => {
   const env = { PATH: process.env.PATH, DISK: disk, ...ALONE };
   return spawnSync(command, [...args, process.execPath, CLI], { env, encoding: 'utf8' });
 };
-/** Only root may mount, and not in every container. */
+/** Mounting requires root, and some containers forbid it even then. */
 const canMount = spawnSync('unshare', ['-m', 'mount', '-t', 'tmpfs', 'tmpfs', tmpdir()]).status === 0;
 
 describe.runIf(canMount)('a full disk', () => {
@@ -36,13 +36,13 @@ describe.runIf(canMount)('a full disk', () => {
     ['start --data-dir "$DISK/data"', 78],
     ['omega keygen --out "$DISK/data/key"', 1],
     ['tls init --nodes a,b --out "$DISK/data"', 1],
-  ])('is called one by `%s`, which leaves nothing there', (command, code) => {
+  ])('is reported by `%s`, which leaves no files behind', (command, code) => {
     const { status, stderr, stdout } = run(`${FILL} "$0" "$1" ${command}; code=$?; ls "$DISK/data"; exit $code`);
     expect([status, stdout]).toEqual([code, '']);
-    expect(stderr).toMatch(/^repram-node: --\S+ ".*" cannot be written \(ENOSPC\): the disk is full\n$/);
+    expect(stderr).toMatch(/^repram-node: cannot write to --\S+ ".*" \(ENOSPC\): the disk is full\n$/);
   });
 
-  test('ends a move of the node that has it, and nothing else', async () => {
+  test('on the target fails the migration, but both nodes keep running', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'data-'));
     await cluster.start(2, (number) => ({ REPRAM_DATA_DIR: join(folder, `${number}`) }));
     const [first, source] = cluster.nodes;
@@ -59,7 +59,7 @@ describe.runIf(canMount)('a full disk', () => {
       const { status, text } = await first.request('/v1/cluster/migrations', { method: 'POST', body });
       expect([status, text]).toEqual([202, expect.any(String)]);
       const path = `/v1/cluster/migrations/${JSON.parse(text).id}`;
-      await eventually(async () => (await first.json(path)).state !== 'running', 'the end of the move');
+      await eventually(async () => (await first.json(path)).state !== 'running', 'the migration to finish');
       return first.json(path);
     };
     const { state, steps } = await move();

@@ -22,10 +22,10 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-it('a manager that a command starts in the background joins, and outlives the one that started it', async () => {
+it('a manager started in the background by the heal command joins, and outlives the node that started it', async () => {
   const [port = 0, secondPort = 0, thirdPort = 0] = await freePorts(3);
   const flags = `--host 127.0.0.1 --address 127.0.0.1 --http-port ${thirdPort} --node-id third`;
-  // It starts one node at the most. That has the pipes of its starter for its output.
+  // The command starts at most one node, which inherits the starting node's output pipes.
   const command = `mkdir ${folder}/once && exec sh -c 'echo $$ > ${pidFile}; exec ${process.execPath} ${CLI} ${flags}' &`;
   const peers = { REPRAM_PEERS: `127.0.0.1:${port},127.0.0.1:${secondPort}` };
   const first = cluster.add('first', port, { ...peers, REPRAM_LOGICAL_ID: 'L1', REPRAM_HEAL_COMMAND: command });
@@ -35,7 +35,7 @@ it('a manager that a command starts in the background joins, and outlives the on
   await eventually(() => third.isUp(), 'the third manager', 60_000);
   await cluster.complete([first, second, third]);
   const managers = () => third.metric('repram_group_managers');
-  await eventually(async () => (await managers()) === 3, 'the third manager to hold its place', 60_000);
+  await eventually(async () => (await managers()) === 3, 'the third manager to claim its slot', 60_000);
   await first.kill();
   await eventually(async () => (await managers()) === 2, 'the third manager to notice', 60_000);
   expect(await third.put('after', 'x')).toBe(201);

@@ -12,7 +12,7 @@ beforeEach(() => {
 
 afterEach(() => folder.end());
 
-test('the first group of the guide starts, and replaces a manager that is killed', async () => {
+test("the guide's first example starts a group that replaces a killed manager", async () => {
   const ports = await freePorts(3);
   const [start = '', status = ''] = commandsIn('docs/healing.md').map((commands) =>
     commands.replace(/808([123])/g, (_, n: string) => String(ports[Number(n) - 1])),
@@ -27,5 +27,5 @@ test('the first group of the guide starts, and replaces a manager that is killed
   await eventually(managers, 'the group', WITHIN_MS);
   const [, second] = await managers();
   kill(folder.commands.find(({ line }) => line.includes('--logical-id L2'))?.pid ?? 0);
-  await eventually(async () => (await managers())[1] !== second, 'another L2', WITHIN_MS);
+  await eventually(async () => (await managers())[1] !== second, 'a replacement for L2', WITHIN_MS);
 });

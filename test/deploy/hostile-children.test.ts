@@ -7,12 +7,12 @@ import { ProcessCluster } from '../support/process-cluster.js';
 import { frameOf, helloOf, RawChild, writeOf } from '../support/raw-child.js';
 
 const MIB = 1024 * 1024;
-/** What a node may take in memory at most while it is attacked, in bytes: what is queued and held is bounded by 512 MiB. */
+/** Memory limit for the node under attack, in bytes. Queued and buffered data is limited to 512 MiB. */
 const MAX_RSS = 900 * MIB;
-/** Between two writes of the honest child: without it, its load would take longer than the attack. */
+/** Delay between the honest child's writes. Without it, the honest load would take longer than the attack. */
 const WRITE_PAUSE_MS = 20;
 
-describe('hostile children of a substrate, beside an honest one', () => {
+describe('a substrate with hostile children and one honest child', () => {
   const cluster = new ProcessCluster({ REPRAM_MAX_CHILDREN: '100' });
   let parent: NodeProcess;
   let honest: NodeProcess;
@@ -34,8 +34,8 @@ describe('hostile children of a substrate, beside an honest one', () => {
     expect(await parent.isUp()).toBe(true);
     expect(await parent.metric('process_resident_memory_bytes')).toBeLessThan(MAX_RSS);
     expect(await parent.metric('repram_link_failures_total')).toBe(0);
-    expect(parent.log).not.toContain('could not be handled');
-    await eventually(async () => (await parent.metric('repram_tree_children')) === 1, 'the hostile ones to be gone');
+    expect(parent.log).not.toContain('failed to handle');
+    await eventually(async () => (await parent.metric('repram_tree_children')) === 1, 'the hostile children to detach');
     expect(await honest.metric('repram_tree_attached')).toBe(1);
   });
   afterAll(() => cluster.stop());
@@ -52,7 +52,7 @@ describe('hostile children of a substrate, beside an honest one', () => {
     return child;
   };
 
-  /** Sends one message before any hello; how the socket ends. */
+  /** Sends one message before any hello, and returns how the socket closes. */
   const first = async (data: string | Uint8Array, codec: 'json' | 'cbor' = 'json') => {
     const child = await open(codec);
     child.send(data);
@@ -60,7 +60,7 @@ describe('hostile children of a substrate, beside an honest one', () => {
   };
 
   let writes = 0;
-  /** The honest child writes, one value after the other, until the attack is over; each is on a quorum. */
+  /** Runs the attack while the honest child keeps writing. Every write must reach a quorum. */
   const beside = async (attack: () => Promise<unknown>): Promise<void> => {
     let isOver = false;
     const statuses: number[] = [];
@@ -78,7 +78,7 @@ describe('hostile children of a substrate, beside an honest one', () => {
     expect(new Set(statuses)).toEqual(new Set([201]));
   };
 
-  it('half hellos and silent sockets are bounded, end after five seconds, and make way for the next child', () =>
+  it('limits partial hellos and idle sockets, closes them after five seconds, and accepts the next child', () =>
     beside(async () => {
       const hello = Buffer.from(frameOf('json', 'hello', helloOf('half')));
       const halves = await Promise.all(Array.from({ length: 50 }, () => open()));
@@ -96,7 +96,7 @@ describe('hostile children of a substrate, beside an honest one', () => {
       await attach('after-the-silent');
     }));
 
-  it.each(['json', 'cbor'] as const)('an oversized frame ends the socket at once: %s', (codec) =>
+  it.each(['json', 'cbor'] as const)('closes the socket immediately on an oversized frame: %s', (codec) =>
     beside(async () => {
       const opcode = codec === 'json' ? OPCODE.text : OPCODE.binary;
       const claimed = await attach('claims', codec);
@@ -111,7 +111,7 @@ describe('hostile children of a substrate, beside an honest one', () => {
     }),
   );
 
-  it('messages in pieces without end are cut off', () =>
+  it('cuts off an endlessly fragmented message', () =>
     beside(async () => {
       const child = await attach('pieces');
       const piece = frame(OPCODE.continuation, Buffer.from('x'), { fin: false });
@@ -120,7 +120,7 @@ describe('hostile children of a substrate, beside an honest one', () => {
       expect([1008, 'cut']).toContain(await child.ended());
     }));
 
-  it('a flood of frames that cost nothing ends the one that sends it', () =>
+  it('disconnects a child that floods it with cheap frames', () =>
     beside(async () => {
       const child = await attach('flood');
       child.write(floodOf(60_000, 'whatever', {}));
@@ -128,23 +128,23 @@ describe('hostile children of a substrate, beside an honest one', () => {
       expect(await child.next('goodbye')).toMatchObject({ reason: 'too many frames' });
     }));
 
-  // Where the node is too slow to take them as fast as it allows, they are taken as fast as it can.
+  // A slow node may never reach its rate limit. It then handles the frames as fast as it can.
   it.each([
     ['pings', 'ping', { type: 'PING', from: 'flood', timestamp: 1, message_id: 'p' }],
     ['writes', 'put', writeOf('flood', 'same')],
     ['questions', 'ask', { id: 1, kind: 'read', body: 'AAAA' }],
-  ] as const)('a flood of %s ends the one that sends it, or is answered', (_, type, payload) =>
+  ] as const)('either answers a flood of %s or disconnects the sender', (_, type, payload) =>
     beside(async () => {
       const child = await attach('flood');
       child.write(floodOf(25_000, type, payload));
       child.say('ask', { id: 77, kind: 'read', body: 'AAAA' });
       const isAnswered = () => child.frames.some((frame) => 'id' in frame && frame.id === 77);
-      await eventually(() => isAnswered() || child.ending !== undefined, 'an answer or the end', 60_000);
+      await eventually(() => isAnswered() || child.ending !== undefined, 'an answer or a disconnect', 60_000);
       if (!isAnswered()) expect([1008, 'cut']).toContain(child.ending);
     }),
   );
 
-  it('heartbeats that are asked for and never read end the one that asks', () =>
+  it('disconnects a child that sends pings and never reads the pongs', () =>
     beside(async () => {
       const child = await attach('pinger');
       child.stall();
@@ -155,7 +155,7 @@ describe('hostile children of a substrate, beside an honest one', () => {
       expect(await child.ended()).toBe('cut');
     }));
 
-  it('nothing but a hello is heard before the hello', () =>
+  it('accepts no other frame before the hello', () =>
     beside(async () => {
       const frames: [string, Readonly<Record<string, unknown>>][] = [
         ['put', writeOf('early', 'early')],
@@ -170,7 +170,7 @@ describe('hostile children of a substrate, beside an honest one', () => {
       expect(await parent.get('early')).toBeUndefined();
     }));
 
-  it('children that never read are ended, and memory stays bounded, while the largest values are written', () =>
+  it('disconnects children that never read, and keeps memory bounded while maximum-size values are written', () =>
     beside(async () => {
       const slow = await Promise.all(Array.from({ length: 8 }, (_, i) => attach(`slow-${i}`, i % 2 ? 'cbor' : 'json')));
       for (const child of slow) child.stall();
@@ -181,7 +181,10 @@ describe('hostile children of a substrate, beside an honest one', () => {
         expect(await parent.metric('process_resident_memory_bytes')).toBeLessThan(MAX_RSS);
       }
       expect(await overfull()).toBe(slow.length);
-      await eventually(async () => (await parent.metric('repram_tree_queued_bytes')) < 40 * MIB, 'the queues to go');
+      await eventually(
+        async () => (await parent.metric('repram_tree_queued_bytes')) < 40 * MIB,
+        'the queues to shrink',
+      );
     }));
 
   const long = 'x'.repeat(40_000);
@@ -212,7 +215,7 @@ describe('hostile children of a substrate, beside an honest one', () => {
     { x: { at: 1 } },
   ];
 
-  it('a hello with odd fields is refused or taken for what it is, and nothing else comes of it', () =>
+  it('accepts or rejects a hello with odd fields, without side effects', () =>
     beside(async () => {
       for (const parts of ODD) {
         const child = await open();
@@ -230,7 +233,7 @@ describe('hostile children of a substrate, beside an honest one', () => {
       await child.next('welcome');
     }));
 
-  it('keys that stand for the prototype change no other object', () =>
+  it('is not affected by prototype pollution', () =>
     beside(async () => {
       const hello = JSON.stringify(helloOf('polluter')).slice(1);
       const evil = '"__proto__":{"inbound":true,"enclave":"polluted"},"constructor":{"prototype":{"polluted":1}},';
@@ -240,7 +243,7 @@ describe('hostile children of a substrate, beside an honest one', () => {
       child.send(`{"type":"__proto__","payload":{${evil}"a":1}}`);
       child.send(`{"type":"constructor","payload":{}}`);
       child.send(`{"type":"put","payload":{${evil}${JSON.stringify(writeOf('polluter', 'evil')).slice(1)}}`);
-      await eventually(async () => (await parent.get('evil')) !== undefined, 'the write to be taken');
+      await eventually(async () => (await parent.get('evil')) !== undefined, 'the write to be stored');
       const { text } = await parent.request('/v1/topology');
       expect(JSON.parse(text)).toMatchObject({ children: [{ id: 'honest' }, { id: 'polluter', enclave: 'default' }] });
       const cbor = await open('cbor');
@@ -248,7 +251,7 @@ describe('hostile children of a substrate, beside an honest one', () => {
       expect(await cbor.ended()).toBe(1008);
     }));
 
-  it('deep nesting ends the socket, in either codec, before the hello and after it', () =>
+  it('closes the socket on deep nesting, in both codecs, before and after the hello', () =>
     beside(async () => {
       const nested = (depth: number) => `{"type":"hello","payload":${'['.repeat(depth)}${']'.repeat(depth)}}`;
       expect(await first(nested(30_000))).toBe(1008);
@@ -266,14 +269,13 @@ describe('hostile children of a substrate, beside an honest one', () => {
       expect(await late.ended()).toBe(1008);
     }));
 
-  it('left the node as it was', async () => {
+  it('is still healthy after all attacks', async () => {
     expect(await parent.metric('repram_tree_children')).toBe(1);
     expect(await parent.metric('process_resident_memory_bytes')).toBeLessThan(rssBefore + 600 * MIB);
     expect(await honest.metric('repram_tree_writes_resent_total')).toBe(0);
   });
 });
 
-/** A frame, again and again. */
 function floodOf(count: number, type: string, payload: Readonly<Record<string, unknown>>): Uint8Array {
   const one = frame(OPCODE.text, Buffer.from(frameOf('json', type, payload)));
   return Buffer.concat(Array.from({ length: count }, () => one));

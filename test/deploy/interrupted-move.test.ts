@@ -21,7 +21,7 @@ afterEach(async () => {
 
 const taskAt = async (node) => (await node.json('/v1/cluster/tasks')).tasks.find(({ kind }) => kind === 'move');
 
-test('a node that is killed while it takes the place of another goes on when it is started again', async () => {
+test('a migration target that is killed resumes the migration after a restart', async () => {
   await cluster.start(3, (number) => ({ REPRAM_DATA_DIR: join(directory, `${number}`) }));
   const [first, , source] = cluster.nodes;
   expect(await first.put('k', 'value')).toBe(201);
@@ -46,7 +46,7 @@ test('a node that is killed while it takes the place of another goes on when it 
   expect(JSON.parse(await readFile(join(directory, 'target', 'move.json'), 'utf8')).move.phase).toBe('CatchUp');
   await target.start({ command });
   expect(await source.exited()).toBe(0);
-  await eventually(async () => (await taskAt(first))?.state === 'done', 'the end of the move');
+  await eventually(async () => (await taskAt(first))?.state === 'done', 'the migration to finish');
   expect((await target.get('k'))?.toString()).toBe('value');
   await cluster.complete(cluster.nodes.filter((node) => node !== source));
 });

@@ -35,12 +35,12 @@ describe('Kubernetes manifests', () => {
     installation.remove();
   });
 
-  it('have the fields that Kubernetes knows', () => {
+  it('use only valid Kubernetes fields', () => {
     const type = manifests.map(({ apiVersion, kind }) => `import('kubernetes-models/${apiVersion}').I${kind}`);
     expect(typeErrors(`[${type.join(', ')}]`, manifests)).toBe('');
   });
 
-  it('name one another as they are called', () => {
+  it('use matching names and labels', () => {
     const labels = spec?.template.metadata?.labels;
     expect(spec?.selector.matchLabels).toEqual(labels);
     for (const name of ['repram', spec?.serviceName ?? '']) {
@@ -48,7 +48,7 @@ describe('Kubernetes manifests', () => {
     }
   });
 
-  it('leave a node the time to stop in order', () => {
+  it('give a node enough time to stop gracefully', () => {
     const pauseS = Number(container.lifecycle?.preStop?.exec?.command?.[1]);
     expect(pod?.terminationGracePeriodSeconds).toBeGreaterThan(pauseS + STOPS_WITHIN_S);
   });

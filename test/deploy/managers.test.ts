@@ -5,7 +5,7 @@ let managers: Managers;
 
 afterEach(() => managers.end());
 
-test('one of three managers that is left starts the others by a command, each once', async () => {
+test('the last surviving manager of three runs the heal command once for each of the others', async () => {
   managers = await new Managers({ size: 3, env: { REPRAM_HEAL_AFTER: '1s' } }).start();
   managers.kill(...managers.running.slice(1));
   await managers.complete(60_000);

@@ -6,16 +6,16 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePort, NodeProcess } from '../../scripts/lib/node-process.js';
 
-/** What the tests ask for and the server has not, by the reason. Everything else has to pass. */
+/** Scenarios that need features this server lacks, grouped by reason. All others must pass. */
 const NOT_HERE = {
-  'they call tools of a server made for them': [
+  'needs tools from the reference test server': [
     ...['simple-text', 'image', 'audio', 'embedded-resource', 'mixed-content', 'with-logging'].map(toolCall),
     ...['error', 'with-progress'].map(toolCall),
     ...['json-schema-2020-12', 'http-custom-header-server-validation'],
     // 24 of its 28 checks pass.
     'server-stateless',
   ],
-  'no tool asks the user or the model for anything': [
+  'no tool requests input from the user or the model': [
     ...['sampling', 'elicitation'].map(toolCall),
     ...['elicitation-sep1034-defaults', 'elicitation-sep1330-enums'],
     ...['basic-elicitation', 'basic-sampling', 'basic-list-roots', 'request-state', 'multiple-input-requests'].map(
@@ -23,7 +23,7 @@ const NOT_HERE = {
     ),
     ...['multi-round', 'non-tool-request', 'result-type', 'tampered-state', 'capability-check'].map(asked),
   ],
-  'there are tools only': [
+  'the server only offers tools': [
     ...['logging-set-level', 'completion-complete', 'caching'],
     ...['list', 'read-text', 'read-binary', 'templates-read', 'subscribe', 'unsubscribe'].map(
       (name) => `resources-${name}`,
@@ -42,7 +42,7 @@ function asked(name) {
   return `input-required-result-${name}`;
 }
 
-/** They need a newer Node.js than the product does. */
+/** The conformance suite needs a newer Node.js than the product does. */
 const PACKAGES = ['@modelcontextprotocol/conformance@0.2.0-alpha.12', `node-${process.platform}-${process.arch}@22`];
 
 const folder = mkdtempSync(join(tmpdir(), 'conformance-'));
@@ -60,7 +60,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** Each scenario with what came of it. */
+/** Runs the suite and returns the result of each scenario. */
 async function judged(revision) {
   const modules = join(folder, 'node_modules');
   const command = join(modules, PACKAGES[1].split('@')[0], 'bin', 'node');
@@ -72,7 +72,7 @@ async function judged(revision) {
   return [...summary.matchAll(/^([✓✗]) ([\w-]+): /gmu)].map(([, mark, name]) => ({ name, hasFailed: mark === '✗' }));
 }
 
-test('the MCP server passes all that fits its tools, by the revisions with a handshake and without', async () => {
+test('the MCP server passes all applicable scenarios, in protocol revisions with and without a handshake', async () => {
   const all = (await Promise.all(['2025-11-25', '2026-07-28'].map(judged))).flat();
   const failed = new Set(all.filter(({ hasFailed }) => hasFailed).map(({ name }) => name));
   expect(all.length).toBeGreaterThan(60);

@@ -25,11 +25,11 @@ const FOLDER = 'deploy/prometheus';
 const dashboard: Dashboard = JSON.parse(readFileSync(DASHBOARD, 'utf8'));
 
 describe('monitoring', () => {
-  it('the dashboard has the fields that Grafana knows', () => {
+  it('the dashboard uses only valid Grafana fields', () => {
     expect(typeErrors("import('@grafana/schema').Dashboard", dashboard)).toBe('');
   });
 
-  it('texts name flags that there are', () => {
+  it('the dashboard and alerts mention only existing flags', () => {
     const texts = [DASHBOARD, join(FOLDER, 'alerts.yaml')].map((path) => readFileSync(path, 'utf8')).join('');
     const flags = new Set(Object.values(OPTIONS).map(flagOf)).add('--yes');
     expect([...texts.matchAll(/--[a-z][a-z-]+/g)].map(([flag]) => flag).filter((flag) => !flags.has(flag))).toEqual([]);
@@ -50,7 +50,8 @@ describe('monitoring', () => {
     const query = (expr: string) => api<{ result: readonly object[] }>(`query?query=${encodeURIComponent(expr)}`);
 
     beforeAll(async () => {
-      // With metrics of a certificate. They are asked for without TLS, as the configuration of Prometheus does.
+      // Configure a certificate so that its metrics exist. Allow plaintext, because the Prometheus config scrapes
+      // without TLS.
       const { tlsCertFile, tlsKeyFile } = certificates.issue('ca', 'node');
       const options = join(installation.folder, 'node.toml');
       writeFileSync(options, `tls_cert_file = "${tlsCertFile}"\ntls_key_file = "${tlsKeyFile}"\ntls_mode = "allow"\n`);
@@ -84,19 +85,19 @@ describe('monitoring', () => {
       certificates.remove();
     });
 
-    it('the configuration and the alerts are valid, and each alert is raised when it should be', () => {
+    it('the configuration and alerts are valid, and each alert fires when it should', () => {
       run(programs?.promtool, ['check', 'config', join(FOLDER, 'prometheus.yaml')]);
       run(programs?.promtool, ['test', 'rules', join(FOLDER, 'alerts.test.yaml')]);
     });
 
-    it('the alerts watch series that a node has', async () => {
+    it('the alerts use series that a node exports', async () => {
       const selectors = readFileSync(join(FOLDER, 'alerts.yaml'), 'utf8').match(/\w+\{job=[^}]+\}/g) ?? [];
       expect(selectors.length).toBeGreaterThan(0);
       for (const selector of new Set(selectors)) expect((await query(selector)).result, selector).not.toEqual([]);
     });
 
     it.for(dashboard.panels as readonly Panel[])(
-      'the panel "$title" shows something of a real cluster',
+      'the panel "$title" shows data from a real cluster',
       async ({ targets = [] }) => {
         expect(targets).not.toEqual([]);
         for (const { expr } of targets) {

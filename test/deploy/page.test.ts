@@ -7,12 +7,12 @@ import { freePorts, NodeProcess, untilComplete } from '../../scripts/lib/node-pr
 import { findChromium } from './support/programs.js';
 
 const chromium = findChromium();
-/** Wherever this became an element, it would show. */
+/** Wipes the page if it is ever rendered as HTML. */
 const EVIL = '<img src=x onerror="document.body.remove()">';
 const WITHIN = { timeout: 60_000 };
 const PREFIX = '/nodes/first';
 
-/** A proxy that serves the node at this port below a path of its own. */
+/** Serves the node on this port under a path prefix. */
 function prefixProxy(port: number): Server {
   return createServer((req, res) => {
     const { method, headers, url = '' } = req;
@@ -27,7 +27,7 @@ function prefixProxy(port: number): Server {
   });
 }
 
-describe.skipIf(chromium === undefined)('the page of a node, behind a proxy', () => {
+describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
   let nodes: readonly NodeProcess[] = [];
   let proxy: Server;
   let browser: Browser | undefined;
@@ -55,7 +55,7 @@ describe.skipIf(chromium === undefined)('the page of a node, behind a proxy', ()
     await Promise.all(nodes.map((node) => node.kill()));
   });
 
-  /** Waits until this text stands in the element. */
+  /** Waits until the element contains the text. */
   const shows = (selector: string, text: string) =>
     page.waitForFunction(
       (at, wanted) => document.querySelector(at)?.textContent?.includes(wanted),
@@ -64,8 +64,8 @@ describe.skipIf(chromium === undefined)('the page of a node, behind a proxy', ()
       text,
     );
 
-  it('writes and watches a value, and takes keys, values and ids for text', async () => {
-    await shows('#findings', 'All 3 nodes answer');
+  it('writes and watches a value, and renders keys, values and ids as plain text', async () => {
+    await shows('#findings', 'All 3 nodes are up');
     await shows('#nodes', EVIL);
     await page.type('#key', EVIL);
     await page.type('#value', EVIL);
@@ -87,9 +87,9 @@ describe.skipIf(chromium === undefined)('the page of a node, behind a proxy', ()
     expect(complaints).toEqual([]);
   });
 
-  it('shows a death as it happens, and comes back after its own node was gone', async () => {
+  it('shows a node failure live, and reconnects after its own node restarts', async () => {
     await nodes[2]?.kill();
-    await shows('#findings li', `${EVIL} has not answered`);
+    await shows('#findings li', `${EVIL} has not responded`);
     await page.click('#findings a');
     expect(await page.$eval('article:target', ({ textContent }) => textContent)).toContain(
       `--url ${page.url().split('#')[0]}`,
@@ -97,16 +97,16 @@ describe.skipIf(chromium === undefined)('the page of a node, behind a proxy', ()
     await shows('#nodes .dead', EVIL);
     await shows('#ring .mark.dead', EVIL);
     await nodes[0]?.kill();
-    await shows('#findings li', 'has given no answer since');
+    await shows('#findings li', 'has not responded since');
     await nodes[0]?.start();
     await shows('#pulse', 'live');
   });
 });
 
-describe.skipIf(chromium === undefined)('the page of a node that asks clients for a token', () => {
+describe.skipIf(chromium === undefined)('the web page of a node that requires a client token', () => {
   const TOKEN = 'a-token-of-the-tests';
 
-  it('asks for it once, and keeps it for the tab only', async () => {
+  it('asks for the token once and keeps it only for the current tab', async () => {
     const [port = 0] = await freePorts(1);
     const node = new NodeProcess('guarded', port, { REPRAM_CLIENT_TOKEN: TOKEN });
     const browser = await puppeteer.launch({ executablePath: chromium ?? '', args: ['--no-sandbox'] });

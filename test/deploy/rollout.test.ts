@@ -10,7 +10,7 @@ const VALUES = 200;
 
 let cluster = new ProcessCluster();
 let folder = new GuideFolder();
-/** Restarts the node at an address when it is asked to. */
+/** An HTTP server that restarts the node whose address is in the request path. */
 let restarter = createServer();
 
 beforeEach(async () => {
@@ -26,7 +26,7 @@ afterEach(async () => {
   await folder.end();
 });
 
-/** Changes every node by the script. Returns who was restarted, and how it ended. */
+/** Rolls out `env` to every node with the script. Returns the restarted nodes and the script's result. */
 async function change(env, wait) {
   await cluster.start(3);
   for (let i = 0; i < VALUES; i++) expect(await cluster.node(0).put(`k${i}`, 'v')).toBe(201);
@@ -46,7 +46,7 @@ async function change(env, wait) {
 
 const held = async (node) => (await node.json('/v1/status')).storage.keys;
 
-test('goes from node to node, and loses nothing', async () => {
+test('restarts the nodes one by one without losing a value', async () => {
   const { restarted, code, output } = await change({ REPRAM_REPLICATION: '2' }, '1m');
   expect(code, output).toBe(0);
   expect(restarted).toEqual([
@@ -57,9 +57,9 @@ test('goes from node to node, and loses nothing', async () => {
   expect(await Promise.all(cluster.nodes.map(held))).toEqual([VALUES, VALUES, VALUES]);
 });
 
-test('ends at the first node that a wrong option keeps out, and says why', async () => {
+test("stops at the first node that can't rejoin because of a wrong option, and explains why", async () => {
   const { restarted, code, output } = await change({ REPRAM_CLUSTER_SECRET: 'nobody else has this one' }, '5s');
   expect([code, restarted.length]).toEqual([1, 1]);
-  expect(output).toContain('it has no cluster secret, and this node has one');
+  expect(output).toContain('it has no cluster secret but this node has one');
   expect(await held(cluster.node(1))).toBe(VALUES);
 });

@@ -9,10 +9,9 @@ import { createAgent, fetchOver } from '../../src/node/client/http.js';
 
 const HOST = '127.0.0.1';
 
-/** Between two writes, in milliseconds. */
 const WRITE_PAUSE_MS = 20;
 
-test('processes get TLS and their first secret in the same rounds of restarts, and lose no value', async () => {
+test('a cluster enables TLS and its first secret in the same rolling restarts, without losing a value', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'rounds-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = (name: string): string => join(folder, name);
@@ -42,7 +41,10 @@ test('processes get TLS and their first secret in the same rounds of restarts, a
   await Promise.all(nodes.map((node) => node.start()));
   const mayStop = async (node: NodeProcess): Promise<boolean> =>
     (await node.json<{ ok: boolean }>('/v1/cluster/next')).ok;
-  /** As the guide has it: a node that lists another may not have reached it yet, and has no quorum without the third. */
+  /**
+   * Waits as the guide says. A node may list a peer that it hasn't reached yet, and would then lose its quorum if the
+   * third node stopped.
+   */
   const untilNextMayStop = async (): Promise<void> => {
     await untilComplete(nodes);
     const isSure = async (): Promise<boolean> => !(await Promise.all(nodes.map(mayStop))).includes(false);
@@ -51,7 +53,7 @@ test('processes get TLS and their first secret in the same rounds of restarts, a
   await untilNextMayStop();
 
   const keys: string[] = [];
-  /** Writes to all nodes but one, as long as `work` takes. */
+  /** Keeps writing to `others` until `work` finishes. */
   const writingDuring = async (work: Promise<unknown>, others: readonly NodeProcess[]): Promise<void> => {
     let isOver = false;
     const over = work.finally(() => {

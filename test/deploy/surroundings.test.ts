@@ -34,7 +34,7 @@ async function fresh(env: Readonly<Record<string, string>>): Promise<NodeProcess
   return node;
 }
 
-/** A shell that runs a command, with the node as `"$0" "$1"`. */
+/** Runs a shell script in which `"$0" "$1"` starts the node. */
 const shell = (script: string) => ({ command: ['sh', '-c', script, process.execPath, CLI] });
 
 async function stopsInOrder(): Promise<void> {
@@ -42,15 +42,18 @@ async function stopsInOrder(): Promise<void> {
   expect(await node.exited()).toBe(0);
 }
 
-describe.runIf(process.platform === 'linux')('a log that cannot be written does not stop the node', () => {
-  it.each(['json', 'pretty'])('where every write fails (%s)', async (format) => {
+describe.runIf(process.platform === 'linux')('a node with an unwritable log', () => {
+  it.each(['json', 'pretty'])('keeps running if every log write fails (%s)', async (format) => {
     await (await fresh({ REPRAM_LOG_FORMAT: format })).start(shell('exec "$0" "$1" 2>/dev/full'));
     expect(await node.put('k', 'v')).toBe(201);
-    await eventually(async () => (await node.metric('repram_log_lines_dropped_total')) > 0, 'the lines to be counted');
+    await eventually(
+      async () => (await node.metric('repram_log_lines_dropped_total')) > 0,
+      'the dropped lines to be counted',
+    );
     await stopsInOrder();
   });
 
-  it('where its reader has stopped reading, and it goes on when that reads on', async () => {
+  it('keeps running while the log reader stalls, and logs again when it resumes', async () => {
     const path = join(directory, 'log');
     execFileSync('mkfifo', [path]);
     const reader = openSync(path, constants.O_RDWR | constants.O_NONBLOCK);
@@ -69,43 +72,46 @@ describe.runIf(process.platform === 'linux')('a log that cannot be written does 
       } catch {
         return false;
       }
-    }, 'the line that waited');
+    }, 'the buffered log line');
     writeSync(reader, pageful);
     await stopsInOrder();
     closeSync(reader);
     closeSync(stderr);
   });
 
-  it('where the disk is full, and it says what is missing when there is room again', async () => {
+  it('keeps running if the disk is full, and reports when it can log again', async () => {
     const path = join(directory, 'log');
     const seedless = { REPRAM_PEERS: `127.0.0.1:${await freePort()}`, REPRAM_LOG_LEVEL: 'debug' };
     await (await fresh(seedless)).start(shell(`ulimit -f 1; exec "$0" "$1" 2>>${path}`));
-    await eventually(async () => (await node.metric('repram_log_lines_dropped_total')) > 0, 'the lines to be counted');
+    await eventually(
+      async () => (await node.metric('repram_log_lines_dropped_total')) > 0,
+      'the dropped lines to be counted',
+    );
     truncateSync(path);
-    await eventually(() => readFileSync(path, 'utf8').includes('the log can be written again'), 'the log to go on');
+    await eventually(() => readFileSync(path, 'utf8').includes('logging resumed'), 'logging to resume');
     await stopsInOrder();
   });
 });
 
 describe.runIf(process.platform !== 'win32')('signals', () => {
-  it('a node that npm runs leaves when npm is told to end', async () => {
+  it('a node run by npm stops when npm gets SIGTERM', async () => {
     await node.start({ command: ['npx', 'repram-node'] });
     node.signal('SIGTERM');
     await node.exited();
-    await eventually(async () => !(await node.isUp()), 'the node to leave');
+    await eventually(async () => !(await node.isUp()), 'the node to stop');
   });
 
-  it('one that was put into the background outlives its shell, and the end of a terminal it does not have', async () => {
+  it('a background node outlives its shell and ignores SIGHUP', async () => {
     await (await fresh({ npm_lifecycle_script: 'repram-node &' })).start(shell('"$0" "$1" & echo $! >&2'));
     await node.exited();
     const pid = Number(node.log.split('\n')[0]);
     process.kill(pid, 'SIGHUP');
     expect(await node.put('k', 'v')).toBe(201);
     process.kill(pid, 'SIGTERM');
-    await eventually(() => node.log.includes('stopped'), 'the node to leave');
+    await eventually(() => node.log.includes('stopped'), 'the node to stop');
   });
 
-  it('one that comes before the program is loaded ends it', async () => {
+  it('SIGTERM stops the process even before the program has loaded', async () => {
     const preload = join(directory, 'preload.cjs');
     const end = 'queueMicrotask(() => process.kill(process.pid, "SIGTERM"))';
     writeFileSync(preload, `process.on("newListener", (name) => name === "SIGTERM" && ${end})`);
@@ -114,8 +120,8 @@ describe.runIf(process.platform !== 'win32')('signals', () => {
   });
 });
 
-describe.runIf(process.platform === 'linux')('few file descriptors', () => {
-  it('leave a node that is flooded from its first moment with enough for itself, and it says what to do', async () => {
+describe.runIf(process.platform === 'linux')('a node with few file descriptors', () => {
+  it('survives a connection flood at startup, and logs how to raise the limit', async () => {
     await node.spawn(shell('ulimit -n 64; exec "$0" "$1"'));
     const sockets = Array.from({ length: 120 }, () => new Socket().on('error', () => undefined));
     const isBound = (): Promise<boolean> =>
@@ -127,15 +133,15 @@ describe.runIf(process.platform === 'linux')('few file descriptors', () => {
     for (const socket of sockets) if (socket.pending) socket.connect(node.port, '127.0.0.1');
     await eventually(() => node.log.includes('ulimit -n'), 'the warning');
     for (const socket of sockets) socket.destroy();
-    await eventually(() => node.isUp(), 'room for others');
+    await eventually(() => node.isUp(), 'the node to accept connections again');
     expect(await node.put('k', 'v')).toBe(201);
     expect(node.log.match(/ulimit -n/g)).toHaveLength(1);
     await stopsInOrder();
   });
 });
 
-describe.runIf(process.platform === 'linux')('little memory', () => {
-  it('has a node refuse writes before it runs out, and keep all that it took', async () => {
+describe.runIf(process.platform === 'linux')('a node with little memory', () => {
+  it('rejects writes before it runs out, and keeps every accepted value', async () => {
     await node.start(shell('ulimit -d 300000; exec "$0" "$1"'));
     const value = Buffer.alloc(2 ** 20, 'v');
     const written: string[] = [];
@@ -153,7 +159,7 @@ describe.runIf(process.platform === 'linux')('little memory', () => {
   });
 });
 
-it('a node starts where its user has no home, and its working directory is gone', async () => {
+it('a node starts without a home directory and in a deleted working directory', async () => {
   const preload = join(directory, 'preload.cjs');
   const homeless = 'require("node:os").homedir = () => { throw new Error("uv_os_homedir returned ENOENT"); };';
   writeFileSync(preload, `${homeless} require("node:module").syncBuiltinESMExports();`);

@@ -7,7 +7,7 @@ import { findSystemdAnalyze, run } from './support/programs.js';
 
 const systemdAnalyze = findSystemdAnalyze();
 const UNIT = readFileSync('deploy/systemd/repram-node.service', 'utf8');
-/** The most that `systemd-analyze security` may say, of 10 points in tenths: 0 is a service that can do nothing. */
+/** The highest acceptable `systemd-analyze security` score, from 0 (fully locked down) to 100. */
 const MOST_EXPOSURE = 15;
 
 function settings(name: string): readonly string[] {
@@ -23,8 +23,8 @@ describe('systemd unit', () => {
     installation.remove();
   });
 
-  it.skipIf(systemdAnalyze === undefined)('is valid, and leaves the node few rights', () => {
-    // systemd looks for the command in the folders of the system.
+  it.skipIf(systemdAnalyze === undefined)('is valid and gives the node few privileges', () => {
+    // systemd only searches system folders for the command, so use an absolute path.
     const file = join(folder, 'repram-node.service');
     writeFileSync(file, UNIT.replace('ExecStart=', `ExecStart=${bin}/`));
     mkdirSync(`${file}.d`);
@@ -33,22 +33,22 @@ describe('systemd unit', () => {
     run(systemdAnalyze, ['security', '--offline=true', `--threshold=${MOST_EXPOSURE}`, file]);
   });
 
-  it('leaves a node the time to stop in order', () => {
+  it('gives a node enough time to stop gracefully', () => {
     expect(Number.parseInt(settings('TimeoutStopSec')[0] ?? '', 10)).toBeGreaterThan(STOPS_WITHIN_S);
   });
 
-  it('ends the node alone, and no manager that it has started', () => {
+  it('stops only the node, not the managers that it started', () => {
     expect(settings('KillMode')).toEqual(['process']);
   });
 
-  it('starts a node with the example of a configuration and the credentials', async () => {
+  it('starts a node with the example configuration and credentials', async () => {
     for (const credential of settings('LoadCredential')) {
       writeFileSync(join(folder, credential.split(':')[0] ?? ''), A_SECRET);
     }
     const variables = settings('Environment').map((line) => line.replace(/%[dCS]/, folder).split('='));
     const command = (settings('ExecStart')[0] ?? '').replace('/etc/repram/', 'deploy/systemd/').split(' ');
     const port = await freePort();
-    // Variables outdo the file: its seeds are elsewhere.
+    // Override the example file's seeds, which point to other machines.
     const env = { ...Object.fromEntries(variables), ...installation.env, REPRAM_PEERS: `127.0.0.1:${port}` };
     node = new NodeProcess('unit', port, env, { command });
     await node.start();

@@ -11,7 +11,7 @@ export const seedOf = (id: string): HostPort => ({ host: `${id}.test`, port: 808
 
 export const entryOf = (id: string, enclave = 'default'): RosterEntry => ({ id, address: seedOf(id), enclave });
 
-/** One source of seeds, which a test can change at any time. */
+/** A single seed source that a test can change at any time. */
 export class FakeSeeds implements ConfiguredSeeds {
   list: readonly Seed[];
   options = '';
@@ -35,7 +35,7 @@ export class FakeSeeds implements ConfiguredSeeds {
   }
 }
 
-/** A `cluster.json` in memory. */
+/** An in-memory `cluster.json`. */
 export class FakeClusterFile implements ClusterFile {
   readonly former: ClusterRecord | undefined;
   /** Includes the writes that failed. */
@@ -65,7 +65,7 @@ export function foundClosed(cause: Refusal['cause'], detail = 'why'): Finding {
   return { state: 'closed', refusal: { cause, detail } };
 }
 
-/** Makes each node a verified member, without any messages. Resolves when the listeners have been called. */
+/** Makes each node a verified member without sending messages. Resolves after the listeners have run. */
 export async function meet(members: MemberTable, ...infos: readonly NodeInfo[]): Promise<void> {
   for (const info of infos) {
     members.admit(info);
@@ -73,7 +73,7 @@ export async function meet(members: MemberTable, ...infos: readonly NodeInfo[]):
   }
 }
 
-/** Evicts each member, as three refused probes do. Resolves when the listeners have been called. */
+/** Evicts each member by recording three refused probes. Resolves after the listeners have run. */
 export async function evict(members: MemberTable, ...ids: readonly string[]): Promise<void> {
   for (const id of ids) for (let probe = 0; probe < 3; probe++) members.probeFailed(id, true);
 }

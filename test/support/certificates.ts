@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** The options that give a node its certificate. */
+/** A node's TLS options. */
 export interface TlsFiles {
   readonly tlsCertFile: string;
   readonly tlsKeyFile: string;
@@ -12,7 +12,7 @@ export interface TlsFiles {
 
 const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
 
-/** Private CAs and what they sign, in a directory of their own. Needs the command `openssl`. */
+/** Test CAs and their certificates, in a temporary directory. Requires `openssl`. */
 export class Certificates {
   readonly directory: string = mkdtempSync(join(tmpdir(), 'repram-tls-'));
 
@@ -31,7 +31,7 @@ export class Certificates {
     return readFileSync(this.path(file), 'utf8');
   }
 
-  /** The files of a node, whose certificate `ca` signs. With -1 days it has expired. */
+  /** Issues a node certificate signed by `ca`. Pass `days: -1` for an expired certificate. */
   issue(ca: string, name: string, { names = 'IP:127.0.0.1', days = 10 } = {}): TlsFiles {
     const [cert, key, request, extensions] = ['pem', 'key', 'csr', 'ext'].map((end) => this.path(`${name}.${end}`)) as [
       string,

@@ -6,9 +6,8 @@ const LEAF_SIZE = 2 ** 18;
 const FIRST_SURROGATE = 0xd800;
 
 /**
- * Keys that all belong to leaf 0, made as somebody would who wants to fill one leaf: the hash that divides keys has no
- * secret, and is undone here. The last UTF-16 unit of each key leads from where the others ended to one of the states
- * that the leaf consists of.
+ * Generates keys that all hash to leaf 0, as an attacker trying to overfill one leaf would. The key hash has no secret,
+ * so it can be inverted: each key's last UTF-16 unit is chosen to steer the hash into that leaf.
  */
 export function keysOfLeafZero(count: number): readonly string[] {
   const byUpperHalf = new Map<number, number>();
@@ -24,7 +23,7 @@ export function keysOfLeafZero(count: number): readonly string[] {
     const unit = state === undefined ? FIRST_SURROGATE : (state ^ before) & 0xffff;
     if (unit > 0x7f && unit < FIRST_SURROGATE) keys.push(start + String.fromCharCode(unit));
   }
-  if (keys.some((key) => leafOf(key) !== 0)) throw new Error('the hash of keys has changed');
+  if (keys.some((key) => leafOf(key) !== 0)) throw new Error('the key hash function has changed');
   return keys;
 }
 
@@ -34,7 +33,7 @@ function stateAfter(text: string): number {
   return state;
 }
 
-/** Undoes the finishing step of MurmurHash3. */
+/** Inverts the MurmurHash3 finaliser. */
 function unmix(finished: number): number {
   let mixed = finished ^ (finished >>> 16);
   mixed = Math.imul(mixed, inverse(0xc2b2ae35));
@@ -43,7 +42,7 @@ function unmix(finished: number): number {
   return mixed ^ (mixed >>> 16);
 }
 
-/** The number that undoes a multiplication by an odd one, modulo 2^32 (Newton). */
+/** Returns the multiplicative inverse of an odd number modulo 2^32, by Newton's method. */
 function inverse(odd: number): number {
   let found = odd;
   for (let i = 0; i < 5; i++) found = Math.imul(found, 2 - Math.imul(odd, found));

@@ -1,6 +1,6 @@
 import type { Entry } from '../../src/gossip/ports/store.js';
 
-/** An entry created at `createdMs`, its other parts as given or plausible. Its bytes are its own. */
+/** Builds an entry created at `createdMs`, with defaults for the other fields. The default bytes share no buffer. */
 export function entry(createdMs: number, parts: Partial<Entry> & { readonly text?: string } = {}): Entry {
   const ttlSeconds = parts.ttlSeconds ?? 600;
   return {

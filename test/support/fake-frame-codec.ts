@@ -1,7 +1,7 @@
 import type { DecodedFrame, Frame } from '../../src/tree/frame.js';
 import type { FrameCodec, FrameResult } from '../../src/tree/wire/payloads.js';
 
-/** Frames as JSON, bytes within them as base64. `?` is no frame, `!` one that is wrongly signed. */
+/** Encodes frames as JSON, with bytes as base64. `?` decodes as a malformed frame and `!` as a badly signed one. */
 export const fakeFrameCodec: FrameCodec = {
   encode: (frame) => encodeFrame(frame),
   decode: (data) => decode(data),
@@ -9,7 +9,7 @@ export const fakeFrameCodec: FrameCodec = {
 
 export function encodeFrame(frame: Frame): string {
   return JSON.stringify(frame, function (this: Readonly<Record<string, unknown>>, name, value: unknown) {
-    // Not `value`: a Buffer turns itself into something else before it comes here.
+    // `value` won't do, because `Buffer.toJSON` has already converted it.
     const raw = this[name];
     return raw instanceof Uint8Array ? { base64: Buffer.from(raw).toString('base64') } : value;
   });

@@ -2,13 +2,13 @@ import type { DecodedFrame, Frame } from '../../src/tree/frame.js';
 import type { ChildLink, CloseCode, Link, LinkCodec } from '../../src/tree/ports.js';
 import type { FrameCodec, FrameResult } from '../../src/tree/wire/payloads.js';
 
-/** What the fake codec makes of it: no frame, and a frame that is wrongly signed. */
+/** Data that `FakeCodec` decodes as a malformed frame and as a badly signed frame. */
 export const MALFORMED = 'malformed';
 export const UNSIGNED = 'unsigned';
 
-/** Frames as they are, each under a number that stands for its encoding: the same object has the same number. */
+/** "Encodes" a frame by giving it a number. The same frame object always gets the same number. */
 export class FakeCodec implements FrameCodec {
-  /** How often a frame was encoded that was not before. */
+  /** The number of distinct frames encoded so far. */
   encodings = 0;
   readonly #frames = new Map<string, DecodedFrame>();
   readonly #numbers = new Map<DecodedFrame, string>();
@@ -21,7 +21,7 @@ export class FakeCodec implements FrameCodec {
     return frames.map((frame) => this.data(frame));
   }
 
-  /** The encoding of any frame, an unknown one included. */
+  /** Like `encode`, but also accepts frames of unknown type. */
   data(frame: DecodedFrame): string {
     const known = this.#numbers.get(frame);
     if (known !== undefined) return known;
@@ -40,7 +40,7 @@ export class FakeCodec implements FrameCodec {
 
 type Ending = { readonly code: CloseCode | 'terminated'; readonly atMs: number };
 
-/** The substrate's end of a socket, whose other end the test plays. Nothing ends before the test says so. */
+/** The substrate's end of a socket. The test plays the child, and the socket stays open until the test calls `end`. */
 export class FakeLink implements ChildLink {
   readonly codec: LinkCodec;
   readonly remote: string;
@@ -49,13 +49,12 @@ export class FakeLink implements ChildLink {
   onMessage: Link['onMessage'];
   onPong: Link['onPong'];
   onClose: Link['onClose'];
-  /** Called with the number of messages that are sent as one piece. */
+  /** Called with the size of each batch passed to `sendAll`. */
   onPiece: (messages: number) => void = () => undefined;
-  /** How often it was pinged. */
   pings = 0;
-  /** How many frames were handed over after it was ended. */
+  /** The number of frames sent after the link was closed or terminated. */
   sentTooLate = 0;
-  /** How it was ended, the first time. */
+  /** How and when the substrate first closed or terminated the link. */
   ending: Ending | undefined;
   readonly #frames: FakeCodec;
   readonly #nowMs: () => number;
@@ -73,12 +72,12 @@ export class FakeLink implements ChildLink {
     this.remote = parts.remote ?? '192.0.2.1';
   }
 
-  /** The frames that were sent to the child, oldest first. */
+  /** The frames sent to the child, oldest first. */
   get sent(): readonly DecodedFrame[] {
     return this.#sent;
   }
 
-  /** Those of one type. */
+  /** Returns the sent frames of one type. */
   of<Type extends Frame['type']>(type: Type): Extract<Frame, { readonly type: Type }>[] {
     return this.#sent.filter((frame): frame is Extract<Frame, { readonly type: Type }> => frame.type === type);
   }
@@ -97,7 +96,7 @@ export class FakeLink implements ChildLink {
       return;
     }
     const result = this.#frames.decode(data);
-    if (!result.ok) throw new Error('what was sent is no frame');
+    if (!result.ok) throw new Error('the sent data is not a valid frame');
     this.#sent.push(result.frame);
   }
 
@@ -118,7 +117,7 @@ export class FakeLink implements ChildLink {
     this.ending ??= { code: 'terminated', atMs: this.#nowMs() };
   }
 
-  /** A frame comes in. */
+  /** Simulates an incoming frame. */
   receive(frame: DecodedFrame): void {
     this.receiveData(this.#frames.data(frame));
   }
@@ -128,7 +127,7 @@ export class FakeLink implements ChildLink {
     this.onMessage?.(data);
   }
 
-  /** A part of a frame comes in. */
+  /** Simulates one incoming byte of an incomplete frame. */
   trickle(): void {
     this.bytesReceived++;
   }
@@ -138,7 +137,7 @@ export class FakeLink implements ChildLink {
     this.onPong?.();
   }
 
-  /** There is no socket any more. */
+  /** Simulates the socket closing. */
   end(code = 1006): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;

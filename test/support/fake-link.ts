@@ -1,7 +1,7 @@
 import { formatHostPort, type HostPort } from '../../src/gossip/address.js';
 import type { CloseCode, DialOutcome, Link, LinkCodec, LinkDialer } from '../../src/tree/ports.js';
 
-/** A link whose every event a test brings about. It ends by itself, a moment later, when this side closes it. */
+/** A link whose events are driven by the test. If the code under test closes it, `onClose` fires in a microtask. */
 export class FakeLink implements Link {
   readonly codec: LinkCodec;
   readonly remote: string;
@@ -10,18 +10,17 @@ export class FakeLink implements Link {
   onMessage: ((data: string | Uint8Array) => void) | undefined;
   onPong: (() => void) | undefined;
   onClose: ((code: number) => void) | undefined;
-  /** What was sent, in order. */
+  /** The sent messages, oldest first. */
   readonly sent: (string | Uint8Array)[] = [];
   pings = 0;
-  /** How this side closed it. */
+  /** The close code, if the code under test closed the link. */
   closing: CloseCode | undefined;
   isTerminated = false;
   hasEnded = false;
-  /** Whether the handshake of closing waits for `end`. */
+  /** If set, the closing handshake doesn't finish until the test calls `end`. */
   lingers = false;
-  /** Whether the other end answers pings. */
   answersPings = true;
-  /** Hears what is sent, as it is sent. */
+  /** Called synchronously for every sent message. */
   onSent: ((data: string | Uint8Array) => void) | undefined;
 
   constructor(remote: string, codec: LinkCodec = 'cbor') {
@@ -29,7 +28,6 @@ export class FakeLink implements Link {
     this.codec = codec;
   }
 
-  /** Whether this side can still send. */
   get isOpen(): boolean {
     return !this.hasEnded && this.closing === undefined && !this.isTerminated;
   }
@@ -57,19 +55,19 @@ export class FakeLink implements Link {
     queueMicrotask(() => this.end());
   }
 
-  /** A message comes in. */
+  /** Simulates an incoming message. */
   deliver(data: string | Uint8Array): void {
     if (this.hasEnded) return;
     this.bytesReceived += data.length;
     this.onMessage?.(data);
   }
 
-  /** Bytes come in that are no message: a pong, or part of a large one. */
+  /** Simulates incoming bytes that don't complete a message, such as a pong or part of a large frame. */
   deliverBytes(count: number): void {
     if (!this.hasEnded) this.bytesReceived += count;
   }
 
-  /** The link ends. */
+  /** Simulates the socket closing. */
   end(code = 1006): void {
     if (this.hasEnded) return;
     this.hasEnded = true;
@@ -84,10 +82,9 @@ export interface Dial {
   readonly signal: AbortSignal;
 }
 
-/** Dials that a test decides, each by the address; nobody listens where nothing else is said. */
+/** A dialer whose outcomes the test scripts through `onDial`. By default every dial is refused. */
 export class FakeDialer implements LinkDialer {
   readonly dials: Dial[] = [];
-  /** Decides each dial. */
   onDial: (dial: Dial) => DialOutcome | Promise<DialOutcome> = () => ({ kind: 'refused' });
   readonly #nowMs: () => number;
 
@@ -95,7 +92,7 @@ export class FakeDialer implements LinkDialer {
     this.#nowMs = () => clock.monotonicMs();
   }
 
-  /** The addresses dialled, in order. */
+  /** The dialled addresses, oldest first. */
   get dialled(): string[] {
     return this.dials.map(({ address }) => formatHostPort(address));
   }

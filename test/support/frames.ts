@@ -4,10 +4,9 @@ import type { Candidate, Frame, FrameExtension } from '../../src/tree/frame.js';
 import type { Signer } from '../../src/tree/ports.js';
 import { extensions, hosts, messages, names, nodeInfos, ports } from './messages.js';
 
-/** What a cluster without a secret signs with. */
+/** The signer for a cluster without a secret. */
 export const OPEN: Signer = { areGiven: false, sign: () => undefined, verify: () => 'ok' };
 
-/** What a cluster with a secret signs with. */
 export function signerOf(secret: string): Signer {
   return {
     areGiven: true,
@@ -16,7 +15,6 @@ export function signerOf(secret: string): Signer {
   };
 }
 
-/** Arbitrary valid frames, for property tests. */
 const frameExtensions: fc.Arbitrary<FrameExtension> = fc
   .tuple(extensions, fc.oneof(fc.nat(), fc.constant(1_795_215_357_970)))
   // A welcome carries the cluster identity in its topology instead.
@@ -94,7 +92,7 @@ const stamp = { from: 'a', timestampS: 1_795_215_357, messageId: 'm-1' };
 const extension = { incarnation: 1_795_215_357_970, instance: 'ab', sentMs: 1_795_215_357_980 };
 const candidate = { id: 'c', address: '10.0.0.3', httpPort: 8081, enclave: 'e', capacity: 7 };
 
-/** One frame of each type, with every field. */
+/** Fully populated samples of every frame type. */
 export const SAMPLES: readonly Frame[] = [
   {
     type: 'hello',
@@ -129,7 +127,7 @@ export const SAMPLES: readonly Frame[] = [
   { type: 'answer', id: 7, status: 'ok', body: Buffer.from([4, 5]) },
 ];
 
-/** The same with every buffer as a list of numbers, whatever its class, and without negative zeros. */
+/** Normalises a value for comparison: byte buffers of any class become number arrays, and -0 becomes 0. */
 export function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return [...value];
   if (Array.isArray(value)) return value.map(plain);

@@ -13,7 +13,7 @@ import { ReadableMetrics, RecordingLog, SeededRng } from './ports.js';
 import { ScriptedTransport } from './scripted-transport.js';
 import { VirtualClock } from './virtual-clock.js';
 
-/** The defaults of a running node. */
+/** The same defaults as in a real node. */
 const GOSSIP_DEFAULTS: GossipOptions = {
   replication: 3,
   writeTimeoutMs: 5000,
@@ -38,20 +38,20 @@ export const SELF: Self = {
   conflicts: new Map(),
 };
 
-/** A node `id` at `id.test:8080`; of this implementation where an incarnation is given. */
+/** Describes node `id` at `id.test:8080`. With an incarnation it is a repram-node, otherwise an older node. */
 export function infoOf(id: string, parts: Partial<NodeInfo> & { readonly incarnation?: number } = {}): NodeInfo {
   const { incarnation, ...rest } = parts;
   const extension = incarnation === undefined ? {} : { extension: { incarnation, instance: `${id}${incarnation}` } };
   return { id, address: `${id}.test`, port: 9090, httpPort: 8080, enclave: 'default', ...extension, ...rest };
 }
 
-/** A write of another node. */
+/** Builds a write from another node. */
 export function putOf(from: string, messageId: string, parts: Partial<PutMessage> = {}): PutMessage {
   const data = Uint8Array.from(Buffer.from('value'));
   return { type: 'PUT', from, timestampS: 1_795_215_340, messageId, key: 'k', data, ttlSeconds: 600, ...parts };
 }
 
-/** What a node of this implementation answers: 200, with the PONG or ACK where the message asks for one. */
+/** Answers as a repram-node would: 200, with a PONG or ACK if the message calls for one. */
 export function answerOf(to: HostPort, message: Message): SendOutcome {
   const id = to.host.replace('.test', '');
   const base = { from: id, timestampS: message.timestampS, to: message.from };
@@ -63,13 +63,13 @@ export function answerOf(to: HostPort, message: Message): SendOutcome {
 interface BenchOptions {
   readonly maxBytes?: number;
   readonly cluster?: string;
-  /** What the node has to find out; nothing unless set. */
+  /** What the node must find out about its cluster at startup. By default, nothing. */
   readonly start?: BelongingStart;
-  /** Where the test needs it before the bench. */
+  /** For tests that need the clock before the bench exists. */
   readonly clock?: VirtualClock;
 }
 
-/** One real node among peers that a test plays. Not started: time moves, and probes begin, as the test says. */
+/** One real node among peers that the test plays. The node isn't started: the test advances time and starts probing. */
 export class GossipBench {
   readonly clock: VirtualClock;
   readonly transport: ScriptedTransport;
@@ -80,7 +80,7 @@ export class GossipBench {
   readonly events: [MemberEventKind, string][] = [];
 
   constructor(options: Partial<GossipOptions> & BenchOptions = {}) {
-    // What the node of a former test has made of it.
+    // Undo the changes that a previous test's node made to the shared SELF.
     SELF.incarnation = 1000;
     SELF.conflicts.clear();
     SELF.identity = IDENTITY;
@@ -96,14 +96,14 @@ export class GossipBench {
     this.gossip.members.subscribe(({ kind, member }) => void this.events.push([kind, member.id]));
   }
 
-  /** The member as the table holds it now. Throws where there is none. */
+  /** Returns a snapshot of the member. Throws if it is unknown. */
   member(id: string): Member {
     const member = this.gossip.members.get(id);
     if (member === undefined) throw new Error(`no member ${id}`);
     return { ...member };
   }
 
-  /** Makes each a verified member, and forgets what was sent meanwhile. */
+  /** Makes each node a verified member, then clears the recorded messages and events. */
   async verify(...infos: readonly NodeInfo[]): Promise<void> {
     const { onSend } = this.transport;
     this.transport.onSend = answerOf;

@@ -6,7 +6,7 @@ import { ClusterKeys } from '../../src/node/wire/cluster-keys.js';
 import { SELF } from './gossip-bench.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from './ports.js';
 
-/** The join tokens of one node, with real signatures. */
+/** Creates one node's `JoinTokens`, with real signatures. */
 export function joinTokensOf(
   clock: Clock,
   { secrets = ['secret'], self = {} }: { readonly secrets?: readonly string[]; readonly self?: Partial<Self> } = {},
@@ -16,9 +16,9 @@ export function joinTokensOf(
   return new JoinTokens(ports, { ...SELF, ...self }, new ClusterKeys({ metrics }, secrets));
 }
 
-/** The text of a token that counts for an hour. */
+/** Creates a token, valid for an hour by default, and returns its text. */
 export function tokenOf(tokens: JoinTokens, { ttlMs = 3_600_000, once = false } = {}): string {
   const made = tokens.create([{ host: 'a.test', port: 8080 }], { ttlMs, once });
-  if (made === undefined) throw new Error('there is no secret');
+  if (made === undefined) throw new Error('cannot create a token without a cluster secret');
   return made.text;
 }

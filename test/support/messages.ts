@@ -23,7 +23,7 @@ import type {
   Tombstone,
 } from '../../src/gossip/wire/message.js';
 
-/** Arbitrary valid parts of messages, for property tests. */
+/** Generators of valid message parts, for property tests. */
 const text = (maxBytes: number): fc.Arbitrary<string> =>
   fc
     .oneof(fc.string({ minLength: 1, maxLength: 40 }), fc.string({ unit: 'binary', minLength: 1, maxLength: 40 }))
@@ -59,7 +59,7 @@ const seats: fc.Arbitrary<Seat> = fc
   .record({ group: groups, size: places, place: places, since: fc.integer({ min: 0, max: MAX_TIMESTAMP_MS }) })
   .filter(({ place, size }) => place <= size);
 
-/** As a node says it of itself. */
+/** Extensions with the extra fields that a node announces about itself. */
 const ownExtensions: fc.Arbitrary<NodeExtension> = fc
   .tuple(extensions, fc.boolean(), fc.boolean(), fc.option(seats, { nil: undefined }))
   .map(([extension, spreads, returning, seat]) => ({
@@ -81,7 +81,7 @@ export const nodeInfos: fc.Arbitrary<NodeInfo> = fc.record(
   { requiredKeys: ['id', 'address', 'port', 'httpPort', 'enclave'] },
 );
 
-/** One number a bucket, a power of two of them. */
+/** One number per bucket. The bucket count is a power of two. */
 export const viewDigests: fc.Arbitrary<readonly number[]> = fc
   .integer({ min: 0, max: 7 })
   .chain((exponent) => fc.array(fc.nat(2 ** 32 - 1), { minLength: 2 ** exponent, maxLength: 2 ** exponent }));

@@ -1,5 +1,5 @@
-/** What is there at once, and not promised. */
+/** Asserts that a result was returned synchronously. */
 export function now<T>(value: T | Promise<T>): T {
-  if (value instanceof Promise) throw new Error('not there yet');
+  if (value instanceof Promise) throw new Error('expected a value, got a promise');
   return value;
 }

@@ -9,11 +9,11 @@ export interface GuardPorts {
   readonly clock?: Clock;
   readonly log?: RecordingLog;
   readonly metrics?: ReadableMetrics;
-  /** 0, unless given: no message is too old. */
+  /** Defaults to 0, which disables the age check. */
   readonly maxAgeMs?: number;
 }
 
-/** What keeps strangers and replays away, for desks and transports under test: by the secrets, if any. */
+/** Builds the signature and replay checks that desks and transports under test need. */
 export function peerGuards(
   secrets: readonly string[] = [],
   { clock = systemClock, log = new RecordingLog(), metrics = new ReadableMetrics(), maxAgeMs = 0 }: GuardPorts = {},

@@ -1,6 +1,6 @@
 import type { Counter, Histogram, Log, LogFields, Metrics, Rng } from '../../src/gossip/ports/ports.js';
 
-/** Seeded randomness (mulberry32): one seed, one sequence, on every machine. */
+/** A seeded generator (mulberry32). The same seed gives the same sequence on every machine. */
 export class SeededRng implements Rng {
   #state: number;
 
@@ -24,7 +24,7 @@ export interface LogLine {
   readonly fields: LogFields;
 }
 
-/** Keeps what was logged for a test to look at. */
+/** Records log lines so that a test can inspect them. */
 export class RecordingLog implements Log {
   readonly lines: LogLine[] = [];
 
@@ -81,14 +81,14 @@ export class ReadableMetrics implements Metrics {
     return { observe: (value) => void observed.push(value) };
   }
 
-  /** The value of a counter or gauge. Throws where nothing of that name and labels was registered. */
+  /** Returns the value of a counter or gauge. Throws if no such series is registered. */
   value(name: string, labels: Labels = {}): number {
     const value = this.#gauges.get(name)?.() ?? this.#counters.get(seriesId(name, labels))?.value;
     if (value === undefined) throw new Error(`no metric ${seriesId(name, labels)}`);
     return value;
   }
 
-  /** Everything a histogram observed, in order. Throws where there is none of that name and labels. */
+  /** Returns a histogram's observations, oldest first. Throws if no such series is registered. */
   observations(name: string, labels: Labels = {}): readonly number[] {
     const id = seriesId(name, labels);
     const observed = this.#observations.get(id);

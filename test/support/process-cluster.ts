@@ -1,8 +1,8 @@
 import { freePorts, NodeProcess, untilComplete } from '../../scripts/lib/node-process.js';
 
 /**
- * Nodes in processes of their own, which know each other as seeds, and give a write long for its quorum unless told
- * otherwise: the machine may be busy. Call `stop` whatever happens.
+ * Runs nodes in separate processes, with each other as seeds. The default write timeout is long because the machine may
+ * be busy. Always call `stop`, even after a failure.
  */
 export class ProcessCluster {
   readonly nodes: NodeProcess[] = [];
@@ -13,9 +13,9 @@ export class ProcessCluster {
   }
 
   /**
-   * Starts `count` nodes at once, each with all of them as seeds, and waits until everyone sees everyone.
+   * Starts `count` nodes concurrently, each with all of them as seeds, and waits until they all see each other.
    *
-   * @param envOf what the node of this number, from 1 on, has besides
+   * @param envOf returns extra environment variables for a node, given its number (starting at 1)
    */
   async start(count: number, envOf: (number: number) => Readonly<Record<string, string>> = () => ({})): Promise<this> {
     const ports = await freePorts(count);
@@ -26,7 +26,7 @@ export class ProcessCluster {
     return this;
   }
 
-  /** A node of this cluster that is not started yet. */
+  /** Adds a node without starting it. */
   add(id: string, port: number, env: Readonly<Record<string, string>> = {}): NodeProcess {
     const node = new NodeProcess(id, port, { ...this.#env, ...env });
     this.nodes.push(node);
@@ -39,7 +39,7 @@ export class ProcessCluster {
     return node;
   }
 
-  /** Waits until each of the nodes lists exactly the others. */
+  /** Waits until each node lists exactly the other nodes as its peers. */
   async complete(nodes: readonly NodeProcess[] = this.nodes): Promise<void> {
     await untilComplete(nodes);
   }

@@ -8,7 +8,9 @@ import { OPEN } from './frames.js';
 const END_OF_HEAD = Buffer.from('\r\n\r\n');
 const PATIENCE_MS = 60_000;
 
-/** How a socket ended: the code of the close frame, `cut` where none came, `refused` where it was never one. */
+/**
+ * How a socket closed: the close frame's code, `cut` if there was no close frame, or `refused` if the upgrade failed.
+ */
 export type Ending = number | 'cut' | 'refused';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -18,11 +20,11 @@ interface Received {
   readonly payload: Buffer;
 }
 
-/** A child of which a test writes every byte, and which answers nothing by itself. */
+/** A child on a raw TCP socket. The test writes every byte, and nothing is answered automatically. */
 export class RawChild {
   readonly socket: Socket;
   readonly codec: LinkCodec;
-  /** Every message that has come, oldest first, decoded. */
+  /** The decoded messages received so far, oldest first. */
   readonly frames: { readonly type: string }[] = [];
   ending: Ending | undefined;
   #received: Buffer = Buffer.alloc(0);
@@ -42,7 +44,7 @@ export class RawChild {
     });
   }
 
-  /** Resolves when the handshake is over, or the socket was refused. */
+  /** Resolves when the WebSocket handshake has succeeded or been refused. */
   static async open(port: number, codec: LinkCodec = 'json'): Promise<RawChild> {
     const child = new RawChild(connect({ host: '127.0.0.1', port }), codec);
     child.socket.write(handshake(codec === 'cbor' ? [`Sec-WebSocket-Protocol: ${CBOR_SUBPROTOCOL}`] : []));
@@ -50,7 +52,7 @@ export class RawChild {
     return child;
   }
 
-  /** The same, welcomed. */
+  /** Like `open`, but also sends a hello and waits for the welcome. */
   static async attached(port: number, id: string, codec: LinkCodec = 'json'): Promise<RawChild> {
     const child = await RawChild.open(port, codec);
     child.say('hello', helloOf(id));
@@ -72,21 +74,21 @@ export class RawChild {
     this.send(frameOf(this.codec, type, payload));
   }
 
-  /** The first message of a type that has come, or comes. */
+  /** Returns the first received message of this type, waiting for it if necessary. */
   async next(type: string): Promise<{ readonly type: string }> {
     const find = () => this.frames.find((frame) => frame.type === type);
     await this.#until(() => find() !== undefined || this.ending !== undefined, type);
     const found = find();
-    if (found === undefined) throw new Error(`${this.ending} instead of ${type}`);
+    if (found === undefined) throw new Error(`expected ${type}, but the socket closed: ${this.ending}`);
     return found;
   }
 
   async ended(): Promise<Ending> {
-    await this.#until(() => this.ending !== undefined, 'the end');
+    await this.#until(() => this.ending !== undefined, 'the socket to close');
     return this.ending ?? 'cut';
   }
 
-  /** Reads nothing from now on. */
+  /** Stops reading from the socket. */
   stall(): void {
     this.socket.pause();
   }
@@ -97,7 +99,7 @@ export class RawChild {
 
   #until(condition: () => boolean, what: string): Promise<void> {
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(new Error(`waited for ${what}`)), PATIENCE_MS);
+      const timer = setTimeout(() => reject(new Error(`timed out waiting for ${what}`)), PATIENCE_MS);
       this.#wake = () => {
         if (!condition()) return;
         clearTimeout(timer);
@@ -145,7 +147,7 @@ export class RawChild {
   }
 }
 
-/** The payload of a hello of this implementation. */
+/** Builds the payload of a repram-node hello. */
 export function helloOf(id: string, parts: Fields = {}): Fields {
   return {
     node_id: id,
@@ -158,7 +160,7 @@ export function helloOf(id: string, parts: Fields = {}): Fields {
   };
 }
 
-/** The payload of a write. */
+/** Builds the payload of a write. */
 export function writeOf(id: string, key: string): Fields {
   return { type: 'PUT', from: id, timestamp: 1, message_id: `${id}-${key}`, key, data: 'eA==', ttl: 300 };
 }
@@ -170,7 +172,7 @@ export function frameOf(codec: LinkCodec, type: string, payload: Fields): string
 
 type Cbor = Parameters<typeof encodeCbor>[0];
 
-/** Text as bytes, as the codec has it. */
+/** Converts strings to bytes, as the CBOR codec does. */
 function cborOf(value: unknown): Cbor {
   if (typeof value === 'string') return Buffer.from(value);
   if (typeof value === 'number' || typeof value === 'boolean' || value instanceof Uint8Array) return value;

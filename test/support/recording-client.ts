@@ -2,11 +2,11 @@ import type { NodeProcess } from '../../scripts/lib/node-process.js';
 import type { WriteOutcome } from './history/operation.js';
 import type { HistoryRecorder } from './history/recorder.js';
 
-/** Counts the process starts of nodes, so that what a client is told can be put down to one process. */
+/** Counts each node's restarts, so that an answer can be attributed to one process. */
 export class ProcessStarts {
   readonly #counts = new Map<string, number>();
 
-  /** To be called when the process of the node has ended, before the next one starts. */
+  /** Call this after the node's process has exited and before the next one starts. */
   ended(node: NodeProcess): void {
     this.#counts.set(node.id, (this.#counts.get(node.id) ?? 1) + 1);
   }
@@ -16,7 +16,7 @@ export class ProcessStarts {
   }
 }
 
-/** Any other status says nothing about whether the write happened. */
+/** Any other status leaves it unknown whether the write happened. */
 const OUTCOMES: Readonly<Record<number, Exclude<WriteOutcome, 'unknown'>>> = {
   201: 'quorum',
   202: 'pending',
@@ -25,7 +25,7 @@ const OUTCOMES: Readonly<Record<number, Exclude<WriteOutcome, 'unknown'>>> = {
   507: 'refused',
 };
 
-/** Writes to nodes and reads from them over HTTP, and takes down what they answer. Nodes may fail to answer. */
+/** Reads and writes over HTTP and records the answers in a history. Tolerates nodes that don't answer. */
 export class RecordingClient {
   readonly #recorder: HistoryRecorder;
   readonly #starts: ProcessStarts;
@@ -44,7 +44,7 @@ export class RecordingClient {
     write.end(outcome, { instance: this.#starts.current(node) === instance ? instance : undefined });
   }
 
-  /** The value, or `undefined` where there is none or no answer. */
+  /** Returns undefined if the key is missing or the node doesn't answer. */
   async read(node: NodeProcess, key: string): Promise<string | undefined> {
     const instance = this.#starts.current(node);
     const read = this.#recorder.beginRead({ node: node.id, instance, key });

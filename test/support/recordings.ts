@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 
-/** One exchange with a node in the field. Which fields are set depends on `kind`; see the note in each file. */
+/** One recorded exchange with an older node. The fields depend on `kind`; see the note in each recording file. */
 export interface Recording {
   readonly impl: 'go' | 'ts';
   readonly kind: string;
@@ -26,16 +26,16 @@ export function loadRecordings(name: RecordingName): RecordingFile {
   return JSON.parse(readFileSync(url, 'utf8')) as RecordingFile;
 }
 
-/** A body with its place in the recordings, for naming a test. */
+/** A recorded body. `at` locates it in the recordings and is used in test names. */
 export interface RecordedBody {
   readonly at: string;
   readonly impl: 'go' | 'ts';
-  /** Whether a node in the field wrote the body, rather than the recorder. */
+  /** True if an older node produced the body, false if the recorder did. */
   readonly fromTheField: boolean;
   readonly body: string;
 }
 
-/** Every gossip message in a file: posted either way, and the payload of every frame that carries one. */
+/** Returns every gossip message in a file: HTTP posts in both directions, and frame payloads. */
 export function gossipBodies(name: RecordingName): RecordedBody[] {
   return loadRecordings(name).records.flatMap((record, index) => {
     const at = `${name}[${index}] ${record.kind}`;

@@ -9,20 +9,23 @@ interface Held {
   readonly endMs: number;
 }
 
-/** What a test has the node do with a call: lose the answer after it was worked on, or answer this in its place. */
+/**
+ * Injects a failure into a call. `lost` applies the call but drops the answer; a number is returned as the status
+ * instead.
+ */
 type Mishap = (call: {
   readonly method: string;
   readonly key: string;
   readonly isWait: boolean;
 }) => 'lost' | number | undefined;
 
-/** A node that keeps to the HTTP API of conditional writes, and whose answers can be lost. */
+/** A fake node that implements the HTTP API for conditional writes and can lose answers. */
 export class RegisterNode {
   url = '';
   mishap: Mishap = () => undefined;
-  /** The longest lifetime that it gives, in seconds. */
+  /** In seconds. */
   maxTtl: number = 86_400;
-  /** Every call for a value, as `PUT key`. */
+  /** Every data request so far, formatted as `PUT key`. */
   readonly calls: string[] = [];
   readonly #values = new Map<string, Held>();
   readonly #changes = new EventEmitter().setMaxListeners(0);
@@ -59,7 +62,7 @@ export class RegisterNode {
     this.#changes.emit(key);
   }
 
-  /** Resolves once there is another value than the known one, or this was deleted. */
+  /** Resolves when the key's entity tag differs from `known`, including after a deletion. */
   async #news(key: string, known: string | undefined): Promise<void> {
     while (this.get(key)?.tag === known) await once(this.#changes, key);
   }
@@ -94,7 +97,7 @@ export class RegisterNode {
     res.writeHead(status).end(method === 'GET' ? there?.bytes : undefined);
   }
 
-  /** The status of the answer. */
+  /** Applies the request and returns the response status. */
   #work({ method, headers }: IncomingMessage, key: string, held: Held | undefined, bytes: Buffer, ttl: number): number {
     if (method === 'GET' || method === 'HEAD') return held === undefined ? 404 : 200;
     const { 'if-match': match, 'if-none-match': none } = headers;

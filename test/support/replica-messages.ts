@@ -14,7 +14,7 @@ import { voteMessages } from './vote-messages.js';
 
 const DIGEST_BYTES = 8;
 
-/** Keys of any characters, a byte order mark and control characters included. */
+/** Keys with arbitrary characters, including a byte order mark and control characters. */
 const keys: fc.Arbitrary<string> = fc
   .tuple(fc.constantFrom('', '\ufeff', '\u0000', 'k'.repeat(70)), fc.string({ unit: 'binary', minLength: 1 }))
   .map((parts) => parts.join(''));
@@ -53,7 +53,7 @@ const expiredLists = fc.array(fc.record({ key: keys, version: versions, expiresA
   maxLength: 5,
 });
 
-/** The longest value there is room for, where that is limited. */
+/** An optional `capacity`: the size of the largest value that still fits. */
 const rooms = fc
   .option(fc.nat(MAX_VALUE_BYTES), { nil: undefined })
   .map((capacity) => (capacity === undefined ? {} : { capacity }));
@@ -101,7 +101,7 @@ const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
   fc.tuple(lists, cursors).map(([found, cursor]) => ({ op: 'pull', entries: found, ...cursor }) as const),
 );
 
-/** Every question a node can ask. */
+/** Generates every kind of replica request. */
 export const replicaRequests: fc.Arbitrary<ReplicaRequest> = fc
   .tuple(questions, names, names, fc.option(names), fc.option(fc.stringMatching(/^[\da-f]{1,16}$/)), times)
   .map(([question, from, enclave, cluster, instance, sentMs]) => {
@@ -109,7 +109,7 @@ export const replicaRequests: fc.Arbitrary<ReplicaRequest> = fc
     return { ...question, from, enclave, ...optional, sentMs, clusterMs: sentMs };
   });
 
-/** Every answer a node can give. */
+/** Generates every kind of replica answer. */
 export const replicaAnswers: fc.Arbitrary<ReplicaAnswer> = fc
   .tuple(replies, names, fc.stringMatching(/^[\da-f]{1,16}$/), times)
   .map(([reply, from, instance, sentMs]) => ({ ...reply, from, instance, sentMs, clusterMs: sentMs }));

@@ -19,14 +19,14 @@ const TTL = { minSeconds: 1, maxSeconds: 86_400 };
 
 export type CompareOptions = Partial<SessionOptions> & { readonly ask?: Ask };
 
-/** A store that answers questions of repair, and asks them, without a network. */
+/** A store that sends and answers repair requests without a network. */
 export class Replica {
   readonly clock: VirtualClock;
   readonly metrics: ReadableMetrics = new ReadableMetrics();
   readonly store: MemoryStore;
   readonly #local: LocalReplica;
   readonly #answers: RepairAnswers;
-  /** What it was asked, in order. */
+  /** The requests received, oldest first. */
   readonly asked: ReplicaQuestion[] = [];
 
   constructor(clock: VirtualClock, options: { readonly maxBytes?: number; readonly repairBandwidth?: number } = {}) {
@@ -43,7 +43,7 @@ export class Replica {
     if (repairBandwidth !== UNLIMITED) clock.advance(WARM_UP_MS);
   }
 
-  /** Writes a value, made `agoMs` ago, so that it is not taken to be on its way. */
+  /** Stores a value backdated by `agoMs`, so that repair doesn't assume it is still being replicated. */
   put(key: string, parts: Parameters<typeof entry>[1] & { readonly agoMs?: number } = {}): void {
     this.store.put(entry(this.clock.nowMs() - (parts.agoMs ?? 5000), { key, ...parts }));
   }
@@ -63,11 +63,11 @@ export class Replica {
 
   answer<Op extends ReplicaOp>(question: QuestionOf<Op>): ReplicaReply<Op> {
     this.asked.push(question);
-    // The type of an answer follows from that of its question, which the compiler does not see through a switch.
+    // The answer's type follows from the request's, but the compiler can't track that through a switch.
     return this.#answer(question) as ReplicaReply<Op>;
   }
 
-  /** An anti-entropy session with `other`; `ask` stands between the two where it is given. */
+  /** Creates an anti-entropy session with `other`. Pass `ask` to intercept its requests. */
   compareWith(
     other: Replica,
     { ask = (question) => Promise.resolve(other.answer(question)), ...options }: CompareOptions = {},

@@ -12,11 +12,11 @@ import {
 import type { RootListSource, SourceAnswer } from '../../src/omega/sources.js';
 import { VIRTUAL_START_MS } from './virtual-clock.js';
 
-/** The second at which virtual clocks start. */
+/** The start time of virtual clocks, in Unix seconds. */
 export const START_S: number = Math.floor(VIRTUAL_START_MS / 1000);
 export const DAY_S = 86_400;
 
-/** The key pair of a seed of 32 bytes, all `fill`. */
+/** Derives a key pair from a 32-byte seed filled with `fill`. */
 export function keyPair(fill: number): KeyPair {
   const seed = Uint8Array.from(Buffer.alloc(32, fill));
   return { seed, publicKey: ed25519.publicKeyOf(seed) };
@@ -32,7 +32,7 @@ export interface SignedParts {
   readonly keys?: KeyPair;
 }
 
-/** A signed line that expires a day after virtual clocks start, unless told otherwise. */
+/** Builds a signed root list. By default it expires one day after `START_S`. */
 export function signedLine({
   expiresS = START_S + DAY_S,
   nodes = ['a.test:8080', 'b.test:8080'],
@@ -49,23 +49,25 @@ export function verifier(...trusted: readonly KeyPair[]): RootListVerifier {
 
 const PKCS8_SEED = Buffer.from('302e020100300506032b657004220420', 'hex');
 
-/** The same line made from the text of the format alone, with the platform's Ed25519 and none of our code. */
+/**
+ * Builds the same line as `signedLine` from the format specification, using only Node's Ed25519 and no product code.
+ */
 export function independentLine(expiresS: number, nodes: readonly string[], seed: Uint8Array): string {
   const key = createPrivateKey({ key: Buffer.concat([PKCS8_SEED, seed]), format: 'der', type: 'pkcs8' });
   const text = `v=omega-v1;exp=${expiresS};nodes=${[...nodes].sort().join(',')}`;
   return `${text};sig=${sign(null, Buffer.from(text), key).toString('base64')}`;
 }
 
-/** The public key of a seed in base64, by the platform. */
+/** Derives a seed's public key, in base64, using only Node's crypto. */
 export function independentPublicKey(seed: Uint8Array): string {
   const key = createPrivateKey({ key: Buffer.concat([PKCS8_SEED, seed]), format: 'der', type: 'pkcs8' });
   return encodeBase64(createPublicKey(key).export({ format: 'der', type: 'spki' }).subarray(-32));
 }
 
-/** A source that says what it is told to. */
+/** A root list source with a scripted answer. */
 export class ScriptedSource implements RootListSource {
   readonly name: string;
-  /** How often it was asked. */
+  /** The number of fetches so far. */
   asked = 0;
   answer: () => SourceAnswer | Promise<SourceAnswer>;
 
@@ -84,10 +86,9 @@ export function lines(...texts: readonly string[]): SourceAnswer {
   return { kind: 'lines', lines: texts };
 }
 
-/** Files in memory. */
 export class MemoryFiles implements Files {
   readonly files = new Map<string, string>();
-  /** Directories in which nothing can be written, or read, with the reason. */
+  /** Directories in which reads and writes fail, mapped to the error reason. */
   readonly broken = new Map<string, string>();
   writes = 0;
 

@@ -1,6 +1,6 @@
 import type { GroupPlan, GroupReport, Groups } from '../../src/operations/healing/cluster-groups.js';
 
-/** Two of three managers live. */
+/** Builds a report in which two of three managers are up. */
 export function groupReport(name: string, parts: Partial<GroupReport> = {}): GroupReport {
   return {
     name,
@@ -17,7 +17,7 @@ export function groupReport(name: string, parts: Partial<GroupReport> = {}): Gro
   };
 }
 
-/** Knows the groups that a test tells it of, and notes what was asked for. */
+/** A fake that returns the group reports set by the test, and records pause and resume requests. */
 export class ScriptedGroups implements Groups {
   reports: readonly GroupReport[] = [];
   starts: GroupPlan['starts'] = [];

@@ -1,11 +1,11 @@
 import { task } from './scripted-operations.js';
 
-/** The task that a move from `b` to `c` is. */
+/** Builds the task for a migration from `b` to `c`. */
 export function moveTask(id, parts = {}) {
   return task(id, { kind: 'move', target: 'b', by: 'c', ...parts });
 }
 
-/** Says what a test tells it to say, and notes what was asked for. */
+/** A fake that returns the answers set by the test, and records requests. */
 export class ScriptedMoves {
   known = [];
   answer = { kind: 'unknown', reason: 'no node x is known here' };

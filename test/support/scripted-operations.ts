@@ -28,7 +28,7 @@ export function task(id: string, parts: Partial<Task> = {}): Task {
   };
 }
 
-/** Says what a test tells it to say, and notes what changes were asked for. */
+/** A fake that returns the answers set by the test, and records removals and drains. */
 export class ScriptedOperations implements Operations {
   reports: readonly NodeReport[] = [];
   known: readonly Task[] = [];
@@ -58,7 +58,7 @@ export class ScriptedOperations implements Operations {
   }
 
   stopBy(): void {
-    // It stops nothing.
+    // This fake has nothing to stop.
   }
 
   drain(): Task {

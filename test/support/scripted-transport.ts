@@ -18,23 +18,20 @@ export interface Asked {
   readonly timeoutMs: number;
 }
 
-/** A transport whose every outcome a test decides, and which remembers what was sent. */
+/** A transport that records what is sent and lets the test script every outcome. */
 export class ScriptedTransport implements Transport {
   onConnectionLost: ((address: HostPort) => void) | undefined;
   readonly sent: Sent[] = [];
   readonly asked: HostPort[] = [];
   readonly questions: Asked[] = [];
   readonly forgotten: HostPort[] = [];
-  /** Decides each send. */
   onSend: (to: HostPort, message: Message, timeoutMs: number) => SendOutcome | Promise<SendOutcome> = () => ({
     kind: 'ok',
   });
-  /** Decides each request to join. */
   onBootstrap: (seed: HostPort, request: BootstrapRequest) => BootstrapOutcome | Promise<BootstrapOutcome> = () => ({
     kind: 'failed',
     reason: 'refused',
   });
-  /** Decides each question. */
   onAsk: (to: HostPort, request: ReplicaRequest, timeoutMs: number) => ReplicaOutcome | Promise<ReplicaOutcome> =
     () => ({
       kind: 'refused',
@@ -74,7 +71,7 @@ export class ScriptedTransport implements Transport {
     return false;
   }
 
-  /** What was sent of one type, to one host where it is given. */
+  /** Returns the sent messages of one type, optionally only those to `host`. */
   of<Type extends Message['type']>(type: Type, host?: string): Sent<Extract<Message, { type: Type }>>[] {
     return this.sent.filter(
       (sent): sent is Sent<Extract<Message, { type: Type }>> =>

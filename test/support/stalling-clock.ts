@@ -1,6 +1,6 @@
 import { VirtualClock } from './virtual-clock.js';
 
-/** A virtual clock whose timers fire late by as long as the process under test stood still. */
+/** A virtual clock that can simulate a paused process. After `standStill`, timers fire late by that much. */
 export class StallingClock extends VirtualClock {
   #stoodStillMs = 0;
 

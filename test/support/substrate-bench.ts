@@ -21,16 +21,16 @@ interface Proxied {
   readonly onAck: OnAck;
 }
 
-/** A call of gossip, as the substrate makes it. */
+/** The methods of one gossip component that the substrate calls. */
 type Calls<Part extends keyof Gossip, Names extends keyof Gossip[Part]> = Pick<Gossip[Part], Names>;
 
-/** The cluster around the substrate, as the test wants it. */
+/** A fake of the cluster around the substrate, controlled by the test. */
 export class FakeCluster {
-  /** All of them are verified and alive. */
+  /** All members count as verified and alive. */
   members: NodeInfo[] = [];
-  /** Nodes of other clusters that were refused. */
+  /** The ids of rejected nodes from other clusters. */
   readonly foreigners: string[] = [];
-  /** How many more children each member has said that it accepts. */
+  /** The number of free child slots that each member has announced. */
   readonly capacities = new Map<string, number>();
   readonly proxied: Proxied[] = [];
   remark: Remark = { isOvertaken: false, clusterMs: 0 };
@@ -38,7 +38,7 @@ export class FakeCluster {
   answerOf: (request: ReplicaRequest) => ReplicaAnswer | undefined = () => undefined;
   readOf: (key: string) => Promise<ReadOutcome> = () => Promise.resolve({ kind: 'absent' });
 
-  /** What the substrate calls of gossip. */
+  /** Implements only the parts that the substrate calls. */
   readonly gossip: Gossip = {
     members: {
       get: (id) => this.#live().find((member) => member.id === id),
@@ -90,9 +90,9 @@ export class SubstrateBench {
   readonly events: SubstrateEvent[] = [];
   readonly substrate: Substrate;
   readonly own: ClusterClock;
-  /** Whether a time that a hello names is near enough. */
+  /** Whether hellos pass the message age check. */
   isRecent = true;
-  /** Every socket that was opened. */
+  /** Every socket opened so far. */
   readonly links: FakeLink[] = [];
 
   constructor(options: BenchOptions = {}) {
@@ -112,7 +112,7 @@ export class SubstrateBench {
     this.substrate.subscribe((event) => void this.events.push(event));
   }
 
-  /** A socket that has said nothing. */
+  /** Opens a socket without sending anything. */
   open(parts: { readonly codec?: LinkCodec; readonly remote?: string } = {}): FakeLink {
     const link = new FakeLink(this.codec, () => this.clock.monotonicMs(), parts);
     this.links.push(link);
@@ -120,35 +120,35 @@ export class SubstrateBench {
     return link;
   }
 
-  /** A socket that has said hello. */
+  /** Opens a socket and sends a hello. */
   greet(id: string, parts: Parameters<typeof helloOf>[1] = {}): FakeLink {
     const link = this.open();
     link.receive(helloOf(id, parts));
     return link;
   }
 
-  /** A write of a member reaches the children. */
+  /** Forwards a member's write to the children. */
   sendDown(put: PutMessage): void {
     this.substrate.sendDown(put);
     this.clock.advance(1);
   }
 
-  /** The ids of the children there are. */
+  /** The ids of the current children. */
   get ids(): string[] {
     return this.substrate.children.map((child) => child.id);
   }
 
-  /** Those of the events as `kind id cause`. */
+  /** The events so far, formatted as `kind id cause`. */
   get story(): string[] {
     return this.events.map(({ kind, child, cause }) => `${kind} ${child.id} ${cause}`);
   }
 
-  /** Every socket that was closed or terminated is gone by now. */
+  /** Finishes closing every socket that the substrate has closed or terminated. */
   endClosed(): void {
     for (const link of this.links) if (link.ending !== undefined) link.end();
   }
 
-  /** Everybody is alive for so long: each second, a byte comes from each. */
+  /** Advances time and keeps all open sockets alive by receiving one byte per second on each. */
   live(ms: number): void {
     for (let left = ms; left > 0; left -= 1000) {
       for (const link of this.links) if (link.ending === undefined) link.trickle();
@@ -159,7 +159,7 @@ export class SubstrateBench {
 
 let processes = 0;
 
-/** A hello of another process each time, unless its instance is given. */
+/** Builds a hello. Each call simulates a new process unless `instance` is given. */
 export function helloOf(
   id: string,
   parts: Partial<HelloFrame> & { readonly foreign?: true; readonly instance?: string } = {},

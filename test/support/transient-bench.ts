@@ -46,31 +46,31 @@ export function candidate(id: string, parts: Partial<Candidate> = {}): Candidate
   return { id, address: `${id}.test`, httpPort: 8080, enclave: 'default', ...parts };
 }
 
-/** A substrate that a test plays, at `id.test:8080`. */
+/** A fake substrate at `id.test:8080`, controlled by the test. */
 export class FakeSubstrate {
   readonly id: string;
-  /** What comes of dialling it. */
+  /** The outcome of dialling this substrate. */
   reach: 'open' | 'refused' | 'rejected' | 'silent' = 'open';
-  /** What it answers to a hello. */
+  /** How it responds to a hello. */
   onHello: 'welcome' | 'goodbye' | 'silent' | 'close' | 'refuse' | 'malformed' | 'unsigned' = 'welcome';
   isOurs = true;
   enclave = 'default';
   codec: LinkCodec = 'cbor';
-  /** How many replicas the view after the welcome names; no view where it is undefined. */
+  /** The replica count in the view that follows the welcome. If undefined, no view is sent. */
   replicas: number | undefined = 1;
-  /** Other nodes that it lists. */
+  /** The other nodes listed in welcomes and views. */
   members: readonly Candidate[] = [];
-  /** Whom it names in a goodbye. */
+  /** The alternative parents listed in a goodbye. */
   alternatives: readonly Candidate[] = [];
   reason = 'at capacity';
-  /** In its welcome. */
+  /** The id reported in the welcome. */
   parentId: string;
   instance: string;
-  /** Whether it acknowledges writes itself, at once. */
+  /** Whether it acknowledges every write immediately. */
   acknowledges = false;
-  /** How far the time of the cluster is ahead, as it tells with its answers. */
+  /** How far ahead the cluster time in its answers is. */
   aheadMs = 0;
-  /** What it holds, for questions of repair; without it, questions are not answered. */
+  /** The data used to answer repair requests. If undefined, requests get no answer. */
   replica: Replica | undefined;
   readonly links: FakeLink[] = [];
   readonly #clock: VirtualClock;
@@ -82,7 +82,7 @@ export class FakeSubstrate {
     this.#clock = clock;
   }
 
-  /** The last link to it. Throws where it has never been dialled. */
+  /** The most recent link. Throws if this substrate was never dialled. */
   get link(): FakeLink {
     const link = this.links.at(-1);
     if (link === undefined) throw new Error(`${this.id} was not dialled`);
@@ -93,12 +93,12 @@ export class FakeSubstrate {
     return this.links.filter((link) => link.isOpen);
   }
 
-  /** What it was asked about replicas, in order. */
+  /** The replica requests received, oldest first. */
   get questions(): ReplicaRequest[] {
     return this.got('ask').map(({ body }) => decodeQuestion(body));
   }
 
-  /** What it was sent of one type, on all of its links, in order. */
+  /** Returns the frames of one type received on all links, in order. */
   got<Type extends FrameType>(type: Type): Extract<Frame, { type: Type }>[] {
     const frames = this.links.flatMap(({ sent }) => sent.map(decodeFrame));
     return frames.filter((frame): frame is Extract<Frame, { type: Type }> => frame.type === type);
@@ -116,7 +116,7 @@ export class FakeSubstrate {
     return { kind: 'open', link };
   }
 
-  /** Sends a frame down its last link. */
+  /** Sends a frame to the child, by default on the most recent link. */
   say(frame: Frame, link: FakeLink = this.link): void {
     link.deliver(encodeFrame(frame));
   }
@@ -199,28 +199,28 @@ function infoOf({ id, address, httpPort, enclave }: Candidate): NodeInfo {
   return { id, address, port: 0, httpPort, enclave };
 }
 
-/** A write of the child under way. */
+/** A write by the child. `outcome` is set when the write resolves. */
 export interface Written {
   readonly messageId: string;
   readonly outcome: UplinkWrite | undefined;
 }
 
-/** One real transient among substrates that a test plays. */
+/** One real transient among substrates that the test plays. */
 export class TransientBench {
   readonly clock: VirtualClock = new VirtualClock();
   readonly metrics: ReadableMetrics = new ReadableMetrics();
   readonly log: RecordingLog = new RecordingLog();
   readonly dialer: FakeDialer = new FakeDialer(this.clock);
-  /** What the child holds. */
+  /** The child's data. */
   readonly replica: Replica = new Replica(this.clock);
   readonly received: PutMessage[] = [];
   readonly mergedExpired: ExpiredKey[] = [];
   readonly changes: TransientChange[] = [];
   readonly transient: Transient;
   seeds: string[];
-  /** When it has looked for newer seeds. */
+  /** The times at which the child refreshed its seeds. */
   readonly looks: number[] = [];
-  /** Whether the time of a welcome is near enough. */
+  /** Whether welcomes pass the message age check. */
   isTimely = true;
   readonly #substrates = new Map<string, FakeSubstrate>();
   #writes = 0;
@@ -258,7 +258,7 @@ export class TransientBench {
     this.transient.subscribe((change) => void this.changes.push(change));
   }
 
-  /** The substrate of this id, which comes to be by being asked for. */
+  /** Returns the substrate with this id, creating it on first use, and applies `parts` to it. */
   at(id: string, parts: Partial<FakeSubstrate> = {}): FakeSubstrate {
     const name = formatHostPort(addressOf(id));
     const substrate = this.#substrates.get(name) ?? new FakeSubstrate(id, this.clock);
@@ -274,7 +274,7 @@ export class TransientBench {
     return this.transient.status.parent?.id;
   }
 
-  /** All links of all substrates that this side has not closed. */
+  /** The links to any substrate that the child hasn't closed. */
   get openLinks(): readonly FakeLink[] {
     return [...this.#substrates.values()].flatMap((substrate) => substrate.openLinks);
   }

@@ -9,7 +9,7 @@ import { GossipBench, SELF } from './gossip-bench.js';
 import { SeededRng } from './ports.js';
 import { helloOf } from './raw-child.js';
 
-/** One end of a link of the field's frames, whose other end the test plays. It has ended once it is closed. */
+/** One end of a link that carries wire v1 JSON frames. The test plays the other end. Closing needs no handshake. */
 export class TextLink implements ChildLink {
   readonly codec = 'json';
   readonly remote = '192.0.2.1:1';
@@ -18,7 +18,7 @@ export class TextLink implements ChildLink {
   onMessage: Link['onMessage'];
   onPong: Link['onPong'];
   onClose: Link['onClose'];
-  /** What was sent, oldest first. */
+  /** The sent frames, oldest first. */
   readonly sent: { readonly type: string; readonly payload: Readonly<Record<string, unknown>> }[] = [];
   code: CloseCode | 'terminated' | undefined;
 
@@ -42,14 +42,14 @@ export class TextLink implements ChildLink {
     this.#end('terminated');
   }
 
-  /** A frame comes in. */
+  /** Simulates an incoming frame. */
   receive(type: string, payload: Readonly<Record<string, unknown>>): void {
     const text = JSON.stringify({ type, payload });
     this.bytesReceived += text.length;
     this.onMessage?.(text);
   }
 
-  /** The payloads of the frames of one type. */
+  /** Returns the payloads of the sent frames of one type. */
   of(type: string): Readonly<Record<string, unknown>>[] {
     return this.sent.filter((frame) => frame.type === type).map(({ payload }) => payload);
   }
@@ -61,7 +61,7 @@ export class TextLink implements ChildLink {
   }
 }
 
-/** A real tree over real gossip, among peers, children and a parent that the test plays. */
+/** A real `TreeManager` on top of real gossip. The test plays the peers, the children and the parent. */
 export class TreeBench {
   readonly bench: GossipBench = new GossipBench();
   readonly dialer: FakeDialer = new FakeDialer(this.bench.clock);
@@ -87,7 +87,7 @@ export class TreeBench {
     this.tree = new TreeManager(ports, SELF, treeOptions, gossip, seeds);
   }
 
-  /** A child that has said hello. */
+  /** Connects a child and sends its hello. */
   child(id: string, enclave = 'default'): TextLink {
     const link = new TextLink();
     this.tree.accept(link);
@@ -96,7 +96,7 @@ export class TreeBench {
     return link;
   }
 
-  /** Dials from now on reach a parent, which takes this node in at once. */
+  /** Makes all further dials reach a parent that welcomes this node immediately. */
   parentAnswers(id: string): TextLink {
     const link = new TextLink();
     const { send } = link;

@@ -2,19 +2,19 @@ import type { Clock, Timer } from '../../src/gossip/ports/ports.js';
 
 interface Pending {
   readonly dueMs: number;
-  /** Orders timers that are due at the same time as they were set. */
+  /** Timers that are due at the same time fire in the order in which they were set. */
   readonly sequence: number;
   fn: () => void;
   cancelled: boolean;
 }
 
-/** In the place of what a cancelled timer would have done, so that nothing is kept alive until it would have been due. */
+/** Replaces a cancelled timer's callback, so that the closure can be garbage-collected before the timer is due. */
 const NOTHING = (): void => undefined;
 
-/** Where a virtual clock's wall time starts unless told otherwise: 2026-11-20T22:55:40Z. */
+/** The default start time of a virtual clock: 2026-11-20T22:55:40Z. */
 export const VIRTUAL_START_MS = 1_795_215_340_000;
 
-/** Time that stands still until a test moves it. Monotonic time starts at 0. */
+/** A clock that only moves when the test advances it. Monotonic time starts at 0. */
 export class VirtualClock implements Clock {
   readonly #heap: Pending[] = [];
   #monotonicMs = 0;
@@ -34,7 +34,9 @@ export class VirtualClock implements Clock {
     return this.#monotonicMs;
   }
 
-  /** Timers that are set and have neither fired nor been cancelled: 0 once everything under test has stopped. */
+  /**
+   * The number of timers that have neither fired nor been cancelled. Should be 0 after the code under test has stopped.
+   */
   get pendingTimers(): number {
     return this.#pending;
   }
@@ -59,15 +61,15 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Moves time on by `ms`, running each timer at its own moment and in order, those included that timers set. Promise
-   * continuations run only after this returns: use `run` for code that sleeps.
+   * Advances time by `ms` and fires each timer at its due time, including timers set along the way. Promise
+   * continuations only run after this returns, so use `run` for code that sleeps.
    */
   advance(ms: number): void {
     const untilMs = this.#monotonicMs + ms;
     while (this.step(untilMs));
   }
 
-  /** As `advance`, and lets promise continuations run to their end before each timer and at the end. */
+  /** Like `advance`, but lets promise continuations finish before each timer and at the end. */
   async run(ms: number): Promise<void> {
     const untilMs = this.#monotonicMs + ms;
     await settle();
@@ -75,12 +77,15 @@ export class VirtualClock implements Clock {
     await settle();
   }
 
-  /** Moves the wall clock alone, as an operator or NTP would. Negative goes back. No timer fires. */
+  /** Moves only the wall clock, as an operator or NTP would. `ms` may be negative. No timers fire. */
   jump(ms: number): void {
     this.#wallOffsetMs += ms;
   }
 
-  /** Fires the next timer that is due by `untilMs`, and moves time to it; `false`, and time at `untilMs`, where none is. */
+  /**
+   * Advances to the next timer due by `untilMs` and fires it. If there is none, advances to `untilMs` and returns
+   * false.
+   */
   step(untilMs: number): boolean {
     for (;;) {
       const next = this.#heap[0];
@@ -99,7 +104,7 @@ export class VirtualClock implements Clock {
   }
 }
 
-/** `Clock.sleep` by a clock's own timers. */
+/** Implements `Clock.sleep` on top of a clock's timers. */
 export function sleepOn(clock: Pick<Clock, 'setTimer'>, ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted) return resolve();
@@ -113,7 +118,7 @@ export function sleepOn(clock: Pick<Clock, 'setTimer'>, ms: number, signal?: Abo
   });
 }
 
-/** Lets every promise continuation that can run do so. */
+/** Waits until all pending promise continuations have run. */
 export function settle(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
@@ -152,7 +157,7 @@ function pop(heap: Pending[]): void {
   heap[at] = last;
 }
 
-/** The time of a node for whom what it is told has just been sent. */
+/** A fixed time source for decoders, under which every message appears to have just been sent. */
 export function timeOf(nowMs: number): { nowMs(): number; sinceMs(): number } {
   return { nowMs: () => nowMs, sinceMs: () => 0 };
 }

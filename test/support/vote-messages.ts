@@ -16,7 +16,7 @@ interface Parts {
 const instances = fc.stringMatching(/^[\da-f]{1,16}$/);
 const moments = fc.integer({ min: 0, max: 2_000_000_000_000 });
 
-/** What voters, and those who ask them, say to each other. */
+/** Generators for the requests and replies of the voting protocol. */
 export function voteMessages({ keys, names, versions, entries }: Parts): {
   readonly questions: fc.Arbitrary<ReplicaQuestion>;
   readonly replies: fc.Arbitrary<ReplicaReply>;

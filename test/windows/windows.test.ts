@@ -28,10 +28,10 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Commands ask the first node. */
+/** Runs a command against the first node. */
 const ask = (...args: string[]) => repram(args, { REPRAM_URL: cluster.node(0).url });
 
-test('nodes on Windows and on Linux are one cluster', async () => {
+test('nodes on Windows and Linux form one cluster', async () => {
   await cluster.complete();
   const isReady = async () =>
     (await Promise.all(cluster.nodes.map((one) => one.request('/readyz')))).every(({ status }) => status === 200);
@@ -40,33 +40,39 @@ test('nodes on Windows and on Linux are one cluster', async () => {
   for (const [i, writer] of cluster.nodes.entries()) {
     expect(await writer.put(`from ${i}`, bytes)).toBe(201);
     for (const reader of cluster.nodes)
-      await eventually(async () => bytes.equals((await reader.get(`from ${i}`)) ?? Buffer.of()), 'the copy');
+      await eventually(
+        async () => bytes.equals((await reader.get(`from ${i}`)) ?? Buffer.of()),
+        'the value to replicate',
+      );
   }
 });
 
-test('commands take quotes, letters of every alphabet, and paths with backslashes and spaces', async () => {
+test('commands accept quotes, non-ASCII letters, and paths with backslashes and spaces', async () => {
   const file = join(folder, 'a file.json');
   writeFileSync(file, JSON_TEXT);
   expect(await ask('put', 'größe €', JSON_TEXT)).toMatchObject({ code: 0, stdout: 'stored\n' });
   expect(await ask('put', 'file', '--file', windowsPath(file))).toMatchObject({ code: 0, stdout: 'stored\n' });
   expect(await ask('get', 'größe €')).toMatchObject({ code: 0, stdout: JSON_TEXT });
-  await eventually(async () => String(await cluster.node(2).get('file')) === JSON_TEXT, 'the copy on Linux');
+  await eventually(
+    async () => String(await cluster.node(2).get('file')) === JSON_TEXT,
+    'the value to reach the Linux node',
+  );
 });
 
-test('a data directory has one node at a time, however its path is written', async () => {
+test('only one node can use a data directory, however its path is spelled', async () => {
   const path = windowsPath(join(folder, 'data 0')).toUpperCase();
   const second = await repram(['--host', '127.0.0.1', '--network', 'private', '--http-port', '0', '--data-dir', path]);
-  expect(second).toMatchObject({ code: 69, stderr: expect.stringContaining('is used by another node that runs') });
+  expect(second).toMatchObject({ code: 69, stderr: expect.stringContaining('is in use by another running node') });
 });
 
-test('a claim runs a script of Windows with its words, and ends with its exit code', async () => {
+test('claim runs a Windows script with its arguments and returns its exit code', async () => {
   const script = join(folder, 'a script.cmd');
   writeFileSync(script, '@echo %REPRAM_FENCE% %1\r\n@exit 7\r\n');
   const ran = await ask('claim', 'job', '--wait', '0', '--', windowsPath(script), 'two words');
   expect(ran).toMatchObject({ code: 7, stdout: expect.stringMatching(/^\d+ "two words"/) });
 });
 
-test('an agent has its tools over pipes', async () => {
+test('an agent can call the MCP tools over pipes', async () => {
   const calls = [
     ['store', { key: 'note', data: 'a "note"' }],
     ['retrieve', { key: 'note' }],
@@ -77,7 +83,7 @@ test('an agent has its tools over pipes', async () => {
   expect(ran).toMatchObject({ code: 0, stdout: expect.stringContaining('"a \\"note\\""') });
 });
 
-test('what docs/operations.md has pasted leads to the first note, and Ctrl-C ends the node in order', async () => {
+test('the PowerShell example in docs/operations.md works, and Ctrl-C stops the node gracefully', async () => {
   const [, pasted = ''] = /```powershell\n([^`]*)```/.exec(readFileSync('docs/operations.md', 'utf8')) ?? [];
   const words = (text: string) => (text.match(/'[^']*'|\S+/g) ?? []).map((word) => word.replaceAll("'", ''));
   const [start = '', ...commands] = [...pasted.matchAll(/repram-node\.cmd (.*)/g)].map(([, rest = '']) => rest);

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { parseAllDocuments } from 'yaml';
 
-/** The documents of a file, read as Compose and Kubernetes do: in YAML 1.1, `<<` merges and 0440 is octal. */
+/** Parses all documents in a file as YAML 1.1, like Compose and Kubernetes do: `<<` merges and 0440 is octal. */
 export function documentsOf<T>(path: string): readonly T[] {
   return parseAllDocuments(readFileSync(path, 'utf8'), { version: '1.1' }).map((document) => document.toJS() as T);
 }

@@ -6,15 +6,15 @@ import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 
 const CLI = resolve('dist/node/cli/main.js');
-/** How long a command that is under way may take until its process id is written down, in milliseconds. */
+/** How long a command that is just starting may take to record its process id, in milliseconds. */
 const UNDER_WAY_MS = 200;
 
-/** The blocks of commands in a page. */
+/** Returns the `sh` code blocks of a Markdown page. */
 export function commandsIn(path: string): readonly string[] {
   return [...readFileSync(path, 'utf8').matchAll(/^```sh\n(.*?)^```$/gms)].map(([, commands = '']) => commands);
 }
 
-/** A folder in which the commands of a page are run, with a `repram-node` on the path. */
+/** A temporary folder for running a guide's commands, with `repram-node` on the PATH. */
 export class GuideFolder {
   readonly path: string = mkdtempSync(join(tmpdir(), 'repram-guide-'));
   readonly #command = join(this.path, 'repram-node');
@@ -25,7 +25,7 @@ export class GuideFolder {
     writeFileSync(this.#command, `${lines.join('\n')}\n`, { mode: 0o755 });
   }
 
-  /** All that was run as `repram-node`, in order. */
+  /** Every `repram-node` invocation so far, oldest first. */
   get commands(): readonly { readonly pid: number; readonly line: string }[] {
     const lines = existsSync(this.#commands) ? readFileSync(this.#commands, 'utf8').trim().split('\n') : [];
     return lines.map((line) => ({ pid: Number.parseInt(line, 10), line }));
@@ -40,7 +40,7 @@ export class GuideFolder {
     return { code, output };
   }
 
-  /** Ends all that still runs, and what it is just starting. */
+  /** Kills all remaining processes, including any that they are just starting, and removes the folder. */
   async end(): Promise<void> {
     rmSync(this.#command);
     while (this.commands.filter(({ pid }) => kill(pid)).length > 0) await delay(UNDER_WAY_MS);
@@ -48,7 +48,7 @@ export class GuideFolder {
   }
 }
 
-/** Whether there was anything to kill. */
+/** Returns false if there was no process to kill. */
 export function kill(pid: number): boolean {
   try {
     return process.kill(pid, 'SIGKILL');

@@ -6,20 +6,20 @@ import { join } from 'node:path';
 import { CLI } from '../../../scripts/lib/node-process.js';
 import { OPTIONS } from '../../../src/node/config/options.js';
 
-/** How much longer than its drain timeout a node may take to stop, in seconds; then it ends by itself. */
+/** A node exits at most this many seconds after its drain timeout. */
 const RESERVE_S = 2;
 
-/** What a supervisor has to grant a node at least between SIGTERM and SIGKILL. */
+/** The minimum time that a supervisor must allow between SIGTERM and SIGKILL. */
 export const STOPS_WITHIN_S: number = OPTIONS.drainTimeoutMs.fallback / 1000 + RESERVE_S;
 
-/** What a file with a secret or a token may hold. */
+/** Valid content for a secret or token file. */
 export const A_SECRET = `${'5ec2e7'.repeat(8)}\n`;
 
-/** A place where `repram-node` is a command, as after an installation, with a folder for files of the node. */
+/** Simulates an installed package: `repram-node` is on the PATH, and `folder` is free for the node's files. */
 export class Installation {
   readonly folder: string = mkdtempSync(join(tmpdir(), 'repram-deploy-'));
   readonly bin: string = join(this.folder, 'bin');
-  /** For nodes, and for checks of their health. */
+  /** The environment for nodes and their health checks. */
   readonly env: Readonly<Record<string, string>> = { PATH: `${this.bin}:${process.env['PATH']}` };
 
   constructor() {
@@ -27,7 +27,7 @@ export class Installation {
     symlinkSync(CLI, join(this.bin, 'repram-node'));
   }
 
-  /** The exit code of a command. */
+  /** Runs a command and returns its exit code. */
   async run([command = '', ...args]: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<number> {
     const [code] = await once(spawn(command, args, { env: { ...this.env, ...env }, stdio: 'ignore' }), 'exit');
     return code;

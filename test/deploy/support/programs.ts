@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
-/** Runs a program to its end, and gives what it printed; throws that where the program fails. */
+/** Runs a program and returns its output. If the program fails, throws an error containing the output. */
 export function run(program = '', args: readonly string[], cwd = '.'): string {
   const { status, error, stdout, stderr } = spawnSync(program, args, { cwd, encoding: 'utf8' });
   if (status !== 0) throw new Error(`${program} ${args.join(' ')}: ${error?.message ?? stdout + stderr}`);
@@ -13,7 +13,7 @@ function isThere(program: string): boolean {
   return spawnSync('which', [program]).status === 0;
 }
 
-/** Runs apt-get, after an update where it fails without. Test files that need it at the same time take turns. */
+/** Runs apt-get, retrying once after `apt-get update`. A lock serialises concurrent test files. */
 function apt(args: readonly string[], cwd = '.'): void {
   const inTurn = [resolve('build', 'apt.lock'), 'apt-get'];
   try {
@@ -30,8 +30,8 @@ export interface PrometheusPrograms {
 }
 
 /**
- * The programs of Prometheus: those of the machine, else those of Debian's package. That is unpacked and not installed,
- * as an installation starts a server.
+ * Finds the Prometheus binaries on the PATH, or downloads Debian's package. The package is only unpacked, because
+ * installing it would start a server.
  */
 export function findPrometheus(): PrometheusPrograms | undefined {
   if (isThere('promtool') && isThere('prometheus')) return { promtool: 'promtool', prometheus: 'prometheus' };
@@ -56,7 +56,7 @@ export function findSystemdAnalyze(): string | undefined {
   return program;
 }
 
-/** A browser. Where there is none, the one without windows is installed, which is the smallest. */
+/** Finds a browser. If there is none, installs the headless shell, which is the smallest package. */
 export function findChromium(): string | undefined {
   const programs = ['chromium', 'chromium-headless-shell', 'google-chrome'];
   const found = programs.find(isThere);
@@ -64,11 +64,11 @@ export function findChromium(): string | undefined {
   if (!isThere('apt-get') || process.getuid?.() !== 0) return missing('Chromium');
   const startedMs = performance.now();
   apt(['install', '--yes', '--no-install-recommends', 'chromium-headless-shell']);
-  process.stderr.write(`Chromium was installed in ${Math.round((performance.now() - startedMs) / 1000)} s\n`);
+  process.stderr.write(`installed Chromium in ${Math.round((performance.now() - startedMs) / 1000)} s\n`);
   return pathOf('chromium-headless-shell');
 }
 
-/** Wine, which runs programs for Windows. Whoever asks for it tests nothing without. */
+/** Installs Wine if needed. Throws instead of skipping, because no Windows test can run without it. */
 export function needWine(): void {
   if (isThere('wine')) return;
   if (!isThere('apt-get') || process.getuid?.() !== 0) {
@@ -82,5 +82,5 @@ function pathOf(program: string): string {
 }
 
 function missing(name: string): undefined {
-  process.stderr.write(`${name} is not installed: tests that need it are skipped\n`);
+  process.stderr.write(`${name} is not installed; skipping the tests that need it\n`);
 }

@@ -6,8 +6,8 @@ const COMPILER = 'node_modules/typescript/bin/tsc';
 const OPTIONS = '--ignoreConfig --noEmit --strict --skipLibCheck --target es2023 --module nodenext --types node';
 
 /**
- * What the compiler says of a value for a type of a package, such as `import('kubernetes-models/v1').IService`. Unlike
- * the validators that come with such packages, it notices fields that do not exist.
+ * Type-checks a value against a package's type, such as `import('kubernetes-models/v1').IService`, and returns the
+ * compiler's output. Unlike the validators in such packages, the compiler catches unknown fields.
  */
 export function typeErrors(type: string, value: unknown): string {
   mkdirSync('build', { recursive: true });

@@ -7,22 +7,21 @@ import { valueViolations } from './value-rules.js';
 import type { Violation } from './violation.js';
 
 export interface HistoryOptions {
-  /** Default 0: every node's clock is that of the history. */
+  /** Defaults to 0, meaning that every node's clock equals the history's clock. */
   readonly skewMs?: SkewMs;
   /**
-   * Judges the reads of these nodes from that moment on as the final ones. Default: nothing is claimed of nodes
-   * together.
+   * Treats these nodes' reads from `sinceMs` on as final. Without this option, nodes aren't compared with each other.
    */
   readonly complete?: Rest;
 }
 
 /**
- * Checks what clients did on a cluster against what it promises: per key the newest version wins and nothing returns
- * from expiry. Every violation found is one under each order of events that the times allow; where they leave doubt,
- * nothing is claimed. Takes O(n log n). Violations come in the order of keys, then by rule.
+ * Checks a history of client operations against the cluster's guarantees: the newest version of a key wins, and expired
+ * values never come back. A violation is only reported if it occurs in every event order that the timestamps allow.
+ * Takes O(n log n). Violations are ordered by key, then by rule.
  *
- * Throws a `RangeError` for a history that cannot be judged: two writes of a key with the same value, or a node named
- * as complete that was not read at rest.
+ * Throws a `RangeError` if the history can't be checked: two writes to a key have the same value, or a node listed in
+ * `complete` was not read at rest.
  */
 export function checkHistory(operations: readonly Operation[], options: HistoryOptions = {}): readonly Violation[] {
   const skew = new Skew(options.skewMs ?? 0);
@@ -38,15 +37,15 @@ export function checkHistory(operations: readonly Operation[], options: HistoryO
   });
 }
 
-/** A claim about a node that nobody read would always hold. */
+/** A node that was never read would pass the checks trivially. */
 function demandReads(operations: readonly Operation[], { nodes, sinceMs }: Rest): void {
   const final = operations.filter((operation) => operation.kind === 'read' && operation.invokedMs >= sinceMs);
   const read = new Set(final.map((operation) => operation.node));
   const unread = nodes.filter((node) => !read.has(node));
-  if (unread.length > 0) throw new RangeError(`not read at rest, since ${sinceMs} ms: ${unread.join(', ')}`);
+  if (unread.length > 0) throw new RangeError(`nodes not read at rest (since ${sinceMs} ms): ${unread.join(', ')}`);
 }
 
-/** The operations of each key, in their order. */
+/** Groups operations by key, preserving their order. */
 export function byKey<Keyed extends { readonly key: string }>(operations: readonly Keyed[]): Map<string, Keyed[]> {
   const keys = new Map<string, Keyed[]>();
   for (const operation of operations) {

@@ -1,10 +1,10 @@
 import type { KnownWrite } from './known-write.js';
 
-/** Says whether a key can be empty: because a write that may be the newest may have expired. O(log n) a question. */
+/** Finds out whether a key may be empty because its newest write may have expired. Each query takes O(log n). */
 export class ExpirySearch {
-  /** Ascending. */
+  /** The writes' `high` bounds, in ascending order. */
   readonly #highs: readonly number[];
-  /** The earliest expiry of the write at the same index and of all after it. */
+  /** Element i is the earliest expiry among the writes from index i on. */
   readonly #earliestMs: readonly number[];
 
   constructor(writes: readonly KnownWrite[]) {
@@ -17,7 +17,7 @@ export class ExpirySearch {
     this.#earliestMs = earliestMs;
   }
 
-  /** Whether a write that is not provably older than `low` may have expired when a clock shows `clockMs` or less. */
+  /** Whether any write that isn't provably older than `low` may have expired by `clockMs`. */
   mayHaveExpired(low: number, clockMs: number): boolean {
     const earliestMs = this.#earliestMs[this.#firstNotOlder(low)];
     return earliestMs !== undefined && earliestMs <= clockMs;

@@ -3,27 +3,25 @@ import { type KnownWrite, knownWrites } from './known-write.js';
 import type { Operation, ReadOperation, WriteOperation } from './operation.js';
 import type { Skew } from './skew.js';
 
-/**
- * What one operation shows of the process it was made at: `write` is the value there, `undefined` that there was none.
- */
+/** A read and the write whose value it returned. `write` is undefined if the read found nothing. */
 export interface Observation {
   readonly operation: ReadOperation;
   readonly write: KnownWrite | undefined;
 }
 
-/** Everything that was done under one key, with what follows from it whatever node it was done at. */
+/** All operations on one key, across all nodes, and the facts derived from them. */
 export class KeyHistory {
   readonly key: string;
   readonly skew: Skew;
-  /** All but the refused ones. */
+  /** Excludes refused writes. */
   readonly writes: readonly KnownWrite[];
-  /** Reads of nothing, or of a value whose write may have happened by then. */
+  /** Reads that found nothing, or found a value that may have been written by then. */
   readonly observations: readonly Observation[];
-  /** Reads of a value that cannot have been there: of no write, of a refused one, of one that began later. */
+  /** Reads of a value that was never written, was refused, or was only written later. */
   readonly impossible: readonly { readonly read: ReadOperation; readonly write: WriteOperation | undefined }[];
   readonly #expiry: ExpirySearch;
 
-  /** Throws a `RangeError` where two writes carry the same value: nobody can tell which one was read. */
+  /** Throws a `RangeError` if two writes have the same value, because reads of that value would be ambiguous. */
   constructor(key: string, operations: readonly Operation[], skew: Skew) {
     this.key = key;
     this.skew = skew;
@@ -46,10 +44,7 @@ export class KeyHistory {
     });
   }
 
-  /**
-   * Whether a node that holds `write` or something newer may have answered `read`, which found nothing: because what it
-   * holds had expired by then.
-   */
+  /** Whether expiry can explain why `read` found nothing on a node that stored `write` or something newer. */
   mayBeEmpty(read: ReadOperation, write: KnownWrite): boolean {
     return this.#expiry.mayHaveExpired(write.low, this.skew.latest(read.node, read.completedMs));
   }
@@ -62,13 +57,13 @@ function canHaveRead(read: ReadOperation, write: WriteOperation | undefined): bo
 function byValue(key: string, writes: readonly WriteOperation[]): Map<string, WriteOperation> {
   const written = new Map<string, WriteOperation>();
   for (const write of writes) {
-    if (written.has(write.value)) throw new RangeError(`key "${key}": two writes carry the value "${write.value}"`);
+    if (written.has(write.value)) throw new RangeError(`key "${key}": two writes have the same value "${write.value}"`);
     written.set(write.value, write);
   }
   return written;
 }
 
-/** By value: when the first read of it had ended. */
+/** Maps each value to the time at which its first read finished. */
 function firstSeen(reads: readonly ReadOperation[]): Map<string, number> {
   const seenMs = new Map<string, number>();
   for (const { value, completedMs } of reads) {

@@ -3,27 +3,30 @@ import type { Skew } from './skew.js';
 import { compareVersions } from './version-order.js';
 
 /**
- * A write with what follows of its place among the writes of its key and of its expiry. One write is provably older
- * than another where its `high` is below the other's `low`.
+ * A write with bounds on its expiry and on its position among the key's writes. Write A is provably older than write B
+ * if `A.high < B.low`.
  */
 export interface KnownWrite {
   readonly operation: WriteOperation;
   readonly low: number;
   readonly high: number;
-  /** No node whose clock is below this may miss it for its age. */
+  /** The value can't have expired on a node whose clock is below this time. */
   readonly earliestExpiryMs: number;
-  /** No node whose clock has reached this may serve it. Equal to the other where the expiry is known exactly. */
+  /**
+   * No node may serve the value once its clock reaches this time. Equals `earliestExpiryMs` if the exact expiry is
+   * known.
+   */
   readonly latestExpiryMs: number;
 }
 
 /**
- * The writes of one key that may have happened. `seenMs` says when a write was first known to have happened because
- * somebody had read it.
+ * Computes bounds for the writes to one key that may have happened. `seenMs` gives the time at which each value was
+ * first read, which proves that its write had happened.
  *
- * Where any version is known, versions are the order, and a write without one may have any place in it. Otherwise real
- * time is: a write takes its version from a clock between its invocation and its completion, in whole milliseconds, so
- * one that ended in an earlier millisecond than another began in is older, given that the clocks agree. A hybrid clock
- * may run ahead as far as the clock that is furthest ahead, never behind its own.
+ * If any version is known, versions define the order, and a write without a version may be anywhere in it. Otherwise
+ * real time defines the order. A write takes its version from the clock, in whole milliseconds, between invocation and
+ * completion. So with synchronised clocks, a write is older if it finished in an earlier millisecond than the other one
+ * started. A hybrid clock may run as far ahead as the fastest clock, but never behind its own node's clock.
  */
 export function knownWrites(
   writes: readonly WriteOperation[],
@@ -49,7 +52,7 @@ export function knownWrites(
   });
 }
 
-/** The place of each write that has a version; `undefined` where none has. Equal versions share a place. */
+/** Ranks the writes that have a version, or returns undefined if there are none. Equal versions share a rank. */
 function versionRanks(writes: readonly WriteOperation[]): Map<WriteOperation, number> | undefined {
   const versioned = writes.flatMap((write) => (write.version === undefined ? [] : [{ write, version: write.version }]));
   if (versioned.length === 0) return undefined;

@@ -1,12 +1,12 @@
 /**
- * - `quorum`: answered 201.
- * - `pending`: answered 202; the node that took it holds it.
- * - `refused`: answered 503, 507 or another refusal; nobody may ever read it.
- * - `unknown`: not answered; it may or may not have happened, or may happen yet.
+ * - `quorum`: answered with 201.
+ * - `pending`: answered with 202. The receiving node stores the value.
+ * - `refused`: answered with 503, 507 or another rejection. No read may ever return the value.
+ * - `unknown`: no answer. The write may or may not have happened, or may still happen.
  */
 export type WriteOutcome = 'quorum' | 'pending' | 'refused' | 'unknown';
 
-/** The place of a write in the order of all writes; the higher one wins. By `ms`, then `logical`, then `origin`. */
+/** Orders writes by `ms`, then `logical`, then `origin`. The higher version wins. */
 export interface WriteVersion {
   readonly ms: number;
   readonly logical: number;
@@ -14,25 +14,25 @@ export interface WriteVersion {
   readonly origin: string;
 }
 
-/** A write as its client saw it. All times are milliseconds of the one clock of the history. */
+/** A write as its client saw it. All times are in milliseconds on the history's single clock. */
 export interface WriteOperation {
   readonly kind: 'write';
   readonly node: string;
-  /** The process that took it, named as in reads; absent where the client cannot tell. */
+  /** The process that accepted the write, as in `ReadOperation.instance`. Absent if the client can't tell. */
   readonly instance?: string | undefined;
   readonly key: string;
-  /** Unique among the writes of the key. */
+  /** Unique among the writes to this key. */
   readonly value: string;
-  /** As the cluster grants it: after clamping. */
+  /** The effective TTL, after clamping. */
   readonly ttlSeconds: number;
   readonly invokedMs: number;
   /**
-   * When the answer came. For an unknown outcome: a time by which it had happened if it ever will, where one is known.
+   * When the answer arrived. If the outcome is unknown, this may be a time after which the write can't happen any more.
    */
   readonly completedMs?: number | undefined;
   readonly outcome: WriteOutcome;
   readonly version?: WriteVersion | undefined;
-  /** The moment from which on no node may serve it, where it is known to the millisecond. */
+  /** The exact expiry time, if known. */
   readonly expiresAtMs?: number | undefined;
 }
 
@@ -40,10 +40,10 @@ export interface WriteOperation {
 export interface ReadOperation {
   readonly kind: 'read';
   readonly node: string;
-  /** The process that answered: another one after each restart of the node. */
+  /** Identifies the process that answered. Changes with every restart of the node. */
   readonly instance: string;
   readonly key: string;
-  /** `undefined`: the node had nothing under the key. */
+  /** Undefined if the key was not found. */
   readonly value: string | undefined;
   readonly invokedMs: number;
   readonly completedMs: number;

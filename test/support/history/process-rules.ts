@@ -6,21 +6,20 @@ import { endedMs, ProcessView, type Sighting } from './process-view.js';
 import type { Violation, ViolationCode } from './violation.js';
 
 interface ProcessHistory {
-  /** What the reads of the process, and the writes it acknowledged, show. */
+  /** The values revealed by the process's reads and acknowledged writes. */
   readonly sightings: Sighting[];
   readonly reads: Observation[];
 }
 
 /**
- * What the reads at one process must satisfy together: versions never go back, nothing returns after it was gone, what
- * the process has acknowledged is there, and nothing vanishes before its time. Of operations that overlap nothing is
- * claimed.
+ * Checks the reads at each process: versions never go back, values never return once they are gone, acknowledged writes
+ * are visible, and nothing disappears before it expires. Overlapping operations aren't compared.
  */
 export function processViolations(history: KeyHistory): Violation[] {
   return [...byProcess(history).values()].flatMap((process) => violationsAt(history, process));
 }
 
-/** By instance, which names a process start of one node. */
+/** Groups the history by process, that is, by node and instance. */
 function byProcess(history: KeyHistory): Map<string, ProcessHistory> {
   const processes = new Map<string, ProcessHistory>();
   const of = (node: string, instance: string): ProcessHistory => {
@@ -76,17 +75,17 @@ function judge(history: KeyHistory, view: ProcessView, { operation: read, write 
 function lost(history: KeyHistory, view: ProcessView, read: ReadOperation): Violation | undefined {
   const { newest } = view;
   if (newest === undefined || history.mayBeEmpty(read, newest.write)) return undefined;
-  const message = `${describeRead(read)} came after ${describeOperation(newest.operation)}, and neither that value, which expires at ${newest.write.earliestExpiryMs} ms at the earliest, nor one that may be newer can have expired`;
+  const message = `${describeRead(read)} came after ${describeOperation(newest.operation)}, although neither that value (earliest expiry ${newest.write.earliestExpiryMs} ms) nor a newer one can have expired`;
   return violation('lost', read, message, [newest.operation]);
 }
 
 function older(read: ReadOperation, write: KnownWrite, than: Operation): Violation {
   const code = than.kind === 'write' ? 'own-write-missed' : 'went-back';
-  const message = `${describeRead(read)} came after ${describeOperation(than)}, which shows a newer value: the read one is of ${describeWrite(write.operation)}`;
+  const message = `${describeRead(read)} came after ${describeOperation(than)}, which has a newer value; the older value is from ${describeWrite(write.operation)}`;
   return violation(code, read, message, [than, write.operation]);
 }
 
-/** A clock that is set back past the expiry of a value gives it its time again. One that is right never goes back. */
+/** Setting a clock back can revive an expired value. Only skewed clocks are ever set back. */
 function clockMayHaveGoneBack(history: KeyHistory, empty: ReadOperation, write: KnownWrite): boolean {
   const { skew } = history;
   return skew.of(empty.node) > 0 && write.earliestExpiryMs <= skew.latest(empty.node, empty.completedMs);

@@ -1,10 +1,10 @@
 import type { KnownWrite } from './known-write.js';
 import type { Operation } from './operation.js';
 
-/** An operation at a process and the value it shows there: what was read, or what was acknowledged. */
+/** An operation at a process, and the value that it read or got acknowledged there. */
 export interface Sighting {
   readonly operation: Operation;
-  /** `undefined`: a read that found nothing. */
+  /** Undefined for a read that found nothing. */
   readonly write: KnownWrite | undefined;
 }
 
@@ -13,20 +13,17 @@ export interface KnownSighting extends Sighting {
 }
 
 /**
- * What clients have seen so far of one key at one process. The version a process holds never goes down while it lives,
- * also when the value expires, and what it acknowledges is newer than all it has shown before.
+ * Tracks what clients have seen of one key at one process. A process's version of a key never decreases, even when the
+ * value expires. A write that it acknowledges is newer than everything it has returned before.
  */
 export class ProcessView {
   readonly #first = new Map<KnownWrite, KnownSighting>();
   #newest: KnownSighting | undefined;
-  /**
-   * Of all sightings the one that began last, and of those that show something else than it does, the one that began
-   * last.
-   */
+  /** `#last` is the sighting that started last. `#lastOther` is the latest-starting sighting with a different value. */
   #last: Sighting | undefined;
   #lastOther: Sighting | undefined;
 
-  /** To be called in the order in which the operations ended. */
+  /** Must be called in the order in which the operations finished. */
   add(sighting: Sighting): void {
     if (shows(sighting)) {
       const { write } = sighting;
@@ -36,13 +33,13 @@ export class ProcessView {
     this.#noteLast(sighting);
   }
 
-  /** The sighting that gives the highest bound for what the process holds. */
+  /** The sighting that gives the highest lower bound for the process's version. */
   get newest(): KnownSighting | undefined {
     return this.#newest;
   }
 
   /**
-   * A sighting of something else that began after the process had shown `write`, with the first sighting of `write`.
+   * Checks whether `write` was replaced: returns its first sighting, and a different sighting that started afterwards.
    */
   replaced(write: KnownWrite): { readonly first: KnownSighting; readonly by: Sighting } | undefined {
     const first = this.#first.get(write);
@@ -62,7 +59,7 @@ export class ProcessView {
   }
 }
 
-/** When the answer came; never, where there was none. */
+/** Returns when the answer arrived, or Infinity if there was none. */
 export function endedMs(operation: Operation): number {
   return operation.completedMs ?? Number.POSITIVE_INFINITY;
 }

@@ -3,26 +3,26 @@ import type { Operation, ReadOperation, WriteOperation, WriteOutcome } from './o
 export type WriteStart = Pick<WriteOperation, 'node' | 'instance' | 'key' | 'value' | 'ttlSeconds'>;
 export type ReadStart = Pick<ReadOperation, 'node' | 'instance' | 'key'>;
 
-/** What is learned about a write when it ends. */
+/** Details that are only known when a write finishes. */
 type WriteFacts = Pick<WriteOperation, 'instance' | 'version' | 'expiresAtMs'>;
 
-/** A write that runs. Recorded from the start, since it may be read before it ends. */
+/** A write in progress. It is recorded as soon as it starts, because it may be read before it finishes. */
 export interface OpenWrite {
-  /** The client has its answer. Without this call the outcome stays unknown. */
+  /** Records the answer. Without this call the outcome stays unknown. */
   end(outcome: Exclude<WriteOutcome, 'unknown'>, facts?: WriteFacts): void;
 }
 
-/** A read that runs. Recorded when it ends; one that is not answered leaves no trace. */
+/** A read in progress. It is only recorded if it is answered. */
 export interface OpenRead {
   end(value: string | undefined): void;
 }
 
-/** Takes down what clients do, with the times of one clock. Grows with every operation: one recorder a test. */
+/** Records client operations with timestamps from a single clock. Memory grows without limit, so use one per test. */
 export class HistoryRecorder {
   readonly #nowMs: () => number;
   readonly #operations: Operation[] = [];
 
-  /** `nowMs` reads the clock of the history, the one that the clocks of the nodes are judged by. */
+  /** `nowMs` reads the history's clock, which is the reference for the nodes' clocks. */
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
   }

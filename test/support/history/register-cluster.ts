@@ -1,6 +1,6 @@
 import type { Operation, ReadOperation, WriteOperation, WriteOutcome, WriteVersion } from './operation.js';
 
-/** How long before and after its effect an operation begins and ends, in milliseconds. */
+/** How long before its effect an operation starts, and how long after it finishes. */
 interface Around {
   readonly beforeMs: number;
   readonly afterMs: number;
@@ -16,9 +16,9 @@ export type Command =
 interface WriteChoices {
   readonly ttlSeconds: number;
   readonly outcome: WriteOutcome;
-  /** Whether a write of unknown outcome took effect. */
+  /** Whether a write with an unknown outcome took effect. */
   readonly happened: boolean;
-  /** Whether the history tells its version, and its exact expiry. */
+  /** Whether the history includes the write's version (`stamped`) and its exact expiry (`exact`). */
   readonly stamped: boolean;
   readonly exact: boolean;
 }
@@ -36,14 +36,14 @@ interface Node {
   instance: number;
   lastMs: number;
   logical: number;
-  /** The newest write that has ever arrived, by key; kept when it has expired, so that no older one takes its place. */
+  /** The newest write received for each key. Expired writes stay, so that older ones can't replace them. */
   readonly registers: Map<string, Stored>;
 }
 
 /**
- * What a cluster promises, at its simplest: on each node a register a key, in which the highest version wins and which
- * is empty when that has expired. Writes arrive when a command says so. Effects are instantaneous; the history shows
- * them with the uncertainty that clients have.
+ * A minimal model of a correct cluster. Each node has one register per key; the highest version wins, and the register
+ * is empty once that version expires. Writes replicate only on command. Effects are instantaneous, but the history
+ * records them with the timing uncertainty that real clients have.
  */
 export class RegisterCluster {
   readonly operations: Operation[] = [];
@@ -51,7 +51,7 @@ export class RegisterCluster {
   readonly #writes: Stored[] = [];
   #nowMs = 10_000;
 
-  /** A node for each skew: by how much its clock is ahead, in milliseconds. */
+  /** Creates one node per element. Each element is how far that node's clock is ahead. */
   constructor(skewsMs: readonly number[]) {
     this.#nodes = skewsMs.map((skewMs, i) => {
       return { name: `node-${i}`, skewMs, instance: 1, lastMs: 0, logical: 0, registers: new Map() };
@@ -70,7 +70,7 @@ export class RegisterCluster {
     else this.#write(this.#node(command.node), command.key, command);
   }
 
-  /** Brings every write to every node, lets what runs end, and reads every key everywhere. */
+  /** Delivers every write to every node, waits for running operations to finish, and reads every key on every node. */
   settle(keys: readonly string[]): { readonly nodes: readonly string[]; readonly sinceMs: number } {
     this.#nowMs += 1000;
     for (const node of this.#nodes) for (const write of this.#writes) this.#apply(node, write);
@@ -163,7 +163,9 @@ export class RegisterCluster {
   }
 }
 
-/** Not shared with the checker, which is tried on what this model does: an error of its order would hide itself. */
+/**
+ * Deliberately not shared with the checker. This model tests the checker, so a shared ordering bug would go unnoticed.
+ */
 function isNewer(a: WriteVersion, b: WriteVersion): boolean {
   if (a.ms !== b.ms) return a.ms > b.ms;
   if (a.logical !== b.logical) return a.logical > b.logical;

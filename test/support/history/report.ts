@@ -2,9 +2,7 @@ import type { Violation } from './violation.js';
 
 const MOST_LISTED = 20;
 
-/**
- * The violations as text, one a line, those whose reads began first first; at most twenty. Empty where there is none.
- */
+/** Formats up to twenty violations, one per line, ordered by when their reads started. Returns '' if there are none. */
 export function reportViolations(violations: readonly Violation[]): string {
   const listed = [...violations].sort((a, b) => beganMs(a) - beganMs(b)).slice(0, MOST_LISTED);
   const lines = listed.map(({ code, message }) => `[${code}] ${message}`);

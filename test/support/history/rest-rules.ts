@@ -5,16 +5,16 @@ import type { Operation } from './operation.js';
 import { endedMs } from './process-view.js';
 import type { Violation, ViolationCode } from './violation.js';
 
-/** Nodes that hold everything there is, once the cluster is at rest. */
+/** Nodes that must have all data once the cluster is at rest. */
 export interface Rest {
   readonly nodes: readonly string[];
-  /** From then on no write runs and no message that carries one is under way, in milliseconds. */
+  /** From this time on, no write is running or being replicated. */
   readonly sinceMs: number;
 }
 
 /**
- * What the reads at rest must satisfy: every node answers with the same value, which no write that reached its quorum
- * has superseded, and nothing that reached it is missing before it expires.
+ * Checks the reads at rest. All nodes must return the same value, no quorum write may have superseded that value, and
+ * no quorum write may be missing before it expires.
  */
 export function restViolations(history: KeyHistory, rest: Rest): Violation[] {
   const nodes = new Set(rest.nodes);
@@ -26,7 +26,7 @@ export function restViolations(history: KeyHistory, rest: Rest): Violation[] {
   return reads.flatMap((read) => brokenPromise(history, read, promised) ?? divergence(history, read, reference) ?? []);
 }
 
-/** The write that gives the highest bound for what every node holds. */
+/** Returns the quorum write that gives the highest lower bound for every node's version. */
 function newestPromised(history: KeyHistory, beforeMs: number): KnownWrite | undefined {
   let newest: KnownWrite | undefined;
   for (const write of history.writes) {
@@ -47,7 +47,7 @@ function brokenPromise(
     return violation('stale-at-rest', read, 'was superseded by', promised.operation);
   }
   if (write !== undefined || history.mayBeEmpty(operation, promised)) return undefined;
-  return violation('missing-at-rest', read, 'lacks, before it or anything newer can have expired,', promised.operation);
+  return violation('missing-at-rest', read, 'misses the unexpired value from', promised.operation);
 }
 
 function divergence(history: KeyHistory, read: Observation, reference: Observation | undefined): Violation | undefined {

@@ -1,13 +1,13 @@
 /**
- * The most by which clocks of nodes differ from the clock of the history, jumps included, in milliseconds: one bound
- * for all nodes, or one each by node id, where nodes that are not named are right.
+ * The maximum difference between node clocks and the history's clock, including jumps, in milliseconds. Either one
+ * limit for all nodes or one per node id. Unlisted nodes have exact clocks.
  */
 export type SkewMs = number | Readonly<Record<string, number>>;
 
-/** What the clock of a node may have shown at a moment of the history. */
+/** Bounds what a node's clock may have shown at a given time in the history. */
 export class Skew {
   readonly #skewMs: SkewMs;
-  /** The largest of any node. */
+  /** The largest skew of any node. */
   readonly mostMs: number;
 
   constructor(skewMs: SkewMs) {

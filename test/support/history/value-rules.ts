@@ -3,7 +3,7 @@ import type { KeyHistory, Observation } from './key-history.js';
 import type { ReadOperation, WriteOperation } from './operation.js';
 import type { Violation } from './violation.js';
 
-/** What each read must satisfy by itself: somebody wrote the value, before, was not refused, and it had not expired. */
+/** Checks each read on its own: its value must come from an earlier write that wasn't refused and hadn't expired. */
 export function valueViolations(history: KeyHistory): Violation[] {
   return [
     ...history.impossible.map(({ read, write }) => impossible(read, write)),
@@ -15,15 +15,15 @@ function impossible(read: ReadOperation, write: WriteOperation | undefined): Vio
   const { key, node } = read;
   const begin = `key "${key}": ${describeRead(read)}`;
   if (write === undefined) {
-    const message = `${begin} returned a value that nobody wrote to the key`;
+    const message = `${begin} returned a value that was never written to the key`;
     return { code: 'unwritten', key, node, message, operations: [read] };
   }
   const operations = [read, write];
   if (write.outcome === 'refused') {
-    const message = `${begin} returned what was refused: ${describeWrite(write)}`;
+    const message = `${begin} returned the value of a refused write: ${describeWrite(write)}`;
     return { code: 'refused', key, node, message, operations };
   }
-  const message = `${begin} ended before its write began: ${describeWrite(write)}`;
+  const message = `${begin} finished before its write started: ${describeWrite(write)}`;
   return { code: 'premature', key, node, message, operations };
 }
 
@@ -31,6 +31,6 @@ function expired(history: KeyHistory, { operation: read, write }: Observation): 
   if (write === undefined) return [];
   const { latestExpiryMs } = write;
   if (history.skew.earliest(read.node, read.invokedMs) < latestExpiryMs) return [];
-  const message = `key "${read.key}": ${describeRead(read)} began when the value had expired, at ${latestExpiryMs} ms at the latest: ${describeWrite(write.operation)}`;
+  const message = `key "${read.key}": ${describeRead(read)} started after the value had expired (by ${latestExpiryMs} ms): ${describeWrite(write.operation)}`;
   return [{ code: 'expired', key: read.key, node: read.node, message, operations: [read, write.operation] }];
 }

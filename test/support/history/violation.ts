@@ -1,25 +1,25 @@
 import type { Operation } from './operation.js';
 
 const VIOLATION_CODES = [
-  /** A value that no write of the key carries. */
+  /** A read returned a value that was never written to the key. */
   'unwritten',
-  /** A value whose write was refused. */
+  /** A read returned the value of a refused write. */
   'refused',
-  /** A value read before its write began. */
+  /** A read returned a value before its write started. */
   'premature',
-  /** A value read when its time was over. */
+  /** A read returned an expired value. */
   'expired',
   /** A process served an older value than before. */
   'went-back',
-  /** A process served a value again after it had none. */
+  /** A process served a value again after reporting the key as missing. */
   'resurrected',
   /** A process served an older value than it had acknowledged. */
   'own-write-missed',
-  /** A process had nothing although what it had served or acknowledged cannot have expired. */
+  /** A process lost a value that it had served or acknowledged, and that can't have expired. */
   'lost',
   /** At rest, a node served a value that an acknowledged write had superseded. */
   'stale-at-rest',
-  /** At rest, a node had nothing although an acknowledged write cannot have expired. */
+  /** At rest, a node was missing an acknowledged write that can't have expired. */
   'missing-at-rest',
   /** At rest, two nodes answered differently. */
   'diverged',
@@ -30,10 +30,10 @@ export type ViolationCode = (typeof VIOLATION_CODES)[number];
 export interface Violation {
   readonly code: ViolationCode;
   readonly key: string;
-  /** Where the read was made that shows it. */
+  /** The node that served the offending read. */
   readonly node: string;
   /** One sentence with the key, the nodes, the operations and their times. */
   readonly message: string;
-  /** The read that shows it, then what it contradicts. */
+  /** The offending read, followed by the operations it contradicts. */
   readonly operations: readonly Operation[];
 }

@@ -1,4 +1,4 @@
-// Runs on Windows: starts `repram-node mcp` with pipes, as an agent does, and calls one tool after the other.
+// Runs on Windows: starts `repram-node mcp` with pipes, as an agent does, and calls the given tools in order.
 //   node agent.mjs COMMAND-LINE '[["store", {"key": "k", "data": "v"}]]'
 import { Client } from '@modelcontextprotocol/sdk/client/index.js';
 import { StdioClientTransport } from '@modelcontextprotocol/sdk/client/stdio.js';

@@ -1,4 +1,4 @@
-// Loaded before everything else: Wine does not know the delay of TCP keep-alive, and a socket that asks for it fails.
+// Preloaded because Wine doesn't support the TCP keep-alive delay, and a socket that sets it fails.
 require('node:net').Socket.prototype.setKeepAlive = function setKeepAlive() {
   return this;
 };

@@ -12,32 +12,36 @@ import { withPlainRules } from './plain-writes.js';
 import { ANY_VALUE, EMPTY, findOrder, type State, type Step, UNHEARD_OF } from './search.js';
 
 export interface RegisterOptions {
-  /** By how much a value may end before its lifetime is over, counted from the call: nodes count whole milliseconds; 0 unless set. */
+  /**
+   * How much earlier than its TTL a value may expire, counted from the call. Nodes round to whole milliseconds. Default
+   * 0.
+   */
   readonly earlyMs?: number;
-  /** By how much a value may outlive its lifetime, counted from the answer to its write; Infinity unless set. */
+  /** How long a value may outlive its TTL, counted from the answer to its write. Default Infinity. */
   readonly lateMs?: number;
-  /** How many ways in which a key may have changed are looked at, before the search is given up; 20,000 unless set. */
+  /** The maximum number of possible orders to examine per key before giving up. Default 20,000. */
   readonly mostWays?: number;
 }
 
 /**
- * - `disorder`: no order of the operations explains what was answered.
- * - `fence`: a fencing number is not above one before.
- * - `given up`: it took too long to find out. Nothing is known of the key.
+ * - `disorder`: no order of the operations explains the answers.
+ * - `fence`: a fencing number isn't higher than an earlier one.
+ * - `given up`: the search hit its limit, so the result for this key is unknown.
  */
 export interface RegisterFault {
   readonly kind: 'disorder' | 'fence' | 'given up';
   readonly key: string;
-  /** What is wrong, then what clients did at that time. */
+  /** The problem, followed by the client operations that led up to it. */
   readonly message: string;
 }
 
 /**
- * Whether each key is a linearizable register: whether its operations can have happened one after the other, each at a moment between
- * its call and its answer, and found what the one before had left. A value may be gone when its lifetime, counted from the call, is over,
- * and never returns. Plain writes promise a little less: see `withPlainRules`.
+ * Checks that each key is a linearizable register. There must be a sequential order in which every operation takes
+ * effect between its call and its answer, and sees the result of the previous one. A value may disappear once its TTL
+ * has passed, counted from the call, and must never return. Plain writes have slightly weaker guarantees; see
+ * `withPlainRules`.
  *
- * Throws a `RangeError` where two changes of a key carry the same value.
+ * Throws a `RangeError` if two changes to a key have the same value.
  */
 export function checkRegisters(
   operations: readonly RegisterOperation[],
@@ -52,28 +56,28 @@ export function checkRegisters(
 
 type Found = Omit<RegisterFault, 'key'> | undefined;
 
-/** A change that was refused although what was there is what it needs. */
+/** Finds a change that was refused although the value it found meets its condition. */
 function wrongAnswer(operations: readonly RegisterOperation[]): Found {
   const wrong = operations.find(
     (each) => each.kind === 'change' && each.outcome === 'unmet' && isMet(each.needs, each.found),
   );
   if (wrong === undefined) return undefined;
-  return { kind: 'disorder', message: `its condition held: ${describeRegisterOperation(wrong)}` };
+  return { kind: 'disorder', message: `refused although its condition was met: ${describeRegisterOperation(wrong)}` };
 }
 
 function disorder(operations: readonly RegisterOperation[], options: RegisterOptions): Found {
-  // What must not have happened is nobody's to find.
+  // Leave out refused changes, so that reading one of their values counts as a violation.
   const judged = operations.filter((each) => each.kind === 'read' || each.outcome !== 'undone');
   const result = findOrder(stepsOf(judged, options), options.mostWays ?? 20_000);
   if (result.kind === 'in order') return undefined;
   const around = (): string => talkOf(operations, result.atMs);
   if (result.kind === 'given up') {
-    return { kind: 'given up', message: `too many orders are possible at ${result.atMs.toFixed(0)} ms${around()}` };
+    return { kind: 'given up', message: `too many possible orders at ${result.atMs.toFixed(0)} ms${around()}` };
   }
   const { step, isEnd, states } = result;
   const operation = judged[step] as RegisterOperation;
   const found = states.map((state) => valueText(writtenBy(judged[state]))).join(' or ');
-  const what = isEnd ? 'a value has outlived its time' : `there can have been ${found} before`;
+  const what = isEnd ? 'a value outlived its TTL' : `the previous value can only have been ${found}`;
   return { kind: 'disorder', message: `${what}: ${describeRegisterOperation(operation)}${around()}` };
 }
 
@@ -81,7 +85,7 @@ function writtenBy(operation: RegisterOperation | undefined): string | undefined
   return operation?.kind === 'change' ? operation.value : undefined;
 }
 
-/** The steps of a search, in the order of the operations. */
+/** Converts each operation to a search step, keeping the order. */
 function stepsOf(
   operations: readonly RegisterOperation[],
   { earlyMs = 0, lateMs = Infinity }: RegisterOptions,
@@ -89,7 +93,7 @@ function stepsOf(
   const writes = new Map<string, number>();
   for (const [index, operation] of operations.entries()) {
     if (operation.kind === 'read' || operation.outcome === 'unmet' || operation.value === undefined) continue;
-    if (writes.has(operation.value)) throw new RangeError(`two changes carry the value "${operation.value}"`);
+    if (writes.has(operation.value)) throw new RangeError(`two changes have the same value "${operation.value}"`);
     writes.set(operation.value, index);
   }
   const stateOf = (value: string | undefined): State => {
@@ -119,7 +123,10 @@ function stepsOf(
   });
 }
 
-/** Of two changes of which one was answered before the other was asked for, or that build on each other, the later has the higher number. */
+/**
+ * Checks that fencing numbers increase. A change needs a higher number than every change answered before its call, and
+ * than the change that it replaces.
+ */
 function fallingFence(operations: readonly RegisterOperation[]): Found {
   const fenced = operations.filter(isFenced).sort((a, b) => a.invokedMs - b.invokedMs);
   const answered = [...fenced].sort((a, b) => a.completedMs - b.completedMs);
@@ -148,7 +155,7 @@ function isFenced(operation: RegisterOperation): operation is Fenced {
 
 const MOST_TOLD = 16;
 
-/** What clients did until that moment, the last first. */
+/** Lists the last operations that started by `atMs`, newest first. */
 function talkOf(operations: readonly RegisterOperation[], atMs: number): string {
   const until = operations.filter(({ invokedMs }) => invokedMs <= atMs).slice(-MOST_TOLD);
   return until

@@ -1,6 +1,6 @@
 import { isMet, type Needs, type RegisterChange, type RegisterOperation } from './operation.js';
 
-/** How long before and after its effect an operation begins and ends, in milliseconds. */
+/** How long before its effect an operation starts, and how long after it finishes. */
 interface Around {
   readonly beforeMs: number;
   readonly afterMs: number;
@@ -10,20 +10,20 @@ type Named = 'nothing' | 'anything' | 'whatever' | 'present' | 'former';
 
 export type RegisterCommand =
   | { readonly kind: 'pass'; readonly ms: number }
-  /** A change whose answer was lost, and that has not happened yet, happens now if it can. */
+  /** Applies a delayed change whose answer was lost, if its condition is met. */
   | { readonly kind: 'land'; readonly which: number }
   | ({ readonly kind: 'read' } & Around)
   | ({ readonly kind: 'write' | 'delete' } & Around & ChangeChoices);
 
 interface ChangeChoices {
-  /** `present`: what is there; `former`: what was there before. */
+  /** The condition. `present` means the current value and `former` the previous one. */
   readonly over: Named;
   readonly lifetimeMs: number;
-  /** `late`: the answer is lost, and it may happen later. */
+  /** `late` means that the answer is lost and the change may be applied later. */
   readonly answer: 'told' | 'lost' | 'late' | 'refused';
 }
 
-/** A way in which a register goes wrong, at one moment of its life. */
+/** Bugs that can be injected into the model. */
 export const REGISTER_DEFECTS = [
   'a condition is not looked at',
   'a refused write happens',
@@ -42,11 +42,14 @@ interface Held {
 
 interface Open {
   readonly change: RegisterChange;
-  /** How often it can still happen. */
+  /** How many more times the change can be applied. */
   times: number;
 }
 
-/** One register that keeps its promise, unless it is given a defect. What happens takes no time; the history shows it as clients do. */
+/**
+ * A model of one register, correct unless a defect is injected. Effects are instantaneous, but the history records them
+ * as clients would see them.
+ */
 export class RegisterModel {
   readonly operations: RegisterOperation[] = [];
   readonly #defect: RegisterDefect | undefined;

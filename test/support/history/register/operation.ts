@@ -1,52 +1,52 @@
-/** What has to be there for a change to pass; `whatever`: it always passes. A value stands for the one write that carries it. */
+/** The condition of a change. `whatever` always passes. A value identifies the single write that stored it. */
 export type Needs = 'nothing' | 'anything' | 'whatever' | { readonly value: string };
 
-/** A value that nobody can tell from others: its tag is known, and not whose it is. */
+/** Stands for a value whose entity tag is known but can't be matched to a write. */
 export const SOME_VALUE = 'some value';
 
 interface Call {
   readonly key: string;
-  /** Where it was made. */
+  /** The node that received the call. */
   readonly node: string;
-  /** All times are milliseconds of the one clock of the history. */
+  /** All times are in milliseconds on the history's single clock. */
   readonly invokedMs: number;
 }
 
-/** A read on quorum that was answered. */
+/** A quorum read that was answered. */
 export interface RegisterRead extends Call {
   readonly kind: 'read';
   readonly completedMs: number;
-  /** `undefined`: there was nothing. */
+  /** Undefined if the key was not found. */
   readonly found: string | undefined;
 }
 
 /**
  * A conditional write, a deletion or a plain write.
  *
- * - `done`: it happened.
- * - `unmet`: its condition did not hold, and `found` was there; `SOME_VALUE`: whichever value.
- * - `undone`: it was refused for another reason, and must not have happened.
- * - `unknown`: it may have happened, or may yet happen, once.
+ * - `done`: the change was applied.
+ * - `unmet`: its condition failed. `found` is the stored value, or `SOME_VALUE` if that is unknown.
+ * - `undone`: it was refused for another reason and must not take effect.
+ * - `unknown`: it may have been applied or may still be, at most once.
  */
 export interface RegisterChange extends Call {
   readonly kind: 'change';
   readonly completedMs: number | undefined;
-  /** Unique among the changes of the key; `undefined`: a deletion. */
+  /** Unique among the changes to this key. Undefined for a deletion. */
   readonly value: string | undefined;
-  /** How long the value lives; counts from no earlier than the call, and no later than the answer. */
+  /** The TTL. It starts at some point between the call and the answer. */
   readonly lifetimeMs: number;
   readonly needs: Needs;
   readonly outcome: 'done' | 'unmet' | 'undone' | 'unknown';
   readonly found?: string | undefined;
-  /** The fencing number that it was answered with. */
+  /** The fencing number in the answer. */
   readonly fence?: number | undefined;
-  /** A PUT without a condition. It needs `whatever`; 201 is `done` and 202 is `unknown`. */
+  /** Marks an unconditional PUT. Its `needs` is `whatever`; 201 maps to `done` and 202 to `unknown`. */
   readonly isPlain?: true;
 }
 
 export type RegisterOperation = RegisterRead | RegisterChange;
 
-/** Whether a change that needs this passes where `found` is there. */
+/** Whether the condition `needs` passes if the stored value is `found`. */
 export function isMet(needs: Needs, found: string | undefined): boolean {
   if (needs === 'whatever') return true;
   if (needs === 'nothing') return found === undefined;
@@ -61,7 +61,7 @@ export function describeRegisterOperation(operation: RegisterOperation): string 
   if (operation.isPlain) return `plain write of ${valueText(value)} ${during}, ${outcome}`;
   const what = value === undefined ? 'deletion' : `write of ${valueText(value)}`;
   const condition = typeof needs === 'string' ? needs : valueText(needs.value);
-  const seen = outcome === 'unmet' ? `: ${valueText(found)} was there` : '';
+  const seen = outcome === 'unmet' ? `: found ${valueText(found)}` : '';
   return `${what} over ${condition} ${during}, ${outcome}${seen}${fence === undefined ? '' : `, fence ${fence}`}`;
 }
 

@@ -1,48 +1,51 @@
-/** The state of a register: the step whose value is there, by its place in the list; or one of the next two. */
+/** A register's state: the index of the step that wrote its value, or one of the constants below. */
 export type State = number;
 export const EMPTY: State = -1;
-/** A value that no step leaves. */
+/** A value that no step wrote. */
 export const UNHEARD_OF: State = -2;
-/** Of a look: whichever value. */
+/** Only for looks: matches every value. */
 export const ANY_VALUE: State = -3;
 
-/** Something that happens to a register at one moment between two times, both included. */
+/** A step takes effect at one instant between `fromMs` and `untilMs`, inclusive. */
 interface Moment {
   readonly fromMs: number;
-  /** Infinity: at any time from then on, or never. */
+  /** Infinity means that the step may take effect at any later time, or never. */
   readonly untilMs: number;
 }
 
-/** Finds `state`, and leaves it. */
+/** Observes `state` without changing it. */
 export interface Look extends Moment {
   readonly kind: 'look';
   readonly state: State;
 }
 
-/** Happens where `needs` is there. */
+/** Takes effect only if the state matches `needs`. */
 export interface Change extends Moment {
   readonly kind: 'change';
   readonly needs: State | 'anything' | 'whatever';
-  /** Of two changes that have one, the lower is first. */
+  /** Changes with a fencing number must take effect in ascending order of that number. */
   readonly fence?: number | undefined;
-  /** Whether a value is there afterwards. */
+  /** False for a deletion. */
   readonly isWrite: boolean;
-  /** The value may be gone from then on, by itself; */
+  /** The earliest time at which the value may expire. */
   readonly mayEndMs: number;
-  /** and is by then. */
+  /** The time by which the value must have expired. */
   readonly endsMs: number;
 }
 
 export type Step = Look | Change;
 
-/** One way in which the steps so far may have happened. */
+/** One possible outcome of the steps so far. */
 interface Way {
   readonly state: State;
-  /** Steps that are not over and have happened, in ascending order. */
+  /** Steps that are still open but have already taken effect, in ascending order. */
   readonly done: readonly number[];
 }
 
-/** `step` can have happened at no moment, or the value of `step` did not end in time. `states`: what may have been there before. */
+/**
+ * A failed search: `step` fits nowhere in the order or, if `isEnd`, its value didn't expire in time. `states` lists the
+ * possible states before that point.
+ */
 export interface DeadEnd {
   readonly kind: 'dead end';
   readonly step: number;
@@ -56,7 +59,7 @@ export type SearchResult =
   | { readonly kind: 'in order' }
   | { readonly kind: 'given up'; readonly atMs: number };
 
-/** Order of what falls on one moment: steps that touch count as concurrent. */
+/** Breaks ties between simultaneous events, so that steps whose intervals touch count as concurrent. */
 const ORDER = { begins: 0, isOver: 1, ends: 2 } as const;
 
 interface Event {
@@ -66,11 +69,12 @@ interface Event {
 }
 
 /**
- * Looks for an order in which each step happens within its time, and finds what it has to (Wing & Gong, "Testing and Verifying
- * Concurrent Objects", 1993). Goes through the history once, with every way in which it may have gone so far (Lowe, "Testing for
- * linearizability", 2017): a step has to have happened only when it is over, and ways that have come to the same are one.
+ * Searches for an order in which each step takes effect within its interval and sees the state it requires (Wing &
+ * Gong, "Testing and Verifying Concurrent Objects", 1993). Makes one pass over the history and tracks every possible
+ * outcome, or "way" (Lowe, "Testing for linearizability", 2017). A step is only forced to take effect when it finishes,
+ * and equivalent ways are merged.
  *
- * @param mostWays gives up after so many have been looked at
+ * @param mostWays the maximum number of ways to examine before giving up
  */
 export function findOrder(steps: readonly Step[], mostWays: number): SearchResult {
   return new Search(steps, mostWays).run();
@@ -79,10 +83,13 @@ export function findOrder(steps: readonly Step[], mostWays: number): SearchResul
 class Search {
   readonly #steps: readonly Step[];
   readonly #mostWays: number;
-  /** Those that have begun and are not over, in ascending order. */
+  /** Steps that have started but not finished, in ascending order. */
   #open: readonly number[] = [];
   readonly #isOver: boolean[];
-  /** By step: what it has in common with others that make no difference. The first of them that can happen will do. */
+  /**
+   * For each step, a signature shared by interchangeable steps. The search only tries the first applicable step per
+   * signature.
+   */
   readonly #twins: readonly (string | undefined)[];
   #ways: readonly Way[] = [{ state: EMPTY, done: [] }];
   #looked = 0;
@@ -137,7 +144,7 @@ class Search {
     this.#ways = ways.all;
   }
 
-  /** All ways on from the present ones, each up to where it `isReached`. */
+  /** Extends the current ways, step by step, until each satisfies `isReached`. */
   #reach(isReached: (way: Way) => boolean, nowMs: number): readonly Way[] {
     const reached = new Ways(this.#steps);
     const seen = new Ways(this.#steps);
@@ -164,7 +171,7 @@ class Search {
     }
   }
 
-  /** The lowest fence of those that have yet to happen. */
+  /** Returns the lowest fencing number among the open steps that haven't taken effect. */
   #nextFence(done: readonly number[]): number {
     const fences = this.#open.map((index) => {
       const step = this.#steps[index];
@@ -173,7 +180,10 @@ class Search {
     return Math.min(...fences);
   }
 
-  /** Whoever looks at the state has seen it; and what can no more happen need not be remembered as done. */
+  /**
+   * Builds a normalised way. Marks the open looks that match `state` as done, and drops steps that can't be applied any
+   * more.
+   */
   #way(state: State, done: readonly number[]): Way {
     const seen = this.#open.filter((index) => {
       const step = this.#steps[index];
@@ -184,7 +194,7 @@ class Search {
     return { state, done: kept.length === all.length ? all : kept };
   }
 
-  /** Whether a step that need not happen cannot, as what it needs has gone for good. */
+  /** Whether an optional step has become impossible because the value it needs is gone for good. */
   #isPointless(index: number, state: State, done: readonly number[]): boolean {
     const step = this.#steps[index];
     if (step?.kind !== 'change' || !isOptional(step) || typeof step.needs === 'string' || step.needs === EMPTY)
@@ -192,7 +202,7 @@ class Search {
     return step.needs !== state && this.#isSpent(step.needs, state, done);
   }
 
-  /** Whether the value of the step cannot come any more. */
+  /** Whether the step's value can never appear again. */
   #isSpent(index: State, state: State, done: readonly number[]): boolean {
     if (index < 0 || this.#isOver[index] || done.includes(index)) return true;
     return this.#isPointless(index, state, done);
@@ -233,12 +243,12 @@ function with_(sorted: readonly number[], added: number): readonly number[] {
 }
 
 /**
- * Ways, without those that have nothing to offer beside others: the same is there, the same has happened of what had to, and more has
- * of what need not.
+ * A set of ways without redundant ones. A way is redundant if another way has the same state and the same required
+ * steps, and has used up only a subset of its optional steps.
  */
 class Ways {
   readonly #steps: readonly Step[];
-  /** By what is there and what had to happen. Bounded by `mostWays`, as the search is. */
+  /** Keyed by state and required steps. Like the search, bounded by `mostWays`. */
   readonly #groups = new Map<string, { readonly way: Way; readonly optional: readonly number[] }[]>();
 
   constructor(steps: readonly Step[]) {
@@ -249,7 +259,7 @@ class Ways {
     return [...this.#groups.values()].flatMap((group) => group.map(({ way }) => way));
   }
 
-  /** Whether it has something to offer. */
+  /** Returns false if the way is redundant. */
   add(way: Way): boolean {
     const isFree = (index: number): boolean => this.#steps[index]?.untilMs === Number.POSITIVE_INFINITY;
     const optional = way.done.filter(isFree);

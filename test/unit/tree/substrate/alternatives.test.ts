@@ -27,26 +27,26 @@ function choose(
 const ids = (candidates: readonly Candidate[]): string[] => candidates.map(({ id }) => id);
 
 describe('chooseAlternatives', () => {
-  it('names members of the enclave before others, five at the most', () => {
+  it("returns at most five members, those in the child's enclave first", () => {
     const members = [far('x'), infoOf('a'), far('y'), infoOf('b'), far('z'), infoOf('c'), far('w')];
     const chosen = ids(choose(members));
     expect(chosen).toHaveLength(5);
     expect(chosen.slice(0, 3).sort()).toEqual(['a', 'b', 'c']);
   });
 
-  it('names the child itself never', () => {
+  it('never returns the child itself', () => {
     expect(ids(choose([infoOf('child'), infoOf('a')]))).toEqual(['a']);
   });
 
-  it('leaves out full members, even of the enclave', () => {
+  it("leaves out full members, even in the child's enclave", () => {
     expect(ids(choose([infoOf('full'), far('x'), far('full-too')], { full: 0, 'full-too': 0 }))).toEqual(['x']);
   });
 
-  it('names full members if there are no others', () => {
+  it('returns full members if there are no others', () => {
     expect(ids(choose([infoOf('full'), far('x')], { full: 0, x: 0 }))).toEqual(['full', 'x']);
   });
 
-  it('weighs by capacity: nine times the capacity comes first nine times as often', () => {
+  it('weights by capacity, so a member with nine times the capacity comes first nine times as often', () => {
     const members = [infoOf('large'), infoOf('small')];
     const rng = new SeededRng(9);
     const firsts = Array.from({ length: 2000 }, () => choose(members, { large: 90, small: 10 }, rng)[0]?.id);
@@ -55,7 +55,7 @@ describe('chooseAlternatives', () => {
     expect(share).toBeLessThan(0.93);
   });
 
-  it('assumes some capacity of a member that has announced none', () => {
+  it('assumes a default capacity for a member that has announced none', () => {
     const members = [infoOf('unknown'), infoOf('tight')];
     const rng = new SeededRng(9);
     const firsts = Array.from({ length: 1000 }, () => choose(members, { tight: 1 }, rng)[0]?.id);
@@ -77,26 +77,26 @@ function among(capacities: Readonly<Record<string, number>>): {
 }
 
 describe('LoadBalancer', () => {
-  it('redirects if the difference is more than the slack', () => {
+  it('redirects if the capacity difference exceeds the slack', () => {
     const { balancer } = among({ a: 10 + MIN_SLACK });
     expect(balancer.isUneven(ENCLAVE, { capacity: 10, size: MIN_CHILDREN })).toBe(false);
     expect(balancer.isUneven(ENCLAVE, { capacity: 9, size: MIN_CHILDREN })).toBe(true);
   });
 
-  it('redirects none while there are few children', () => {
+  it('does not redirect while there are few children', () => {
     const { balancer } = among({ a: 1000 });
     expect(balancer.isUneven(ENCLAVE, { capacity: 1, size: MIN_CHILDREN - 1 })).toBe(false);
     expect(balancer.isUneven(ENCLAVE, { capacity: 1, size: MIN_CHILDREN })).toBe(true);
   });
 
-  it('allows a share of the children as slack, if that is more', () => {
+  it('uses a share of the child count as slack if that is larger', () => {
     const size = 200;
     const { balancer } = among({ a: 10 + size * SLACK_SHARE });
     expect(balancer.isUneven(ENCLAVE, { capacity: 10, size })).toBe(false);
     expect(balancer.isUneven(ENCLAVE, { capacity: 9, size })).toBe(true);
   });
 
-  it('ignores members without an announcement, and other enclaves', () => {
+  it('ignores other enclaves and members that have announced no capacity', () => {
     const { cluster, balancer } = among({ a: 100 });
     cluster.members = [infoOf('silent'), infoOf('a', { enclave: 'other' })];
     expect(balancer.isUneven(ENCLAVE, { capacity: 1, size: 50 })).toBe(false);
@@ -104,7 +104,7 @@ describe('LoadBalancer', () => {
     expect(balancer.choose('other')?.id).toBe('a');
   });
 
-  it('chooses the largest capacity, less the children redirected there', () => {
+  it('chooses the member with the most capacity, minus the children already redirected there', () => {
     const { balancer } = among({ a: 12, b: 11 });
     const chosen = Array.from({ length: 5 }, () => balancer.choose(ENCLAVE)?.id);
     expect(chosen).toEqual(['a', 'a', 'b', 'a', 'b']);
@@ -117,7 +117,7 @@ describe('LoadBalancer', () => {
     });
   });
 
-  it('starts afresh with a new announcement', () => {
+  it("resets a member's redirect count when it announces a new capacity", () => {
     const { cluster, balancer } = among({ a: 6 });
     for (let sent = 0; sent < 6; sent++) balancer.choose(ENCLAVE);
     expect(balancer.choose(ENCLAVE)).toBeUndefined();
@@ -125,10 +125,10 @@ describe('LoadBalancer', () => {
     expect(balancer.choose(ENCLAVE)).toMatchObject({ id: 'a', capacity: 3 });
   });
 
-  it('forgets members that have gone', () => {
+  it('forgets members that have left', () => {
     const { cluster, balancer } = among({ a: 2, b: 1 });
     const [a, b] = cluster.members;
-    if (a === undefined || b === undefined) throw new TypeError('two members');
+    if (a === undefined || b === undefined) throw new TypeError('expected two members');
     balancer.choose(ENCLAVE);
     cluster.members = [b];
     balancer.choose(ENCLAVE);

@@ -22,7 +22,7 @@ const PING: DecodedFrame = {
 const closings = (name: string, cause: string): number => bench.metrics.value(name, { cause });
 
 describe('hello', () => {
-  it('of ours is welcomed and shown the cluster', () => {
+  it('from a repram-node is answered with a welcome and a view of the cluster', () => {
     bench.cluster.members = [infoOf('a'), infoOf('far', { enclave: 'other' })];
     bench.cluster.capacities.set('a', 7);
     const link = bench.greet('child');
@@ -54,28 +54,28 @@ describe('hello', () => {
     ]);
   });
 
-  it('is answered with the time of the cluster', () => {
+  it('is answered with the cluster time', () => {
     bench.own.follow({ ms: bench.clock.nowMs() + 400_000, logical: 0 });
     const extension = { incarnation: 1, instance: 'p', sentMs: 1 };
     const [welcome] = bench.greet('child', { extension }).of('welcome');
     expect(welcome?.extension?.sentMs).toBe(bench.clock.nowMs() + 400_000);
   });
 
-  it('of another implementation is welcomed without what it does not know', () => {
+  it('from an older node is answered without extensions or a view', () => {
     const link = bench.greet('child', { foreign: true });
     expect(link.types).toEqual(['welcome']);
     expect(link.of('welcome')[0]).not.toHaveProperty('extension');
     expect(bench.substrate.children[0]?.ours).toBe(false);
   });
 
-  it('that is the second one closes the socket', () => {
+  it('closes the socket if it is sent twice', () => {
     const link = bench.greet('child');
     link.receive(helloOf('another'));
     expect(link.code).toBe(1008);
     expect(bench.story).toEqual(['attached child admitted', 'detached child hello-again']);
   });
 
-  it('that does not come closes the socket after five seconds', () => {
+  it('must arrive within five seconds, or the socket is closed', () => {
     const link = bench.open();
     bench.clock.advance(4999);
     expect(link.ending).toBeUndefined();
@@ -90,9 +90,9 @@ describe('hello', () => {
     ['a ping', (link) => link.receive(PING), 1008],
     ['an unknown frame', (link) => link.receive({ type: 'unknown' }), 1008],
     ['an unreadable frame', (link) => link.receiveData(MALFORMED), 1008],
-    ['a wrongly signed frame', (link) => link.receiveData(UNSIGNED), 1008],
+    ['a badly signed frame', (link) => link.receiveData(UNSIGNED), 1008],
     ['a goodbye', (link) => link.receive({ type: 'goodbye', reason: '', alternatives: [] }), 1000],
-  ])('behind %s is not heard, as that closes the socket', (_name, act, code) => {
+  ])('is ignored after %s, which closes the socket', (_name, act, code) => {
     const link = bench.open();
     act(link);
     link.receive(helloOf('child'));
@@ -100,7 +100,7 @@ describe('hello', () => {
     expect(bench.cluster.proxied).toEqual([]);
   });
 
-  it('that is oversized is not even read', () => {
+  it('is rejected without decoding if it is oversized', () => {
     const decode = vi.spyOn(bench.codec, 'decode');
     const link = bench.open();
     link.receiveData('x'.repeat(MAX_HELLO_LENGTH + 1));
@@ -110,7 +110,7 @@ describe('hello', () => {
     expect(decode.mock.lastCall?.[0]).toHaveLength(MAX_HELLO_LENGTH + 1);
   });
 
-  it('that is outdated is not believed', () => {
+  it('is rejected if it is too old', () => {
     bench.isRecent = false;
     const link = bench.greet('child');
     expect([link.code, link.sent, bench.ids]).toEqual([1008, [], []]);
@@ -121,7 +121,7 @@ describe('hello', () => {
 });
 
 describe('an attached child', () => {
-  it('goodbye ends it', () => {
+  it('is detached when it says goodbye', () => {
     const link = bench.greet('child');
     link.receive({ type: 'goodbye', reason: 'moved', alternatives: [] });
     expect([link.code, bench.ids]).toEqual([1000, []]);
@@ -129,26 +129,26 @@ describe('an attached child', () => {
     expect(bench.cluster.proxied).toEqual([]);
   });
 
-  it('whose socket ends is no child any more', () => {
+  it('is detached when its socket closes', () => {
     const link = bench.greet('child');
     link.end();
     expect([bench.ids, bench.story[1]]).toEqual([[], 'detached child ended']);
     expect(closings('repram_tree_detached_total', 'ended')).toBe(1);
   });
 
-  it.each([MALFORMED, UNSIGNED])('is ended by what is unreadable: %s', (data) => {
+  it.each([MALFORMED, UNSIGNED])('is disconnected if it sends an unreadable frame: %s', (data) => {
     const link = bench.greet('child');
     link.receiveData(data);
     expect([link.code, bench.ids]).toEqual([1008, []]);
   });
 
-  it('ping is answered in the name of this node', () => {
+  it('gets a pong from this node for its ping', () => {
     const link = bench.greet('child');
     link.receive(PING);
     expect(link.of('pong').map(({ message }) => [message.from, message.to])).toEqual([['self', 'child']]);
   });
 
-  it('what is not for a parent is ignored', () => {
+  it('stays attached if it sends frames that a parent does not handle', () => {
     const link = bench.greet('child');
     const before = link.sent.length;
     link.receive({ type: 'unknown' });
@@ -164,9 +164,9 @@ describe('an attached child', () => {
 describe('a flood of frames', () => {
   const unknown: DecodedFrame = { type: 'unknown' };
 
-  it('of a child ends it', () => {
+  it('disconnects an attached child', () => {
     const link = bench.greet('child');
-    // The hello was one.
+    // The hello counts as the first frame.
     for (let i = 1; i < FRAME_BURST; i++) link.receive(unknown);
     expect(link.ending).toBeUndefined();
     link.receive(unknown);
@@ -174,7 +174,7 @@ describe('a flood of frames', () => {
     expect([link.code, bench.ids]).toEqual([1008, []]);
   });
 
-  it('at the rate that may be passes', () => {
+  it('is tolerated at the allowed rate', () => {
     const link = bench.greet('child');
     for (let second = 0; second < 5; second++) {
       for (let i = 0; i < FRAMES_PER_SECOND; i++) link.receive(unknown);
@@ -183,7 +183,7 @@ describe('a flood of frames', () => {
     expect(bench.ids).toEqual(['child']);
   });
 
-  it('while it contests closes the socket', () => {
+  it('closes a socket that is contesting an id', () => {
     bench.greet('child');
     const link = bench.greet('child');
     for (let i = 0; i < FRAME_BURST; i++) link.receive(unknown);

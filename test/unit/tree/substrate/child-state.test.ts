@@ -8,7 +8,7 @@ import {
   childTransition,
 } from '../../../../src/tree/substrate/child-state.js';
 
-/** `–` where nothing happens; else the state it comes to, if it is another, and what is done. */
+/** Formats a transition as its actions followed by the new state, if any. Returns `–` if nothing happens. */
 function cell(state: ChildState, event: ChildEvent): string {
   const { to, actions } = childTransition(state, event);
   if (to === state && actions.length === 0) return '–';
@@ -34,7 +34,10 @@ const AWAY = 'close 1001, → closed';
 const BAD = 'close 1008, → closed';
 const TAKEN = 'refuse id taken 1008, → closed';
 
-/** What is done, and where it leads, by event: while waiting, contesting, attached, leaving, closed. */
+/**
+ * The expected transitions for each event. The columns are the states waiting, contesting, attached, leaving and
+ * closed.
+ */
 const EXPECTED: Readonly<Record<ChildEvent, readonly [string, string, string, string, string]>> = {
   admitted: ['welcome, → attached', '–', '–', '–', '–'],
   contested: ['contest, → contesting', '–', '–', '–', '–'],
@@ -70,12 +73,12 @@ describe('childTransition', () => {
     expect(cell(state, event)).toBe(expected);
   });
 
-  it('knows every event', () => {
+  it('is tested for every event', () => {
     expect([...CHILD_EVENTS].sort()).toEqual(Object.keys(EXPECTED).sort());
     expect(cells).toHaveLength(5 * 23);
   });
 
-  it('closes by the last action, and says nothing afterwards', () => {
+  it('closes the socket only as the last action, and then enters the closed state', () => {
     for (const [state, event] of cells) {
       const { to, actions } = childTransition(state, event);
       const last = actions.at(-1)?.kind;

@@ -13,7 +13,7 @@ afterEach(() => {
   bench = new SubstrateBench();
 });
 
-/** A child writes, and its siblings have it. */
+/** Sends a write from a child, and advances time so that it reaches the siblings. */
 const write = (link: FakeLink, id: string, parts: Parameters<typeof putOf>[2] = {}): void => {
   link.receive({ type: 'put', message: putOf('child', id, parts) });
   bench.clock.advance(1);
@@ -25,8 +25,8 @@ const ackOf = (from: string, messageId: string): AckMessage => ({
   ...{ type: 'ACK', from, timestampS: 1_795_215_340, messageId, to: 'self', key: 'k' },
 });
 
-describe('a write of a child', () => {
-  it('that is held is sent on in the name of this node and acknowledged at once', () => {
+describe('a write from a child', () => {
+  it("is forwarded under this node's id and acknowledged as soon as it is stored", () => {
     const link = bench.greet('child');
     write(link, 'm1', { from: 'whoever', wantsReply: true });
     const [proxied] = bench.cluster.proxied;
@@ -41,13 +41,13 @@ describe('a write of a child', () => {
     [40_000, 0, 1],
     [60_000, 0, 0],
     [120_000, 2_000_000, 1],
-  ])('that was %i ms on its way up a slow line, of %i bytes, is sent on %i times', (agoMs, bytes, times) => {
+  ])('that took %i ms to upload %i bytes is forwarded %i times', (agoMs, bytes, times) => {
     const link = bench.greet('child');
     write(link, 'm1', { sentMs: bench.clock.nowMs() - agoMs, data: new Uint8Array(bytes) });
     expect([bench.cluster.proxied.length, link.of('pong').length]).toEqual([times, 1 - times]);
   });
 
-  it('of another enclave is passed on and not acknowledged by this node', () => {
+  it('in another enclave is forwarded but not acknowledged by this node', () => {
     bench.cluster.proxyOutcome = 'passed';
     const link = bench.greet('child', { enclave: 'other' });
     write(link, 'm1');
@@ -55,7 +55,7 @@ describe('a write of a child', () => {
     expect(acks(link)).toEqual([]);
   });
 
-  it('that is dropped is neither acknowledged nor sent down', () => {
+  it('is neither acknowledged nor sent to siblings if it is dropped', () => {
     bench.cluster.proxyOutcome = 'dropped';
     const [link, sibling] = [bench.greet('child'), bench.greet('sibling')];
     write(link, 'm1');
@@ -65,14 +65,14 @@ describe('a write of a child', () => {
     expect([acks(link).length, writes(sibling)]).toEqual([1, ['m1']]);
   });
 
-  it('that names another enclave than the child goes nowhere', () => {
+  it("is ignored if its enclave differs from the child's", () => {
     const link = bench.greet('child');
     write(link, 'm1', { enclave: 'other' });
     expect([bench.cluster.proxied, acks(link), link.ending]).toEqual([[], [], undefined]);
     expect(bench.metrics.value('repram_tree_child_writes_total', { outcome: 'misplaced' })).toBe(1);
   });
 
-  it('ack after the count has changed goes down behind the new count', () => {
+  it('is acknowledged only after the child has been sent the new replica count', () => {
     const [ours, foreign] = [bench.greet('child'), bench.greet('foreign', { foreign: true })];
     bench.cluster.members = [infoOf('a'), infoOf('b')];
     for (const link of [ours, foreign]) write(link, link === ours ? 'm1' : 'm2');
@@ -84,7 +84,7 @@ describe('a write of a child', () => {
     expect(foreign.of('view')).toEqual([]);
   });
 
-  it('acks of members follow the child to its new socket, and are dropped where it has none', () => {
+  it("has its member acks sent to the child's new socket, or dropped while there is none", () => {
     const old = bench.greet('child');
     write(old, 'm1');
     old.end();
@@ -95,7 +95,7 @@ describe('a write of a child', () => {
     expect(acks(old)).toHaveLength(1);
   });
 
-  it('goes to siblings of its enclave, not back and not elsewhere', () => {
+  it('reaches siblings in the same enclave, but not the writer or other enclaves', () => {
     const child = bench.greet('child');
     const [sibling, foreign] = [bench.greet('sibling'), bench.greet('foreign', { foreign: true })];
     const elsewhere = bench.greet('elsewhere', { enclave: 'other' });
@@ -104,7 +104,7 @@ describe('a write of a child', () => {
     expect(sibling.of('put')[0]?.message).toEqual(putOf('self', 'm1', { enclave: 'default' }));
   });
 
-  it('that comes again is sent on and acknowledged again, and reaches siblings once', () => {
+  it('is forwarded and acknowledged again if it is resent, but reaches siblings only once', () => {
     const sibling = bench.greet('sibling');
     const old = bench.greet('child');
     write(old, 'm1');
@@ -114,7 +114,7 @@ describe('a write of a child', () => {
     expect([bench.cluster.proxied.length, acks(link).length, writes(sibling)]).toEqual([2, 1, ['m1']]);
   });
 
-  it('of another enclave than this node reaches its siblings', () => {
+  it('reaches its siblings even if this node is in another enclave', () => {
     bench.cluster.proxyOutcome = 'passed';
     const [child, sibling] = [bench.greet('child', { enclave: 'other' }), bench.greet('sibling', { enclave: 'other' })];
     const here = bench.greet('here');
@@ -123,8 +123,8 @@ describe('a write of a child', () => {
   });
 });
 
-describe('a write of a member, or of this node', () => {
-  it('goes to the children of its enclave, encoded once without asking for a reply', () => {
+describe('a write from a member or from this node', () => {
+  it('is encoded once and sent to the children in its enclave, without requesting a reply', () => {
     const links = ['a', 'b', 'c'].map((id) => bench.greet(id));
     const foreign = bench.greet('f', { foreign: true });
     const elsewhere = bench.greet('e', { enclave: 'other' });
@@ -137,27 +137,27 @@ describe('a write of a member, or of this node', () => {
     expect(bench.metrics.value('repram_tree_writes_down_total')).toBe(4);
   });
 
-  it('without an enclave is of that of this node', () => {
+  it("defaults to this node's enclave", () => {
     const [here, elsewhere] = [bench.greet('here'), bench.greet('elsewhere', { enclave: 'other' })];
     bench.sendDown(putOf('member', 'm1'));
     expect([writes(here), writes(elsewhere)]).toEqual([['m1'], []]);
   });
 
-  it('is not sent to a child that is a member', () => {
+  it('is not sent to a child that is also a member', () => {
     const [child, both] = [bench.greet('child'), bench.greet('both')];
     bench.cluster.members = [infoOf('both')];
     bench.sendDown(putOf('member', 'm1'));
     expect([writes(child), writes(both)]).toEqual([['m1'], []]);
   });
 
-  it('is not sent to who wrote it as the child of another node', () => {
+  it('is not sent to the child that wrote it through another parent', () => {
     const [writer, sibling] = [bench.greet('writer'), bench.greet('sibling')];
     const id = 'hlc.1795215340000.0.ab12.writer';
     bench.sendDown(putOf('its-former-parent', id));
     expect([writes(writer), writes(sibling)]).toEqual([[], [id]]);
   });
 
-  it('is not sent to sockets on which no child is attached', () => {
+  it('is not sent to sockets without an attached child', () => {
     const waiting = bench.open();
     bench.greet('child');
     const contesting = bench.greet('child');
@@ -170,7 +170,7 @@ describe('writes to many children', () => {
   const greetMany = (): FakeLink[] => Array.from({ length: 10 }, (_, i) => bench.greet(`child-${i}`));
   const countOf = (links: readonly FakeLink[]): number => links.flatMap(writes).length;
 
-  it('that come together are one piece for each, without those that it has', () => {
+  it("are sent as one batch per child, without the child's own writes", () => {
     const [links, pieces] = [greetMany(), [] as number[]];
     for (const link of links) link.onPiece = (messages) => pieces.push(messages);
     links[0]?.receive({ type: 'put', message: putOf('child-0', 'm1') });
@@ -184,7 +184,7 @@ describe('writes to many children', () => {
     expect(bench.metrics.value('repram_tree_writes_down_total')).toBe(29);
   });
 
-  it('leave time for other work, and what comes meanwhile goes with the next round', () => {
+  it('yield to other work, and later writes wait for the next round', () => {
     const links = greetMany();
     for (const link of links) link.onPiece = () => bench.clock.standStill(1);
     const counts = ['m1', 'm2', 'm3'].map((id) => {
@@ -201,7 +201,7 @@ describe('writes to many children', () => {
   it.each([
     ['many', MAX_WAITING_WRITES + 1, 1],
     ['large', 1, MAX_WAITING_BYTES],
-  ])('leave none where too %s ones would wait', (_, count, bytes) => {
+  ])('stop yielding if the waiting writes are too %s', (_, count, bytes) => {
     const links = greetMany();
     for (const link of links) link.onPiece = () => bench.clock.standStill(1);
     bench.sendDown(putOf('member', 'first'));
@@ -212,8 +212,8 @@ describe('writes to many children', () => {
   });
 });
 
-describe('the memory of what went down', () => {
-  it('forgets after a while', () => {
+describe('deduplication of writes to children', () => {
+  it('forgets a write after a while', () => {
     const link = bench.greet('child');
     bench.sendDown(putOf('member', 'm1'));
     bench.live(DEDUP_WINDOW_MS - 1000);

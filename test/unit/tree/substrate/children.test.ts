@@ -13,7 +13,7 @@ afterEach(() => {
   bench = new SubstrateBench();
 });
 
-/** Begins to release all children; `isOver` tells whether that has ended. */
+/** Starts releasing all children. `isOver` becomes true when that has finished. */
 function release(timeoutMs = 10_000): { isOver: boolean } {
   const leaving = { isOver: false };
   void bench.substrate.releaseChildren(timeoutMs).then(() => {
@@ -37,7 +37,7 @@ describe('heartbeat', () => {
     expect(link.pings).toBe(5);
   });
 
-  it('terminates a child that is silent for ten seconds', () => {
+  it('terminates a child that sends nothing for ten seconds', () => {
     const link = bench.greet('child');
     bench.clock.advance(9999);
     expect(link.ending).toBeUndefined();
@@ -46,7 +46,7 @@ describe('heartbeat', () => {
     expect(bench.story).toEqual(['attached child admitted', 'detached child silent']);
   });
 
-  it('takes bytes of a frame that is not complete yet for a sign of life', () => {
+  it('counts bytes of an incomplete frame as a sign of life', () => {
     const link = bench.greet('child');
     for (let i = 0; i < 10; i++) {
       bench.clock.advance(9000);
@@ -55,7 +55,7 @@ describe('heartbeat', () => {
     expect(bench.ids).toEqual(['child']);
   });
 
-  it('takes nothing that it sends for a sign of life', () => {
+  it('does not count outgoing frames as a sign of life', () => {
     const link = bench.greet('child');
     for (let i = 0; i < 100; i++) {
       bench.sendDown(putOf('member', `m${i}`));
@@ -64,7 +64,7 @@ describe('heartbeat', () => {
     expect(link.code).toBe('terminated');
   });
 
-  it('that comes late itself holds nobody for dead', () => {
+  it('does not blame children for time during which this node was paused', () => {
     const link = bench.greet('child');
     bench.live(3000);
     bench.clock.standStill(30_000);
@@ -76,7 +76,7 @@ describe('heartbeat', () => {
     expect(link.code).toBe('terminated');
   });
 
-  it('stops with the last child, and begins with the next', () => {
+  it('stops when the last child leaves and restarts with the next child', () => {
     bench.greet('child').end();
     expect(bench.clock.pendingTimers).toBe(0);
     const link = bench.greet('child');
@@ -86,7 +86,7 @@ describe('heartbeat', () => {
 });
 
 describe('a slow child', () => {
-  it('is sent what is at hand, and ended with the next', () => {
+  it('is disconnected at the first write after its queue exceeds the limit', () => {
     const link = bench.greet('child');
     link.bytesQueued = MAX_QUEUED_BYTES;
     bench.sendDown(PUT);
@@ -98,7 +98,7 @@ describe('a slow child', () => {
     expect([link.code, bench.ids]).toEqual([1013, []]);
   });
 
-  it('that leaves is terminated', () => {
+  it('is terminated if it is already leaving', () => {
     const link = bench.greet('child');
     void bench.substrate.releaseChildren(5000);
     link.bytesQueued = MAX_QUEUED_BYTES + 1;
@@ -106,25 +106,25 @@ describe('a slow child', () => {
     expect(link.code).toBe('terminated');
   });
 
-  it('that asks and does not read is ended', () => {
+  it('is disconnected if it sends requests without reading', () => {
     const link = bench.greet('child');
     link.bytesQueued = MAX_QUEUED_BYTES + 1;
     link.receive({ type: 'ask', id: 1, kind: 'replica', body: new Uint8Array() });
     expect([link.code, bench.ids]).toEqual([1013, []]);
   });
 
-  it('of many: the slowest are ended until the rest are within the bound', () => {
+  it('is disconnected, slowest first, until all queues together fit the limit', () => {
     const each = 14 * 1024 * 1024;
     const links = Array.from({ length: 20 }, (_, i) => bench.greet(`child-${i}`));
     for (const [i, link] of links.entries()) link.bytesQueued = each + i;
     bench.sendDown(PUT);
-    // 280 MiB are queued: 18 times 14 MiB are within 256 MiB, 19 times are not.
+    // 280 MiB are queued. 18 queues of 14 MiB fit into 256 MiB, but 19 don't.
     expect(links.map((link) => link.code ?? 'open')).toEqual([...Array(18).fill('open'), 1013, 1013]);
     expect(bench.metrics.value('repram_tree_queues_relieved_total')).toBe(2);
     expect(bench.metrics.value('repram_tree_queued_bytes')).toBeLessThanOrEqual(MAX_QUEUED_BYTES_OF_ALL);
   });
 
-  it('within both bounds is left alone', () => {
+  it('stays attached while the per-child and total limits are met', () => {
     const links = Array.from({ length: 16 }, (_, i) => bench.greet(`child-${i}`));
     for (const link of links) link.bytesQueued = MAX_QUEUED_BYTES;
     bench.sendDown(PUT);
@@ -132,15 +132,15 @@ describe('a slow child', () => {
   });
 });
 
-describe('the release of all children', () => {
-  it('without children is over at once', async () => {
+describe('releasing all children', () => {
+  it('finishes immediately if there are none', async () => {
     const waiting = bench.open();
     const leaving = release();
     await settle();
     expect([leaving.isOver, waiting.code]).toEqual([true, 1001]);
   });
 
-  it('says goodbye with alternatives, and is over when every child has gone', async () => {
+  it('says goodbye with alternatives, and finishes when every child has left', async () => {
     bench.cluster.members = [infoOf('a')];
     const links = ['one', 'two', 'three'].map((id) => bench.greet(id));
     const leaving = release();
@@ -159,7 +159,7 @@ describe('the release of all children', () => {
     expect([leaving.isOver, bench.ids, bench.clock.pendingTimers]).toEqual([true, [], 0]);
   });
 
-  it('closes the rest when the time is over', async () => {
+  it('closes the remaining sockets at the timeout', async () => {
     const link = bench.greet('child');
     const leaving = release(3000);
     await bench.clock.run(2999);
@@ -169,7 +169,7 @@ describe('the release of all children', () => {
     expect(bench.story.at(-1)).toBe('detached child drain-over');
   });
 
-  it('closes children of another implementation after half a second', async () => {
+  it('disconnects older nodes after half a second', async () => {
     const [foreign, ours] = [bench.greet('foreign', { foreign: true }), bench.greet('ours')];
     const leaving = release();
     expect(foreign.of('goodbye')[0]?.reason).toBe('shutdown');
@@ -182,7 +182,7 @@ describe('the release of all children', () => {
     expect(leaving.isOver).toBe(true);
   });
 
-  it('takes nobody, and says where else to go', () => {
+  it('rejects new children and suggests alternatives', () => {
     bench.cluster.members = [infoOf('a')];
     bench.greet('child');
     release();
@@ -197,7 +197,7 @@ describe('the release of all children', () => {
     expect(bench.ids).toEqual(['child']);
   });
 
-  it('ends contests without a place for the challenger', () => {
+  it('closes the challenger of a contested id without admitting it', () => {
     const old = bench.greet('child');
     const challenger = bench.greet('child');
     release();
@@ -206,14 +206,14 @@ describe('the release of all children', () => {
     expect([bench.ids, challenger.sent]).toEqual([[], []]);
   });
 
-  it('terminates who falls silent meanwhile', async () => {
+  it('terminates a child that stops responding meanwhile', async () => {
     const link = bench.greet('child');
     const leaving = release(60_000);
     await bench.clock.run(10_000);
     expect([link.code, leaving.isOver]).toEqual(['terminated', true]);
   });
 
-  it('that is begun twice is one', async () => {
+  it('joins the running release if it is requested twice', async () => {
     const link = bench.greet('child');
     const first = release();
     const second = release(1);
@@ -224,7 +224,7 @@ describe('the release of all children', () => {
     expect([first.isOver, second.isOver]).toEqual([true, true]);
   });
 
-  it('that the node stops meanwhile is over', async () => {
+  it('finishes if the node stops meanwhile', async () => {
     const link = bench.greet('child');
     const leaving = release();
     bench.substrate.stop();

@@ -27,8 +27,8 @@ function change(kind: MemberEventKind, id: string): MemberEvent {
 const views = (link: FakeLink): string[][] => link.of('view').map(({ members }) => members.map(({ id }) => id));
 const syncs = (link: FakeLink): string[] => link.of('topology_sync').map(({ message }) => message.nodeInfo.id);
 
-describe('changes of the members', () => {
-  it('are gathered and told as a view to ours, and one by one to others', () => {
+describe('membership changes', () => {
+  it('are batched into one view for repram-node children, and sent one by one to older nodes', () => {
     const [ours, foreign] = [bench.greet('ours'), bench.greet('foreign', { foreign: true })];
     bench.cluster.members = [infoOf('a'), infoOf('b')];
     bench.substrate.memberChanged(change('joined', 'a'));
@@ -45,14 +45,14 @@ describe('changes of the members', () => {
     expect([views(ours).length, syncs(foreign).length]).toEqual([2, 2]);
   });
 
-  it('that take somebody away are told to ours only', () => {
+  it('are not sent to older nodes if they remove a member', () => {
     const [ours, foreign] = [bench.greet('ours'), bench.greet('foreign', { foreign: true })];
     bench.substrate.memberChanged(change('evicted', 'a'));
     bench.clock.advance(200);
     expect([views(ours).length, syncs(foreign)]).toEqual([2, []]);
   });
 
-  it('of who came and went meanwhile are not told to others', () => {
+  it('are not sent to older nodes for a member that joined and left within one batch', () => {
     const foreign = bench.greet('foreign', { foreign: true });
     bench.substrate.memberChanged(change('joined', 'a'));
     bench.substrate.memberChanged(change('joined', 'b'));
@@ -61,19 +61,19 @@ describe('changes of the members', () => {
     expect(syncs(foreign)).toEqual(['b']);
   });
 
-  it('that change nothing for children are not told', () => {
+  it('are not sent if they do not affect children', () => {
     const ours = bench.greet('ours');
     for (const kind of ['suspected', 'cleared', 'spoke'] as const) bench.substrate.memberChanged(change(kind, 'a'));
     bench.clock.advance(1000);
     expect(views(ours)).toHaveLength(1);
   });
 
-  it('without children cost nothing', () => {
+  it('set no timer if there are no children', () => {
     bench.substrate.memberChanged(change('joined', 'a'));
     expect(bench.clock.pendingTimers).toBe(0);
   });
 
-  it('whose children have gone meanwhile are told to nobody', () => {
+  it('are discarded if all children leave before they are sent', () => {
     bench.greet('ours').end();
     const ours = bench.greet('ours');
     bench.substrate.memberChanged(change('joined', 'a'));
@@ -87,7 +87,7 @@ describe('changes of the members', () => {
 });
 
 describe('a view', () => {
-  it('comes every ten seconds with the capacity there is by then', () => {
+  it('is sent every ten seconds with the current capacities', () => {
     const ours = bench.greet('ours');
     bench.cluster.members = [infoOf('a')];
     bench.cluster.capacities.set('a', 5);
@@ -101,7 +101,7 @@ describe('a view', () => {
     ]);
   });
 
-  it('is one frame for all children of an enclave', () => {
+  it('is encoded once for all children of an enclave', () => {
     const links = ['a', 'b', 'c'].map((id) => bench.greet(id));
     const other = bench.greet('d', { enclave: 'other' });
     bench.live(10_000);
@@ -109,7 +109,7 @@ describe('a view', () => {
     expect([b === a, c === a, other.of('view').at(-1) === a]).toEqual([true, true, false]);
   });
 
-  it('of a large cluster is bounded, the parent and the enclave of the child first', () => {
+  it("is limited in size, and lists the parent and the child's enclave first", () => {
     const far = Array.from({ length: 100 }, (_, i) => infoOf(`far-${i}`, { enclave: 'other' }));
     const near = Array.from({ length: 20 }, (_, i) => infoOf(`near-${i}`));
     bench.cluster.members = [...far, ...near];
@@ -120,7 +120,7 @@ describe('a view', () => {
     expect(new Set(view).size).toBe(MAX_VIEW_MEMBERS);
   });
 
-  it('of a child of another enclave has the count of that enclave, and the parent', () => {
+  it("for a child in another enclave has that enclave's replica count and still lists the parent", () => {
     bench.cluster.members = [infoOf('x', { enclave: 'other' }), infoOf('y', { enclave: 'other' }), infoOf('z')];
     const [view] = bench.greet('child', { enclave: 'other' }).of('view');
     expect(view?.replicas).toBe(2);
@@ -133,7 +133,7 @@ describe('a view', () => {
     ).toEqual(['x', 'y']);
   });
 
-  it('is not sent to a child that leaves', () => {
+  it('is not sent to a child that is leaving', () => {
     const link = bench.greet('child');
     void bench.substrate.releaseChildren(60_000);
     bench.live(10_000);

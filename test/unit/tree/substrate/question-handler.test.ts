@@ -29,11 +29,11 @@ function ask(link: FakeLink, kind: AskKind, request: ReplicaRequest, id = 1): vo
 
 const answers = (link: FakeLink): [number, string][] => link.of('answer').map(({ id, status }) => [id, status]);
 
-/** What came as the body of the last answer. */
+/** Returns the body of the last answer. */
 const body = (link: FakeLink): Uint8Array => link.of('answer').at(-1)?.body ?? new Uint8Array();
 
-describe('a question about this replica', () => {
-  it('is answered under its id', () => {
+describe('a replica request', () => {
+  it('is answered with the same id', () => {
     const seen: ReplicaRequest[] = [];
     bench.cluster.answerOf = (request) => {
       seen.push(request);
@@ -52,7 +52,7 @@ describe('a question about this replica', () => {
     });
   });
 
-  it('that the child may not ask is refused', () => {
+  it('is refused if the replica rejects it', () => {
     const link = bench.greet('child');
     ask(link, 'replica', DIGEST);
     expect([answers(link), body(link).length, link.ending]).toEqual([[[1, 'refused']], 0, undefined]);
@@ -61,14 +61,14 @@ describe('a question about this replica', () => {
   it.each<[string, ReplicaRequest]>([
     ['another node', { ...DIGEST, from: 'somebody' }],
     ['another enclave', { ...DIGEST, enclave: 'other' }],
-  ])('in the name of %s is refused', (_name, request) => {
+  ])('is refused if it claims to come from %s', (_name, request) => {
     bench.cluster.answerOf = () => ({ op: 'digest', from: 'self', instance: 'aaaa', sentMs: 1, clusterMs: 1 });
     const link = bench.greet('child');
     ask(link, 'replica', request);
     expect(answers(link)).toEqual([[1, 'refused']]);
   });
 
-  it('of a child that does not know the time is answered, but nothing is taken of it', () => {
+  it('from a child with a wrong clock is answered, unless it offers entries', () => {
     bench.cluster.answerOf = ({ op }) => ({ ...(op === 'give' ? { op, taken: 1 } : { op: 'digest' }), ...AUTHOR });
     const link = bench.greet('child');
     const clusterMs = ORIGIN.clusterMs - 3_600_000;
@@ -80,7 +80,7 @@ describe('a question about this replica', () => {
     ]);
   });
 
-  it('of a child of another enclave is refused', () => {
+  it('from a child in another enclave is refused', () => {
     bench.cluster.answerOf = () => ({ op: 'digest', from: 'self', instance: 'aaaa', sentMs: 1, clusterMs: 1 });
     const link = bench.greet('child', { enclave: 'other' });
     ask(link, 'replica', { ...DIGEST, enclave: 'other' });
@@ -92,7 +92,7 @@ describe('a question about this replica', () => {
   });
 
   it.each([new Uint8Array(), Uint8Array.of(0xff, 1, 2), Uint8Array.from(Buffer.from('{"op":"digest"}'))])(
-    'that is none is refused, and the child stays: %j',
+    'is refused without disconnecting the child if it is malformed: %j',
     (bytes) => {
       const link = bench.greet('child');
       link.receive({ type: 'ask', id: 1, kind: 'replica', body: bytes });
@@ -101,9 +101,9 @@ describe('a question about this replica', () => {
   );
 });
 
-describe('a read on quorum', () => {
+describe('a quorum read', () => {
   it.each<ReadOutcome>([{ kind: 'unreached', answered: 1, needed: 2 }, { kind: 'overloaded' }])(
-    'says so where it is $kind',
+    'reports the outcome $kind',
     async (outcome) => {
       bench.cluster.readOf = () => Promise.resolve(outcome);
       const link = bench.greet('child');
@@ -113,14 +113,14 @@ describe('a read on quorum', () => {
     },
   );
 
-  it('with another question is refused', async () => {
+  it('is refused if its body is not a read request', async () => {
     const link = bench.greet('child');
     ask(link, 'read', DIGEST);
     await settle();
     expect(answers(link)).toEqual([[1, 'refused']]);
   });
 
-  it('of a child that has gone is answered to nobody', async () => {
+  it('is not answered after the child has disconnected', async () => {
     const link = bench.greet('child');
     ask(link, 'read', READ);
     link.end();
@@ -129,7 +129,7 @@ describe('a read on quorum', () => {
     expect([answers(link), answers(next)]).toEqual([[], []]);
   });
 
-  it('of a child that leaves is answered', async () => {
+  it('is still answered while the child is leaving', async () => {
     const link = bench.greet('child');
     ask(link, 'read', READ);
     void bench.substrate.releaseChildren(5000);
@@ -141,7 +141,7 @@ describe('a read on quorum', () => {
     ]);
   });
 
-  it('beyond those that may be under way is refused until one is answered', async () => {
+  it('is refused while the child has too many reads in flight', async () => {
     const waiting: ((outcome: ReadOutcome) => void)[] = [];
     bench.cluster.readOf = () => new Promise((resolve) => waiting.push(resolve));
     const [link, other] = [bench.greet('child'), bench.greet('other')];
@@ -163,8 +163,8 @@ describe('a read on quorum', () => {
   });
 });
 
-describe('a child of another implementation', () => {
-  it('has nothing to ask', () => {
+describe('a child that is an older node', () => {
+  it('has its requests refused', () => {
     bench.cluster.answerOf = () => ({ op: 'digest', from: 'self', instance: 'aaaa', sentMs: 1, clusterMs: 1 });
     const link = bench.greet('child', { foreign: true });
     ask(link, 'replica', DIGEST);

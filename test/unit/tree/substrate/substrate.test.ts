@@ -23,7 +23,7 @@ const PING: DecodedFrame = {
 const closings = (name: string, cause: string): number => bench.metrics.value(name, { cause });
 
 describe('a contested id', () => {
-  it('whose socket answers the ping is kept', () => {
+  it('stays with the old socket if that answers the ping', () => {
     const old = bench.greet('child');
     const link = bench.greet('child');
     expect([old.pings, link.sent, link.ending]).toEqual([1, [], undefined]);
@@ -35,7 +35,7 @@ describe('a contested id', () => {
     expect(old.ending).toBeUndefined();
   });
 
-  it('whose socket is silent for two seconds is taken over', () => {
+  it('is taken over if the old socket does not answer within two seconds', () => {
     const old = bench.greet('child');
     const link = bench.greet('child');
     bench.clock.advance(1999);
@@ -49,14 +49,14 @@ describe('a contested id', () => {
     expect([bench.ids, bench.cluster.proxied, link.ending]).toEqual([['child'], [], undefined]);
   });
 
-  it('of the same process is taken over at once, it has lost the other socket', () => {
+  it('is taken over immediately if the same process reconnects', () => {
     const old = bench.greet('child', { instance: 'same' });
     const link = bench.greet('child', { instance: 'same' });
     expect([old.pings, old.code, link.types[0]]).toEqual([0, 'terminated', 'welcome']);
     expect(bench.ids).toEqual(['child']);
   });
 
-  it('is not decided by a pong of the challenger', () => {
+  it('is not decided by a pong from the challenger', () => {
     const old = bench.greet('child');
     const link = bench.greet('child');
     link.pong();
@@ -65,7 +65,7 @@ describe('a contested id', () => {
     expect([old.code, link.types[0]]).toEqual(['terminated', 'welcome']);
   });
 
-  it('whose socket receives a large frame is alive', () => {
+  it('stays with the old socket if that is receiving a large frame', () => {
     const old = bench.greet('child');
     const link = bench.greet('child');
     old.trickle();
@@ -76,8 +76,8 @@ describe('a contested id', () => {
   it.each<[string, (old: ReturnType<SubstrateBench['open']>) => void]>([
     ['closes', (old) => old.end()],
     ['says goodbye', (old) => old.receive({ type: 'goodbye', reason: '', alternatives: [] })],
-    ['breaks a rule', (old) => old.receiveData(MALFORMED)],
-  ])('is free at once where the old socket %s', (_name, act) => {
+    ['violates the protocol', (old) => old.receiveData(MALFORMED)],
+  ])('is taken over immediately if the old socket %s', (_name, act) => {
     const old = bench.greet('child');
     const link = bench.greet('child');
     act(old);
@@ -86,7 +86,7 @@ describe('a contested id', () => {
     expect(bench.ids).toEqual(['child']);
   });
 
-  it('is found dead even where the challenger did not wait', () => {
+  it('is freed from a dead socket even if the challenger has left', () => {
     const old = bench.greet('child');
     const link = bench.greet('child');
     link.end();
@@ -95,7 +95,7 @@ describe('a contested id', () => {
     expect(bench.greet('child').types[0]).toBe('welcome');
   });
 
-  it('that is claimed again after the challenger left is decided for the next one', () => {
+  it('goes to the next challenger if the first one leaves', () => {
     const old = bench.greet('child');
     bench.greet('child').end();
     bench.clock.advance(500);
@@ -105,7 +105,7 @@ describe('a contested id', () => {
     expect([old.code, next.types[0], bench.ids]).toEqual(['terminated', 'welcome', ['child']]);
   });
 
-  it('that two claim at once is decided for the first', () => {
+  it('goes to the first of two simultaneous challengers', () => {
     bench.greet('child');
     const first = bench.greet('child');
     const second = bench.greet('child');
@@ -114,7 +114,7 @@ describe('a contested id', () => {
     expect(first.types[0]).toBe('welcome');
   });
 
-  it('ignores what the challenger says meanwhile, but a second hello', () => {
+  it("makes the substrate ignore the challenger's frames, except for a second hello", () => {
     bench.greet('child');
     const link = bench.greet('child');
     link.receive(PUT);
@@ -124,7 +124,7 @@ describe('a contested id', () => {
     expect([link.code, bench.ids]).toEqual([1008, ['child']]);
   });
 
-  it('needs no room beside its own', () => {
+  it('can be taken over even if the substrate is full', () => {
     bench = new SubstrateBench({ maxChildren: 1 });
     const old = bench.greet('child');
     const link = bench.greet('child');
@@ -133,8 +133,8 @@ describe('a contested id', () => {
   });
 });
 
-describe('capacity', () => {
-  it('that is reached says where else to go', () => {
+describe('admission', () => {
+  it('rejects a child and suggests alternatives if the substrate is full', () => {
     bench = new SubstrateBench({ maxChildren: 2 });
     bench.cluster.members = [infoOf('a'), infoOf('full'), infoOf('far', { enclave: 'other' })];
     bench.cluster.capacities.set('a', 3).set('full', 0);
@@ -155,7 +155,7 @@ describe('capacity', () => {
     expect([link.code, bench.ids]).toEqual([1000, ['one', 'two']]);
   });
 
-  it('of another cluster is refused, one without a name is taken', () => {
+  it('rejects a child from another cluster, but accepts one without a cluster name', () => {
     bench = new SubstrateBench({ cluster: 'blue' });
     const extension = (cluster: string) => ({ incarnation: 1, instance: 'p', sentMs: bench.clock.nowMs(), cluster });
     const link = bench.greet('green', { extension: extension('green') });
@@ -165,7 +165,7 @@ describe('capacity', () => {
     expect([bench.ids, bench.cluster.foreigners]).toEqual([['blue', 'nameless'], ['green']]);
   });
 
-  it('much less than elsewhere sends our children there once', () => {
+  it('redirects a repram-node child once if another member has much more capacity', () => {
     const first = Array.from({ length: MIN_CHILDREN }, (_, index) => `c${index}`);
     for (const id of first) bench.greet(id);
     bench.cluster.members = [infoOf('a'), infoOf('b')];
@@ -186,20 +186,20 @@ describe('capacity', () => {
     expect(closings('repram_tree_turned_away_total', 'elsewhere')).toBe(1);
   });
 
-  it('much less than elsewhere leaves the children there are in peace', () => {
+  it('does not redirect children that are already attached', () => {
     for (let index = 0; index < MIN_CHILDREN; index++) bench.greet(`c${index}`);
     const link = bench.greet('child', { instance: 'p' });
     bench.cluster.members = [infoOf('a')];
     bench.cluster.capacities.set('a', 99);
     bench.live(20_000);
     expect(link.of('goodbye')).toEqual([]);
-    // A process that lost its socket takes its own place.
+    // A process that reconnects gets its own slot back.
     bench.greet('child', { instance: 'p' });
     expect(bench.ids).toHaveLength(MIN_CHILDREN + 1);
     expect(bench.story.at(-1)).toBe('attached child rival-gone');
   });
 
-  it('refusal leaves a child of another implementation time to read it', () => {
+  it('gives a rejected older node time to read the goodbye', () => {
     bench = new SubstrateBench({ maxChildren: 0 });
     const link = bench.greet('child', { foreign: true });
     expect([link.types, link.ending]).toEqual([['goodbye'], undefined]);
@@ -209,7 +209,7 @@ describe('capacity', () => {
     expect(bench.cluster.proxied).toEqual([]);
   });
 
-  it('refusal of one that closes by itself leaves no timer', () => {
+  it('leaves no timer if a rejected child closes the socket first', () => {
     bench = new SubstrateBench({ maxChildren: 0 });
     bench.greet('child', { foreign: true }).end();
     expect(bench.clock.pendingTimers).toBe(0);
@@ -217,7 +217,7 @@ describe('capacity', () => {
 });
 
 describe('the waiting room', () => {
-  it('is bounded, and opens again', () => {
+  it('rejects sockets while it is full, and accepts them again when there is space', () => {
     const links = Array.from({ length: MAX_WAITING_SOCKETS }, () => bench.open());
     expect(bench.substrate.mayAccept).toBe(false);
     const late = bench.open();
@@ -230,7 +230,7 @@ describe('the waiting room', () => {
     expect(bench.open().ending).toBeUndefined();
   });
 
-  it('counts who was closed until the socket ends', () => {
+  it('counts a closing socket until it has closed', () => {
     const links = Array.from({ length: MAX_WAITING_SOCKETS }, () => bench.open());
     bench.clock.advance(5000);
     expect(links.every((link) => link.code === 1008)).toBe(true);
@@ -240,7 +240,7 @@ describe('the waiting room', () => {
     expect(bench.metrics.value('repram_tree_sockets_waiting')).toBe(0);
   });
 
-  it('does not count children', () => {
+  it('does not count attached children', () => {
     bench = new SubstrateBench({ maxChildren: 1000 });
     for (let i = 0; i < MAX_WAITING_SOCKETS + 10; i++) bench.greet(`child-${i}`);
     expect(bench.ids).toHaveLength(MAX_WAITING_SOCKETS + 10);
@@ -263,7 +263,7 @@ describe('stop', () => {
     await bench.substrate.releaseChildren(1000);
   });
 
-  it('after all children have gone, nothing is left', () => {
+  it('has nothing to clean up after all children have left', () => {
     for (let i = 0; i < 20; i++) bench.greet(`child-${i}`, i % 2 === 0 ? { foreign: true } : {});
     bench.greet('child-0');
     bench.live(3000);

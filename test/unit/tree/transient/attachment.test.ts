@@ -19,10 +19,10 @@ describe('Attachment, when the parent is lost', () => {
 
   it.each<[string, (parent: FakeSubstrate) => void, string]>([
     ['closes', (parent) => parent.link.end(), 'closed'],
-    ['closes in order', (parent) => parent.link.end(1001), 'closed'],
-    ['sends what cannot be read', (parent) => parent.link.deliver('?'), 'unreadable'],
-    ['sends what is wrongly signed', (parent) => parent.link.deliver('!'), 'unreadable'],
-  ])('is attached to another at once when its parent %s', async (_name, lose, cause) => {
+    ['closes gracefully', (parent) => parent.link.end(1001), 'closed'],
+    ['sends an unreadable frame', (parent) => parent.link.deliver('?'), 'unreadable'],
+    ['sends a badly signed frame', (parent) => parent.link.deliver('!'), 'unreadable'],
+  ])('attaches to another parent immediately if the parent %s', async (_name, lose, cause) => {
     bench.at('b');
     const nowMs = bench.clock.monotonicMs();
     lose(a);
@@ -40,7 +40,7 @@ describe('Attachment, when the parent is lost', () => {
     expect(bench.metrics.observations('repram_tree_reattach_seconds', { cause })).toEqual([0]);
   });
 
-  it('comes back to an older parent that only a goodbye had named', async () => {
+  it('reconnects to an older node that it only knows from a goodbye', async () => {
     bench = new TransientBench(['x']);
     bench.at('x', { onHello: 'goodbye', alternatives: [candidate('old')] });
     const old = bench.at('old', { isOurs: false, codec: 'json' });
@@ -51,7 +51,7 @@ describe('Attachment, when the parent is lost', () => {
     expect([bench.parentId, old.links.length]).toEqual(['old', 2]);
   });
 
-  it('counts the time until another is found', async () => {
+  it('measures the time until it is attached again', async () => {
     a.reach = 'refused';
     const lostMs = bench.clock.monotonicMs();
     a.link.end();
@@ -72,7 +72,7 @@ describe('Attachment, when the parent is lost', () => {
       expect(a.link.pings - pings).toBe(4);
     });
 
-    it('ends a socket on which no byte has come in for 10 s, and is attached anew at once', async () => {
+    it('terminates a socket that has received nothing for 10 s, and reattaches immediately', async () => {
       a.link.answersPings = false;
       a.view(1);
       const first = a.link;
@@ -84,7 +84,7 @@ describe('Attachment, when the parent is lost', () => {
       expect(bench.transient.status.reattachments.last?.cause).toBe('silent');
     });
 
-    it('keeps a parent of which any byte comes in, be it part of a frame', async () => {
+    it('keeps the parent as long as any bytes arrive, even of an incomplete frame', async () => {
       a.link.answersPings = false;
       for (let s = 0; s < 60; s += 9) {
         a.link.deliverBytes(1);
@@ -93,7 +93,7 @@ describe('Attachment, when the parent is lost', () => {
       expect([bench.state, a.links.length]).toEqual(['attached', 1]);
     });
 
-    it('does not take what it writes itself for a sign of life', async () => {
+    it('does not count its own writes as a sign of life', async () => {
       a.link.answersPings = false;
       for (let s = 0; s < 12; s++) {
         bench.write(`k${s}`);
@@ -103,7 +103,7 @@ describe('Attachment, when the parent is lost', () => {
     });
   });
 
-  it('waits before the next search where one parent after another lets it go', async () => {
+  it('backs off if parents keep dropping it right after it attaches', async () => {
     const attached: number[] = [];
     bench.transient.subscribe(({ kind }) => {
       if (kind !== 'attached') return;
@@ -117,7 +117,7 @@ describe('Attachment, when the parent is lost', () => {
     expect(attached.length).toBeLessThan(60);
   });
 
-  it('does not wait once a parent has lasted', async () => {
+  it('does not back off after an attachment that lasted', async () => {
     for (let i = 0; i < 10; i++) {
       a.link.end();
       await settle();
@@ -134,7 +134,7 @@ describe('Attachment, when the parent is lost', () => {
     ]);
   });
 
-  it('ignores frames that mean nothing here', async () => {
+  it('ignores unexpected frames', async () => {
     a.say({ type: 'answer', id: 99, status: 'ok', body: new Uint8Array(0) });
     a.say({ type: 'hello', nodeId: 'x', enclave: 'default', address: 'x', httpPort: 1, inbound: false });
     a.say(a.welcome());
@@ -174,7 +174,7 @@ describe('Attachment, when the parent says goodbye', () => {
     ]);
   });
 
-  it('writes to the old parent until the new one welcomes it, and to the new one from then on', async () => {
+  it('writes to the old parent until the new one welcomes it, then to the new one', async () => {
     b.onHello = 'silent';
     a.goodbye();
     await settle();
@@ -186,7 +186,7 @@ describe('Attachment, when the parent says goodbye', () => {
     expect(b.got('put').map(({ message }) => message.messageId)).toEqual([early.messageId, late.messageId]);
   });
 
-  it('takes in what the old parent sends until its socket has ended', async () => {
+  it('accepts frames from the old parent until its socket has closed', async () => {
     a.link.lingers = true;
     const written = bench.write();
     a.goodbye();
@@ -203,7 +203,7 @@ describe('Attachment, when the parent says goodbye', () => {
     expect([bench.state, bench.parentId]).toEqual(['attached', 'b']);
   });
 
-  it('does not look for another parent when the old one closes, after the move or during it', async () => {
+  it('does not start a second search if the old parent closes the socket', async () => {
     b.onHello = 'silent';
     a.goodbye();
     await settle();
@@ -216,7 +216,7 @@ describe('Attachment, when the parent says goodbye', () => {
     expect(bench.transient.status.reattachments.counts).toMatchObject({ goodbye: 1, closed: 0 });
   });
 
-  it('goes on in rounds while the old socket lives, and never dials the old parent meanwhile', async () => {
+  it('keeps searching while the old socket is open, without dialling the old parent', async () => {
     b.reach = 'refused';
     a.goodbye();
     await bench.clock.run(60_000);
@@ -228,7 +228,7 @@ describe('Attachment, when the parent says goodbye', () => {
     expect([bench.state, bench.parentId]).toEqual(['attached', 'b']);
   });
 
-  it('seeks at once, and among all, when the old socket ends while it pauses', async () => {
+  it('cuts the backoff short and tries all candidates if the old socket closes', async () => {
     b.reach = 'refused';
     a.goodbye();
     await bench.clock.run(100_000);
@@ -238,7 +238,7 @@ describe('Attachment, when the parent says goodbye', () => {
     expect([bench.state, bench.parentId, a.links.length]).toEqual(['attached', 'a', 2]);
   });
 
-  it('hears one goodbye of a parent', async () => {
+  it('ignores repeated goodbyes from the same parent', async () => {
     b.reach = 'refused';
     a.goodbye();
     await settle();
@@ -248,7 +248,7 @@ describe('Attachment, when the parent says goodbye', () => {
     expect(bench.dialer.dials).toHaveLength(length);
   });
 
-  it('waits before it moves on where one parent after another sends it away', async () => {
+  it('backs off if parents keep sending it away', async () => {
     b.alternatives = [candidate('a')];
     bench.transient.subscribe(({ kind, parent }) => {
       if (kind === 'attached') queueMicrotask(() => bench.at(parent.id).goodbye());
@@ -259,14 +259,14 @@ describe('Attachment, when the parent says goodbye', () => {
     expect(bench.openLinks.length).toBeLessThanOrEqual(2);
   });
 
-  describe('home', () => {
+  describe('returning to its own enclave', () => {
     beforeEach(async () => {
       bench = new TransientBench(['f']);
       bench.at('f', { enclave: 'other', members: [candidate('home')] });
       bench.at('home');
     });
 
-    it('moves as soon as an older parent tells of one', async () => {
+    it('moves as soon as a parent that is an older node announces a member of that enclave', async () => {
       const f = bench.at('f', { isOurs: false, codec: 'json', members: [candidate('f', { enclave: 'other' })] });
       await bench.start();
       await settle();
@@ -277,7 +277,7 @@ describe('Attachment, when the parent says goodbye', () => {
       expect(bench.parentId).toBe('home');
     });
 
-    it('begins with short pauses, however long it was detached before', async () => {
+    it('starts with a short backoff, however long it was detached before', async () => {
       const home = bench.at('home', { reach: 'refused' });
       const f = bench.at('f', { reach: 'refused' });
       await bench.start();
@@ -289,7 +289,7 @@ describe('Attachment, when the parent says goodbye', () => {
       expect(bench.parentId).toBe('home');
     });
 
-    it('goes anywhere when the stepping stone is lost, or says goodbye', async () => {
+    it('accepts any parent if its temporary parent is lost or says goodbye', async () => {
       bench.at('home').reach = 'silent';
       bench.seeds = ['f', 'g'];
       bench.at('g', { enclave: 'other' });
@@ -305,7 +305,7 @@ describe('Attachment, when the parent says goodbye', () => {
       expect(bench.parentId).toBe(first);
     });
 
-    it('is content where no node of its enclave is known', async () => {
+    it('stays with its parent if it knows no node in its own enclave', async () => {
       bench.at('f').members = [candidate('g', { enclave: 'third' })];
       await bench.start();
       await bench.clock.run(60_000);

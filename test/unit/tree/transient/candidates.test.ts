@@ -27,14 +27,14 @@ describe('Candidates', () => {
     candidates = create();
   });
 
-  it('tries the alternatives first, then members of the own enclave, then others, then seeds', () => {
+  it('tries alternatives first, then members of its own enclave, then other members, then seeds', () => {
     seeds = ['seed'];
     candidates.setMembers([candidate('foreign', { enclave: 'other' }), candidate('own')]);
     candidates.setAlternatives([candidate('named', { enclave: 'other' })], 'any');
     expect(round()).toEqual(['named', 'own', 'foreign', 'seed']);
   });
 
-  it('tries each address once, at its first place', () => {
+  it('tries each address once, at its first position', () => {
     seeds = ['a', 'b', 'a'];
     candidates.setMembers([candidate('b'), candidate('a')]);
     candidates.setAlternatives([candidate('a')], 'any');
@@ -42,7 +42,7 @@ describe('Candidates', () => {
     expect(candidates.count).toBe(2);
   });
 
-  it('never tries its own address, nor one where a node of its id is', () => {
+  it('never tries its own address or a node with its own id', () => {
     seeds = ['child', 'a'];
     candidates.setMembers([
       candidate('child', { address: 'elsewhere.test' }),
@@ -51,7 +51,7 @@ describe('Candidates', () => {
     expect(round()).toEqual(['a']);
   });
 
-  it('never again tries an address that was found to be itself', () => {
+  it('never retries an address that turned out to be its own', () => {
     seeds = ['mirror', 'a'];
     candidates.setMembers([candidate('mirror')]);
     candidates.exclude(addressOf('mirror'));
@@ -60,7 +60,7 @@ describe('Candidates', () => {
     expect(candidates.setAlternatives([candidate('mirror')], 'any')).toEqual([]);
   });
 
-  it('tries the parent that was lost last, even where nobody else names it', () => {
+  it('tries the lost parent last, even if no other source lists it', () => {
     seeds = ['a', 'b'];
     candidates.lost({ address: addressOf('a') });
     expect(round()).toEqual(['b', 'a']);
@@ -76,12 +76,12 @@ describe('Candidates', () => {
     expect(round()).toEqual(['b']);
   });
 
-  it('leaves out the parent that is still there', () => {
+  it('leaves out the current parent', () => {
     seeds = ['a', 'b'];
     expect(round('any', 'a')).toEqual(['b']);
   });
 
-  it('knows home only by nodes of the own enclave that are not the parent', () => {
+  it('offers only members of its own enclave as home, excluding the parent', () => {
     seeds = ['seed'];
     candidates.setMembers([candidate('foreign', { enclave: 'other' })]);
     expect([candidates.knowsHome(addressOf('p')), round('home')]).toEqual([false, []]);
@@ -90,20 +90,20 @@ describe('Candidates', () => {
     expect(candidates.knowsHome(addressOf('own'))).toBe(false);
   });
 
-  it('takes a view in the place of what was known', () => {
+  it('replaces the known members with each new view', () => {
     candidates.setMembers([candidate('a')]);
     candidates.setMembers([candidate('b')]);
     expect(round()).toEqual(['b']);
   });
 
-  it('adds a member, or renews what is known of its address', () => {
+  it('adds a member, or updates the entry for its address', () => {
     candidates.setMembers([candidate('a')]);
     candidates.addMember(candidate('b'));
     candidates.addMember(candidate('a', { enclave: 'other' }));
     expect(round()).toEqual(['b', 'a']);
   });
 
-  it('remembers so many members, those of the own enclave first, and counts the others', () => {
+  it('limits the number of members, prefers its own enclave, and counts the dropped ones', () => {
     const foreign = Array.from({ length: MAX_VIEW_MEMBERS }, (_, i) => candidate(`f${i}`, { enclave: 'other' }));
     candidates.setMembers([...foreign, candidate('own')]);
     expect(round()[0]).toBe('own');
@@ -111,7 +111,7 @@ describe('Candidates', () => {
     expect(metrics.value('repram_tree_candidates_dropped_total')).toBe(1);
   });
 
-  it('takes five alternatives at most', () => {
+  it('keeps at most five alternatives', () => {
     candidates.setAlternatives(
       Array.from({ length: 9 }, (_, i) => candidate(`n${i}`)),
       'any',
@@ -119,12 +119,12 @@ describe('Candidates', () => {
     expect(candidates.count).toBe(5);
   });
 
-  it('remembers so many addresses of its own, and counts the others', () => {
+  it('limits how many of its own addresses it remembers, and counts the dropped ones', () => {
     for (let port = 1; port <= MAX_OWN_ADDRESSES + 3; port++) candidates.exclude({ host: 'x.test', port });
     expect(metrics.value('repram_tree_candidates_dropped_total')).toBe(3);
   });
 
-  it('spreads a thousand children by the capacity of each alternative', () => {
+  it("spreads a thousand children in proportion to each alternative's capacity", () => {
     const capacities = { a: 10, b: 30, c: 60, full: 0 };
     const firsts: Record<string, number> = { a: 0, b: 0, c: 0, full: 0 };
     for (let child = 0; child < 1000; child++) {
@@ -137,7 +137,7 @@ describe('Candidates', () => {
       firsts[order[0] ?? ''] = (firsts[order[0] ?? ''] ?? 0) + 1;
       expect(order.at(-1)).toBe('full');
     }
-    // Four standard deviations of a binomial distribution.
+    // The tolerances are four standard deviations of a binomial distribution.
     expect(Math.abs((firsts['a'] ?? 0) - 100)).toBeLessThan(38);
     expect(Math.abs((firsts['b'] ?? 0) - 300)).toBeLessThan(58);
     expect(Math.abs((firsts['c'] ?? 0) - 600)).toBeLessThan(62);

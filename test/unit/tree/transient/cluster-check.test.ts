@@ -5,13 +5,13 @@ import type { Target } from '../../../../src/tree/transient/parent.js';
 import { seedOf } from '../../../support/belonging.js';
 import { infoOf, SELF } from '../../../support/gossip-bench.js';
 
-/** The check of a transient that was in cluster `ours`. */
+/** Creates the check for a transient that was in cluster `ours`. */
 function checkOf(ours: string, members: readonly string[] = ['a', 'b', 'c']): ClusterCheck {
   const candidates = { members: members.map((id) => candidateOf(infoOf(id))), seeds: [seedOf('seed')] };
   return new ClusterCheck({ ...SELF, identity: { id: ours, epoch: 0 } }, candidates);
 }
 
-/** The welcome of a node at `host` whose cluster also runs at `others`. */
+/** Builds a welcome from a node at `host` whose cluster also runs at `others`. */
 function welcome(
   cluster: string | undefined,
   host: string,
@@ -33,10 +33,20 @@ const SEED: Target = { address: seedOf('seed') };
 describe('in the first round', () => {
   it.each([
     ['accepts a parent in its own cluster', checkOf('c1'), welcome('c1', 'a'), true],
-    ['accepts a parent of an earlier release', checkOf('c1'), welcome(undefined, 'a'), true],
+    ['accepts a parent that runs an earlier release', checkOf('c1'), welcome(undefined, 'a'), true],
     ['accepts any cluster if it has never been in one', checkOf('', []), welcome('c2', 'a'), true],
-    ['accepts another cluster that runs at most known addresses', checkOf('c1'), welcome('c2', 'a', ['b', 'c']), true],
-    ['rejects another cluster that runs at half of them', checkOf('c1'), welcome('c2', 'a', ['b']), false],
+    [
+      'accepts another cluster that runs at a majority of the known addresses',
+      checkOf('c1'),
+      welcome('c2', 'a', ['b', 'c']),
+      true,
+    ],
+    [
+      'rejects another cluster that runs at only half of the known addresses',
+      checkOf('c1'),
+      welcome('c2', 'a', ['b']),
+      false,
+    ],
     ['rejects a parent that has no cluster yet', checkOf('c1'), welcome('', 'a'), false],
     ['rejects a stranger if its own cluster had no identity', checkOf(''), welcome('c2', 'a'), false],
   ])('a transient %s', (_, check, frame, isAccepted) => {
@@ -44,7 +54,7 @@ describe('in the first round', () => {
   });
 });
 
-describe('after a round that found nobody else', () => {
+describe('after a round that found no other parent', () => {
   it.each([
     ['accepts another cluster at a seed', SEED, welcome('c2', 'seed'), true],
     ['accepts a former member that kept its id and address', MEMBER, welcome('c2', 'a', [], 'a'), true],
@@ -57,9 +67,9 @@ describe('after a round that found nobody else', () => {
   });
 
   it.each<[string, (check: ClusterCheck) => unknown, string]>([
-    ['the seed is in yet another cluster now', () => undefined, 'c3'],
-    ['a round without that cluster came in between', (check) => check.roundFailed(), 'c2'],
-    ['it has found its own cluster since', (check) => check.accepts(MEMBER, welcome('c1', 'a')), 'c2'],
+    ['the seed has changed clusters again', () => undefined, 'c3'],
+    ['that cluster was absent in the previous round', (check) => check.roundFailed(), 'c2'],
+    ['it has found its own cluster in the meantime', (check) => check.accepts(MEMBER, welcome('c1', 'a')), 'c2'],
   ])('a transient waits another round if %s', (_, meanwhile, cluster) => {
     const check = checkOf('c1');
     check.accepts(SEED, welcome('c2', 'seed'));

@@ -18,7 +18,7 @@ describe('Outbox', () => {
   const outbox = (): number => bench.transient.status.outbox.writes;
 
   describe('quorum', () => {
-    it('is a majority of the substrates, at the acknowledgement that makes it', async () => {
+    it('is reached as soon as a majority of the substrates has acknowledged', async () => {
       const written = bench.write();
       a.ack(written.messageId, 'a');
       await settle();
@@ -28,14 +28,14 @@ describe('Outbox', () => {
       expect([written.outcome, outbox(), bench.clock.monotonicMs()]).toEqual(['quorum', 0, 0]);
     });
 
-    it('counts a substrate once', async () => {
+    it('counts each substrate once', async () => {
       const written = bench.write();
       for (let i = 0; i < 5; i++) a.ack(written.messageId, 'a');
       await settle();
       expect(written.outcome).toBeUndefined();
     });
 
-    it('does not count an acknowledgement of this node itself', async () => {
+    it('does not count an acknowledgement from this node itself', async () => {
       a.view(1);
       const written = bench.write();
       a.ack(written.messageId, 'child');
@@ -44,7 +44,7 @@ describe('Outbox', () => {
       expect(bench.metrics.value('repram_tree_acks_ignored_total')).toBe(1);
     });
 
-    it('is by what the parent counts now: fewer replicas may make it', async () => {
+    it("is reached if the parent's replica count drops far enough", async () => {
       const written = bench.write();
       a.ack(written.messageId);
       a.view(1);
@@ -52,7 +52,7 @@ describe('Outbox', () => {
       expect(written.outcome).toBe('quorum');
     });
 
-    it('waits for the parent to say what it counts', async () => {
+    it('waits for the parent to report its replica count', async () => {
       bench = new TransientBench(['a']);
       a = bench.at('a', { replicas: undefined });
       await bench.start();
@@ -65,7 +65,7 @@ describe('Outbox', () => {
       expect(written.outcome).toBe('quorum');
     });
 
-    it('is out of reach where the parent counts nobody: pending at once, and sent all the same', async () => {
+    it('is impossible if the parent reports no replicas, so the write is sent but returns pending immediately', async () => {
       a.view(0);
       const written = bench.write();
       await settle();
@@ -76,14 +76,14 @@ describe('Outbox', () => {
     });
   });
 
-  describe('under a parent of another implementation', () => {
+  describe('with an older node as parent', () => {
     const older = async (parts: Partial<FakeSubstrate>): Promise<void> => {
       bench = new TransientBench(['a']);
       a = bench.at('a', { isOurs: false, codec: 'json', ...parts });
       await bench.start();
     };
 
-    it('counts the nodes of the own enclave that it names, and itself', async () => {
+    it('counts the parent and the listed nodes in the same enclave', async () => {
       await older({ members: [candidate('b'), candidate('b'), candidate('c'), candidate('f', { enclave: 'other' })] });
       const written = bench.write();
       a.ack(written.messageId, 'a');
@@ -96,7 +96,7 @@ describe('Outbox', () => {
       expect(written.outcome).toBe('quorum');
     });
 
-    it('counts a node that it tells of later', async () => {
+    it('counts a node that the parent announces later', async () => {
       await older({ members: [candidate('b')] });
       const nodeInfo = { id: 'd', address: 'd.test', port: 0, httpPort: 8080, enclave: 'default' };
       const written = bench.write();
@@ -110,19 +110,19 @@ describe('Outbox', () => {
       expect(written.outcome).toBe('quorum');
     });
 
-    it('counts so many that it names, and no more', async () => {
+    it('limits the number of listed nodes that it counts', async () => {
       await older({ members: Array.from({ length: MAX_WELCOME_MEMBERS + 5 }, (_, i) => candidate(`n${i}`)) });
       expect(bench.metrics.value('repram_tree_members_uncounted_total')).toBe(5);
     });
 
-    it('does not count a parent of another enclave', async () => {
+    it('does not count a parent in another enclave', async () => {
       await older({ enclave: 'other', members: [candidate('a', { enclave: 'other' })] });
       const written = bench.write();
       await settle();
       expect(written.outcome).toBe('pending');
     });
 
-    it('does not believe a view', async () => {
+    it('ignores views', async () => {
       await older({ members: [candidate('b'), candidate('c')] });
       a.view(1);
       const written = bench.write();
@@ -132,7 +132,7 @@ describe('Outbox', () => {
     });
   });
 
-  it('answers pending at the write timeout, and keeps the write', async () => {
+  it('returns pending at the write timeout and keeps the write', async () => {
     const written = bench.write();
     await bench.clock.run(4999);
     expect(written.outcome).toBeUndefined();
@@ -151,7 +151,7 @@ describe('Outbox', () => {
       await settle();
     });
 
-    it('waits likewise where the lost parent counted nobody', async () => {
+    it('lets a write wait even if the lost parent reported no replicas', async () => {
       a.reach = 'open';
       a.replicas = 0;
       await bench.clock.run(60_000);
@@ -169,7 +169,7 @@ describe('Outbox', () => {
       await settle();
     };
 
-    it('sends again what no quorum holds, oldest first, as it was', async () => {
+    it('resends writes without a quorum unchanged, oldest first', async () => {
       const [first, second, third] = [bench.write('k1'), bench.write('k2'), bench.write('k3')];
       for (const by of ['a', 'b']) a.ack(second.messageId, by);
       const before = a.got('put');
@@ -179,7 +179,7 @@ describe('Outbox', () => {
       expect(bench.metrics.value('repram_tree_writes_resent_total')).toBe(2);
     });
 
-    it('does not send what has expired', async () => {
+    it('does not resend expired writes', async () => {
       const old = bench.write('old', { ttlSeconds: 300 });
       a.reach = 'refused';
       await lose();
@@ -194,7 +194,7 @@ describe('Outbox', () => {
       expect(bench.metrics.value('repram_tree_outbox_dropped_total', { reason: 'expired' })).toBe(1);
     });
 
-    it('does not count what the lost parent had acknowledged, until it acknowledges again', async () => {
+    it("discards the lost parent's acknowledgement until that node acknowledges again", async () => {
       a.members = [candidate('b')];
       a.view(3);
       const b = bench.at('b', { replicas: 3 });
@@ -211,7 +211,7 @@ describe('Outbox', () => {
       expect(written.outcome).toBe('quorum');
     });
 
-    it('does not count what a parent that was left acknowledges yet, but what others do through it', async () => {
+    it('ignores a late acknowledgement from the former parent, but counts those it relays', async () => {
       const b = bench.at('b', { replicas: 3 });
       a.alternatives = [candidate('b')];
       a.link.lingers = true;
@@ -228,7 +228,7 @@ describe('Outbox', () => {
       expect(written.outcome).toBe('quorum');
     });
 
-    it('counts what others had acknowledged through the lost parent', async () => {
+    it('keeps acknowledgements that the lost parent relayed from other nodes', async () => {
       const written = bench.write();
       a.ack(written.messageId, 'x');
       await lose();
@@ -238,7 +238,7 @@ describe('Outbox', () => {
     });
   });
 
-  it('says how long ago a write was made that has waited for a parent', async () => {
+  it('reports the age of a write that had to wait for a parent', async () => {
     a.reach = 'refused';
     a.link.end();
     await settle();
@@ -250,8 +250,8 @@ describe('Outbox', () => {
     expect(put?.message.ageMs).toBeGreaterThanOrEqual(60_000);
   });
 
-  describe('pace', () => {
-    it('hands no more to the socket than the network takes, and goes on when it has', async () => {
+  describe('pacing', () => {
+    it("pauses while the socket's queue is full, and resumes when it empties", async () => {
       const first = bench.write('k1', { bytes: 100 });
       a.link.bytesQueued = 2 * 1024 * 1024;
       const others = [bench.write('k2'), bench.write('k3')];
@@ -262,7 +262,7 @@ describe('Outbox', () => {
       expect(sentTo(a)).toEqual([first, ...others].map(({ messageId }) => messageId));
     });
 
-    it('sends no more writes a second than a parent takes, in their order', async () => {
+    it("sends writes in order and within the parent's rate limit", async () => {
       a.reach = 'refused';
       a.link.end();
       await settle();
@@ -280,14 +280,14 @@ describe('Outbox', () => {
     });
   });
 
-  describe('bounds', () => {
+  describe('limits', () => {
     const detach = async (): Promise<void> => {
       a.reach = 'refused';
       a.link.end();
       await settle();
     };
 
-    it('takes so many writes while detached, and refuses the next', async () => {
+    it('accepts the maximum number of writes while detached, and rejects the next', async () => {
       await detach();
       for (let i = 0; i < MAX_OUTBOX_WRITES; i++) bench.write(`k${i}`);
       expect(bench.transient.hasCapacity).toBe(false);
@@ -296,7 +296,7 @@ describe('Outbox', () => {
       expect([refused.outcome, outbox()]).toEqual(['overloaded', MAX_OUTBOX_WRITES]);
     });
 
-    it('takes so many bytes, and the write at hand', async () => {
+    it('accepts writes until the byte limit is reached', async () => {
       await detach();
       const megabyte = 1024 * 1024;
       for (let i = 0; i < MAX_OUTBOX_BYTES / megabyte - 1; i++) bench.write(`k${i}`, { bytes: megabyte });
@@ -306,7 +306,7 @@ describe('Outbox', () => {
       expect(bench.transient.status.outbox.bytes).toBeGreaterThanOrEqual(MAX_OUTBOX_BYTES);
     });
 
-    it('has room again soon after its parent has, though the parent had none for a while', async () => {
+    it('frees up soon after an overloaded parent starts acknowledging again', async () => {
       for (let i = 0; i < MAX_OUTBOX_WRITES; i++) bench.write(`k${i}`, { ttlSeconds: 86_400 });
       await bench.clock.run(30_000);
       expect(bench.transient.hasCapacity).toBe(false);
@@ -316,7 +316,7 @@ describe('Outbox', () => {
       expect([outbox(), bench.transient.hasCapacity, bench.state]).toEqual([0, true, 'attached']);
     });
 
-    it('has room again when writes have expired', async () => {
+    it('frees up when writes expire', async () => {
       await detach();
       for (let i = 0; i < MAX_OUTBOX_WRITES; i++) bench.write(`k${i}`, { ttlSeconds: 300 });
       expect(bench.transient.hasCapacity).toBe(false);
@@ -325,7 +325,7 @@ describe('Outbox', () => {
       expect(outbox()).toBe(0);
     });
 
-    it('lets the one go that a substrate has held longest', async () => {
+    it('makes room by dropping the write that a substrate acknowledged first', async () => {
       const written = Array.from({ length: MAX_OUTBOX_WRITES }, (_, i) => bench.write(`k${i}`));
       expect(bench.transient.hasCapacity).toBe(false);
       a.ack(written[5]?.messageId ?? '');
@@ -338,14 +338,14 @@ describe('Outbox', () => {
     });
   });
 
-  it('has no room for a write in the place of one that has left the outbox already', async () => {
+  it('does not count a completed write as one it could drop to make room', async () => {
     const gone = bench.write('gone');
     for (const by of ['a', 'b']) a.ack(gone.messageId, by);
     for (let i = 0; i < MAX_OUTBOX_WRITES; i++) bench.write(`k${i}`);
     expect(bench.transient.hasCapacity).toBe(false);
   });
 
-  it('takes no write after it has stopped, and answers it as pending', async () => {
+  it('returns pending without queueing the write after it has stopped', async () => {
     await bench.transient.stop();
     const written = bench.write();
     await settle();

@@ -11,7 +11,7 @@ import { CHILD, candidate, type FakeSubstrate, TransientBench } from '../../../s
 import { settle } from '../../../support/virtual-clock.js';
 
 const OTHER_SECRET =
-  'a candidate and this node do not accept each other: their cluster secrets differ, or their clocks';
+  'the handshake with a candidate parent failed; check that the cluster secrets match and the clocks are in sync';
 
 describe('ParentSearch', () => {
   let bench: TransientBench;
@@ -20,7 +20,7 @@ describe('ParentSearch', () => {
     bench = new TransientBench(['a', 'b', 'c']);
   });
 
-  /** The seeds in the order in which they are dialled: it is drawn. */
+  /** Returns the seeds in the random order in which they will be dialled. */
   async function orderOfSeeds(): Promise<FakeSubstrate[]> {
     const probe = new TransientBench(['a', 'b', 'c']);
     await probe.start();
@@ -28,7 +28,7 @@ describe('ParentSearch', () => {
     return probe.dialer.dials.map(({ address }) => bench.at(address.host.replace('.test', '')));
   }
 
-  it('says hello, and is attached by the welcome, without any time passing', async () => {
+  it('sends a hello and is attached by the welcome, without any delay', async () => {
     bench = new TransientBench(['a']);
     const a = bench.at('a');
     await bench.start();
@@ -51,7 +51,7 @@ describe('ParentSearch', () => {
     expect(bench.changes).toMatchObject([{ kind: 'attached', cause: 'start', parent: { id: 'a' }, durationMs: 0 }]);
   });
 
-  it('that pauses without a seed is attached as soon as seeds are known, and not when the pause is over', async () => {
+  it('cuts the backoff short when the first seeds become known', async () => {
     bench = new TransientBench([]);
     await bench.start();
     await bench.clock.run(100_000);
@@ -64,7 +64,7 @@ describe('ParentSearch', () => {
     expect([bench.state, bench.parentId, bench.clock.monotonicMs()]).toEqual(['attached', 'late', nowMs]);
   });
 
-  it('that still dials dead seeds tries those too that come to be known meanwhile', async () => {
+  it('tries new seeds while it is still dialling dead ones', async () => {
     bench = new TransientBench(['a']);
     bench.at('a', { reach: 'silent' });
     await bench.start();
@@ -76,7 +76,7 @@ describe('ParentSearch', () => {
     expect([bench.state, bench.parentId]).toEqual(['attached', 'late']);
   });
 
-  it('takes no notice of other seeds while it is attached, before its start, and after its end', async () => {
+  it('ignores seed changes while attached, before it starts and after it stops', async () => {
     bench = new TransientBench(['a']);
     bench.at('a');
     bench.at('late');
@@ -93,7 +93,7 @@ describe('ParentSearch', () => {
     expect(bench.dialer.dials).toHaveLength(1);
   });
 
-  it('looks for newer seeds when a round has ended without success', async () => {
+  it('refreshes the seeds after a failed round', async () => {
     bench = new TransientBench(['a']);
     const a = bench.at('a');
     await bench.start();
@@ -109,7 +109,7 @@ describe('ParentSearch', () => {
     expect([bench.dialer.dialled.length, bench.clock.monotonicMs()]).toEqual([3, 0]);
   });
 
-  it('dials the next candidate besides when one takes 250 ms, and gives the first up once attached', async () => {
+  it('dials the next candidate in parallel after 250 ms, and aborts the slow dial once attached', async () => {
     const [first, second] = await orderOfSeeds();
     if (first !== undefined) first.reach = 'silent';
     await bench.start();
@@ -121,9 +121,9 @@ describe('ParentSearch', () => {
     expect(bench.dialer.dials[0]?.timeoutMs).toBe(DIAL_TIMEOUT_MS);
   });
 
-  it('says hello to one at a time, keeps who opens meanwhile, and turns to them when the first fails', async () => {
+  it('greets one candidate at a time, and falls back to another open socket if that fails', async () => {
     const [first, second, third] = await orderOfSeeds();
-    if (first === undefined || second === undefined || third === undefined) throw new Error('three seeds');
+    if (first === undefined || second === undefined || third === undefined) throw new Error('expected three seeds');
     first.reach = 'silent';
     second.onHello = 'silent';
     const opened: (() => void)[] = [];
@@ -145,9 +145,9 @@ describe('ParentSearch', () => {
     expect(second.openLinks).toHaveLength(0);
   });
 
-  it('closes the reserves once it is attached', async () => {
+  it('closes the spare sockets once it is attached', async () => {
     const [first, second] = await orderOfSeeds();
-    if (first === undefined || second === undefined) throw new Error('three seeds');
+    if (first === undefined || second === undefined) throw new Error('expected three seeds');
     first.onHello = 'silent';
     bench.dialer.onDial = (dial) => bench.at(dial.address.host.replace('.test', '')).dial(dial);
     const slow: (() => void)[] = [];
@@ -169,7 +169,7 @@ describe('ParentSearch', () => {
   });
 
   it.each(['close', 'malformed', 'unsigned'] as const)(
-    'turns to the next at once where the answer is: %s',
+    'abandons a candidate immediately if its response is: %s',
     async (answer) => {
       bench = new TransientBench(['bad']);
       bench.at('bad', { onHello: answer });
@@ -184,19 +184,19 @@ describe('ParentSearch', () => {
   );
 
   it.each<[string, Partial<FakeSubstrate>]>([
-    [`another node bears the id of this one; ${UNIQUE_IDS}`, { onHello: 'goodbye', reason: 'id taken' }],
+    [`another node has the same id as this one; ${UNIQUE_IDS}`, { onHello: 'goodbye', reason: 'id taken' }],
     [
-      'a candidate is of another cluster: it has another --cluster than this node',
+      "a candidate parent belongs to another cluster; its --cluster differs from this node's",
       { onHello: 'goodbye', reason: 'of another cluster' },
     ],
-    ['a candidate has no room for this node', { onHello: 'goodbye', reason: 'at capacity' }],
+    ['a candidate parent has no room for this node', { onHello: 'goodbye', reason: 'at capacity' }],
     [
-      'a candidate answers and takes no WebSocket: it is attached itself, too busy, or no node at all',
+      'a candidate parent rejected the WebSocket connection; it may be an attached node, too busy, or not a REPRAM node',
       { reach: 'rejected' },
     ],
     [OTHER_SECRET, { onHello: 'refuse' }],
     [OTHER_SECRET, { onHello: 'unsigned' }],
-  ])('says once, until it is attached, what keeps it from that: %s, %o', async (line, parts) => {
+  ])('logs why it cannot attach once per outage: %s, %o', async (line, parts) => {
     bench = new TransientBench(['a']);
     const a = bench.at('a', parts);
     const said = () => bench.log.lines.filter(({ message }) => message === line);
@@ -211,7 +211,7 @@ describe('ParentSearch', () => {
     expect(said()).toHaveLength(2);
   });
 
-  it('hears nothing but welcome and goodbye before it is attached', async () => {
+  it('ignores everything except welcome and goodbye until it is attached', async () => {
     bench = new TransientBench(['a']);
     const a = bench.at('a', { onHello: 'silent' });
     await bench.start();
@@ -232,9 +232,9 @@ describe('ParentSearch', () => {
     expect([bench.state, bench.received]).toEqual(['greeting', []]);
   });
 
-  it('turns to whom a goodbye names before all others, and to nobody twice in a round', async () => {
+  it("tries a goodbye's alternatives first, and no candidate twice in a round", async () => {
     const [first, second, third] = await orderOfSeeds();
-    if (first === undefined || second === undefined || third === undefined) throw new Error('three seeds');
+    if (first === undefined || second === undefined || third === undefined) throw new Error('expected three seeds');
     first.onHello = 'goodbye';
     first.alternatives = [candidate('n'), candidate(first.id)];
     bench.at('n', { onHello: 'goodbye', alternatives: [candidate(third.id)] });
@@ -249,9 +249,9 @@ describe('ParentSearch', () => {
     expect(bench.parentId).toBe(second.id);
   });
 
-  it('goes where one with less room sends it, and says so until it is attached, so that nobody sends it on again', async () => {
+  it('follows a redirect, and marks its hellos as redirected until it is attached', async () => {
     const [first, second, third] = await orderOfSeeds();
-    if (first === undefined || second === undefined || third === undefined) throw new TypeError('three seeds');
+    if (first === undefined || second === undefined || third === undefined) throw new TypeError('expected three seeds');
     first.onHello = 'goodbye';
     first.reason = 'more room elsewhere';
     first.alternatives = [candidate(third.id)];
@@ -269,7 +269,7 @@ describe('ParentSearch', () => {
     expect(first.got('hello')[1]?.extension).not.toHaveProperty('isRedirected');
   });
 
-  it('comes back soon to the one that sent it on, where whoever was named does not answer', async () => {
+  it('soon returns to the redirecting node if the suggested one does not answer', async () => {
     bench = new TransientBench(['a']);
     const a = bench.at('a', { onHello: 'goodbye', reason: 'more room elsewhere', alternatives: [candidate('b')] });
     bench.at('b', { reach: 'silent' });
@@ -279,7 +279,7 @@ describe('ParentSearch', () => {
     expect(bench.parentId).toBe('a');
   });
 
-  it('comes back once a round, though it is sent on again', async () => {
+  it('returns only once per round, even if it is redirected again', async () => {
     bench = new TransientBench(['a']);
     const a = bench.at('a', { onHello: 'goodbye', reason: 'more room elsewhere', alternatives: [candidate('b')] });
     bench.at('b', { reach: 'refused' });
@@ -287,9 +287,9 @@ describe('ParentSearch', () => {
     expect([bench.state, a.got('hello').length]).toEqual(['detached', 2]);
   });
 
-  it('goes on, when it is sent elsewhere, with the one named where that has opened already', async () => {
+  it('attaches to the suggested node if it is redirected while greeting', async () => {
     const [first, second, third] = await orderOfSeeds();
-    if (first === undefined || second === undefined || third === undefined) throw new TypeError('three seeds');
+    if (first === undefined || second === undefined || third === undefined) throw new TypeError('expected three seeds');
     first.onHello = 'silent';
     await bench.start();
     await bench.clock.run(2 * NEXT_CANDIDATE_MS);
@@ -300,7 +300,7 @@ describe('ParentSearch', () => {
     expect([bench.parentId, bench.dialer.dials.length]).toEqual([third.id, bench.dialer.dials.length]);
   });
 
-  it('ends a round in which goodbyes name new nodes without end', async () => {
+  it('cuts a round short if goodbyes keep suggesting new nodes', async () => {
     bench = new TransientBench(['0']);
     for (let i = 0; i < 2 * MAX_DIALS; i++) {
       bench.at(`${i}`, { onHello: 'goodbye', alternatives: [candidate(`${i + 1}`)] });
@@ -310,11 +310,11 @@ describe('ParentSearch', () => {
     expect([bench.dialer.dials.length, bench.state]).toEqual([MAX_DIALS, 'detached']);
   });
 
-  it('pauses between a second and a minute at most, by the number of candidates', () => {
+  it('caps the backoff between a second and a minute, depending on the number of candidates', () => {
     expect([0, 1, 4, 8, 40, 240, 1000].map(longestPauseMs)).toEqual([1000, 1000, 1000, 2000, 10_000, 60_000, 60_000]);
   });
 
-  it('begins another round after a pause drawn from 0.25 s doubling to 0.25 s a candidate, for ever', async () => {
+  it('retries forever, with a random backoff that doubles from 0.25 s up to the cap', async () => {
     bench = new TransientBench(['a']);
     await bench.start();
     await bench.clock.run(3_600_000);
@@ -330,11 +330,11 @@ describe('ParentSearch', () => {
     expect(bench.state).toBe('attached');
   });
 
-  describe('itself', () => {
+  describe('dialling itself', () => {
     it.each<[string, Partial<FakeSubstrate>]>([
-      ['bears its id', { parentId: CHILD.id }],
-      ['is its process', { instance: CHILD.instance }],
-    ])('leaves who %s, and never dials it again', async (_name, parts) => {
+      ['has the same id', { parentId: CHILD.id }],
+      ['is the same process', { instance: CHILD.instance }],
+    ])('leaves a parent that %s, and never dials it again', async (_name, parts) => {
       bench = new TransientBench(['mirror']);
       const mirror = bench.at('mirror', parts);
       await bench.start();
@@ -344,7 +344,7 @@ describe('ParentSearch', () => {
     });
   });
 
-  it('does not believe a welcome of another time', async () => {
+  it('rejects a welcome that fails the age check', async () => {
     bench = new TransientBench(['a']);
     const a = bench.at('a');
     bench.isTimely = false;
@@ -355,7 +355,7 @@ describe('ParentSearch', () => {
     expect(bench.state).toBe('attached');
   });
 
-  it('takes the welcome of an older node, which names no time', async () => {
+  it('accepts a welcome from an older node, which has no timestamp', async () => {
     bench = new TransientBench(['a']);
     bench.at('a', { isOurs: false, codec: 'json' });
     bench.isTimely = false;
@@ -363,7 +363,7 @@ describe('ParentSearch', () => {
     expect([bench.parentId, bench.transient.status.parent?.ours]).toEqual(['a', false]);
   });
 
-  it('closes a link that opens when it is not wanted any more', async () => {
+  it('closes a link that opens after it has attached elsewhere', async () => {
     bench = new TransientBench(['a', 'b']);
     const waiting: ((outcome: 'now') => void)[] = [];
     const { onDial } = bench.dialer;

@@ -12,7 +12,7 @@ import { settle } from '../../../support/virtual-clock.js';
 
 const UNREACHED = { kind: 'unreached', answered: 0, needed: 1 };
 
-describe('Transient, reading on quorum', () => {
+describe('Transient quorum reads', () => {
   let bench: TransientBench;
   let a: FakeSubstrate;
 
@@ -24,7 +24,7 @@ describe('Transient, reading on quorum', () => {
 
   const asked = () => a.got('ask').filter(({ kind }) => kind === 'read');
 
-  /** Reads `k`, and lets the parent answer. */
+  /** Reads `k` and makes the parent send this answer. */
   async function read(status: AnswerStatus, reply: ReplicaReply<'read'> = { op: 'read' }): Promise<UplinkRead> {
     const reading = bench.transient.read('k');
     const id = asked().at(-1)?.id ?? -1;
@@ -39,7 +39,7 @@ describe('Transient, reading on quorum', () => {
     return reading;
   }
 
-  it('asks the parent what a quorum knows of', async () => {
+  it('send a read request to the parent', async () => {
     void bench.transient.read('k');
     const [question] = asked();
     const request = question && decodeReplicaRequest(question.body, new ClusterClock(bench.clock));
@@ -60,23 +60,23 @@ describe('Transient, reading on quorum', () => {
   const GONE = { kind: 'absent', version: VERSION };
   it.each<[string, AnswerStatus, () => ReplicaReply<'read'>, object]>([
     ['nothing', 'ok', () => ({ op: 'read' }), { kind: 'absent' }],
-    ['what was deleted', 'ok', () => ({ op: 'read', version: VERSION }), GONE],
-    ['what has expired', 'ok', () => ({ op: 'read', entry: entry(0, { version: VERSION }) }), GONE],
+    ['a deletion', 'ok', () => ({ op: 'read', version: VERSION }), GONE],
+    ['an expired value', 'ok', () => ({ op: 'read', entry: entry(0, { version: VERSION }) }), GONE],
     ['another key', 'ok', () => ({ op: 'read', entry: entry(bench.clock.nowMs(), { key: 'other' }) }), UNREACHED],
-    ['that too few answered', 'unreached', () => ({ op: 'read' }), UNREACHED],
-    ['that it has too much to do', 'overloaded', () => ({ op: 'read' }), { kind: 'overloaded' }],
-    ['that it may not be asked', 'refused', () => ({ op: 'read' }), UNREACHED],
-  ])('is told: %s', async (_name, status, reply, outcome) => {
+    ['too few replicas', 'unreached', () => ({ op: 'read' }), UNREACHED],
+    ['an overload', 'overloaded', () => ({ op: 'read' }), { kind: 'overloaded' }],
+    ['a refusal', 'refused', () => ({ op: 'read' }), UNREACHED],
+  ])('handle an answer that reports %s', async (_name, status, reply, outcome) => {
     expect(await read(status, reply())).toEqual(outcome);
   });
 
-  it('takes what is no answer for none', async () => {
+  it('treat a malformed answer as no answer', async () => {
     const reading = bench.transient.read('k');
     a.say({ type: 'answer', id: asked()[0]?.id ?? -1, status: 'ok', body: Uint8Array.of(1, 2, 3) });
     expect(await reading).toEqual(UNREACHED);
   });
 
-  it('waits no longer than a write', async () => {
+  it('time out after the write timeout', async () => {
     const outcomes: UplinkRead[] = [];
     void bench.transient.read('k').then((outcome) => outcomes.push(outcome));
     await bench.clock.run(4999);
@@ -85,13 +85,13 @@ describe('Transient, reading on quorum', () => {
     expect(outcomes).toEqual([UNREACHED]);
   });
 
-  it('is over when the parent is lost', async () => {
+  it('fail when the parent is lost', async () => {
     const reading = bench.transient.read('k');
     a.link.end();
     expect(await reading).toEqual(UNREACHED);
   });
 
-  it('gets its answer from the parent that is being left', async () => {
+  it('still get their answer from the previous parent after a move', async () => {
     a.alternatives = [{ id: 'b', address: 'b.test', httpPort: 8080, enclave: 'default' }];
     bench.at('b');
     const reading = bench.transient.read('k');
@@ -111,16 +111,16 @@ describe('Transient, reading on quorum', () => {
     expect(await reading).toEqual({ kind: 'absent' });
   });
 
-  it('asks nobody while detached', async () => {
+  it('fail immediately while detached', async () => {
     a.reach = 'refused';
     a.link.end();
     expect(await bench.transient.read('k')).toEqual(UNREACHED);
   });
 
   it.each<[string, Partial<FakeSubstrate>]>([
-    ['of another implementation', { isOurs: false }],
-    ['of another enclave', { enclave: 'other' }],
-  ])('asks no parent %s', async (_name, parts) => {
+    ['is an older node', { isOurs: false }],
+    ['is in another enclave', { enclave: 'other' }],
+  ])('are not sent to a parent that %s', async (_name, parts) => {
     bench = new TransientBench(['a']);
     a = bench.at('a', parts);
     await bench.start();
@@ -128,7 +128,7 @@ describe('Transient, reading on quorum', () => {
     expect(a.got('ask')).toEqual([]);
   });
 
-  it('asks no more at a time than a parent answers', async () => {
+  it("stay within the parent's limit on concurrent requests", async () => {
     const outcomes: UplinkRead[] = [];
     for (let i = 0; i <= MAX_QUESTIONS; i++) void bench.transient.read(`k${i}`).then((read) => outcomes.push(read));
     await settle();
@@ -138,7 +138,7 @@ describe('Transient, reading on quorum', () => {
   });
 });
 
-describe('Transient, stopping', () => {
+describe('Transient.stop', () => {
   const attached = async (): Promise<{ bench: TransientBench; a: FakeSubstrate }> => {
     const bench = new TransientBench(['a']);
     const a = bench.at('a', { replicas: 3, alternatives: [candidate('b')] });
@@ -147,7 +147,7 @@ describe('Transient, stopping', () => {
     return { bench, a };
   };
 
-  it('says goodbye to the parent, closes, and resolves when the socket has ended', async () => {
+  it('says goodbye to the parent and resolves when the socket has closed', async () => {
     const { bench, a } = await attached();
     a.link.lingers = true;
     let hasStopped = false;
@@ -166,7 +166,7 @@ describe('Transient, stopping', () => {
     expect(bench.changes.at(-1)).toMatchObject({ kind: 'detached', cause: 'stopped' });
   });
 
-  it('sends what was not sent yet before it says goodbye, and answers what waits', async () => {
+  it('flushes unsent writes before the goodbye, and resolves waiting writes', async () => {
     const { bench, a } = await attached();
     a.link.bytesQueued = 100 * 1024 * 1024;
     const written = bench.write();
@@ -176,7 +176,7 @@ describe('Transient, stopping', () => {
     expect(a.got('put')).toHaveLength(1);
   });
 
-  it('says how many writes are lost with it, where there is no parent to take them', async () => {
+  it('reports how many writes are lost if there is no parent', async () => {
     const { bench, a } = await attached();
     bench.write('held');
     a.ack('w1', 'elsewhere');
@@ -195,7 +195,7 @@ describe('Transient, stopping', () => {
     ['dialling', (bench) => void bench.at('a', { reach: 'silent' })],
     ['greeting', (bench) => void bench.at('a', { onHello: 'silent' })],
     ['attached', (bench) => void bench.at('a', { replicas: 3 })],
-  ])('leaves no timer and no socket when it was %s', async (state, prepare) => {
+  ])('leaves no timer or socket behind in state %s', async (state, prepare) => {
     const bench = new TransientBench(['a']);
     if (state !== 'detached') await prepare(bench);
     await bench.start();
@@ -209,7 +209,7 @@ describe('Transient, stopping', () => {
     ['pausing', { reach: 'refused' }, 30_000],
     ['dialling', { reach: 'silent' }, 100],
     ['greeting', { onHello: 'silent' }, 100],
-  ])('leaves no timer and no socket when it was moving, and %s', async (_name, parts, ms) => {
+  ])('leaves no timer or socket behind while moving and %s', async (_name, parts, ms) => {
     const { bench, a } = await attached();
     bench.at('b', { reach: 'open', ...parts });
     a.goodbye();
@@ -220,7 +220,7 @@ describe('Transient, stopping', () => {
     expect(a.got('goodbye')).toHaveLength(1);
   });
 
-  it('can be stopped twice, and before it was started', async () => {
+  it('can be called twice, and before start', async () => {
     const { bench } = await attached();
     await Promise.all([bench.transient.stop(), bench.transient.stop()]);
     await bench.transient.stop();

@@ -18,10 +18,10 @@ describe('UpstreamRepair', () => {
     a = bench.at('a', { replica: held });
   });
 
-  /** When the questions of an operation were asked, as far as was recorded. */
+  /** The number of anti-entropy sessions that the parent has seen. */
   const sessions = (): number => held.asked.filter(({ op }) => op === 'digest').length;
 
-  it('compares at once after it is attached, takes what it lacks and gives what the parent lacks', async () => {
+  it('syncs in both directions immediately after attaching', async () => {
     for (let i = 0; i < 20; i++) held.put(`theirs${i}`);
     bench.replica.put('mine');
     await bench.start();
@@ -32,7 +32,7 @@ describe('UpstreamRepair', () => {
     expect(held.text('mine')).toBe('value');
   });
 
-  it('waits for no parent longer than 30 s', async () => {
+  it('counts as caught up after 30 s without a parent', async () => {
     a.reach = 'refused';
     await bench.start();
     await bench.clock.run(GIVE_UP_MS - 1);
@@ -41,7 +41,7 @@ describe('UpstreamRepair', () => {
     expect(bench.transient.hasCaughtUp).toBe(true);
   });
 
-  it('learns from the answers what time it is, before it gives anything', async () => {
+  it('learns the cluster time from answers before it sends any entries', async () => {
     bench.replica.put('mine');
     a.aheadMs = 3_600_000;
     await bench.start();
@@ -50,7 +50,7 @@ describe('UpstreamRepair', () => {
     expect(given?.clusterMs).toBe(bench.clock.nowMs() + a.aheadMs);
   });
 
-  it('is equal after the next session, 50 ms later, and says so', async () => {
+  it('reports equal after a second session 50 ms later', async () => {
     held.put('k');
     expect(bench.transient.status.repair).toEqual({ kind: 'alone' });
     await bench.start();
@@ -63,7 +63,7 @@ describe('UpstreamRepair', () => {
     expect(bench.metrics.value('repram_repair_sessions_total', { outcome: 'equal' })).toBe(1);
   });
 
-  it('compares four times a second at first, then every second, and every 10 s at last while all is equal', async () => {
+  it('compares four times a second at first, then every second, then every 10 s while nothing differs', async () => {
     await bench.start();
     await bench.clock.run(CATCHING_UP_MS);
     const first = sessions();
@@ -78,14 +78,14 @@ describe('UpstreamRepair', () => {
     expect(sessions() - first - second).toBeLessThanOrEqual(13);
   });
 
-  it('moves what was written a moment ago, right after an attachment: it is not on its way', async () => {
+  it('copies even very recent writes right after attaching, because they are not in flight', async () => {
     held.put('fresh', { version: { ms: bench.clock.nowMs() - 10, logical: 0, origin: 'n' } });
     await bench.start();
     await bench.clock.run(500);
     expect(bench.replica.text('fresh')).toBe('value');
   });
 
-  it('follows one session that moved something with the next, eight times in a row at most', async () => {
+  it('repeats a session that copied something, at most eight times in a row', async () => {
     await bench.start();
     await bench.clock.run(CATCHING_UP_MS);
     const before = sessions();
@@ -94,16 +94,16 @@ describe('UpstreamRepair', () => {
       await bench.clock.run(50);
     }
     const rate = sessions() - before;
-    // Eight within 400 ms, then one a second; 240 without that.
+    // Eight sessions within 400 ms, then one per second. Without the limit there would be 240.
     expect(rate).toBeGreaterThan(15);
     expect(rate).toBeLessThan(25);
   });
 
-  it('tries again about a second after a failure, and in peace after many', async () => {
+  it('retries about a second after a failure, and slows down after many failures', async () => {
     a.replica = undefined;
     await bench.start();
     await bench.clock.run(10_000);
-    // A question takes a second to fail, and the pause about another.
+    // A request takes a second to time out, and the backoff is about another second.
     expect(a.got('ask').length).toBeGreaterThanOrEqual(4);
     await bench.clock.run(200_000);
     const { length } = a.got('ask');
@@ -111,7 +111,7 @@ describe('UpstreamRepair', () => {
     expect(a.got('ask').length - length).toBeLessThan(12);
   });
 
-  it('compares with the new parent after a move, never two at a time', async () => {
+  it('compares with the new parent after a move, but never runs two sessions at once', async () => {
     const other = new Replica(bench.clock);
     other.put('theirs');
     const b = bench.at('b', { replica: other });
@@ -130,7 +130,7 @@ describe('UpstreamRepair', () => {
     expect(a.got('ask')).toHaveLength(1);
   });
 
-  it('is over with the attachment', async () => {
+  it('stops when the parent is lost', async () => {
     await bench.start();
     a.reach = 'refused';
     a.link.end();
@@ -139,9 +139,9 @@ describe('UpstreamRepair', () => {
   });
 
   it.each<[string, Partial<FakeSubstrate>]>([
-    ['of another implementation', { isOurs: false }],
-    ['of another enclave', { enclave: 'other' }],
-  ])('does not compare with a parent %s', async (_name, parts) => {
+    ['is an older node', { isOurs: false }],
+    ['is in another enclave', { enclave: 'other' }],
+  ])('does not compare with a parent that %s', async (_name, parts) => {
     Object.assign(a, parts);
     await bench.start();
     await bench.clock.run(60_000);
@@ -149,7 +149,7 @@ describe('UpstreamRepair', () => {
     expect(bench.transient.status.repair).toEqual({ kind: 'alone' });
   });
 
-  it('does not believe an answer in the name of another', async () => {
+  it('rejects an answer that claims to come from another node', async () => {
     held.put('k');
     a.replica = undefined;
     await bench.start();
@@ -166,7 +166,7 @@ describe('UpstreamRepair', () => {
     expect(bench.metrics.value('repram_repair_sessions_total', { outcome: 'failed' })).toBe(1);
   });
 
-  it('takes note that what it gives had been replaced, and expired', async () => {
+  it('learns that an entry it offers was replaced by a value that has expired', async () => {
     bench.replica.put('stale');
     const version = { ms: bench.clock.nowMs(), logical: 0, origin: 'x' };
     const answer = held.answer.bind(held) as (question: ReplicaQuestion) => ReplicaReply;

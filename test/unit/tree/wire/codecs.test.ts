@@ -16,7 +16,7 @@ const decode = (text: string | Uint8Array, signer: Signer = OPEN) => new JsonCod
 
 describe('JsonCodec', () => {
   it.each(SAMPLES)(
-    'prints the payload of a $type as JSON.stringify does, which is what older nodes verify',
+    'serialises a $type payload exactly like JSON.stringify, which older nodes verify against',
     (frame) => {
       const text = new JsonCodec(SECRET).encode(frame);
       expect(JSON.stringify(JSON.parse(text))).toBe(text);
@@ -27,7 +27,7 @@ describe('JsonCodec', () => {
     },
   );
 
-  it('prints what only our nodes say under x', () => {
+  it('puts repram-node extensions under x', () => {
     const x = SAMPLES.map((frame) => new JsonCodec(OPEN).encode(frame)).filter((text) => text.includes('"x":'));
     expect(x).toEqual([
       '{"type":"hello","payload":{"node_id":"a","enclave":"e","address":"[2001:db8::1]","http_port":8080,' +
@@ -47,7 +47,7 @@ describe('JsonCodec', () => {
     ]);
   });
 
-  it('ignores a node that nobody can dial, of which an older parent speaks as of a member', () => {
+  it('ignores an unreachable node that an older parent lists as a member', () => {
     const sync = {
       type: 'SYNC',
       from: 'a',
@@ -63,33 +63,36 @@ describe('JsonCodec', () => {
   });
 
   it.each([
-    ['whatever lies around it', (p: string, s: string) => `{ "signature":"${s}" , "payload" : ${p}\n,"type":"put"}`],
+    [
+      'with any whitespace and field order',
+      (p: string, s: string) => `{ "signature":"${s}" , "payload" : ${p}\n,"type":"put"}`,
+    ],
     ['with other fields', (p: string, s: string) => `{"type":"put","later":[1,"}"],"payload":${p},"signature":"${s}"}`],
     [
-      'behind another payload',
+      'after a duplicate payload field',
       (p: string, s: string) => `{"payload":{},"type":"put","payload":${p},"signature":"${s}"}`,
     ],
-    ['with capitals', (p: string, s: string) => `{"type":"put","payload":${p},"signature":"${s.toUpperCase()}"}`],
-  ])('takes a signature over the payload %s', (_, frame) => {
+    ['in upper case', (p: string, s: string) => `{"type":"put","payload":${p},"signature":"${s.toUpperCase()}"}`],
+  ])('accepts a payload signature %s', (_, frame) => {
     expect(decode(frame(payload('k'), signatureOf(payload('k'))), SECRET)).toMatchObject({
       ok: true,
       frame: { type: 'put', message: { key: 'k' } },
     });
   });
 
-  it('takes a signature over the bytes as Go sends them, with its spaces and escapes', () => {
+  it('accepts a signature over the bytes as Go sends them, with its spaces and escapes', () => {
     const sent = `{ "type":"PUT","from":"a","message_id":"m","key":"\\u003ca\\u0026b\\u003e","data":null }`;
     expect(decode(`{"type":"put","signature":"${signatureOf(sent)}","payload":${sent}}`, SECRET)).toMatchObject({
       frame: { message: { key: '<a&b>' } },
     });
   });
 
-  it('takes a signature over what JSON.stringify prints, where a proxy printed the frame anew', () => {
+  it('accepts a signature over the JSON.stringify form if a proxy reformatted the frame', () => {
     const text = `{"type":"put","payload":{ "type" : "PUT", "from":"a","message_id":"m","key":"\\u006b"},"signature":"${signatureOf(payload('k'))}"}`;
     expect(decode(text, SECRET)).toMatchObject({ ok: true, frame: { message: { key: 'k' } } });
   });
 
-  it('takes no payload for signed because another one in the frame is', () => {
+  it('rejects a payload if the signature belongs to another payload in the frame', () => {
     const [good, bad] = [payload('good'), payload('bad')];
     const signature = signatureOf(good);
     for (const text of [
@@ -104,7 +107,7 @@ describe('JsonCodec', () => {
     }
   });
 
-  it('takes a frame without a signature where that counts as well, and none that is wrongly signed', () => {
+  it('accepts an unsigned frame if that is allowed, but never a badly signed one', () => {
     const lenient: Signer = { ...SECRET, verify: (bytes, header) => (header ? SECRET.verify(bytes, header) : 'ok') };
     const frame = { type: 'ping', payload: { type: 'PING', from: 'a' } };
     expect(decode(JSON.stringify(frame), lenient).ok).toBe(true);
@@ -112,7 +115,7 @@ describe('JsonCodec', () => {
   });
 
   it.each([undefined, null, '', 'ff', 7, true, ['x'], `${'0'.repeat(63)}g`])(
-    'takes %j for no signature',
+    'treats the signature %j as missing',
     (signature) => {
       const frame = JSON.stringify({ type: 'ping', payload: { type: 'PING', from: 'a' }, signature });
       expect(decode(frame, SECRET)).toEqual(UNSIGNED);
@@ -132,15 +135,15 @@ describe('JsonCodec', () => {
     '{"payload":{}}',
     '{"type":"put"}',
     '{"type":"put","payload":null}',
-  ])('takes %j for no frame', (text) => {
+  ])('rejects %j as malformed', (text) => {
     expect(decode(text)).toEqual(MALFORMED);
   });
 
-  it('takes an unknown frame that has no payload', () => {
+  it('accepts an unknown frame without a payload', () => {
     expect(decode('{"type":"later"}')).toEqual({ ok: true, frame: { type: 'unknown' } });
   });
 
-  it('reads a text that came as bytes, if it is well-formed UTF-8', () => {
+  it('decodes a frame received as bytes if it is valid UTF-8', () => {
     for (const frame of SAMPLES) {
       const text = new JsonCodec(OPEN).encode(frame);
       expect(plain(decode(Buffer.from(text)))).toEqual(plain({ ok: true, frame }));
@@ -149,7 +152,7 @@ describe('JsonCodec', () => {
     expect(decode(Buffer.from('\ufeff{"type":"later"}'))).toEqual(MALFORMED);
   });
 
-  it('takes no base64 but the canonical, and no bytes written as a list', () => {
+  it('rejects non-canonical base64 and bytes written as a list', () => {
     const put = (data: unknown) =>
       decode(JSON.stringify({ type: 'put', payload: { ...(JSON.parse(payload('k')) as object), data } }));
     expect(put('AA==').ok).toBe(true);
@@ -158,7 +161,7 @@ describe('JsonCodec', () => {
     }
   });
 
-  it('survives brackets as deep as a welcome may hold values, signed or not', () => {
+  it('rejects very deeply nested brackets without crashing, with or without a secret', () => {
     const deep = `${'['.repeat(300_000)}${']'.repeat(300_000)}`;
     const less = `${'['.repeat(100_000)}${']'.repeat(100_000)}`;
     for (const nested of [deep, less]) {
@@ -172,12 +175,12 @@ describe('JsonCodec', () => {
 });
 
 describe('memberText', () => {
-  it('knows a name that is written with escapes', () => {
+  it('recognises a name written with escapes', () => {
     const text = '{"payload":1,"pa\\u0079load":2}';
     expect([memberText(text, 'payload'), JSON.parse(text).payload]).toEqual(['2', 2]);
   });
 
-  it('takes time in proportion to a text of backslashes and quotation marks', () => {
+  it('handles megabytes of backslashes and quotes in linear time', () => {
     const size = 2_000_000;
     for (const part of ['\\', '\\"', '"', '{"', '[', ':']) {
       expect(() => memberText(`{"payload":"${part.repeat(size / part.length)}`, 'payload')).not.toThrow();
@@ -205,7 +208,7 @@ const sample: PutFrame = {
 const frameOf = (payload: CborValue): Uint8Array => encodeCbor({ t: 'put', p: encodeCbor(payload) });
 
 describe('CborCodec', () => {
-  it('writes type, payload and the signature over the payload, with the names of JSON and bytes as they are', () => {
+  it("writes the type, payload and payload signature, with JSON's field names and raw bytes", () => {
     const { t, p, s } = reader.decode(new CborCodec(SECRET).encode(sample)) as { t: string; p: Buffer; s: Buffer };
     expect([t, s.toString('hex')]).toEqual(['put', SECRET.sign(p)]);
     expect(reader.decode(p)).toEqual({
@@ -222,18 +225,18 @@ describe('CborCodec', () => {
   });
 
   it.each([
-    ['ill-formed text', { ...put, key: Buffer.from([0xff]) }],
-    ['ill-formed text where it could be absent', { ...put, x: { enclave: Buffer.from([0xc3]) } }],
-    ['bytes for an extension', { ...put, x: Buffer.from([0xff]) }],
-    ['base64 for a value', { ...put, data: 'AA==' }],
-    ['a map for a value', { ...put, data: { length: 1 } }],
-    ['a list for a value', { ...put, data: [1] }],
-    ['a number for a key', { ...put, key: 7 }],
-  ])('takes no write with %s', (_, payload) => {
+    ['invalid UTF-8', { ...put, key: Buffer.from([0xff]) }],
+    ['invalid UTF-8 in an optional field', { ...put, x: { enclave: Buffer.from([0xc3]) } }],
+    ['bytes as the extension', { ...put, x: Buffer.from([0xff]) }],
+    ['base64 as the value', { ...put, data: 'AA==' }],
+    ['a map as the value', { ...put, data: { length: 1 } }],
+    ['a list as the value', { ...put, data: [1] }],
+    ['a number as the key', { ...put, key: 7 }],
+  ])('rejects a write with %s', (_, payload) => {
     expect(open.decode(frameOf(payload))).toEqual(MALFORMED);
   });
 
-  it('ignores fields that it does not know, whatever they hold', () => {
+  it('ignores unknown fields, whatever they contain', () => {
     const later = { ...put, later: Buffer.from([0xff]), map: { deep: [[{}]] } };
     expect(open.decode(frameOf(later))).toEqual(open.decode(frameOf(put)));
     const wider = encodeCbor({ t: 'put', p: encodeCbor(put), z: [1, 2, { a: true }] });
@@ -250,37 +253,34 @@ describe('CborCodec', () => {
     ['a type that is bytes', encodeCbor({ t: text('put'), p: encodeCbor(put) })],
     ['a map without a payload', encodeCbor({ t: 'put' })],
     ['a payload that is a map', encodeCbor({ t: 'put', p: put })],
-    ['a payload that is no CBOR', encodeCbor({ t: 'put', p: text('{}') })],
+    ['a payload that is not CBOR', encodeCbor({ t: 'put', p: text('{}') })],
     ['a payload that is bytes', frameOf(text('put'))],
-    [
-      'a payload with something behind it',
-      encodeCbor({ t: 'put', p: Buffer.concat([encodeCbor(put), encodeCbor(1)]) }),
-    ],
-    ['a frame with something behind it', Buffer.concat([frameOf(put), encodeCbor(1)])],
+    ['a payload with trailing data', encodeCbor({ t: 'put', p: Buffer.concat([encodeCbor(put), encodeCbor(1)]) })],
+    ['a frame with trailing data', Buffer.concat([frameOf(put), encodeCbor(1)])],
     ['tags', Buffer.concat([Buffer.from([0xc1]), frameOf(put)])],
     ['a map of indefinite length', Buffer.from('bf6174637075746170419fff', 'hex')],
     ['an unbounded list', Buffer.from('a161749affffffff', 'hex')],
     [
-      'more values than a frame has',
+      'a frame with too many values',
       encodeCbor({ t: 'put', p: encodeCbor(put), z: Array.from({ length: 64 }, () => 0) }),
     ],
-  ])('takes %s for no frame', (_, data) => {
+  ])('rejects %s as malformed', (_, data) => {
     expect(open.decode(data)).toEqual(MALFORMED);
   });
 
   it.each([
     ['none', {}],
     ['text', { s: 'a'.repeat(32) }],
-    ['one that is too short', { s: Buffer.alloc(31) }],
-    ['one that is too long', { s: Buffer.alloc(33) }],
+    ['too short', { s: Buffer.alloc(31) }],
+    ['too long', { s: Buffer.alloc(33) }],
     ['zeros', { s: Buffer.alloc(32) }],
     ['hexadecimal', { s: text(SECRET.sign(encodeCbor(put)) ?? '') }],
     ['a list', { s: [1] }],
-  ])('takes no frame whose signature is %s', (_, signature) => {
+  ])('rejects a frame whose signature is %s', (_, signature) => {
     expect(new CborCodec(SECRET).decode(encodeCbor({ t: 'put', p: encodeCbor(put), ...signature }))).toEqual(UNSIGNED);
   });
 
-  it('takes a frame without a signature where that counts as well, and none that is wrongly signed', () => {
+  it('accepts an unsigned frame if that is allowed, but never a badly signed one', () => {
     const lenient = {
       ...SECRET,
       verify: (_: Uint8Array, signature?: string) => (signature ? 'invalid' : 'ok'),
@@ -289,7 +289,7 @@ describe('CborCodec', () => {
     expect(new CborCodec(lenient).decode(new CborCodec(SECRET).encode(sample))).toEqual(UNSIGNED);
   });
 
-  it('reads bytes that lie within others', () => {
+  it('decodes a frame from the middle of a larger buffer', () => {
     for (const frame of SAMPLES) {
       const bytes = Buffer.concat([Buffer.from([1, 2, 3]), open.encode(frame), Buffer.from([4])]);
       expect(plain(open.decode(bytes.subarray(3, -1)))).toEqual(plain({ ok: true, frame }));
