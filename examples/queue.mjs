@@ -6,7 +6,7 @@ const repram = connect();
 for (const task of process.argv.slice(2)) await repram.create(`queue/${task}`, task);
 
 async function work(task, signal) {
-  console.log('begin', task);
+  console.log('started', task);
   await sleep(200, undefined, { signal });
   console.log('done', task);
 }

@@ -4,7 +4,8 @@ import type { HandOver } from '../gossip/replication/hand-over.js';
 import type { Substrate } from '../tree/substrate/substrate.js';
 import type { TreeManager } from '../tree/tree-manager.js';
 import type { LeftBehind } from './node-stop.js';
-import { counted, namesOf, type StepEnd, type StepListener, StopSteps } from './stop-steps.js';
+import { namesOf, type StepEnd, type StepListener, StopSteps } from './stop-steps.js';
+import { counted } from './text.js';
 
 interface Stoppable {
   stop(): void;

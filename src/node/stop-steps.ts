@@ -50,8 +50,3 @@ export function namesOf(ids: readonly string[]): string {
   const more = ids.length - MAX_NAMES;
   return ids.slice(0, MAX_NAMES).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }
-
-/** Formats a count, such as `1 value` or `2 values`. */
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
-}

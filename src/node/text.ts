@@ -114,3 +114,8 @@ export function readTextFile(path: string): string {
 export function reasonOf(error: unknown): string {
   return printable(errorText(error).split('\n', 1)[0] ?? '');
 }
+
+/** Formats a count, such as `1 value` or `2 values`. */
+export function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}

@@ -128,14 +128,14 @@ export class Removal {
     if (verdict === undefined || verdict.waited === 0) return { state: 'skipped', detail: 'no writes were waiting' };
     return {
       state: 'done',
-      detail: `${verdict.waited} writes were waiting, ${verdict.answered} were answered immediately`,
+      detail: `waiting writes: ${verdict.waited}, answered immediately: ${verdict.answered}`,
     };
   }
 
   async #dropKept(): Promise<StepResult> {
     const left = this.#parts.gossip.repair.hints.keptFor(this.#id);
-    if (left > 0) return { state: 'failed', detail: `${left} writes are still queued for the node` };
-    return { state: 'done', detail: `dropped ${this.#keptBefore} writes queued for the node` };
+    if (left > 0) return { state: 'failed', detail: `writes still queued for the node: ${left}` };
+    return { state: 'done', detail: `queued writes dropped: ${this.#keptBefore}` };
   }
 
   /** Waits for the removed node's attached nodes to find a new parent, which they do on their own. */
@@ -171,7 +171,7 @@ export class Removal {
     });
     const note = older.length === 0 ? '' : `; these older nodes will drop it later: ${named(older)}`;
     if (wrong.length > 0) return { state: 'failed', detail: `not confirmed by ${named(wrong)}${note}` };
-    return { state: 'done', detail: `none of the ${asked - older.length} members lists the node${note}` };
+    return { state: 'done', detail: `no member lists the node (${asked - older.length} checked)${note}` };
   }
 
   async #answers(): Promise<readonly { readonly member: Member; readonly answer: NodeAnswer | undefined }[]> {

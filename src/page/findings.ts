@@ -58,7 +58,7 @@ function allAnswer({ substrates, transients }: Cluster): string {
 function attachment({ parent, writes: { waiting } }: Overview): Finding {
   if (parent !== null) return { tone: 'good', text: `Writes to this node go through ${parent}.` };
   const time = waiting === 0 ? '.' : `: ${count(waiting)} so far.`;
-  const text = 'This node is not attached to any other node and is queuing writes until it is';
+  const text = 'This node has no parent and is queuing writes until it finds one';
   return { tone: 'bad', text, time, advice: 'adrift' };
 }
 
@@ -148,7 +148,7 @@ function unready({ unready: details }: Overview): readonly Finding[] {
 }
 
 function writes({ pending, refused }: Recent): readonly Finding[] {
-  const of = (number: number) => `${count(number)} recent ${number === 1 ? 'write' : 'writes'} on this node.`;
+  const of = (number: number) => `${count(number)} recently on this node.`;
   const findings: readonly (Finding & { readonly number: number })[] = [
     {
       ...{ tone: 'bad', text: 'Some writes were rejected because the node is full or overloaded: ', advice: 'full' },

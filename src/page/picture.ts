@@ -161,7 +161,7 @@ function middleTexts({ enclaves, nodes }: Overview): readonly string[] {
   const [own] = enclaves;
   if (own === undefined) {
     const others = nodes.filter(({ self, state }) => !self && state === 'alive');
-    return [String(others.length), 'nodes to attach to'];
+    return [String(others.length), `${others.length === 1 ? 'node' : 'nodes'} to attach to`];
   }
   const { name, live, replicas, quorum } = own;
   const answer = replicas === 1 ? 'replica up' : 'replicas up';

@@ -52,7 +52,7 @@ test("any node can report a group's state and why healing fails, and can pause t
     .poll(() => client.groupPlan('managers'))
     .toMatchObject({
       detail: expect.stringContaining(
-        '1 of 2 managers are alive; the last attempt to start L2 failed: this node has no provisioner',
+        '1 of 2 managers alive; the last attempt to start L2 failed: this node has no provisioner',
       ),
       starts: [{ logical_id: 'L2', by: 'a', by_logical_id: 'L1', needs_consent: false }],
     });

@@ -82,9 +82,9 @@ test.each([
   ['{"source": "b", "target": "c", "dry_run": "yes"}', 'Invalid dry_run: must be true or false'],
   [
     '{"source": "b", "target": "c", "dryrun": true}',
-    'Unknown field "dryrun" (expected { "source": ID, "target": ID, "dry_run": false }); did you mean dry_run?',
+    'Expected { "source": ID, "target": ID, "dry_run": false }, but got the unknown field "dryrun"; did you mean dry_run?',
   ],
-  ['{"source": "b", "target": "c", "__proto__": true}', 'Unknown field "__proto__"'],
+  ['{"source": "b", "target": "c", "__proto__": true}', 'unknown field "__proto__"'],
 ])('rejects the body %s', async (body, text) => {
   const answer = await askLocally('POST', PATH, body);
   expect([answer.status, answer.body.toString()]).toEqual([400, expect.stringContaining(text)]);

@@ -111,7 +111,7 @@ test("rejects a target whose storage limit is too small for the source's data", 
   await world.run(5 * SECOND_MS);
   expect(await begin('c', 'e')).toEqual({
     kind: 'refused',
-    reason: 'c stores 1.4 MiB, but e is limited to 1.0 MiB; restart it with a higher --max-storage-mb',
+    reason: 'c stores 1.4 MiB, but e is limited to 1.0 MiB; restart e with a higher --max-storage-mb',
   });
 });
 

@@ -236,7 +236,7 @@ describe('a migration whose new node stays down', () => {
       await begin('c', 'd');
       await world.run(MINUTE_MS);
       expect(tasksAt('abc')).toMatchObject(Array(3).fill({ state: 'running', by: 'd' }));
-      expect(lastDetails('abc')).toEqual(Array(3).fill(expect.stringMatching(/^the new node is away/)));
+      expect(lastDetails('abc')).toEqual(Array(3).fill(expect.stringMatching(/^the new node is down/)));
       expect(await begin('c', 'e')).toMatchObject({ kind: 'refused' });
       await world.run(11 * MINUTE_MS);
       expect(tasksAt('abc')).toMatchObject(Array(3).fill({ state: 'failed', by: 'd' }));

@@ -75,7 +75,7 @@ describe("the page's findings", () => {
       'c has not responded for 12 s.',
       'b may be down: it missed 2 probes.',
       'laptop has lost the node that it was attached to.',
-      'Some writes did not reach a quorum in time: 4 recent writes on this node.',
+      'Some writes did not reach a quorum in time: 4 recently on this node.',
     ]);
   });
 

@@ -81,7 +81,7 @@ export class OtherClusters {
     if (cluster === undefined || this.#self.cluster !== undefined || !this.#isNew(cluster)) return;
     if (this.#names.size < 2) return;
     const clusters = [...this.#names].join(', ');
-    this.#log.warn('this node is bridging several clusters; set --cluster to the one it belongs to', { clusters });
+    this.#log.warn('this node has no cluster name and is bridging several clusters; set --cluster', { clusters });
   }
 
   #isNew(name: string): boolean {

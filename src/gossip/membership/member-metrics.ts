@@ -14,7 +14,7 @@ export class MemberMetrics {
       'repram_members_refused_total',
       'Nodes rejected because the member table was full.',
     );
-    this.barred = metrics.counter('repram_members_barred_total', 'Ignored mentions of removed nodes.');
+    this.barred = metrics.counter('repram_members_barred_total', 'Reports about removed nodes that were ignored.');
     metrics.gauge('repram_peers_active', 'Members that are alive or suspect.', () => members.live().length);
     metrics.gauge(
       'repram_peers_suspect',

@@ -189,10 +189,9 @@ export class Joiner {
     const { book, reachability } = this.#belonging;
     if (reachable === false) {
       book.note(seed, { state: 'met' });
-      log.warn(
-        'a seed could not connect to this node and did not admit it, although this node accepts inbound connections',
-        { seed: formatSeed(seed) },
-      );
+      log.warn('a seed could not connect back to this node; check --address and the firewall', {
+        seed: formatSeed(seed),
+      });
       return false;
     }
     // Older nodes don't run the reachability check and assume that this node is reachable.

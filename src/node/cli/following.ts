@@ -29,7 +29,7 @@ export function askAgain(io: CliIo, clients: Clients, view: TaskView, tries: num
       if (!isTransient(error) || failures >= tries) throw error;
       if (failures > 1) return undefined;
       await view.break();
-      await say(io, `${printable(error.message)}; retrying`);
+      await say(io, `${printable(error.message)} (retrying)`);
       return undefined;
     }
   };

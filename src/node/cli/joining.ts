@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs';
 import { MAX_TOKEN_TEXT_BYTES } from '../../gossip/wire/limits.js';
 import type { Next } from '../client/answers.js';
-import { printable, quoted } from '../text.js';
+import { counted, printable, quoted } from '../text.js';
 import { askInTurn, type ClientFlags, type Clients } from './client-options.js';
 import { EXIT, isTransient, messageOf } from './errors.js';
 import type { ChangeFlags } from './following.js';
@@ -31,7 +31,7 @@ export async function runJoin(io: CliIo, file: string | undefined, flags: Client
   );
   const [client] = operatorClients(io, flags);
   const answer = await client.join(Buffer.from(token).toString().trim());
-  const members = answer.members === undefined ? '' : `, with ${answer.members} other nodes`;
+  const members = answer.members === undefined ? '' : `, with ${counted(answer.members, 'other node')}`;
   await io.stdout.write(flags.json ? `${JSON.stringify(answer, null, 2)}\n` : `${answer.status}${members}\n`);
   return EXIT.ok;
 }

@@ -28,7 +28,7 @@ import { cachePaths, makeDirectory, systemFiles, writeNew } from '../omega/files
 import { ed25519, isoTime, Signer, type SigningOptions, signNow } from '../omega/signing.js';
 import { platformCode } from '../platform-code.js';
 import { systemClock } from '../runtime/system-clock.js';
-import { decodeText, quoted, readTextFile } from '../text.js';
+import { counted, decodeText, quoted, readTextFile } from '../text.js';
 import { type ClientFlags, clientOf, print } from './client-options.js';
 import { EXIT } from './errors.js';
 import { type CliIo, endSoon, readInput, say } from './io.js';
@@ -289,7 +289,7 @@ export async function runVerify(io: CliIo, argument: string | undefined, flags: 
     return EXIT.failure;
   }
   const { roots, expiresS, key } = verdict.list;
-  await io.stdout.write(`good: ${roots.length} roots, expires ${isoTime(expiresS)}, signed by ${key}\n`);
+  await io.stdout.write(`good: ${counted(roots.length, 'root')}, expires ${isoTime(expiresS)}, signed by ${key}\n`);
   return EXIT.ok;
 }
 

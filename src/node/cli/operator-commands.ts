@@ -30,7 +30,7 @@ function addNodes(program: Command, io: CliIo, run: Run): void {
   const rm = nodes.command('rm').description('Remove a dead node from the cluster').argument('<id>', 'Node ID');
   rm.option('-f, --force', 'Remove even if the node may be alive or quorum would be lost');
   addChangeOptions(rm).action((id: string, flags: RemoveFlags) =>
-    run(async () => (await load()).runNodesRm(io, id, flags), ' (use --force)'),
+    run(async () => (await load()).runNodesRm(io, id, flags), ' (on the command line: --force)'),
   );
 }
 

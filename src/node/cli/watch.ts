@@ -2,7 +2,7 @@ import type { Change } from '../../client/types.js';
 import { backoffMs } from '../../gossip/timers.js';
 import { type EventMember, NODE_EVENT_KINDS, type NodeEventKind, type StreamEvent } from '../events/node-event.js';
 import { systemRng } from '../runtime/system-clock.js';
-import { printable } from '../text.js';
+import { counted, printable } from '../text.js';
 import { type ClientFlags, clientOf, clusterClient } from './client-options.js';
 import { EXIT, isTransient } from './errors.js';
 import { type CliIo, endOnSignal, say } from './io.js';
@@ -108,7 +108,7 @@ export async function runWatch(io: CliIo, { kinds, ...flags }: WatchFlags): Prom
 
 /** Formats a key change for a terminal: time, kind and key, plus size and TTL for writes. */
 function changeLine(at: string, change: Change): string {
-  const about = change.kind === 'written' ? `  ${change.size} bytes, expires in ${change.expiresIn} s` : '';
+  const about = change.kind === 'written' ? `  ${counted(change.size, 'byte')}, expires in ${change.expiresIn} s` : '';
   return `${at}  ${change.kind.padEnd('written'.length)}  ${printable(change.key)}${about}\n`;
 }
 

@@ -66,7 +66,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     network: {
       name: 'network',
-      summary: 'Network to join; private nodes only use their own peers',
+      summary: 'Network to join: public or private',
       type: choice(NETWORKS, 'network'),
       fallback: 'public',
     },
@@ -231,13 +231,13 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     syncIntervalMs: {
       name: 'sync-interval',
-      summary: 'Interval between topology exchanges with peers',
+      summary: 'Interval between topology exchanges, and between replies to one peer',
       type: duration({ min: 100, max: HOUR }),
       fallback: 30 * SECOND,
     },
     recoveryIntervalMs: {
       name: 'recovery-interval',
-      summary: 'How long an isolated node retries its seeds before backing off',
+      summary: 'How long an isolated node retries its seeds twice a second before backing off',
       type: duration({ min: 100, max: HOUR }),
       fallback: 30 * SECOND,
     },
@@ -276,7 +276,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     migrationAbortAfterMs: {
       name: 'migration-abort-after',
-      summary: 'How long an interrupted migration can still be resumed',
+      summary: 'How long a migration waits for a node to come back',
       type: duration({ min: SECOND, max: 24 * HOUR }),
       fallback: HOUR,
     },

@@ -60,7 +60,7 @@ export const SECURITY_OPTIONS: OptionsOf<SecuritySetting> = inGroup('Limits and 
   },
   joinPolicy: {
     name: 'join-policy',
-    summary: 'Policy for new nodes: open, or token to require a join token',
+    summary: 'Join policy: open, or token (unknown nodes not in --peers need a join token)',
     type: choice(JOIN_POLICIES, 'policy'),
     fallback: 'open',
   },

@@ -64,7 +64,7 @@ function whyNotLocal(req: IncomingMessage): string | undefined {
   const { socket, headers, httpVersionMinor } = req;
   if (!LOOPBACK_ADDRESS.test(socket.remoteAddress ?? '')) return 'came from another machine';
   const proxied = Object.keys(headers).find((name) => PROXY_HEADER.test(name));
-  if (proxied !== undefined) return `came through a proxy (it has a ${quoted(proxied)} header)`;
+  if (proxied !== undefined) return `came through a proxy (it has the header ${quoted(proxied)})`;
   // By default nginx adds no proxy headers, but it has long used HTTP/1.0 for upstream requests.
   if (httpVersionMinor === 0) return 'uses HTTP/1.0, so it may have come through a proxy';
   if (!LOOPBACK_HOST.test(headers.host ?? '')) {

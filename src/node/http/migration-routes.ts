@@ -123,7 +123,7 @@ function wishIn(bytes: Uint8Array): Parsed<MoveWish & { readonly dryRun: boolean
   if (wish === undefined) return refuse(`The body must be a JSON object: ${FORM}`);
   const unknown = Object.keys(wish).find((name) => !FIELDS.some((known) => known === name));
   if (unknown !== undefined) {
-    return refuse(`Unknown field ${quoted(unknown)} (expected ${FORM})${didYouMean(unknown, FIELDS)}`);
+    return refuse(`Expected ${FORM}, but got the unknown field ${quoted(unknown)}${didYouMean(unknown, FIELDS)}`);
   }
   const [source, target] = [idIn(wish, 'source'), idIn(wish, 'target')];
   if (!source.ok) return source;

@@ -38,10 +38,7 @@ const BUSY = textAnswer(503, 'Too many joining nodes are being checked for reach
 const FOREIGN = textAnswer(403, 'Wrong enclave or cluster: this node does not replicate your data');
 const NOT_A_MEMBER = textAnswer(403, 'Not a member: join the cluster first');
 const PARENT_REQUEST = textAnswer(421, 'Misdirected: this node is attached to you');
-const ATTACHED_ONLY = textAnswer(
-  403,
-  'Not a member: this node is attached to a parent and does not accept other nodes',
-);
+const ATTACHED_ONLY = textAnswer(403, 'This node is attached to a parent and does not accept other nodes');
 const NO_ROOT = textAnswer(403, 'Not a root: join through a node on the signed root list');
 const DRAINING = textAnswer(503, 'Shutting down', { 'retry-after': '1', connection: 'close' });
 const PARTING = textAnswer(503, 'Removed from the cluster: this node is handing over its data', {

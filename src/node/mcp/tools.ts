@@ -78,7 +78,7 @@ const CHANGED = 'the value has changed or no longer exists: read it again';
 const NO_QUORUM = {
   quorum: false,
   warning:
-    'This note is only on one node so far and will be lost if that node stops. If it is important, store it again in a few seconds.',
+    'This note has not reached a quorum yet and may be lost if a node fails. If it is important, store it again in a few seconds.',
 } as const;
 
 /** Waits for a value under `prefix` and returns the first in key order, or `undefined` on timeout. */

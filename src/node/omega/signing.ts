@@ -13,7 +13,7 @@ import {
   type RootList,
   signRootList,
 } from '../../omega/root-list.js';
-import { quoted } from '../text.js';
+import { counted, quoted } from '../text.js';
 import type { Published } from './dns-publisher.js';
 
 hashes.sha512 = (message) => new Uint8Array(createHash('sha512').update(message).digest());
@@ -195,10 +195,12 @@ export class Signer {
       const nowS = Math.floor(this.#clock.nowMs() / 1000);
       this.#published = { line: signed.line, serial: Math.max(this.#published.serial + 1, nowS) % 2 ** 32 };
       this.#lastReason = '';
-      this.#tell(`signed a list of ${signed.list.nodes.length} nodes, valid until ${isoTime(signed.list.expiresS)}`);
+      this.#tell(
+        `signed a list of ${counted(signed.list.nodes.length, 'node')}, valid until ${isoTime(signed.list.expiresS)}`,
+      );
     } else if (signed.reason !== this.#lastReason) {
       this.#lastReason = signed.reason;
-      this.#tell(`cannot sign${this.#list === undefined ? '' : ', keeping the previous list'}: ${signed.reason}`);
+      this.#tell(`signing failed${this.#list === undefined ? '' : ', keeping the previous list'}: ${signed.reason}`);
     }
     return signed;
   }

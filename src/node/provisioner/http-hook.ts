@@ -54,8 +54,8 @@ export class HttpHook implements Provisioner {
       const code = platformCode(error);
       const isLate = code === 'ETIMEDOUT' || code.endsWith('_TIMEOUT');
       const why = isLate
-        ? `the hook did not respond within ${formatDuration(timeoutMs)}`
-        : `cannot reach the hook: ${code}`;
+        ? `the provisioner did not respond within ${formatDuration(timeoutMs)}`
+        : `cannot reach the provisioner: ${code}`;
       return { kind: 'failed', detail: why };
     } finally {
       void agent.destroy();

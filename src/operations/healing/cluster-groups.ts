@@ -83,7 +83,7 @@ export class ClusterGroups implements Groups {
   }
 
   pause(name: string): Promise<boolean> {
-    return this.#order(name, PAUSE, 'no managers will be started until healing is resumed, or for one day');
+    return this.#order(name, PAUSE, 'no managers will be started for one day, or until healing is resumed');
   }
 
   resume(name: string): Promise<boolean> {
@@ -196,7 +196,7 @@ export class ClusterGroups implements Groups {
       if (former.length === 0) return 'the group is complete';
       return `the group is complete; these replaced managers count towards quorums until they are removed: ${former.join(', ')}`;
     }
-    const live = `${holders.size} of ${size} managers are alive`;
+    const live = `${holders.size} of ${size} managers alive`;
     if (this.isPaused(name)) return `${live}; healing is paused`;
     if (this.#mayBeLost(name))
       return `${live}; this node has not met any other node, so it starts no managers until healing is resumed`;

@@ -7,11 +7,14 @@ import type { Task } from '../../gossip/wire/message.js';
 import type { TaskRunner } from '../task-runner.js';
 import { MOVE } from './record.js';
 
-/**
- * Shown instead of the progress, since the remaining time is unknown. Other releases compare this text: don't change
- * it.
- */
-const AWAY = 'the new node is away; the move is given up unless that comes back';
+/** Shown instead of the progress, since the remaining time is unknown. */
+const AWAY = 'the new node is down; the migration will be aborted unless it comes back';
+
+/** Earlier releases use the second text. Nodes leave both alone, or they would keep overwriting each other. */
+const AWAY_TEXTS: readonly (string | undefined)[] = [
+  AWAY,
+  'the new node is away; the move is given up unless that comes back',
+];
 
 interface AwayTargetsParts {
   readonly clock: ClusterClock;
@@ -70,7 +73,7 @@ export class AwayTargets {
     // lost contact with it.
     const lostMs = clock.monotonicMs() - (gossip.members.get(task.by)?.sinceMs ?? Number.POSITIVE_INFINITY);
     const step = task.steps.at(-1);
-    if (step?.state === 'running' && step.detail !== AWAY && unchangedMs >= lostMs) {
+    if (step?.state === 'running' && !AWAY_TEXTS.includes(step.detail) && unchangedMs >= lostMs) {
       runner.note(task, [...task.steps.slice(0, -1), { ...step, detail: AWAY }]);
     }
     return leftMs;

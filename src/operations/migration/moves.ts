@@ -210,7 +210,7 @@ export class Moves {
     if (other !== undefined) return refused(`${other.by} is already replacing ${other.target} (${other.id})`);
     return running.length < MAX_MOVES
       ? undefined
-      : refused(`the limit of ${running.length} concurrent migrations is reached`);
+      : refused(`${running.length} migrations are already running, which is the limit`);
   }
 
   #quorumObjection(enclave: string): MoveAnswer | undefined {
@@ -219,7 +219,7 @@ export class Moves {
     const live = voters.filter(({ state }) => state === 'alive').length + Number(self.enclave === enclave);
     const needed = quorumSize(gossip.members.replicaCount(enclave), replication);
     if (live >= needed) return undefined;
-    return refused(`enclave ${enclave} has ${live} live nodes, but a quorum needs ${needed}`);
+    return refused(`too few live nodes in enclave ${enclave}: a quorum needs ${needed}, found ${live}`);
   }
 
   /** Nodes in an enclave store the same data, so the target's current usage doesn't add to the space it needs. */
@@ -227,7 +227,7 @@ export class Moves {
     const [from, to] = await Promise.all([source, target].map((id) => this.#storageOf(id)));
     if (from === undefined || to === undefined || from.bytes <= to.maxBytes) return undefined;
     const held = `${source} stores ${sizeText(from.bytes)}, but ${target} is limited to ${sizeText(to.maxBytes)}`;
-    return refused(`${held}; restart it with a higher --max-storage-mb`);
+    return refused(`${held}; restart ${target} with a higher --max-storage-mb`);
   }
 
   /** Returns `undefined` if the node doesn't answer, or runs an earlier release that doesn't report its storage. */

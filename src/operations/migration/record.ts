@@ -61,7 +61,7 @@ export function readRecord(text: string): RecordRead {
   if (stored === undefined) return { ok: false, reason: 'it is truncated or not a JSON object' };
   const { format, checksum, move } = stored;
   if (typeof format === 'number' && format > FORMAT)
-    return { ok: false, reason: `it was written by a newer version, in format ${format}` };
+    return { ok: false, reason: `it was written by a newer release, in format ${format}` };
   if (format !== FORMAT) return { ok: false, reason: 'its format is unknown' };
   if (checksum !== hashOfText(JSON.stringify(move) ?? '')) return { ok: false, reason: 'its checksum does not match' };
   const fields = new FieldReader(stored as JsonObject);

@@ -16,7 +16,7 @@ export class Children {
     this.#max = max;
     this.#dropped = metrics.counter(
       'repram_tree_queues_relieved_total',
-      'Slowest children disconnected because the total queued for all children exceeded the limit.',
+      'Slow children disconnected because the send buffers of all children exceeded the total limit.',
     );
     metrics.gauge('repram_tree_queued_bytes', 'Bytes queued for children.', () => this.#bytesQueued);
     metrics.gauge('repram_tree_children', 'Attached children.', () => this.size);

@@ -120,7 +120,7 @@ describe('the migration record', () => {
     [
       'from a later release',
       TEXT.replace('"format":1', '"format":2'),
-      'it was written by a newer version, in format 2',
+      'it was written by a newer release, in format 2',
     ],
     ['in an unknown format', TEXT.replace('"format":1', '"format":"1"'), 'its format is unknown'],
     ['from another node', TEXT, 'it belongs to node new', 'other'],

@@ -41,7 +41,10 @@ export async function runTlsInit(io: CliIo, { nodes, out, caDir, days }: TlsFlag
   const authority = caDir === undefined ? await Authority.create(nowMs) : await readAuthority(caPlace);
   const mostDays = Math.floor((authority.expiresMs - nowMs) / DAY_MS);
   if (days > mostDays) {
-    throw new RepramError('BAD_USAGE', `--days must be at most ${Math.max(0, mostDays)}, because the CA expires then`);
+    throw new RepramError(
+      'BAD_USAGE',
+      `--days must be at most ${Math.max(0, mostDays)}, or the certificates would outlive the CA`,
+    );
   }
   const issued = await Promise.all(named.map((names) => authority.issue(names, nowMs, days)));
   const files = places.flatMap((place, index) => filesOf(place, issued[index] as Pems));
@@ -97,12 +100,12 @@ function refuseTaken(places: readonly Place[], caPlace: Place, out: string): voi
 }
 
 async function readAuthority({ cert, key }: Place): Promise<Authority> {
-  const place = `--ca-dir: ${quoted(cert)} and ${quoted(key)}`;
+  const place = `--ca-dir: cannot load ${quoted(cert)} and ${quoted(key)}`;
   let pems: Pems;
   try {
     pems = { cert: readTextFile(cert), key: readTextFile(key) };
   } catch (error) {
-    throw new RepramError('BAD_USAGE', `${place} cannot be read: ${reasonOf(error)}`);
+    throw new RepramError('BAD_USAGE', `${place}: ${reasonOf(error)}`);
   }
   return Authority.read(pems).catch((error: unknown) => {
     throw new RepramError('BAD_USAGE', `${place}: ${reasonOf(error)}`);

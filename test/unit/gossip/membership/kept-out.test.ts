@@ -206,5 +206,7 @@ it('a node without a cluster name joins any cluster, and warns if it bridges two
   expect(warningsOf(bench)).toEqual([]);
   await bench.verify(of('g', 'green'));
   expect(liveOf(bench)).toEqual(['a', 'b', 'g']);
-  expect(warningsOf(bench)).toEqual([expect.stringMatching(/^this node is bridging several clusters; set --cluster/)]);
+  expect(warningsOf(bench)).toEqual([
+    expect.stringMatching(/^this node has no cluster name and is bridging several clusters; set --cluster/),
+  ]);
 });

@@ -271,7 +271,7 @@ describe('wait, exists and watch --keys', () => {
     };
     const { stdout } = await run({ ...answered, client: { watch }, tty: true }, 'watch', '--keys', 'p/');
     const lines = stdout.split('\n').map((line) => line.replace(/^\S+ {2}/, ''));
-    expect(lines).toEqual(['written  p/\\x1b  1 bytes, expires in 599 s', 'expired  p/', '']);
+    expect(lines).toEqual(['written  p/\\x1b  1 byte, expires in 599 s', 'expired  p/', '']);
   });
 });
 

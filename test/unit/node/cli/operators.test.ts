@@ -168,7 +168,9 @@ describe('nodes rm', () => {
     const world = { answer: () => answer(status, text) };
     const ran = await run(world, 'nodes', 'rm', 'b', '--yes');
     expect(ran).toMatchObject({ code, stdout: '' });
-    expect(ran.stderr).toContain(`returned ${status}: ${text}${status === 409 ? ' (use --force)' : ''}\n`);
+    expect(ran.stderr).toContain(
+      `returned ${status}: ${text}${status === 409 ? ' (on the command line: --force)' : ''}\n`,
+    );
   });
 
   test('passes --force to the node', async () => {
@@ -220,7 +222,7 @@ describe('following a task', () => {
     };
     const ran = await run(world, 'nodes', 'rm', 'b', '--yes');
     expect(ran).toMatchObject({ code: 0, stdout: expect.stringMatching(/\tdone\tt1\n$/) });
-    expect(ran.stderr).toBe(`repram-node: task "t1" not found at ${b}; retrying\n`);
+    expect(ran.stderr).toBe(`repram-node: task "t1" not found at ${b} (retrying)\n`);
   });
 
   test('uses the next node if the first is down from the start', async () => {

@@ -50,7 +50,11 @@ describe('without a token', () => {
     ['192.0.2.1', LOCAL, 'came from another machine'],
     ['::ffff:192.0.2.1', LOCAL, 'came from another machine'],
     ['', LOCAL, 'came from another machine'],
-    ['127.0.0.1', { ...LOCAL, 'x-forwarded-for': '127.0.0.1' }, 'through a proxy (it has a "x-forwarded-for" header)'],
+    [
+      '127.0.0.1',
+      { ...LOCAL, 'x-forwarded-for': '127.0.0.1' },
+      'through a proxy (it has the header "x-forwarded-for")',
+    ],
     ['127.0.0.1', { ...LOCAL, forwarded: 'for=127.0.0.1' }, 'through a proxy'],
     ['127.0.0.1', { ...LOCAL, via: '1.1 proxy' }, 'through a proxy'],
     ['127.0.0.1', { ...LOCAL, 'x-real-ip': '127.0.0.1' }, 'through a proxy'],

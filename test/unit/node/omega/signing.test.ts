@@ -83,7 +83,7 @@ describe('Signer', () => {
       await clock.run(3 * LOOK_MS);
     }
     expect(by.published.line).toBe(before);
-    expect(told.filter((text) => text.startsWith('cannot sign'))).toHaveLength(3);
+    expect(told.filter((text) => text.startsWith('signing failed'))).toHaveLength(3);
     by.stop();
   });
 

@@ -86,14 +86,20 @@ test('reads and quotes only the start of a long response, with secrets redacted'
 
 test('fails if the service is unresponsive or unreachable', async () => {
   answer = () => undefined;
-  expect(await ask('start', ORDER, 100)).toEqual({ kind: 'failed', detail: 'the hook did not respond within 100ms' });
+  expect(await ask('start', ORDER, 100)).toEqual({
+    kind: 'failed',
+    detail: 'the provisioner did not respond within 100ms',
+  });
   answer = (res) => void res.writeHead(200).write('begun');
-  expect(await ask('start', ORDER, 100)).toEqual({ kind: 'failed', detail: 'the hook did not respond within 100ms' });
+  expect(await ask('start', ORDER, 100)).toEqual({
+    kind: 'failed',
+    detail: 'the provisioner did not respond within 100ms',
+  });
   const gone = createServer();
   const free = await listening(gone);
   await once(gone.close(), 'close');
   expect(await ask('start', ORDER, 60_000, free)).toEqual({
     kind: 'failed',
-    detail: 'cannot reach the hook: ECONNREFUSED',
+    detail: 'cannot reach the provisioner: ECONNREFUSED',
   });
 });
