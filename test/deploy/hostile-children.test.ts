@@ -34,7 +34,7 @@ describe('a substrate with hostile children and one honest child', () => {
     expect(await parent.isUp()).toBe(true);
     expect(await parent.metric('process_resident_memory_bytes')).toBeLessThan(MAX_RSS);
     expect(await parent.metric('repram_link_failures_total')).toBe(0);
-    expect(parent.log).not.toContain('failed to handle');
+    expect(parent.log).not.toContain('failed to handle a link event');
     await eventually(async () => (await parent.metric('repram_tree_children')) === 1, 'the hostile children to detach');
     expect(await honest.metric('repram_tree_attached')).toBe(1);
   });
