@@ -17,7 +17,7 @@ const framed = records.flatMap(({ kind, frame }) => {
 });
 
 describe('signatures recorded from older nodes', () => {
-  it('include both requests and frames', () => {
+  it('cover both HTTP requests and WebSocket frames', () => {
     expect([posted.length >= 6, framed.length >= 6]).toEqual([true, true]);
   });
 

@@ -112,8 +112,8 @@ describe('a claim', () => {
       await claim.release();
     };
     const all = Promise.all(Array.from({ length: 10 }).map(work));
-    // Each waiter has tried once and looked up the holder. The first waits for the release, and the rest queue behind
-    // it.
+    // Each waiter has made one attempt and looked up the holder. The first waiter now waits for the release, and the
+    // others queue behind it.
     await expect.poll(() => node.calls.length).toBe(21);
     await first.release();
     await all;

@@ -18,7 +18,8 @@ const outcomeOf = (call: PromiseLike<unknown>): PromiseLike<unknown> =>
   );
 
 /**
- * Makes every kind of call and returns the outcomes. Versions differ between runs, so each is replaced by its index.
+ * Makes every kind of call and returns the outcomes. Versions differ between runs, so each version is replaced with its
+ * index.
  */
 async function story(repram: Repram): Promise<unknown[]> {
   const versions: string[] = [];

@@ -38,7 +38,7 @@ describe('a single node', () => {
   );
 });
 
-describe('two members, one of them unresponsive', () => {
+describe('with one of two members unresponsive', () => {
   let node: RunningNode;
   let peer: FakePeer;
   beforeAll(async () => {
@@ -60,7 +60,7 @@ describe('two members, one of them unresponsive', () => {
   });
 });
 
-describe('three nodes', () => {
+describe('in a cluster of three nodes', () => {
   let nodes: RunningNode[];
   beforeAll(async () => {
     const common = { clusterSecrets: ['shared'] };

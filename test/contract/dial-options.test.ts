@@ -7,14 +7,14 @@ import { ATTEMPT_MS } from '../../src/node/transport/peer-link.js';
 import { startTestNode } from './support/test-node.js';
 
 /**
- * Returns the distinct per-address connect timeouts that were used. They apply to every address of a name except the
- * last.
+ * Returns the distinct per-address connect timeouts that were used. If a host name resolves to several addresses,
+ * Node.js applies this timeout to all but the last.
  */
 function attempts(connect: { readonly mock: { readonly calls: readonly unknown[][] } }): Set<unknown> {
   return new Set(connect.mock.calls.map(([options]) => Object(options).autoSelectFamilyAttemptTimeout));
 }
 
-test('every kind of outgoing connection uses the WAN timeout for each address of a name', async () => {
+test('every kind of outgoing connection uses the WAN timeout for each address that a host name resolves to', async () => {
   const connect = vi.spyOn(net, 'connect');
   onTestFinished(() => connect.mockRestore());
   const seed = await startTestNode({ profile: 'wan' });

@@ -119,8 +119,8 @@ describe('a connection', () => {
   const OK = { status: 200, headers: [], body: Buffer.from('lane') };
 
   /**
-   * Starts a server whose fast lane answers a GET immediately, answers a PUT when the test releases it, and throws
-   * after starting a POST.
+   * Starts a server with a fake fast lane. A GET is answered immediately, a PUT is answered when the test releases it,
+   * and a POST throws after it has started.
    */
   async function serve(options: { readonly keepAliveMs?: number } = {}) {
     const server = new HttpServer(options);

@@ -89,7 +89,7 @@ describe('posts that share a WebSocket', () => {
     expect(await post('next')).toEqual(answered('next'));
   });
 
-  it('are diverted while one is overdue, and the connection closes if the peer stays unresponsive', async () => {
+  it('are not accepted while one is overdue, and the connection closes if the peer stays unresponsive', async () => {
     peer.behave = silence;
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
     const waiting = post('a');
@@ -113,7 +113,7 @@ describe('posts that share a WebSocket', () => {
     expect(mux.isOpen).toBe(false);
   });
 
-  it('are diverted if more are in flight than could be resent', async () => {
+  it('are not accepted once more are in flight than could be resent', async () => {
     peer.behave = silence;
     for (let i = 0; i < MAX_WAITING_MESSAGES; i++) {
       expect(mux.takesMore).toBe(true);
@@ -234,7 +234,7 @@ describe('a link', () => {
     expect(requests).toEqual(['second']);
   });
 
-  it('sends requests with short answers over the WebSocket, and falls back to HTTP if an earlier release rejects them', async () => {
+  it('sends requests with short answers over the WebSocket, and falls back to HTTP if a peer on an earlier release rejects them', async () => {
     await shared();
     const question = { path: '/v1/replica', isQuestion: true };
     expect(await post('asked', question)).toMatchObject({ answer: { status: 200 } });

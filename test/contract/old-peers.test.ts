@@ -31,7 +31,8 @@ test('older nodes receive no new message types while current nodes gossip about 
   const nodes = [node, await start([node]), await start([node])];
   const subject = await Subject.meet({ url: new URL(`http://127.0.0.1:${node.port}`), strict: true, timing: TIMING });
   running.unshift(subject);
-  // Repeat, because on a busy machine a peer may stop answering before it is known well enough to be probed indirectly.
+  // Repeat until there has been an indirect probe. On a busy machine, a peer may stop answering before the nodes know
+  // it well enough to send one.
   do {
     for (const check of oldPeersGroup.checks) expect(await check.run(subject)).toMatchObject({ kind: 'passed' });
   } while ((await sent(nodes, 'PINGREQ')) === 0);

@@ -57,7 +57,7 @@ describe('the OpenAPI description', () => {
       const { headers } = await ask(node.port, 'PATCH', path.replace(/\{\w+\}/, 'x'), { headers: ['Host: localhost'] });
       const methods = new Set(api.calls.filter((call) => call.path === path).map(({ method }) => method.toUpperCase()));
       const allowed = new Set(headers['allow']?.split(', '));
-      // HEAD is only described if it is useful in its own right.
+      // The description lists HEAD only if it adds something to GET.
       if (allowed.has('HEAD') && allowed.has('GET')) methods.add('HEAD');
       expect([path, allowed]).toEqual([path, methods.add('OPTIONS')]);
     }

@@ -55,7 +55,7 @@ test('a node that a seed rejects is not ready, even if its other seeds are down'
   expect((await readiness(wrong))[0]).toBe(503);
 });
 
-test('next reports not ok while the node is stopping or the cluster is merging', async () => {
+test('`next` is not ok while the node is stopping or the cluster is merging', async () => {
   const serving = { isDraining: false };
   const repair = { isMerging: false };
   const nodes = ['a', 'b'].map((id) => ({

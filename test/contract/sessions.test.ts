@@ -122,7 +122,7 @@ describe('a session', () => {
     await expect.poll(held).toBe(0);
   });
 
-  test('retains only the values of a message while they wait for a quorum', async () => {
+  test('keeps only the values in memory, not their whole message, while writes wait for a quorum', async () => {
     const begin = vi.spyOn(Writer.prototype, 'begin');
     onTestFinished(() => begin.mockRestore());
     const { ws, answers } = await openSession(node.port);

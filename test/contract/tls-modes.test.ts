@@ -104,7 +104,7 @@ describe('a port that accepts both HTTPS and HTTP', () => {
     const startedMs = performance.now();
     await node.stop();
     expect(await mute.ended()).toBe(true);
-    // The timeout for the first byte is twice this long.
+    // 5 s is half the time that the server waits for a connection's first byte.
     expect(performance.now() - startedMs).toBeLessThan(5000);
   });
 

@@ -110,7 +110,7 @@ test.each([
   [undefined, 'no certificate was presented'],
   ['stranger', 'issued by another CA'],
   ['expired', 'the certificate has expired'],
-])('a caller with the certificate %s is rejected as a peer but accepted as a client', async (name, reason) => {
+])('a caller is rejected as a peer but accepted as a client (certificate: %s)', async (name, reason) => {
   const log = new RecordingLog();
   const { port } = await start({}, log);
   const upgrade = { headers: { connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-version': '13' } };

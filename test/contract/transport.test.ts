@@ -330,8 +330,8 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     await world.passing(putMany(MAX_QUEUED_REQUESTS, 300));
     world.behave({ status: 200 });
     expect(await send()).toEqual({ kind: 'ok' });
-    // Only requests that timed out in flight lose their connection, not the four thousand in the queue. How many that
-    // is depends on how fast the machine created them.
+    // Only requests that time out in flight lose their connection; the four thousand queued ones don't. The number of
+    // requests that get sent depends on the speed of the machine.
     expect(world.connections).toBeLessThan(MAX_QUEUED_REQUESTS / 2);
   });
 

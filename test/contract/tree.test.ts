@@ -100,7 +100,7 @@ describe('an attached transient', () => {
     expect(await metric(second.port, SENT_DOWN)).toBe(0);
   });
 
-  test('reaches a transient of another parent with its writes, without duplicates', async () => {
+  test('replicates its writes to a transient of another parent, without duplicates', async () => {
     const [first, second] = (await tree.substrates('first', 'second')) as Pair;
     const left = await tree.child('left', [first]);
     const right = await tree.child('right', [second]);
@@ -358,7 +358,7 @@ describe('--inbound auto', () => {
   });
 
   test('a node stays a substrate if its seed is an older node that cannot check reachability', async () => {
-    // This seed answers every join with only itself, and doesn't support the `x` extension.
+    // Like an older node, this seed doesn't support the `x` extension. It answers every join by listing only itself.
     const old = createServer((req, res) => {
       const me = { id: 'old', address: '127.0.0.1', port: 1, http_port: port, enclave: 'default' };
       req.resume();

@@ -12,7 +12,7 @@ const NOT_HERE = {
     ...['simple-text', 'image', 'audio', 'embedded-resource', 'mixed-content', 'with-logging'].map(toolCall),
     ...['error', 'with-progress'].map(toolCall),
     ...['json-schema-2020-12', 'http-custom-header-server-validation'],
-    // 24 of its 28 checks pass.
+    // Passes 24 of its 28 checks.
     'server-stateless',
   ],
   'no tool requests input from the user or the model': [

@@ -38,7 +38,9 @@ test('the guide replaces a lost machine, and a value written there reaches the o
   await cluster.start(3);
   const ports = cluster.nodes.map(({ port }) => port);
   await cluster.node(2).kill();
-  const { code, output } = await folder.run(scriptOf(STEPS.slice(0, FIRST_OF_MIGRATION), ports), SECRET);
+  const script = scriptOf(STEPS.slice(0, FIRST_OF_MIGRATION), ports);
+  expect(script.match(/^repram-node /gm)?.length).toBeGreaterThanOrEqual(7);
+  const { code, output } = await folder.run(script, SECRET);
   expect(code, output).toBe(0);
   expect(output.match(/written on the new node/g), output).toHaveLength(2);
 });

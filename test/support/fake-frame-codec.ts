@@ -9,7 +9,7 @@ export const fakeFrameCodec: FrameCodec = {
 
 export function encodeFrame(frame: Frame): string {
   return JSON.stringify(frame, function (this: Readonly<Record<string, unknown>>, name, value: unknown) {
-    // `value` won't do, because `Buffer.toJSON` has already converted it.
+    // Read the original field, because `Buffer.toJSON` has already converted `value`.
     const raw = this[name];
     return raw instanceof Uint8Array ? { base64: Buffer.from(raw).toString('base64') } : value;
   });

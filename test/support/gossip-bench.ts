@@ -63,7 +63,7 @@ export function answerOf(to: HostPort, message: Message): SendOutcome {
 interface BenchOptions {
   readonly maxBytes?: number;
   readonly cluster?: string;
-  /** What the node must find out about its cluster at startup. By default, nothing. */
+  /** The seeds and other settings that the node uses to find its cluster. By default there are none. */
   readonly start?: BelongingStart;
   /** For tests that need the clock before the bench exists. */
   readonly clock?: VirtualClock;

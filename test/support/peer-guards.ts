@@ -13,7 +13,7 @@ export interface GuardPorts {
   readonly maxAgeMs?: number;
 }
 
-/** Builds the signature and replay checks that desks and transports under test need. */
+/** Builds the signature and replay checks that message handlers and transports need in tests. */
 export function peerGuards(
   secrets: readonly string[] = [],
   { clock = systemClock, log = new RecordingLog(), metrics = new ReadableMetrics(), maxAgeMs = 0 }: GuardPorts = {},

@@ -10,8 +10,8 @@ interface Held {
 }
 
 /**
- * Injects a failure into a call. `lost` applies the call but drops the answer; a number is returned as the status
- * instead.
+ * Injects a failure into a call. Return `lost` to apply the call but drop the answer, or a number to answer with that
+ * status instead.
  */
 type Mishap = (call: {
   readonly method: string;

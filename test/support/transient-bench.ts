@@ -159,7 +159,7 @@ export class FakeSubstrate {
     }
   }
 
-  /** An older node does not list itself. */
+  /** Builds the welcome frame. An older node doesn't list itself in it. */
   welcome(): WelcomeFrame {
     const listed = this.isOurs ? [this.#own(), ...this.members] : this.members;
     const extension = { incarnation: 1, instance: this.instance, sentMs: this.#clock.nowMs() };

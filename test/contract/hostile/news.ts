@@ -31,7 +31,7 @@ const carried = (news: unknown, expect: number): HostileInput[] => [
   post(`SYNC with news ${show(news)}`, { type: 'SYNC', node_info: { ...info, id: 'peer' }, x: { news } }, expect),
 ];
 
-/** The strongest possible claims about `id`. */
+/** Builds each kind of news about `id`, with extreme incarnations and silence times. */
 const against = (id: string): readonly Fields[] => [
   { k: 'suspect', id, inc: MAX, by: 'peer', silent: MAX },
   { k: 'dead', id, inc: MAX, by: 'peer', silent: MAX },

@@ -8,8 +8,8 @@ import { ask } from './ask.js';
 type GossipBody = Readonly<Record<string, unknown>>;
 
 /**
- * A member that accepts every message but acknowledges a write only when the test asks it to. It claims to store the
- * same values as its peer.
+ * A member that accepts every message, but acknowledges a write only when the test says so. It pretends to store the
+ * same values as the node under test.
  */
 export class FakePeer {
   readonly id = 'fake-peer';

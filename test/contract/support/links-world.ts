@@ -71,7 +71,7 @@ export interface WsWorld extends LinksWorld {
   hearOf(onAccept: (link: Link) => void): void;
   /** Delays HTTP responses until the promise resolves. */
   answerAfter(promise: Promise<void>): void;
-  /** Sets the response with which the gate rejects further handshakes. */
+  /** Rejects further handshakes with this raw HTTP response. Pass undefined to accept them again. */
   gateSays(refusal: string | undefined): void;
 }
 

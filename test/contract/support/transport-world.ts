@@ -35,7 +35,7 @@ export interface TransportWorld {
   behave(behaviour: Behaviour): void;
   /** Stops listening at the peer's address and closes its connections. */
   crash(): Promise<void>;
-  /** The current time. `passing` lets it advance until a promise settles. */
+  /** The world's current time. Use `passing` to let time advance until a promise settles. */
   nowMs(): number;
   passing<T>(promise: Promise<T>): Promise<T>;
   /** Lets pending I/O and callbacks run. */

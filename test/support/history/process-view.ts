@@ -1,7 +1,7 @@
 import type { KnownWrite } from './known-write.js';
 import type { Operation } from './operation.js';
 
-/** An operation at a process, and the value that it read or got acknowledged there. */
+/** One operation at a process, and the value that the process returned or acknowledged. */
 export interface Sighting {
   readonly operation: Operation;
   /** Undefined for a read that found nothing. */
@@ -39,7 +39,7 @@ export class ProcessView {
   }
 
   /**
-   * Checks whether `write` was replaced: returns its first sighting, and a different sighting that started afterwards.
+   * Checks whether `write` was replaced. If so, returns its first sighting and a later sighting of a different value.
    */
   replaced(write: KnownWrite): { readonly first: KnownSighting; readonly by: Sighting } | undefined {
     const first = this.#first.get(write);

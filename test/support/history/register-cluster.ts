@@ -1,6 +1,6 @@
 import type { Operation, ReadOperation, WriteOperation, WriteOutcome, WriteVersion } from './operation.js';
 
-/** How long before its effect an operation starts, and how long after it finishes. */
+/** An operation starts `beforeMs` before it takes effect, and finishes `afterMs` after that. */
 interface Around {
   readonly beforeMs: number;
   readonly afterMs: number;

@@ -1,6 +1,6 @@
 import { isMet, type Needs, type RegisterChange, type RegisterOperation } from './operation.js';
 
-/** How long before its effect an operation starts, and how long after it finishes. */
+/** An operation starts `beforeMs` before it takes effect, and finishes `afterMs` after that. */
 interface Around {
   readonly beforeMs: number;
   readonly afterMs: number;
@@ -25,13 +25,13 @@ interface ChangeChoices {
 
 /** Bugs that can be injected into the model. */
 export const REGISTER_DEFECTS = [
-  'a condition is not looked at',
-  'a refused write happens',
-  'a read is old',
-  'a value ends early',
-  'a value lives again',
-  'a lost write happens twice',
-  'fences start anew',
+  'conditions are ignored',
+  'a refused write is applied',
+  'a read returns a stale value',
+  'a value expires early',
+  'an expired value comes back',
+  'an unanswered write is applied twice',
+  'fencing numbers are reset',
 ] as const;
 export type RegisterDefect = (typeof REGISTER_DEFECTS)[number];
 
@@ -73,9 +73,9 @@ export class RegisterModel {
 
   #present(): string | undefined {
     const held = this.#held;
-    const earlyMs = this.#defect === 'a value ends early' ? 700 : 0;
+    const earlyMs = this.#defect === 'a value expires early' ? 700 : 0;
     if (held === undefined || this.#nowMs < held.endsMs - earlyMs) return held?.value;
-    if (this.#defect === 'a value lives again' && this.#nowMs >= held.endsMs + 500) return held.value;
+    if (this.#defect === 'an expired value comes back' && this.#nowMs >= held.endsMs + 500) return held.value;
     return undefined;
   }
 
@@ -85,7 +85,7 @@ export class RegisterModel {
   }
 
   #read(around: Around): void {
-    const isOld = this.#defect === 'a read is old' && this.#former !== undefined;
+    const isOld = this.#defect === 'a read returns a stale value' && this.#former !== undefined;
     const found = isOld ? this.#former?.value : this.#present();
     this.operations.push({ kind: 'read', key: 'k', node: 'a', ...this.#times(around), found });
   }
@@ -97,17 +97,17 @@ export class RegisterModel {
     const value = kind === 'write' ? `v${++this.#count}` : undefined;
     const call = { kind: 'change', key: 'k', node: 'a', ...this.#times(command), value, lifetimeMs, needs } as const;
     if (answer === 'refused') {
-      if (this.#defect === 'a refused write happens') this.#put(value, lifetimeMs);
+      if (this.#defect === 'a refused write is applied') this.#put(value, lifetimeMs);
       this.operations.push({ ...call, outcome: 'undone' });
       return;
     }
     if (answer === 'late') {
       const change = { ...call, completedMs: undefined, outcome: 'unknown' } as const;
-      this.#open.push({ change, times: this.#defect === 'a lost write happens twice' ? 2 : 1 });
+      this.#open.push({ change, times: this.#defect === 'an unanswered write is applied twice' ? 2 : 1 });
       this.operations.push(change);
       return;
     }
-    const passes = isMet(needs, found) || this.#defect === 'a condition is not looked at';
+    const passes = isMet(needs, found) || this.#defect === 'conditions are ignored';
     if (passes) this.#put(value, lifetimeMs);
     if (answer === 'lost') this.operations.push({ ...call, completedMs: undefined, outcome: 'unknown' });
     else if (passes) this.operations.push({ ...call, outcome: 'done', fence: this.#nextFence() });
@@ -129,7 +129,7 @@ export class RegisterModel {
   }
 
   #nextFence(): number {
-    if (this.#defect === 'fences start anew' && this.#fence >= 3) this.#fence = 0;
+    if (this.#defect === 'fencing numbers are reset' && this.#fence >= 3) this.#fence = 0;
     return ++this.#fence;
   }
 

@@ -1,12 +1,15 @@
 import { isMet, type RegisterChange, type RegisterOperation, SOME_VALUE } from './operation.js';
 
-/** Plain writes are ordered by clocks that agree to about a millisecond, so a write may win for this long after its answer. */
+/**
+ * Plain writes are ordered by clocks that agree to about a millisecond. So a write may still win over changes made up
+ * to this long after its answer.
+ */
 const CLOCKS_APART_MS = 3;
 
 /**
- * Prepares the history of one key for the search. A plain write takes its place in the order of all changes, but it is
- * visible on some replicas before it is acknowledged. So reads and failed conditions that may have seen an
- * unacknowledged plain write prove nothing about the order, and are left out.
+ * Prepares the history of one key for the search. A plain write is ordered like any other change, but some replicas
+ * serve it before it is acknowledged. Reads and failed conditions that may have seen an unacknowledged plain write
+ * prove nothing about the order, so they are left out.
  */
 export function withPlainRules(operations: readonly RegisterOperation[]): readonly RegisterOperation[] {
   const relaxed = operations.map((each) => (isPlain(each) ? answeredLater(each) : each));
@@ -33,7 +36,10 @@ function mayHaveSeenEarly(look: RegisterOperation, write: RegisterChange): boole
   return found === write.value || found === SOME_VALUE;
 }
 
-/** A plain write that had to be repeated has a new entity tag, so a condition may fail although it names that value. */
+/**
+ * A retried plain write gets a new entity tag. A condition that uses the old tag then fails, although the value is the
+ * same.
+ */
 function namesFormerTag(change: RegisterOperation, write: RegisterChange): boolean {
   const hasFailed = change.kind === 'change' && change.outcome === 'unmet';
   return hasFailed && change.found === write.value && isMet(change.needs, change.found) && change.needs !== 'anything';

@@ -3,7 +3,7 @@ export type State = number;
 export const EMPTY: State = -1;
 /** A value that no step wrote. */
 export const UNHEARD_OF: State = -2;
-/** Only for looks: matches every value. */
+/** Matches every value. Only valid in a `Look`. */
 export const ANY_VALUE: State = -3;
 
 /** A step takes effect at one instant between `fromMs` and `untilMs`, inclusive. */
@@ -13,13 +13,13 @@ interface Moment {
   readonly untilMs: number;
 }
 
-/** Observes `state` without changing it. */
+/** A step that observes `state` without changing it, such as a read. */
 export interface Look extends Moment {
   readonly kind: 'look';
   readonly state: State;
 }
 
-/** Takes effect only if the state matches `needs`. */
+/** A write or deletion. It takes effect only if the state matches `needs`. */
 export interface Change extends Moment {
   readonly kind: 'change';
   readonly needs: State | 'anything' | 'whatever';
@@ -87,8 +87,8 @@ class Search {
   #open: readonly number[] = [];
   readonly #isOver: boolean[];
   /**
-   * For each step, a signature shared by interchangeable steps. The search only tries the first applicable step per
-   * signature.
+   * Each step's signature. Interchangeable steps share a signature, and the search only tries the first of them that
+   * applies.
    */
   readonly #twins: readonly (string | undefined)[];
   #ways: readonly Way[] = [{ state: EMPTY, done: [] }];
@@ -181,8 +181,8 @@ class Search {
   }
 
   /**
-   * Builds a normalised way. Marks the open looks that match `state` as done, and drops steps that can't be applied any
-   * more.
+   * Builds a normalised way. Marks every open `Look` that matches `state` as done, and drops steps that can't be
+   * applied any more.
    */
   #way(state: State, done: readonly number[]): Way {
     const seen = this.#open.filter((index) => {
