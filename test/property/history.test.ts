@@ -72,7 +72,7 @@ const CORRUPTIONS: Readonly<Record<string, Corruption>> = {
     valuesOf(writes.filter((write) => write.invokedMs > read.completedMs)),
   'a value that has expired': ({ writes }, read) =>
     valuesOf(writes.filter((write) => expiryOf(write) <= Math.floor(read.invokedMs))),
-  'a value older than one the process already returned or acknowledged': (history, read) => {
+  "a value older than the process's latest read or acknowledged write": (history, read) => {
     const shown = shownBefore(history, read);
     return valuesOf(history.writes.filter((write) => shown.some((newer) => isOlder(write, newer))));
   },
@@ -80,10 +80,7 @@ const CORRUPTIONS: Readonly<Record<string, Corruption>> = {
     earlierAtProcess(history, read)
       .filter((empty) => empty.value === undefined)
       .flatMap((empty) => valuesOf(shownBefore(history, empty))),
-  'no value, although the process already returned or acknowledged a value that cannot have expired': (
-    history,
-    read,
-  ) => {
+  'no value, although the process already returned or acknowledged a value that is still live': (history, read) => {
     const shown = shownBefore(history, read);
     const mayBeHeld = history.writes.filter((write) => !shown.some((newer) => isOlder(write, newer)));
     const held = shown.length > 0 && mayBeHeld.every((write) => expiryOf(write) > read.completedMs);

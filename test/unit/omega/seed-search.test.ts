@@ -227,7 +227,7 @@ describe('SeedSearch on a connected node', () => {
     expect(asked('a.test')).toBe(2);
   });
 
-  it('retries resting seeds when the seed list changes', () => {
+  it('ends the backoff of all seeds when the seed list changes', () => {
     const source = new Source();
     search = searchAmong(new Seeds([], [source]));
     source.changed();

@@ -57,7 +57,7 @@ test.each<[ViolationCode, readonly Operation[], readonly Operation[]]>([
   expect(codes(legal)).toEqual([]);
 });
 
-test('at rest, requires all nodes to agree on the newest value and to have every quorum write', () => {
+test('in a quiet cluster, requires all nodes to agree on the newest value and to have every quorum write', () => {
   const c = { node: 'c', instance: '1' };
   const atRest = (writes: readonly Operation[], atA: string | undefined, atB: string | undefined) =>
     codes([...writes, read(atA, [100, 101]), read(atB, [100, 101], b)], {

@@ -46,7 +46,7 @@ describe('Identity.excludes', () => {
     ["a new process from another cluster with a member's id", nodeIn('other', 'second'), memberOf(nodeIn('m'))],
     ['a member that left and joined another cluster', nodeIn('other'), memberOf(nodeIn('m'), { state: 'left' })],
     [
-      'a node whose address differs from the one an older node reported',
+      'a node from another cluster, if an older node reported its id at a different address',
       nodeIn('other'),
       memberOf(infoOf('n', { httpPort: 1 })),
     ],

@@ -67,13 +67,13 @@ describe('joinsCluster', () => {
   const working: readonly Row[] = [
     ['does not join a cluster that contains most of its seeds', { seeds: MOST_SEEDS }, STRANGER, false],
     ['does not join a cluster that merely knows it', { seeds: MOST_SEEDS }, KNOWS, false],
-    ['does not join a cluster that wants it but is not at a seed', { seeds: NOT_A_SEED }, WANTS, false],
+    ['does not join a cluster that wants it but contains none of its seeds', { seeds: NOT_A_SEED }, WANTS, false],
   ];
 
   const TABLE: Readonly<Record<BelongingState, readonly Row[]>> = {
     seeking: [
-      ['joins the only cluster at its seeds', { seeds: ONE_SEED }, STRANGER, true],
-      ['does not join a cluster that is not at a seed', { seeds: NOT_A_SEED }, WANTS, false],
+      ['joins the only cluster found among its seeds', { seeds: ONE_SEED }, STRANGER, true],
+      ['does not join a cluster that contains none of its seeds', { seeds: NOT_A_SEED }, WANTS, false],
       ['waits briefly for a slow seed', { seeds: { a: THEIRS, b: undefined }, hasAsked: false }, STRANGER, false],
       ['waits briefly for a DNS lookup', { seeds: ONE_SEED, areComplete: false, hasAsked: false }, STRANGER, false],
       ['does not wait if all seeds have answered', { seeds: ONE_SEED, hasAsked: false }, STRANGER, true],
@@ -95,20 +95,20 @@ describe('joinsCluster', () => {
       ],
     ],
     returning: [
-      ['does not join a cluster at one of three seeds', { seeds: ONE_SEED }, STRANGER, false],
-      ['does not join a cluster at half of its seeds', { seeds: HALF_THE_SEEDS }, STRANGER, false],
-      ['joins a cluster at most of its seeds', { seeds: MOST_SEEDS }, STRANGER, true],
+      ['does not join a cluster that contains only one of its three seeds', { seeds: ONE_SEED }, STRANGER, false],
+      ['does not join a cluster that contains only half of its seeds', { seeds: HALF_THE_SEEDS }, STRANGER, false],
+      ['joins a cluster that contains most of its seeds', { seeds: MOST_SEEDS }, STRANGER, true],
       ['joins a cluster that lists most of its seeds as members', { seeds: LISTS_MOST_SEEDS }, STRANGER, true],
       ["joins a cluster that knows it and runs at a former member's address", { seeds: NOT_A_SEED }, KNOWS, true],
       ["does not join an unrelated cluster at a former member's address", { seeds: NOT_A_SEED }, STRANGER, false],
       ['first gives its own cluster time to answer', { seeds: MOST_SEEDS, hasListened: false }, KNOWS, false],
     ],
     provisional: [
-      ['joins a cluster at any seed', { seeds: ONE_SEED }, STRANGER, true],
-      ['does not join a cluster that is not at a seed', { seeds: NOT_A_SEED }, KNOWS, false],
+      ['joins a cluster that contains any of its seeds', { seeds: ONE_SEED }, STRANGER, true],
+      ['does not join a cluster that contains none of its seeds', { seeds: NOT_A_SEED }, KNOWS, false],
       ['needs more than one seed if it remembers a cluster', { seeds: ONE_SEED, remembers: true }, STRANGER, false],
       [
-        'leaves a remembered cluster for a cluster at most of its seeds',
+        'leaves a remembered cluster for a cluster that contains most of its seeds',
         { seeds: MOST_SEEDS, remembers: true },
         STRANGER,
         true,
@@ -116,15 +116,10 @@ describe('joinsCluster', () => {
       ['leaves a remembered cluster for a cluster that knows it', { seeds: ONE_SEED, remembers: true }, KNOWS, true],
     ],
     minority: [
-      ['joins a cluster at the only seed that is running', { seeds: { a: THEIRS, b: VACANT } }, STRANGER, true],
+      ['joins the cluster of its only running seed', { seeds: { a: THEIRS, b: VACANT } }, STRANGER, true],
+      ["does not join one seed's cluster while the other seeds are unresponsive", { seeds: ONE_SEED }, STRANGER, false],
       [
-        'does not join a cluster at one seed while the other seeds are unresponsive',
-        { seeds: ONE_SEED },
-        STRANGER,
-        false,
-      ],
-      [
-        'joins a cluster at most of its seeds even if it is a seed itself',
+        'joins a cluster that contains most of its seeds, even if it is a seed itself',
         { seeds: { a: THEIRS, b: THEIRS, self: undefined } },
         STRANGER,
         true,

@@ -280,7 +280,7 @@ const TRAPS: readonly Trap[] = [
 ];
 
 describe('MemberTable', () => {
-  it("keeps a process's seat if an earlier release forwards its refutation without the seat", () => {
+  it("keeps a manager's slot claim if an earlier release forwards a refutation without that claim", () => {
     const seat = { group: 'managers', size: 3, place: 1, since: 1 };
     table.learn({ ...ours(), extension: { incarnation: 5, instance: 'a5', seat } }, 'direct');
     table.learn(refutation(), 'hearsay');

@@ -151,7 +151,7 @@ describe('Suspicions', () => {
       it.each([
         ['two periods', 1, 2],
         ['longer under packet loss', 3, 6],
-      ])('gives them time to respond: %s', (_name, stretch, periods) => {
+      ])('gives other nodes time to respond: %s', (_name, stretch, periods) => {
         expect(periodsFromTelling({ able: 3, stretch })).toBe(periods);
       });
 

@@ -117,7 +117,7 @@ describe('UpdateReceiver', () => {
       expect(stateOf('a')).toBe('alive');
     });
 
-    it("is answered with this node's more recent sign of life", async () => {
+    it('is answered with a more recent sign of life if this node has seen one', async () => {
       await bench.clock.run(10_000);
       tell('a');
       await bench.clock.run(100);

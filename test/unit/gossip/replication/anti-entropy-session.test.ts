@@ -172,26 +172,29 @@ describe("a session's transfers", () => {
     expect(await run()).toMatchObject({ outcome: 'differs', moved: 0 });
   });
 
-  it.each(['here', 'there'] as const)('never include a value for which there is no room %s', async (side) => {
-    const full = new Replica(clock, { maxBytes: 100_000 });
-    const other = new Replica(clock);
-    here = side === 'here' ? full : other;
-    there = side === 'here' ? other : full;
-    for (let i = 0; i < 200; i++) other.put(`k/${i}`, { text: 'x'.repeat(i % 2 === 0 ? 100_000 : 10) });
-    full.put('both', { text: 'x'.repeat(40_000), agoMs: 9000 });
-    other.put('both', { text: 'y'.repeat(40_000) });
-    await run();
-    let moved = 0;
-    const ask: Ask = async (question) => {
-      const reply = there.answer(question);
-      for (const part of [question, reply] as const) if ('entries' in part) moved += part.entries.length;
-      return reply;
-    };
-    expect(await run({ ask })).toMatchObject({ outcome: 'differs', moved: 0 });
-    expect(moved).toBe(0);
-    expect(full.text('both')).toMatch(/^y/);
-    for (let i = 1; i < 200; i += 2) expect(full.text(`k/${i}`)).toBe('x'.repeat(10));
-  });
+  it.each(['here', 'there'] as const)(
+    'never include a value that does not fit in the store (full replica: %s)',
+    async (side) => {
+      const full = new Replica(clock, { maxBytes: 100_000 });
+      const other = new Replica(clock);
+      here = side === 'here' ? full : other;
+      there = side === 'here' ? other : full;
+      for (let i = 0; i < 200; i++) other.put(`k/${i}`, { text: 'x'.repeat(i % 2 === 0 ? 100_000 : 10) });
+      full.put('both', { text: 'x'.repeat(40_000), agoMs: 9000 });
+      other.put('both', { text: 'y'.repeat(40_000) });
+      await run();
+      let moved = 0;
+      const ask: Ask = async (question) => {
+        const reply = there.answer(question);
+        for (const part of [question, reply] as const) if ('entries' in part) moved += part.entries.length;
+        return reply;
+      };
+      expect(await run({ ask })).toMatchObject({ outcome: 'differs', moved: 0 });
+      expect(moved).toBe(0);
+      expect(full.text('both')).toMatch(/^y/);
+      for (let i = 1; i < 200; i += 2) expect(full.text(`k/${i}`)).toBe('x'.repeat(10));
+    },
+  );
 
   it('cover a whole leaf, however many keys it has', async () => {
     const keys = [...keysOfLeafZero(20_000)].sort();

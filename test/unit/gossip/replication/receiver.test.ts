@@ -195,7 +195,7 @@ describe('Receiver', () => {
       expect(text()).toBe('at 600');
     });
 
-    it('keeps the last write to arrive from two nodes, and lets its author overwrite it', () => {
+    it('orders writes from different nodes by arrival, and later writes from the same node still win', () => {
       bench.gossip.receive(old(600, 'of another', 'other'));
       for (const ms of [200, 300]) {
         bench.gossip.receive(old(ms, `at ${ms}`));

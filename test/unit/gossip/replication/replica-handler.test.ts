@@ -72,7 +72,7 @@ describe('ReplicaHandler', () => {
     bench.store.stop();
   });
 
-  it('stores only newer entries from a give, and counts all that need not be resent', () => {
+  it('stores only the newer entries of a "give" request, and counts those that need no resend', () => {
     bench.store.put(entry(nowMs(), { key: 'newer', text: 'mine' }));
     const older = entry(nowMs() - 1000, { key: 'newer', text: 'older' });
     const expired = entry(nowMs() - 600_000, { key: 'expired' });
@@ -84,7 +84,7 @@ describe('ReplicaHandler', () => {
     expect(bench.metrics.value('repram_replica_entries_adopted_total')).toBe(1);
   });
 
-  it('ignores a give of the version it already has', () => {
+  it('ignores an offered entry if it already has that version', () => {
     const first = entry(nowMs(), { text: 'first' });
     expect(give(first)).toMatchObject({ answer: { taken: 1 } });
     expect(give({ ...entry(nowMs(), { text: 'other' }), version: first.version })).toMatchObject({
@@ -93,7 +93,7 @@ describe('ReplicaHandler', () => {
     expect(Buffer.from(bench.store.get('k')?.bytes ?? []).toString()).toBe('first');
   });
 
-  it('answers a give with the newer, expired version that replaced the entry', async () => {
+  it('answers an offered entry with the newer, expired version that replaced it', async () => {
     const short = entry(nowMs(), { ttlSeconds: 1 });
     bench.store.put(short);
     await bench.clock.run(1000);
@@ -112,7 +112,7 @@ describe('ReplicaHandler', () => {
     expect(give(older)).toMatchObject({ answer: { stored: 0 } });
   });
 
-  it('keeps the original expiry time of a given entry', async () => {
+  it('keeps the original expiry time of an offered entry', async () => {
     const early = entry(nowMs() - 100_000, { ttlSeconds: 200 });
     await bench.clock.run(50_000);
     give(early);

@@ -204,7 +204,7 @@ describe('Joiner', () => {
     expect(bench.gossip.belonging.book.unmet([seed('all')])).toEqual([seed('all')]);
   });
 
-  it('backs off from a seed that led to this node, because the alias may also lead to others', async () => {
+  it('backs off from a seed that resolved to this node, but retries later because it may be an alias for several nodes', async () => {
     seedsAnswer({ 'all.test': { kind: 'self' } });
     await bench.gossip.joiner.join([seed('all')]);
     await bench.clock.run(ALIAS_REST_MS - 1);

@@ -44,7 +44,7 @@ describe('a view digest', () => {
     ['host', { address: 'elsewhere.test' }],
     ['port', { httpPort: 81 }],
     ['extension', { extension: { incarnation: 0, instance: '-' } }],
-  ])("changes an entry's mark but not its position if the node's %s changes", (_what, change) => {
+  ])("changes an entry's hash (mark) but not its position if the node's %s changes", (_what, change) => {
     const info = infoOf('a', { extension: { incarnation: 1, instance: 'x' } });
     expect(entryOf({ ...info, ...change }).mark).not.toBe(entryOf(info).mark);
     expect(entryOf({ ...info, ...change }).position).toBe(entryOf(info).position);
@@ -54,7 +54,7 @@ describe('a view digest', () => {
     expect(entryOf(infoOf('a', { port: 1, enclave: 'other' }))).toEqual(entryOf(infoOf('a')));
   });
 
-  it('gives a removed node the same position as a live one, but a different mark', () => {
+  it('gives a removed node the same position as a live node, but a different hash (mark)', () => {
     const live = entryOf(infoOf('a', { incarnation: 1 }));
     expect(tombstoneEntry(tombstone).position).toBe(live.position);
     expect(tombstoneEntry(tombstone).mark).not.toBe(live.mark);

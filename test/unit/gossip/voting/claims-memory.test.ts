@@ -12,7 +12,7 @@ function remembering(former) {
   return { now, records, memory: new ClaimsMemory(clock, { former, write }) };
 }
 
-test("a new record still covers the rest of the previous process's votes", async () => {
+test("a new record lasts until the previous process's votes have expired", async () => {
   const { now, records, memory } = remembering({ leftMs: 50_000, voters: VOTERS });
   now.monotonicMs += 10_000;
   memory.covers(5000);
@@ -20,7 +20,7 @@ test("a new record still covers the rest of the previous process's votes", async
   expect(records).toEqual([{ leftMs: 40_000, voters: VOTERS }]);
 });
 
-test('a record is rewritten before it is relied on if the wall clock jumps past its end', async () => {
+test('rewrites a record before relying on it if the wall clock jumps past its expiry', async () => {
   const { now, records, memory } = remembering(undefined);
   expect(memory.covers(20_000)).toBe(false);
   await Promise.resolve();

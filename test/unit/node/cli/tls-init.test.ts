@@ -69,7 +69,10 @@ test.each([
     '--nodes: invalid host "c.test:8080"; expected a host name or IP address without a port',
   ],
   [['--nodes', ','], '--nodes requires at least one host'],
-  [['--nodes', 'c.test', '--ca-dir', directory], 'ca.key": ENOENT'],
+  [
+    ['--nodes', 'c.test', '--ca-dir', directory],
+    `--ca-dir: cannot load "${join(directory, 'ca.crt')}" and "${join(directory, 'ca.key')}": ENOENT`,
+  ],
   [['--nodes', 'c.test', '--days', '0'], 'Expected an integer from 1 to 3650'],
 ])('rejects %j and changes nothing', async (args, why) => {
   const before = readdirSync(out);

@@ -157,7 +157,7 @@ describe('an invalid value', () => {
     expect(problemsOf({ env: { REPRAM_NODE_ID: 'x'.repeat(100_000) } })[0]?.length).toBeLessThan(500);
   });
 
-  test('includes an empty flag, which does not count as omitted', () => {
+  test('is reported for an empty flag, instead of treating the flag as omitted', () => {
     expect(problemsOf({ flags: { 'node-id': '', 'http-port': '' } })).toHaveLength(2);
   });
 });
@@ -199,7 +199,7 @@ function unpadded(markdown: string): string {
   return markdown.replace(/ +\|/g, ' |').replace(/-{3,}/g, '---');
 }
 
-test('docs/configuration.md lists every option as the option table has it', () => {
+test('docs/configuration.md matches the option table', () => {
   const text = readFileSync(new URL('../../../../docs/configuration.md', import.meta.url), 'utf8');
   const section = text.split(BEGIN)[1]?.split(END)[0];
   expect(unpadded(section ?? '')).toBe(renderedOptions());

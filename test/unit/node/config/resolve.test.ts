@@ -152,7 +152,7 @@ describe('warnings', () => {
     ['0.0.0.0', 1],
     ['::', 1],
     ['10.0.0.2', 0],
-  ])('for advertising %s to remote peers: %i', (address, count) => {
+  ])('for the address %s with remote peers: expects %i', (address, count) => {
     expect(warningsOf({ REPRAM_ADDRESS: address, REPRAM_PEERS: '10.0.0.1:8080' })).toHaveLength(count);
   });
 

@@ -64,10 +64,10 @@ describe('without a token', () => {
     ['127.0.0.1', { host: '127.0.0.1.example' }, 'is addressed to'],
     ['127.0.0.1', {}, 'is addressed to ""'],
     ['127.0.0.1', { ...LOCAL, origin: 'https://page.example' }, 'a web page at "https://page.example"'],
-    ['127.0.0.1', { ...LOCAL, origin: 'http://localhost:3000' }, 'web page'],
-    ['127.0.0.1', { ...LOCAL, origin: 'null' }, 'web page'],
-    ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'cross-site' }, 'web page'],
-    ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'same-site' }, 'web page'],
+    ['127.0.0.1', { ...LOCAL, origin: 'http://localhost:3000' }, 'a web page at "http://localhost:3000"'],
+    ['127.0.0.1', { ...LOCAL, origin: 'null' }, 'a web page at "null"'],
+    ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'cross-site' }, 'a cross-origin web page'],
+    ['127.0.0.1', { ...LOCAL, 'sec-fetch-site': 'same-site' }, 'a cross-origin web page'],
   ])('rejects other requests, and explains why and what to do: %s, %j', (address, headers, why) => {
     const refusal = access.refusalOf(fakeRequest(headers, address));
     expect(refusal).toMatchObject({ status: 401, headers: ['WWW-Authenticate', 'Bearer'] });

@@ -99,7 +99,7 @@ describe('body budget', () => {
     expect(budget.heldBytes).toBe(MAX_BODIES_BYTES);
   });
 
-  test('never evicts a large body, and never evicts for one', () => {
+  test('never evicts a large body, and never evicts others to make room for a large body', () => {
     const clock = new VirtualClock();
     const budget = new BodyBudget({ clock });
     for (const address of ['a', 'b'])

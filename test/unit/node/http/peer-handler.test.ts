@@ -62,7 +62,7 @@ function textOf({ status, body }: PeerReply): readonly [number, string] {
 /** A join request from an older node that is embedded in another program. */
 const EMBEDDED = Buffer.from('{"node_id":"agent","address":"localhost","gossip_port":0,"http_port":0}');
 
-test('an attached node refers joiners that can only attach to its parent, and rejects the rest', () => {
+test('an attached node refers embedded older nodes to its parent, and rejects other joiners', () => {
   const status = { parent: { id: 'parent' } };
   const tree = { role: 'transient', transient: { members: [infoOf('parent')], status } } as never;
   const guards = peerGuards([], { ...bench, maxAgeMs: 0 });
@@ -224,10 +224,10 @@ describe('with a secret', () => {
   });
 
   test.each([
-    ['none', undefined, 'Missing signature'],
-    ['an empty string', '', 'Missing signature'],
-    ["a different secret's signature", signBody('other', PUT), 'Invalid signature'],
-  ])('rejects a message with %s as its signature', (_, signature, text) => {
+    ['missing', undefined, 'Missing signature'],
+    ['empty', '', 'Missing signature'],
+    ['made with a different secret', signBody('other', PUT), 'Invalid signature'],
+  ])('rejects a message whose signature is %s', (_, signature, text) => {
     const answer = ask(handler(SECRET), MESSAGE_PATH, PUT, signature);
     expect(textOf(answer)).toEqual([403, text]);
     expect(refusesUnsigned(answer)).toBe(true);

@@ -81,7 +81,7 @@ it.each([
   ],
   ['returns NXDOMAIN', says('NXDOMAIN'), { kind: 'none' }],
   ['has the record', knows('first'), { kind: 'found', records: ['first'] }],
-])('falls back to the second server unless the first gives a definite answer: first %s', async (_, first, expected) => {
+])('tries the second server only without a definite answer: the first server %s', async (_, first, expected) => {
   const servers = [await serve(first), await serve(knows('second'))];
   expect(await new DnsResolver(servers, 300).txt('a.test')).toEqual(expected);
 });

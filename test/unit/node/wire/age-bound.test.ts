@@ -136,7 +136,7 @@ describe('the log', () => {
   test.each([
     [0, 400_000],
     [MAX_AGE_MS, 0],
-  ])('warns the sender too; with an age limit of %i ms, its cluster time advances by %i ms', (maxAgeMs, movedMs) => {
+  ])('warns on the sending node too (age limit %i ms, cluster time advances by %i ms)', (maxAgeMs, movedMs) => {
     const ahead = new ClusterClock(new VirtualClock(clock.nowMs() + 400_000));
     const header = new AgeBound({ clock: ahead, log, metrics }, { maxAgeMs }).refusalHeaders()[TIME_HEADER];
     expect(new AgeBound({ clock: own, log, metrics }, { maxAgeMs }).isStaleRefusal(PEER, header)).toBe(true);

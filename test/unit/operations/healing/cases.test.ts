@@ -8,7 +8,10 @@ const END = '<!-- /cases -->';
 
 const upTo = (count) => Array.from({ length: count }, (_, i) => i + 1);
 
-/** What is started until the group is complete: by all survivors at once, or, in bold, by the leader alone. */
+/**
+ * Formats how many managers are started until the group is complete. A plain number is one round of parallel starts by
+ * the survivors. A bold number counts the starts by the leader alone.
+ */
 function startsOf(size, alive) {
   const rounds = [];
   let byLeader = 0;
@@ -33,10 +36,10 @@ function renderedCases() {
 
 const text = readFileSync('docs/healing.md', 'utf8');
 
-test('docs/healing.md has the script that starts managers', () => {
+test('docs/healing.md contains deploy/start-manager.sh', () => {
   expect(text).toContain(`\`\`\`sh\n${readFileSync('deploy/start-manager.sh', 'utf8')}\`\`\``);
 });
 
-test('docs/healing.md has every case as the plan has it', () => {
+test('the table of cases in docs/healing.md matches the healing plan', () => {
   expect(text.split(BEGIN)[1]?.split(END)[0]?.trim()).toBe(renderedCases());
 });

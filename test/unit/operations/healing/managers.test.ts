@@ -6,19 +6,19 @@ const seat = { group: 'managers', size: 3, place: 2, since: 1000 };
 const manager = (nodeId, held) => ({ nodeId, address: { host: '127.0.0.1', port: 1 }, seat: held });
 const holderOf = (...managers) => holdersOf(managers).get(2)?.nodeId;
 
-test('the new holder wins a handed-over slot, even while the old holder still appears in it', () => {
+test('the new holder wins a handed-over slot, even while the old holder still claims it', () => {
   expect(holderOf(manager('a', seat), manager('b', handedOver(seat)))).toBe('b');
   expect(holderOf(manager('b', handedOver(seat)), manager('a', seat))).toBe('b');
 });
 
-test('a manager that takes its slot back wins, even while the other still appears in it', () => {
+test('a manager that takes its slot back wins, even while the other manager still claims it', () => {
   const back = handedOver(handedOver(seat));
   expect(holderOf(manager('a', back), manager('b', handedOver(seat)))).toBe('a');
 });
 
 const COOL_DOWN_MS = 20_000;
 
-it('consents once per slot and cool-down, and not at all right after starting', () => {
+it('consents once per slot in each cool-down period, and never right after starting', () => {
   let nowMs = 5000;
   const consents = new Consents({ monotonicMs: () => nowMs }, COOL_DOWN_MS);
   expect(consents.give(1)).toBe(false);

@@ -45,7 +45,7 @@ describe('membership changes', () => {
     expect([views(ours).length, syncs(foreign).length]).toEqual([2, 2]);
   });
 
-  it('are not sent to older nodes if they remove a member', () => {
+  it('are not sent to older nodes if a member is evicted', () => {
     const [ours, foreign] = [bench.greet('ours'), bench.greet('foreign', { foreign: true })];
     bench.substrate.memberChanged(change('evicted', 'a'));
     bench.clock.advance(200);

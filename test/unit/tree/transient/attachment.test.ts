@@ -266,7 +266,7 @@ describe('Attachment, when the parent says goodbye', () => {
       bench.at('home');
     });
 
-    it('moves as soon as a parent that is an older node announces a member of that enclave', async () => {
+    it('moves as soon as its parent, an older node, announces a member of its own enclave', async () => {
       const f = bench.at('f', { isOurs: false, codec: 'json', members: [candidate('f', { enclave: 'other' })] });
       await bench.start();
       await settle();

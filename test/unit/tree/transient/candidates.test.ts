@@ -81,7 +81,7 @@ describe('Candidates', () => {
     expect(round('any', 'a')).toEqual(['b']);
   });
 
-  it('offers only members of its own enclave as home, excluding the parent', () => {
+  it('the "home" scope contains only members of its own enclave, excluding the parent', () => {
     seeds = ['seed'];
     candidates.setMembers([candidate('foreign', { enclave: 'other' })]);
     expect([candidates.knowsHome(addressOf('p')), round('home')]).toEqual([false, []]);

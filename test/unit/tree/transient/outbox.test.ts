@@ -151,7 +151,7 @@ describe('Outbox', () => {
       await settle();
     });
 
-    it('lets a write wait even if the lost parent reported no replicas', async () => {
+    it('keeps a write waiting even if the lost parent reported no replicas', async () => {
       a.reach = 'open';
       a.replicas = 0;
       await bench.clock.run(60_000);
@@ -325,7 +325,7 @@ describe('Outbox', () => {
       expect(outbox()).toBe(0);
     });
 
-    it('makes room by dropping the write that a substrate acknowledged first', async () => {
+    it('makes room by dropping the write with the earliest acknowledgement', async () => {
       const written = Array.from({ length: MAX_OUTBOX_WRITES }, (_, i) => bench.write(`k${i}`));
       expect(bench.transient.hasCapacity).toBe(false);
       a.ack(written[5]?.messageId ?? '');
@@ -338,7 +338,7 @@ describe('Outbox', () => {
     });
   });
 
-  it('does not count a completed write as one it could drop to make room', async () => {
+  it('does not count a completed write as droppable when making room', async () => {
     const gone = bench.write('gone');
     for (const by of ['a', 'b']) a.ack(gone.messageId, by);
     for (let i = 0; i < MAX_OUTBOX_WRITES; i++) bench.write(`k${i}`);

@@ -287,17 +287,24 @@ describe('ParentSearch', () => {
     expect([bench.state, a.got('hello').length]).toEqual(['detached', 2]);
   });
 
-  it('attaches to the suggested node if it is redirected while greeting', async () => {
+  it('attaches to the suggested node over its spare socket if it is redirected during a handshake', async () => {
     const [first, second, third] = await orderOfSeeds();
     if (first === undefined || second === undefined || third === undefined) throw new TypeError('expected three seeds');
     first.onHello = 'silent';
+    // Hold the dials until all three have started, so that the second and third become spare sockets.
+    const opened: (() => void)[] = [];
+    const { onDial } = bench.dialer;
+    bench.dialer.onDial = (dial) => new Promise((resolve) => opened.push(() => resolve(onDial(dial))));
     await bench.start();
     await bench.clock.run(2 * NEXT_CANDIDATE_MS);
-    expect(bench.state).toBe('greeting');
+    for (const open of opened) open();
+    await settle();
+    expect([bench.state, second.openLinks.length, third.openLinks.length]).toEqual(['greeting', 1, 1]);
     first.alternatives = [candidate(third.id)];
     first.goodbye('more room elsewhere');
     await settle();
-    expect([bench.parentId, bench.dialer.dials.length]).toEqual([third.id, bench.dialer.dials.length]);
+    expect([bench.parentId, bench.dialer.dials.length]).toEqual([third.id, 3]);
+    expect(second.got('hello')).toEqual([]);
   });
 
   it('cuts a round short if goodbyes keep suggesting new nodes', async () => {
