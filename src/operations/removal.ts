@@ -83,7 +83,11 @@ export class Removal {
     if (member === undefined || this.#isBarred) return { state: 'skipped', detail: 'already removed' };
     const { presence, detail } = await this.#findOut(member, tell);
     if (presence === 'unavailable') return { state: 'done', detail: `unavailable: ${detail}` };
-    if (!this.#isForced) return { state: 'failed', detail: `${presence}: ${detail}; use force to remove it anyway` };
+    if (!this.#isForced)
+      return {
+        state: 'failed',
+        detail: `${presence}: ${detail}; use --force (force=true in the API) to remove it anyway`,
+      };
     if (presence !== 'unknown') this.#children = (await askNode(member.address, ASK_MS))?.children ?? [];
     return { state: 'done', detail: `${presence}: ${detail}; removed by force` };
   }

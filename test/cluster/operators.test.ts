@@ -25,7 +25,10 @@ test('a paused node is not removed, and a drain that leaves values behind fails 
   const tasks = async () => (await first.json<{ tasks: ClusterTask[] }>('/v1/cluster/tasks')).tasks;
   await expect.poll(tasks).toMatchObject([{ kind: 'remove', target: third.id, state: 'running' }]);
   third.signal('SIGCONT');
-  expect(await removal).toMatchObject({ code: 3, stdout: expect.stringContaining('use force to remove it anyway') });
+  expect(await removal).toMatchObject({
+    code: 3,
+    stdout: expect.stringContaining('use --force (force=true in the API) to remove it anyway'),
+  });
   await expect.poll(async () => (await third.request('/readyz')).status).toBe(200);
 
   await Promise.all([second.kill(), third.kill()]);

@@ -148,7 +148,9 @@ describe('an unresponsive node', () => {
       expect(await remove(a, e)).toMatchObject({ kind: 'accepted' });
       await world.run(10 * SECOND_MS);
       expect([tasksOf(a), e.core.serving.removal]).toEqual([[['remove', e.id, 'failed']], undefined]);
-      expect(stepsOf(a)).toEqual([expect.stringMatching(/^(available|slow): .* use force to remove it anyway$/)]);
+      expect(stepsOf(a)).toEqual([
+        expect.stringMatching(/^(available|slow): .* use --force \(force=true in the API\) to remove it anyway$/),
+      ]);
       for (const node of [a, b, c, d]) expect(node.peers).toContain(e.id);
     }
   });

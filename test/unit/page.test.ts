@@ -117,7 +117,7 @@ describe("the page's findings", () => {
     const transient = (parent: string | null) =>
       overview([node('a'), node('b')], { role: 'transient', parent, enclaves: [] });
     expect(said(transient('b'))).toContain('Writes to this node go through b.');
-    expect(said(transient(null))[0]).toMatch(/^This node is not attached to any other node/);
+    expect(said(transient(null))[0]).toMatch(/^This node has no parent/);
   });
 });
 

@@ -1,7 +1,7 @@
 import { printable } from '../text.js';
 
 const OTHER_CA =
-  'the certificate was issued by another CA, or an intermediate certificate is missing from the certificate file';
+  'the certificate was issued by another CA, or an intermediate certificate must be appended to the certificate file';
 
 /**
  * Readable explanations for OpenSSL error codes. `refusalFor` classifies them by the phrases "certificate", "speaks

@@ -196,7 +196,7 @@ test.each<readonly [string, () => TlsFiles, string]>([
   [
     'without the intermediate CA',
     () => ({ ...below, tlsCaFile: certificates.path('ca.pem') }),
-    'an intermediate certificate is missing from the certificate file',
+    'an intermediate certificate must be appended to the certificate file',
   ],
   ['that has expired', () => certificates.issue('ca', 'old', { days: -1 }), 'old.pem": the certificate expired at'],
 ])('fails to start with a file %s', async (_, config, reason) => {
