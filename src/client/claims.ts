@@ -22,7 +22,7 @@ const LEAVING_MS = 1000;
 interface Claimant {
   readonly repram: Repram;
   readonly key: string;
-  /** In seconds. */
+  /** The TTL in seconds. */
   readonly ttl: number;
   /** The value to write. It contains a random holder id, so we can recognize our own write if the response is lost. */
   readonly text: string;

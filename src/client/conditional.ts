@@ -17,7 +17,7 @@ export interface ChangeCall extends Pick<Call, 'path' | 'signal'> {
   readonly key: string;
   /** `IF_ABSENT`, an `If-Match` value, or empty for no condition. */
   readonly condition: string;
-  /** In seconds. */
+  /** The TTL in seconds. */
   readonly ttl?: number | undefined;
   readonly body?: Body;
 }
@@ -53,7 +53,8 @@ export async function change(nodes: Nodes, { method, key, path, ...given }: Chan
     const isUnchanged = () => nodes.ask(there).then(({ facts }) => facts.version === condition);
     const answer = await again(nodes, call, endMs, isUnchanged).catch(() => undefined);
     signal?.throwIfAborted();
-    // If the version has changed, our first attempt may have changed it, so the outcome is still unknown.
+    // The retry didn't succeed, so the outcome is still unknown. Even a changed version proves nothing, because our
+    // first attempt may have changed it.
     if (answer === undefined || answer.status >= 400) throw error;
     return answer;
   }

@@ -14,7 +14,7 @@ export interface Facts {
   readonly size: number;
   /** In seconds. `undefined` if the response has no value metadata. */
   readonly ttl: number | undefined;
-  /** In seconds. */
+  /** The remaining TTL in seconds. */
   readonly expiresIn: number;
   /** Unix time in milliseconds. */
   readonly createdMs: number;

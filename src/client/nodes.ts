@@ -41,7 +41,7 @@ export interface Call {
 
 interface ValueCall {
   readonly key: string;
-  /** In seconds. */
+  /** The TTL in seconds. */
   readonly ttl?: number | undefined;
   readonly isQuorum?: boolean;
   /** The version the caller already has. */
@@ -270,7 +270,7 @@ export class Nodes {
         const bytes = new Uint8Array(await response.arrayBuffer());
         this.#pulse.heard(url);
         const facts = factsIn(response.headers);
-        // Except for DELETE, a 404 with a body means an unknown path rather than a missing key.
+        // A 404 with a body means that the path is unknown, not that the key is missing. DELETE is the exception.
         const isAnswer =
           isFromNode(response) &&
           isExpected(call, response.status) &&

@@ -7,17 +7,20 @@ export const SESSION_PATH = '/v1/session';
 
 /** Byte offsets of the fields in a call's header. The key and the body follow the header. */
 export const CALL = {
-  /** u32, chosen by the client. */
+  /** The call id, chosen by the client (u32). */
   id: 0,
-  /** u8, one of `OPERATIONS`. */
+  /** One of `OPERATIONS` (u8). */
   operation: 4,
-  /** u8, 1 for a quorum read, otherwise 0. */
+  /** 1 for a quorum read, otherwise 0 (u8). */
   quorum: 5,
-  /** u16 */
+  /** Length of the key in bytes (u16). */
   keyBytes: 6,
-  /** u32, in seconds. For PUT and CHANGE, the TTL (0 = the node's default). For WAIT and WATCH, the maximum wait. */
+  /**
+   * Seconds (u32). For PUT and CHANGE, this is the TTL, and 0 selects the node's default. For WAIT and WATCH, it is the
+   * maximum wait.
+   */
   ttl: 8,
-  /** u32 */
+  /** Length of the body in bytes (u32). */
   bodyBytes: 12,
   headBytes: 16,
 } as const;
@@ -48,21 +51,21 @@ export const MAX_HELD_S = 60;
  * Statuses have their HTTP meaning, except `BY_HTTP`. The metadata fields are 0 if no value was read or written.
  */
 export const ANSWER = {
-  /** u32 */
+  /** The id of the call being answered (u32). */
   id: 0,
-  /** u16 */
+  /** The status code (u16). */
   status: 4,
-  /** u16 */
+  /** Length of the ETag in bytes (u16). */
   tagBytes: 6,
-  /** u32 */
+  /** Length of the body in bytes (u32). */
   bodyBytes: 8,
-  /** u32, the value's TTL in seconds. In an error, the retry delay in seconds, or 0. */
+  /** The value's TTL in seconds (u32). In an error response, this is the retry delay in seconds, or 0. */
   ttl: 12,
-  /** u32, the remaining TTL in seconds. */
+  /** The remaining TTL in seconds (u32). */
   remaining: 16,
-  /** u32, the size of the value, in bytes. */
+  /** The size of the value in bytes (u32). */
   size: 20,
-  /** f64, when the value was written, as Unix time in milliseconds. */
+  /** When the value was written, as Unix time in milliseconds (f64). */
   created: 24,
   headBytes: 32,
 } as const;

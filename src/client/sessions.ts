@@ -31,9 +31,9 @@ interface SessionOwner {
   isCalling(): boolean;
   /** Calls `onHung` if the node hangs. Returns a function that stops watching. */
   watch(onHung: () => void): () => void;
-  /** Called at most once. */
+  /** Called when the session opens, at most once. */
   opened(): void;
-  /** Called once. */
+  /** Called exactly once, when the session closes or fails to open. */
   ended(end: SessionEnd): void;
 }
 

@@ -32,7 +32,10 @@ export function knownOf({ version, expiresIn }: Pick<KeyInfo, 'version' | 'expir
   return { version, endMs: performance.now() + 1000 * expiresIn };
 }
 
-/** The result of an attempt to acquire a claim: `taken` on success, and otherwise the current holder, if any. */
+/**
+ * The result of an attempt to acquire a claim. `taken` is set on success. Otherwise `holder` is the current holder, if
+ * there is one.
+ */
 export interface Turn<T> {
   readonly taken?: T;
   readonly holder?: Known | undefined;
@@ -108,7 +111,8 @@ async function awaitTurn<T>(
 ): Promise<T | undefined> {
   let spreadMs = SPREAD_MS;
   let turn = first;
-  // Errors don't postpone this time. Otherwise a proxy that rejects every long poll would block all attempts.
+  // The time of the next attempt. Errors don't postpone it, or a proxy that rejects every long poll would block all
+  // attempts.
   let tryMs = timeToTry(first.holder, spreadMs);
   let fault: unknown;
   while (turn.taken === undefined && performance.now() < endMs) {

@@ -26,8 +26,8 @@ export class Watch {
   /** Values written before this time are not reported. */
   readonly #sinceMs: number;
   /**
-   * Keys that were reported or that predate the watch, least recently seen first. Limited by the number of keys under
-   * the prefix.
+   * The keys that were reported or that predate the watch, least recently seen first. Bounded by the number of keys
+   * under the prefix.
    */
   readonly #known = new Map<string, { readonly version?: string; readonly endMs: number }>();
   /** The last event that was reported, and the node that sent it. */
@@ -115,8 +115,8 @@ export class Watch {
   }
 
   /**
-   * Whether the check of a key on an older node can be put off until a later poll. Keys that existed before the watch
-   * started rarely need to be reported.
+   * When polling an older node, returns whether checking this key can wait until a later poll. Keys that existed before
+   * the watch started rarely need to be reported.
    */
   #canBeLater(key: string, looks: ReadonlySet<string>): boolean {
     if (this.#known.has(key)) return !looks.has(key);

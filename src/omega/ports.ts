@@ -37,7 +37,7 @@ export type TxtAnswer =
 
 /** The DNS lookups that root list sources need. */
 export interface Resolver {
-  /** Never rejects. */
+  /** Looks up a name's TXT records. Never rejects. */
   txt(name: string): Promise<TxtAnswer>;
 }
 

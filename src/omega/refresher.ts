@@ -41,10 +41,7 @@ export const EXPIRY_CHECK_MS = 30_000;
 /** How long `refreshNow` does nothing after a successful refresh, in milliseconds. */
 export const FRESH_MS = 5000;
 
-/**
- * A time before any expiry. The verifier gets this as the current time for cached lists, so that expired lists still
- * load.
- */
+/** Passed to the verifier as the current time when loading the cache, so that expired lists are accepted too. */
 const NO_TIME = Number.NEGATIVE_INFINITY;
 
 /**

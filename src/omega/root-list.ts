@@ -107,7 +107,7 @@ function readFields(line: string): Fields | ListFault {
   return { v, exp, nodes, sig };
 }
 
-/** Sorts by UTF-16 code unit, as strings compare. */
+/** Sorts by UTF-16 code unit, which is JavaScript's default string order. */
 function sorted(nodes: readonly string[]): string[] {
   return [...nodes].sort((a, b) => (a < b ? -1 : Number(a > b)));
 }
@@ -183,7 +183,7 @@ export const KEY_BYTES = 32;
 /** Maximum number of trusted public keys. An invalid list costs one signature check per key. */
 export const MAX_TRUSTED_KEYS = 8;
 
-/** The seed is the private key. */
+/** An Ed25519 key pair. `seed` is the private key. */
 export interface KeyPair {
   readonly seed: Uint8Array;
   readonly publicKey: Uint8Array;

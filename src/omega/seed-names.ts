@@ -9,7 +9,7 @@ export const NAME_FRESH_MS = 10_000;
 export const MAX_ADDRESSES_OF_A_NAME = 256;
 
 interface Name {
-  /** Sorted. */
+  /** The addresses that the name resolves to, sorted. */
   addresses: readonly string[];
   /** Monotonic time of the last answer or failure. */
   resolvedMs: number | undefined;
@@ -24,7 +24,7 @@ export class SeedNames {
   readonly #clock: Clock;
   readonly #resolve: ResolveName;
   readonly #onChange: () => void;
-  /** Bounded by the seeds: `keepOnly` drops the rest. */
+  /** Keyed by host name. Bounded by the number of seeds, because `keepOnly` drops all other names. */
   readonly #names = new Map<string, Name>();
 
   constructor(clock: Clock, resolve: ResolveName, onChange: () => void) {
@@ -68,8 +68,8 @@ export class SeedNames {
     name.isResolving = true;
     const found = (await this.#resolve(host)) ?? name.addresses;
     const addresses = [...new Set(found)].sort().slice(0, MAX_ADDRESSES_OF_A_NAME);
-    // The first lookup only counts as a change if it finds several addresses. With one address, the seed stays as it
-    // is.
+    // The first lookup only counts as a change if it finds several addresses. A name with a single address isn't
+    // expanded, so the seed list stays the same.
     const isChanged =
       addresses.join() !== name.addresses.join() && (addresses.length > 1 || name.resolvedMs !== undefined);
     Object.assign(name, { addresses, resolvedMs: this.#clock.monotonicMs(), isResolving: false });

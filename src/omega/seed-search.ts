@@ -36,9 +36,9 @@ export const SHORT_PAUSE_MS = 500;
 /** Maximum delay between rounds for an isolated node, in milliseconds. */
 export const LONGEST_PAUSE_ALONE_MS = 3000;
 /**
- * Maximum delay between rounds for a node that has peers, in milliseconds. It limits how long the two sides of a healed
- * partition take to find each other. It must be less than `LISTEN_MS`, so that the cluster finds a restarted seed while
- * that seed is still waiting to be contacted.
+ * Maximum delay between attempts to contact the seeds while the node has peers, in milliseconds. It limits how long the
+ * two sides of a healed partition take to find each other. Keep it below `LISTEN_MS`, which is how long a restarted
+ * seed waits to be contacted.
  */
 export const LONGEST_PAUSE_MS = 1000;
 /** The delay between rounds if every seed is a live member, in milliseconds. Losing a member cuts it short. */
@@ -80,7 +80,7 @@ export class SeedSearch {
   readonly #asking = new Set<string>();
   /** Cuts the current delay short. */
   #wake = new AbortController();
-  /** The number of delays since the last interruption. Determines the backoff. */
+  /** How many times the search has waited since it was last interrupted. Determines the backoff. */
   #pauses = 0;
 
   constructor(ports: Ports, options: SeedSearchOptions, gossip: GossipView, seeds: Seeds) {
@@ -212,7 +212,7 @@ export class SeedSearch {
     await within(this.#ports.clock, asked, NEXT_SEED_MS);
   }
 
-  /** The addresses to try that have no live member. */
+  /** The addresses to contact, leaving out those that belong to a live member. */
   get #unmet(): readonly Seed[] {
     const { places, book } = this.#gossip.belonging;
     book.keepOnly(places);
@@ -227,8 +227,8 @@ export class SeedSearch {
   }
 
   /**
-   * Waits between rounds. Delays start short and then grow, because most isolations end quickly and only a retry can
-   * detect that.
+   * Waits before contacting the seeds again. The delay starts short and then grows, because most network outages end
+   * quickly.
    */
   #pause(isMet: boolean): Promise<void> {
     const { clock, rng } = this.#ports;

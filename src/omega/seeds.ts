@@ -7,7 +7,7 @@ import { type ResolveName, SeedNames } from './seed-names.js';
 export interface SeedSource {
   /** The currently known seeds. */
   seeds(): readonly HostPort[];
-  /** The seeds that come from the source itself, leaving out `--peers`. Defaults to `seeds()`. */
+  /** The seeds that the source itself provides, without those from `--peers`. Defaults to `seeds()`. */
   ownSeeds?(): readonly HostPort[];
   /** Set if each seed is a single node, so that its name doesn't need to be resolved repeatedly. */
   readonly namesSingleNodes?: true;
@@ -21,8 +21,8 @@ export interface SeedSource {
   /** Whether the first refresh has finished. Until then, the seed list may be incomplete. Defaults to true. */
   readonly hasRefreshed?: boolean;
   /**
-   * A readable name for the source, set if the source may list nodes that can't be found any other way. The name is
-   * stored in `cluster.json` as part of `options`, so it must not change between releases.
+   * A readable name for the source. Set only if the source may list nodes that can't be found any other way. The name
+   * is stored under `options` in `cluster.json`, so it must not change between releases.
    */
   readonly label?: string;
   stop(): void;
@@ -73,7 +73,10 @@ export class Seeds implements ConfiguredSeeds {
     );
   }
 
-  /** The label of a source that has returned no seeds, although some may exist. */
+  /**
+   * The label of the first source that has returned no seeds. The cluster may have nodes that only this source could
+   * list.
+   */
   get unnamed(): string | undefined {
     return this.#sources.find((source) => source.label !== undefined && source.seeds().length === 0)?.label;
   }

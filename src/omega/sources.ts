@@ -32,7 +32,7 @@ export type SourceAnswer =
 export interface RootListSource {
   /** The source's type and location, for logs. */
   readonly name: string;
-  /** Never rejects. */
+  /** Fetches the published root lists. Never rejects. */
   fetch(): Promise<SourceAnswer>;
 }
 
@@ -82,7 +82,8 @@ export class DnsSource implements RootListSource {
       first.kind === 'found' ? first.records.map(asSigned).filter((text) => text.startsWith(POINTER)) : [],
     );
     const [pointer] = pointers;
-    // Other TXT records may be there for other purposes, and some providers publish the quotes that were pasted.
+    // Fail only if no record is a pointer, since the name may have unrelated TXT records. Quotes were stripped above,
+    // because some DNS providers publish them as pasted.
     if (pointer === undefined) return failed('NO_POINTER');
     if (pointers.size > 1) return failed('SEVERAL_POINTERS');
     const name = normaliseHost(pointer.slice(POINTER.length));
@@ -169,7 +170,7 @@ export class SourcePoller {
   readonly #sources: readonly RootListSource[];
   readonly #failures: Readonly<Record<OmegaFault, Counter>>;
   #isStopped = false;
-  /** Ends the current poll once a source has returned a valid list. */
+  /** Called when a source returns a valid list. Ends the current poll. */
   #onFound: () => void = () => undefined;
   #lastFailure: SourceFailure | undefined;
   /**

@@ -30,10 +30,10 @@ export interface TokenOptions {
 export type TokenAnswer =
   | {
       readonly kind: 'created';
-      /** A single line. Don't log it. */
+      /** The token, on a single line. Don't log it. */
       readonly token: string;
       readonly enclave: string;
-      /** In cluster time. */
+      /** The expiry time, on the cluster clock. */
       readonly expiresMs: number;
       readonly once: boolean;
     }
@@ -128,7 +128,7 @@ export class Invitations {
     const former = joiner.token;
     joiner.token = token;
     if (await within(clock, joiner.join(named, { isOrdered: true }), JOIN_TIMEOUT_MS)) {
-      // Keep them as seeds, to retry whenever this node is alone.
+      // Keep these addresses as seeds, so that this node retries them whenever it has no peers.
       seeds.invite(named);
       return tree.role === 'substrate' ? { kind: 'joined', members: members.live().length } : { kind: 'attached' };
     }

@@ -25,19 +25,19 @@ import { outcomeOf, type TaskRunner, taskIdOf } from './task-runner.js';
 /** The status that a node reports about itself. */
 export interface NodeAnswer {
   readonly role: 'substrate' | 'transient';
-  /** Ids of its attached nodes. */
+  /** Ids of the nodes attached to the reporting node. */
   readonly children: readonly string[];
-  /** Ids of the members that it knows. */
+  /** Ids of the members that the reporting node knows. */
   readonly peers: readonly string[];
-  /** Dead members that it still counts towards the quorum. Absent for older versions. */
+  /** Dead members that the node still counts towards the quorum. Absent for older versions. */
   readonly dead?: readonly NodeInfo[];
   /** Software version. Absent for older nodes. */
   readonly version?: string;
-  /** Absent for older versions. */
+  /** The node's storage usage and limit. Older versions don't report it. */
   readonly storage?: Storage;
-  /** Human-readable reason why it isn't ready yet. */
+  /** Human-readable reason why the node isn't ready yet. */
   readonly waiting?: string;
-  /** Absent for earlier releases. */
+  /** The node's report on the voters. Earlier releases don't send it. */
   readonly voters?: VotersReport;
 }
 
@@ -55,12 +55,12 @@ export interface NodeReport {
   readonly address: HostPort;
   readonly enclave: string;
   readonly state: MemberState;
-  /** Absent for older nodes. */
+  /** The node's SWIM incarnation number. Older nodes have none. */
   readonly incarnation?: number;
-  /** Time since its last sign of life. Absent if there has been none. */
+  /** Time since the node was last heard from. Absent if it has never been heard from. */
   readonly silentMs?: number;
   readonly failedProbes: number;
-  /** Absent if it didn't answer. */
+  /** The status that the node reported. Absent if it didn't answer. */
   readonly answer?: NodeAnswer;
 }
 
@@ -88,8 +88,8 @@ interface BelowQuorum {
 export interface RemovalOptions {
   readonly force: boolean;
   /**
-   * Skips the majority check, because another manager has taken the node's slot. The healer has its own rule, and dead
-   * managers may outnumber the healed group.
+   * Set if another manager has taken the node's slot. Skips the majority check, which could fail because dead managers
+   * may outnumber the live ones. The healer applies its own safety rule instead.
    */
   readonly isReplaced?: true;
 }
@@ -283,8 +283,8 @@ export class ClusterOperations implements Operations {
   }
 
   /**
-   * Handles orphaned tasks. An update may arrive after the task's node has died, or date from before this node's
-   * restart.
+   * Takes over a running task if its node is no longer running it. This happens if that node has died, or if this node
+   * started the task before a restart.
    */
   #taskChanged(task: Task): void {
     const { self, gossip } = this.#parts;
@@ -295,7 +295,10 @@ export class ClusterOperations implements Operations {
     if (isOrphan) this.#inherit(task);
   }
 
-  /** Any node can finish a removal, and a healing pause outlives its node. Other tasks end with their node. */
+  /**
+   * Takes over a task whose node is gone. Any node can finish a removal, and a healing pause simply stays in effect.
+   * Other tasks are marked as ended.
+   */
   #inherit(task: Task): void {
     if (task.kind === PAUSE || this.#runner.repeatEnd(task)) return;
     const { log, gossip } = this.#parts;
@@ -353,8 +356,8 @@ export class ClusterOperations implements Operations {
 }
 
 /**
- * Returns the dead members that other nodes count towards the quorum, but that this node doesn't know because it
- * started after they died. They are treated as dead and verified, as on the other nodes.
+ * Returns the dead members that only other nodes know about, because they died before this node started. Those nodes
+ * count them towards the quorum, so they are marked dead and verified here too.
  */
 function lostMembers(
   { members }: Pick<Gossip, 'members'>,

@@ -13,9 +13,9 @@ export type AskNode = (address: HostPort, timeoutMs: number) => Promise<NodeAnsw
 const CONFIRM_MS = 2500;
 /** Timeout for a status query. */
 export const ASK_MS = 1000;
-/** Attempts per step, `AGAIN_MS` apart. */
+/** Maximum number of attempts per step, with a delay of `AGAIN_MS` between them. */
 const ATTEMPTS = 6;
-/** Attempts while waiting for attached nodes to find a new parent. */
+/** Maximum number of checks for whether the attached nodes have found a new parent. */
 const ATTEMPTS_OF_ORPHANS = 12;
 const AGAIN_MS = 250;
 /** Maximum number of node ids to list in a step's detail. */

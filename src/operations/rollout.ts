@@ -52,8 +52,8 @@ function firstOf(
 }
 
 /**
- * A dead node blocks the update, because it counts towards the quorum. So does a node that just stopped gracefully and
- * is expected back, unless another node has taken its address.
+ * Blocks the update while a node is missing. A dead node is missing, because it still counts towards the quorum. A node
+ * that just stopped gracefully is expected back, unless another node has taken its address.
  */
 function absence({ id, state, address, silentMs }: NodeReport, nodes: readonly NodeReport[]): string | undefined {
   if (state === 'dead') return `${id} is dead; restart it or remove it with "repram-node nodes rm"`;
@@ -64,7 +64,7 @@ function absence({ id, state, address, silentMs }: NodeReport, nodes: readonly N
 
 function fault(node: NodeReport, here: readonly NodeReport[]): string | undefined {
   const { id, state, answer, isSelf } = node;
-  // This node is checked even if it was removed, because its own status then says when to restart it.
+  // Check this node even if it was removed, because its own status then tells the operator when to restart it.
   if (state !== 'alive' && state !== 'suspect' && !isSelf) return undefined;
   if (answer === undefined || state === 'suspect') return `${id} is not answering`;
   if (answer.waiting !== undefined) return `${id} is not ready: ${answer.waiting}`;
@@ -72,7 +72,10 @@ function fault(node: NodeReport, here: readonly NodeReport[]): string | undefine
   return unknown ? `${id} does not know ${unknown.id} yet` : shortage(node, here);
 }
 
-/** A node whose storage limit is below another replica's usage can't have all the data, even if it reports ready. */
+/**
+ * Blocks the update if a node's storage limit is lower than another replica's usage. Such a node can't have all the
+ * data, even if it reports that it is ready.
+ */
 function shortage({ id, enclave, answer }: NodeReport, here: readonly NodeReport[]): string | undefined {
   const most = answer?.storage?.maxBytes ?? Number.POSITIVE_INFINITY;
   const fuller = here.find((other) => other.enclave === enclave && (other.answer?.storage?.bytes ?? 0) > most);
@@ -83,9 +86,9 @@ function shortage({ id, enclave, answer }: NodeReport, here: readonly NodeReport
 }
 
 /**
- * Voting state lives in a process, so a restarted node has to become a voter again and learn past decisions. If another
- * voter is lost before that, no majority is left. Only reports from voters count, because other nodes may have an old
- * voter list.
+ * Blocks the update while a node can't vote yet. Voting state is kept in memory, so a restarted node must become a
+ * voter again and learn past decisions. Stopping another voter before then would leave no majority. Only reports from
+ * voters count, because other nodes may have an old voter list.
  */
 function votersObjection({ id, enclave, answer }: NodeReport, here: readonly NodeReport[]): string | undefined {
   if (!answer?.voters?.running.includes(id)) return undefined;
@@ -94,7 +97,7 @@ function votersObjection({ id, enclave, answer }: NodeReport, here: readonly Nod
   const votes = ({ answer: other }: NodeReport): boolean => other?.voters?.list === list && other.voters.canVote;
   const learning = reporting.find((node) => running.includes(node.id) && !votes(node));
   const spares = reporting.filter((node) => !running.includes(node.id));
-  // A seat is free if its process has exited, or if the voter list still has to grow.
+  // A new voter is needed if a voter's process has exited, or if the voter list still has to grow.
   const hasFreeSeat = running.length < Math.max(seats, votersFor(running.length + spares.length));
   const awaited = learning ?? (hasFreeSeat ? spares[0] : undefined);
   return awaited && `${awaited.id} cannot vote on conditional writes yet`;

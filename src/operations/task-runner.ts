@@ -111,8 +111,8 @@ export class TaskRunner {
   }
 
   /**
-   * Republishes the outcome of a task that other nodes still list as running, based on updates from before this node's
-   * restart. Returns false if this node has no outcome for the task.
+   * Publishes a task's outcome again. After this node restarts, other nodes may still list the task as running. Returns
+   * false if this node has no outcome for the task.
    */
   repeatEnd(task: Task): boolean {
     const end = this.#ended.get(task.id);

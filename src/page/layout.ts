@@ -110,7 +110,10 @@ function familiesOf(transients: readonly Transient[]): ReadonlyMap<string, reado
   return families;
 }
 
-/** Finds the largest ring that leaves room outside it for `most` transients of one parent. */
+/**
+ * Finds the largest ring that leaves enough room outside it for the transients. `most` is the highest number of
+ * transients per parent.
+ */
 function widestRing(outer: number, step: number, most: number): { radius: number; rowGap: number; perRow: number } {
   const rowGap = Math.max(7, outer / 14);
   for (let rows = Math.min(1, most); ; rows++) {

@@ -62,7 +62,7 @@ export interface HelloFrame {
   readonly enclave: string;
   /** Empty if the child sent no valid host. */
   readonly address: string;
-  /** 0 if absent. */
+  /** The child's HTTP port, or 0 if it didn't send one. */
   readonly httpPort: number;
   /** Whether the child claims to accept inbound connections. */
   readonly inbound: boolean;
@@ -121,7 +121,7 @@ export interface TopologySyncFrame {
 /** The parent's view of the cluster. */
 export interface ViewFrame {
   readonly type: 'view';
-  /** The number of substrates in the child's enclave, from which the quorum size is computed. */
+  /** The number of substrates in the child's enclave, which determines the quorum size. */
   readonly replicas: number;
   /** The parent first, then members of the child's enclave, then other members. At most `MAX_VIEW_MEMBERS`. */
   readonly members: readonly Candidate[];

@@ -72,8 +72,8 @@ export class TreeManager {
   }
 
   /**
-   * True if another link can be accepted. False until this node has searched for other members, because until then its
-   * own copy alone would count as a quorum for its children.
+   * True if another link can be accepted. Stays false until this node has searched for other members. Before that, it
+   * would wrongly treat its own copy of a child's write as a quorum.
    */
   get mayAccept(): boolean {
     return this.role === 'substrate' && !this.#gossip.belonging.isHolding && this.substrate.mayAccept;

@@ -39,7 +39,7 @@ export interface GroupNow {
 }
 
 /**
- * Derives the state of the manager groups from the member table and the task book, so any node can report on them.
+ * Derives the state of the manager groups from the member table and the task list, so any node can report on them.
  * `Healer` uses it to find out which managers to start.
  */
 export class ClusterGroups implements Groups {
@@ -145,7 +145,10 @@ export class ClusterGroups implements Groups {
     return sinceMs;
   }
 
-  /** A running start counts as failed once the node performing it is dead or gone, even before the task is updated. */
+  /**
+   * Returns the group's attempts to start a manager. A running attempt counts as failed as soon as the node performing
+   * it is dead or gone, even before the task is updated.
+   */
   #starts(name: string): readonly Start[] {
     const { clock, self, gossip } = this.#parts;
     const nowMs = clock.monotonicMs();
@@ -215,7 +218,10 @@ export class ClusterGroups implements Groups {
     return `; the last attempt to start ${logicalIdOf(placeIn(last.target))} failed${reason ? `: ${reason}` : ''}`;
   }
 
-  /** A pause is stored as a running task, because a full task book drops running tasks last. */
+  /**
+   * Records a pause or a resume as a task. A pause stays in the `running` state, because running tasks are evicted last
+   * when the task list is full.
+   */
   async #order(name: string, kind: typeof PAUSE | typeof RESUME, detail: string): Promise<boolean> {
     const { clock, self, gossip, runner } = this.#parts;
     if (this.now(name) === undefined) return false;
@@ -266,7 +272,7 @@ export type PlaceState = MemberState | 'starting' | 'missing';
 
 /** One slot of a group. */
 export interface PlaceReport {
-  /** `L1` to `L15`. */
+  /** The slot's name, from `L1` to `L15`. */
   readonly logicalId: string;
   /** The current or last holder. */
   readonly nodeId: string | undefined;
@@ -281,7 +287,7 @@ export interface GroupReport {
   /** Logical id of the leader, or `undefined` if there is no majority. */
   readonly leader: string | undefined;
   readonly isPaused: boolean;
-  /** Sorted by logical id. */
+  /** The group's slots, sorted by logical id. */
   readonly members: readonly PlaceReport[];
 }
 

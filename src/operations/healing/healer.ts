@@ -27,10 +27,10 @@ export interface HealerParts extends ProvisioningParts, FormerManagersParts {
 }
 
 /**
- * Makes this node a manager. It takes a slot in its group, and steps down if another node took that slot first.
+ * Makes this node a manager. The node takes a slot in its group, and steps down if another node took that slot first.
  *
- * On every tick it checks the plan from `ClusterGroups`. If it is this manager's turn to start a missing one, it gets a
- * majority's consent if required, and then calls `Provisioning`.
+ * On every tick, the healer checks the plan from `ClusterGroups`. If it is this node's turn to start a missing manager,
+ * the healer calls `Provisioning`. Some starts first need the consent of a majority.
  */
 export class Healer {
   readonly #parts: HealerParts;
@@ -43,8 +43,8 @@ export class Healer {
   #isLeaving = false;
   #sizesAgree = true;
   /**
-   * No manager is started before this time. Set if other managers didn't consent, or if a supposedly dead manager
-   * answered.
+   * The earliest time at which this node may start a manager. It is pushed back if other managers refuse their consent,
+   * or if a supposedly dead manager answers.
    */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
@@ -119,10 +119,11 @@ export class Healer {
   async #look(): Promise<void> {
     const { clock, self } = this.#parts;
     const group = this.#group;
-    // Advance the clock past every known seat, so that a later node always ranks below earlier ones, whatever its wall
-    // clock says.
+    // Advance the clock past the times at which all known managers took their slots. A later manager then always ranks
+    // below earlier ones, even if its wall clock is behind.
     for (const { seat } of group?.managers ?? []) clock.follow({ ms: seat.since, logical: 0 });
-    // Announce the seat even if this node will have to yield, so that other managers learn which task started it.
+    // Announce our slot even if another node already holds it, so that other managers learn which task started this
+    // node.
     if (self.seat === undefined) return this.#isLetIn ? this.#takePlace() : undefined;
     const elder = group && this.#elderIn(group);
     const isHeld = elder?.member !== undefined && (await this.#isThere(elder.member));
@@ -253,15 +254,15 @@ export class Healer {
 }
 
 /**
- * Limits this manager's consent to one start per slot per cool-down. Any two majorities overlap, so a slot gets a
- * majority's consent at most once per cool-down. A restarted manager has lost its record of earlier consent, so it
- * refuses all requests during its first cool-down.
+ * Ensures that this manager consents to filling a slot at most once per cool-down period. Any two majorities overlap,
+ * so two managers can't both get a majority for the same slot in that period. A restarted manager has forgotten its
+ * earlier consent, so it refuses all requests during its first cool-down.
  */
 export class Consents {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #coolDownMs: number;
   readonly #startedMs: number;
-  /** By slot. Bounded by the group size. */
+  /** When this manager last gave its consent, keyed by slot. Bounded by the group size. */
   readonly #givenMs = new Map<number, number>();
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, coolDownMs: number) {
@@ -293,11 +294,11 @@ export interface FormerManagersParts {
 }
 
 /**
- * Removes dead managers that have been replaced, since they count towards quorums until then.
+ * Removes dead managers that have been replaced, since they count towards quorums until they are removed.
  *
- * The replacement must be ready, which means it has the data. In addition, the old process must have provably exited,
- * or a majority of nodes must have outlived it. Without this rule, a cut-off minority could replace the other managers
- * and then remove the rest of the cluster.
+ * The replacement must be ready, which means it has the data. In addition, the old process must be known to have
+ * exited, or a majority of nodes must still be alive. Without this rule, a cut-off minority could replace the other
+ * managers and then remove the rest of the cluster.
  */
 class FormerManagers {
   readonly #parts: FormerManagersParts;
@@ -343,8 +344,8 @@ class FormerManagers {
   }
 
   /**
-   * Whether a majority of the enclave has outlived the replaced managers. Nodes that joined after the first death don't
-   * count, because both halves of a split cluster get new nodes.
+   * Whether a majority of the enclave is still alive. Only nodes that joined before the first of these managers died
+   * are counted, because both halves of a split cluster gain new nodes.
    */
   #hasMajority(replaced: readonly Replaced[]): boolean {
     const { members } = this.#parts.gossip;

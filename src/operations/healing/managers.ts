@@ -8,7 +8,7 @@ export interface Manager {
   readonly nodeId: string;
   readonly address: HostPort;
   readonly seat: Seat;
-  /** Absent for this node. */
+  /** The manager's entry in the member table. Absent if the manager is this node. */
   readonly member?: Member;
 }
 
@@ -43,8 +43,8 @@ export function bySeniority(a: Manager, b: Manager): number {
 }
 
 /**
- * Returns the seat for the next holder, backdated by 1 ms. That makes the new holder win even on nodes that don't know
- * yet that the previous holder released the slot.
+ * Returns the slot record for the next holder, backdated by 1 ms. The earliest holder of a slot wins, so even nodes
+ * that missed the handover will prefer the new holder.
  */
 export function handedOver(seat: Seat): Seat {
   return { ...seat, since: seat.since - 1 };
@@ -57,8 +57,7 @@ export function holdersOf(managers: readonly Manager[]): ReadonlyMap<number, Man
 }
 
 /**
- * Returns the dead managers that still count towards the enclave's quorums, although other nodes in the enclave have
- * taken their slots.
+ * Returns the dead managers that have been replaced by another node in the enclave but still count towards its quorums.
  */
 export function replacedIn(
   { managers, holders }: { readonly managers: readonly Manager[]; readonly holders: ReadonlyMap<number, Manager> },

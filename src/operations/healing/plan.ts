@@ -6,13 +6,13 @@ export const HOUR_MS: number = 60 * 60 * 1000;
 export interface GroupRules {
   /** Target number of managers. */
   readonly size: number;
-  /** How long a view must be stable before any manager acts on it. */
+  /** How long the set of live managers must stay unchanged before any manager starts healing. */
   readonly healAfterMs: number;
 }
 
 /** The slots of a group that are held by live managers. */
 export interface GroupView {
-  /** Sorted ascending, without duplicates. */
+  /** The slot numbers in ascending order, without duplicates. */
   readonly live: readonly number[];
   /** When `live` last changed. All timestamps in this file come from the same clock. */
   readonly sinceMs: number;
@@ -37,7 +37,7 @@ export interface Act {
   readonly atMs: number;
 }
 
-/** Limits a group's starts per hour, which caps the cost of a misconfiguration. */
+/** Returns the maximum number of managers to start per hour. This caps the cost of a misconfiguration. */
 export function mostStartsAnHour(size: number): number {
   return 4 * size;
 }
@@ -47,14 +47,13 @@ export function quorumOf(size: number): number {
 }
 
 /**
- * Decides which managers start which missing slots next.
+ * Decides which missing managers are started next, and by which manager.
  *
- * - With a majority, only one start runs at a time. The manager in the lowest slot performs it. After each failure the
- *   next manager tries, because the problem may be local.
- * - Without a majority, the nth survivor starts the nth missing slot, so there are never more concurrent starts than
- *   survivors.
+ * - If a majority is alive, managers are started one at a time by the manager in the lowest slot. After each failure
+ *   the next manager tries, because the problem may be local.
+ * - Otherwise, the nth survivor fills the nth empty slot, so there are never more concurrent starts than survivors.
  *
- * @param history the group's starts, in any order
+ * @param history the group's earlier attempts to start a manager, in any order
  */
 export function plan(
   { live, sinceMs }: GroupView,

@@ -18,7 +18,7 @@ const MAX_PASSED_SEEDS = 32;
 export interface Place {
   readonly group: string;
   readonly size: number;
-  /** From 1 to `size`, or `SPARE`. */
+  /** The slot number, from 1 to `size`, or `SPARE`. */
   readonly place: number;
   /** Id of the task that started this node, if any. */
   readonly start: string | undefined;
@@ -68,9 +68,9 @@ export class Provisioning {
   }
 
   /**
-   * Destroys the resources of surplus managers, which lost their slot to an earlier holder and then left or died. The
-   * manager that started the surplus node does this, with the slot's holder as the fallback, because both are sure to
-   * know the node.
+   * Destroys the resources of surplus managers. A surplus manager is one that found its slot already taken, and has
+   * since left or died. The manager that started it cleans up, or the slot's holder if that manager is gone. Both are
+   * sure to know about the surplus node.
    */
   destroySurplus({ managers, holders }: GroupNow): void {
     const { gossip, self } = this.#parts;
@@ -120,7 +120,10 @@ export class Provisioning {
     return { state: 'failed', detail };
   }
 
-  /** The task id is derived from the start, so each start is destroyed only once, whichever manager does it. */
+  /**
+   * Starts a task that destroys a manager. Its id is derived from the id of the start task, so the manager is destroyed
+   * only once even if several nodes try.
+   */
   #destroySoon(place: number, start: string): void {
     const { gossip, runner } = this.#parts;
     const id = taskIdOf(DESTROY, start);
@@ -196,13 +199,16 @@ export type ProvisionerVerb = 'start' | 'describe' | 'destroy';
 export interface ManagerOrder {
   readonly group: string;
   readonly size: number;
-  /** `L1` to `L15`. */
+  /** The slot's name, from `L1` to `L15`. */
   readonly logicalId: string;
   /** Members to join through. */
   readonly peers: readonly HostPort[];
   /** Set if the cluster has a secret. Don't log it. */
   readonly joinToken?: string;
-  /** Id of the start, made of letters, digits and hyphens. The new manager announces it in its seat. */
+  /**
+   * Identifies this attempt to start a manager. Contains only letters, digits and hyphens. The new manager announces it
+   * together with its slot.
+   */
   readonly start: string;
 }
 

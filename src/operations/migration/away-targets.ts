@@ -7,10 +7,13 @@ import type { Task } from '../../gossip/wire/message.js';
 import type { TaskRunner } from '../task-runner.js';
 import { MOVE } from './record.js';
 
-/** Shown instead of the progress, since the remaining time is unknown. */
+/** Replaces the progress text while the target is down, since the remaining time is unknown. */
 const AWAY = 'the new node is down; the migration will be aborted unless it comes back';
 
-/** Earlier releases use the second text. Nodes leave both alone, or they would keep overwriting each other. */
+/**
+ * The status texts for a target that is down. Earlier releases write the second one. A node never replaces either text,
+ * or nodes on different releases would keep overwriting each other.
+ */
 const AWAY_TEXTS: readonly (string | undefined)[] = [
   AWAY,
   'the new node is away; the move is given up unless that comes back',

@@ -28,7 +28,10 @@ import { TargetMove } from './target.js';
 
 /** Maximum number of concurrent migrations in a cluster. */
 const MAX_MOVES = 3;
-/** A cancellation skips this many revisions, to override any updates that a cut-off target has made in the meantime. */
+/**
+ * A cancellation raises the task's revision by this much. That way it overrides any updates that the target made while
+ * it was unreachable.
+ */
 const MAX_UNHEARD = 10_000;
 
 export interface MoveParts {
@@ -46,7 +49,6 @@ export interface MoveParts {
   readonly askNode: AskNode;
   /** Returns this node's own status, as `askNode` would. */
   readonly answer: () => NodeAnswer;
-  /** The replication factor. */
   readonly replication: number;
   /**
    * How long the other node may be down before the migration is aborted. Also the maximum age of a migration that can
@@ -222,7 +224,10 @@ export class Moves {
     return refused(`too few live nodes in enclave ${enclave}: a quorum needs ${needed}, found ${live}`);
   }
 
-  /** Nodes in an enclave store the same data, so the target's current usage doesn't add to the space it needs. */
+  /**
+   * Rejects the migration if the source's data exceeds the target's storage limit. The target's current usage is
+   * ignored, because nodes in an enclave store the same data.
+   */
   async #storageObjection({ source, target }: MoveWish): Promise<MoveAnswer | undefined> {
     const [from, to] = await Promise.all([source, target].map((id) => this.#storageOf(id)));
     if (from === undefined || to === undefined || from.bytes <= to.maxBytes) return undefined;
@@ -317,8 +322,8 @@ export class Moves {
   }
 
   /**
-   * Handles a completed migration that replaced this node. If the node left gracefully, any later process is a normal
-   * member. If the node was down during the cutover, it still has to leave once after it comes back.
+   * Handles a completed migration that replaced this node. If this node was down during the cutover, it must leave now
+   * that it is back. If it has already left gracefully and been restarted, it stays as a normal member.
    */
   #wasReplaced(task: Task): void {
     const { clock, gossip, runner } = this.#parts;
@@ -365,7 +370,7 @@ function wasGone({ steps }: Task): boolean {
   return steps.some(({ name, state }) => name === STEPS.Cutover && state === 'skipped');
 }
 
-/** Marks the skipped cutover as done, once the source has come back. */
+/** Marks the skipped cutover step as done. Used once the source has come back. */
 function asLeft(step: TaskStep): TaskStep {
   return step.name === STEPS.Cutover ? { ...step, state: 'done', detail: 'the source came back and is leaving' } : step;
 }

@@ -30,7 +30,7 @@ export interface MoveRecord {
     readonly role: 'source' | 'target';
     readonly source: MoveNode;
     readonly target: MoveNode;
-    /** The source's manager seat, if it had one. */
+    /** The manager slot that the source held, if any. */
     readonly seat?: Seat;
     readonly beganMs: number;
   };
@@ -55,7 +55,7 @@ export function recordText({ id, attempt, phase, payload, updatedMs }: MoveRecor
   return `{"format":${FORMAT},"checksum":${hashOfText(move)},"move":${move}}\n`;
 }
 
-/** Never throws. */
+/** Parses a stored migration record. Never throws. */
 export function readRecord(text: string): RecordRead {
   const stored = parseJsonText(text, MAX_VALUES);
   if (stored === undefined) return { ok: false, reason: 'it is truncated or not a JSON object' };

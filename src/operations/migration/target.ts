@@ -94,11 +94,11 @@ export class TargetMove {
   async #checked(record: MoveRecord, fault: string | undefined, tell: Tell): Promise<StepResult> {
     if (fault !== undefined) {
       if (record.phase !== 'Complete') return { state: 'failed', detail: fault };
-      // The work is done, so the old record is only needed if it holds a manager seat.
+      // The migration is complete, so delete the old record unless it stores a manager slot that this node took over.
       if (record.payload.seat === undefined) await this.#parts.memory.forget();
     }
-    // A cancellation during the previous phase was already confirmed to the operator, so honour it even if the cutover
-    // is next.
+    // Check for cancellation before every phase, even the cutover, because the operator has already received a
+    // confirmation.
     if (this.#isCancelled) return CANCELLED;
     this.#record = record;
     await this.#parts.reached(`after checkpoint ${record.phase}`);
@@ -109,7 +109,7 @@ export class TargetMove {
   async #undo(): Promise<void> {
     const { log, memory } = this.#parts;
     const { phase } = this.#record;
-    // A cutover only fails if the source never started it, so roll back as for the previous phase.
+    // The cutover can only fail before the source has started it. So roll back as if the previous phase had failed.
     const { undo = RULES.LeadershipTransfer.undo } = RULES[phase];
     for (const compensation of undo ?? []) this.#compensate(compensation);
     log.warn('migration aborted', { move: this.#record.id, phase });
@@ -136,7 +136,9 @@ export class TargetMove {
     return { state: 'done', detail: 'the new node receives all writes but does not count towards quorums' };
   }
 
-  /** Waits until an anti-entropy session that started after this call finds this node in sync with another replica. */
+  /**
+   * Waits until this node is in sync with another replica. Only anti-entropy sessions that start after this call count.
+   */
   async #catchUp(tell: Tell): Promise<StepResult> {
     const { askNode, clock, gossip, store } = this.#parts;
     const sinceMs = clock.monotonicMs();
@@ -183,7 +185,7 @@ export class TargetMove {
     return { state: 'done', detail: `the new node is L${seat.place} of ${seat.group}` };
   }
 
-  /** Waits until it is decided whether the migration may continue. Returns the reason if it may not. */
+  /** Waits for the go-ahead to continue the migration. Returns the reason if the migration must be aborted. */
   async #decided(): Promise<string | undefined> {
     const { abortAfterMs, clock } = this.#parts;
     const patienceMs = { declined: PATIENCE_MS, gone: abortAfterMs };
@@ -246,7 +248,8 @@ export class TargetMove {
   }
 
   /**
-   * Without a majority, the source may be on the other side of a partition, where another node may have replaced it.
+   * Whether a majority of the enclave is alive. If not, the source may be running on the other side of a partition, and
+   * another node may have replaced it there.
    */
   #hasMajority(): boolean {
     const { members } = this.#parts.gossip;
@@ -255,8 +258,8 @@ export class TargetMove {
   }
 
   /**
-   * Whether this migration has to yield to another migration of the same source. A source that is down can't choose
-   * between them. The winner is the migration that has reached the cutover, or else the migration with the lower id.
+   * Whether another migration of the same source takes priority over this one. The source is down, so it can't decide.
+   * A migration that has reached the cutover wins. Otherwise, the lower id wins.
    */
   #isSecond(): boolean {
     const { gossip } = this.#parts;

@@ -35,11 +35,11 @@ function byCapacity(rng: Rng, candidates: readonly Candidate[]): Candidate[] {
 /** A substrate with fewer children than this doesn't redirect new ones to balance load. */
 export const MIN_CHILDREN = 16;
 /**
- * A new child is redirected if another member has more free capacity than this node, by more than a margin called the
- * slack. This is the minimum slack.
+ * The minimum margin for load balancing. A new child is redirected only if another member's free capacity exceeds this
+ * node's by more than the margin.
  */
 export const MIN_SLACK = 4;
-/** The slack as a fraction of this node's child count, used if the result exceeds `MIN_SLACK`. */
+/** The load-balancing margin as a fraction of this node's child count. The margin is never less than `MIN_SLACK`. */
 export const SLACK_SHARE = 0.1;
 
 interface Redirected {
@@ -84,7 +84,7 @@ export class LoadBalancer {
     return candidateOf(memberInfo(chosen.member), chosen.capacity);
   }
 
-  /** Runs for every hello, so it avoids allocations. */
+  /** Finds the enclave's member with the most free capacity. Runs for every hello, so it avoids allocations. */
   #leastLoaded(enclave: string): { readonly member: Member; readonly capacity: number } | undefined {
     const { members, capacities } = this.#gossip;
     let best: { readonly member: Member; readonly capacity: number } | undefined;

@@ -141,9 +141,9 @@ export class ChildAdmission {
   }
 
   /**
-   * A socket that claims an existing child's id would replace that child, so it needs no free capacity. Only
-   * repram-node children are redirected to balance load, because older nodes treat a goodbye as final. A child is
-   * redirected at most once.
+   * Decides whether to admit a child. A reconnecting child replaces its old socket, so it needs no free capacity. A
+   * child is redirected at most once to balance load. Older nodes are never redirected, because they treat a goodbye as
+   * final.
    */
   #verdictOn({ nodeId: id, address, httpPort, enclave, extension }: HelloFrame): Verdict {
     const children = this.#children;

@@ -84,7 +84,7 @@ export class ChildSocket {
   #state: ChildState = 'waiting';
   #hello: HelloFrame | undefined;
   #sinceMs: number;
-  /** Runs only while the child is attached. */
+  /** Pings the child while it is attached. */
   readonly #heartbeat: Heartbeat;
   /** Either the hello timeout, or the delay between rejecting a child and closing its socket. */
   #timer: Timer | undefined;
@@ -109,7 +109,7 @@ export class ChildSocket {
     return this.#state;
   }
 
-  /** Empty until the hello arrives, as is `enclave`. */
+  /** The child's node id. Both `id` and `enclave` are empty until the hello arrives. */
   get id(): string {
     return this.#hello?.nodeId ?? '';
   }

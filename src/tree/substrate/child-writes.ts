@@ -79,7 +79,7 @@ export class ChildWrites {
 
   /**
    * Forwards the write with this node as the sender, keeping the child's message id. All nodes must see the same
-   * sender, because they derive the version from it if the id is in an older node's format.
+   * sender. For a message id in an older node's format, the sender is used to derive the value's version.
    */
   #proxy(child: ChildSocket, put: PutMessage): Outcome {
     const { id, enclave } = child;

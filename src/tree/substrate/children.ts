@@ -79,7 +79,7 @@ export class Children {
     }
   }
 
-  /** This is on the send path, so it avoids allocations. */
+  /** The total size of all send buffers. Runs on every send, so it avoids allocations. */
   get #bytesQueued(): number {
     let bytes = 0;
     for (const socket of this.#byId.values()) bytes += socket.bytesQueued;
@@ -99,7 +99,7 @@ export class ChildrenRelease {
   readonly over: Promise<void>;
   readonly #clock: Clock;
   readonly #children: Children;
-  /** Holds at most two timers. */
+  /** The pending timers, at most two. */
   readonly #timers: Timer[] = [];
   #resolveOver: () => void = () => undefined;
 

@@ -13,11 +13,11 @@ import type { Children } from './children.js';
 /** How long membership updates are collected before they are sent, in milliseconds. */
 const BATCH_MS = 200;
 /**
- * The maximum interval between views, in milliseconds. Views must be sent periodically because capacities change
- * without a membership update.
+ * The maximum interval between membership updates to the children, in milliseconds. Updates are repeated because a
+ * member's free capacity can change while the membership stays the same.
  */
 const VIEW_PERIOD_MS = 10_000;
-/** How many children are sent a view in one turn of the event loop. This takes 1 to 2 ms. */
+/** How many children are sent the member list in one turn of the event loop. This takes 1 to 2 ms. */
 const CHILDREN_A_TURN = 64;
 
 /** Events that make a member available as a parent, or change its address. */
@@ -25,8 +25,8 @@ const ARRIVALS: ReadonlySet<MemberEventKind> = new Set(['joined', 'returned', 'r
 const DEPARTURES: ReadonlySet<MemberEventKind> = new Set(['evicted', 'left', 'removed']);
 
 /**
- * Keeps children informed of the cluster's members. repram-node children get a complete view, and older nodes get one
- * frame per new member.
+ * Keeps children informed of the cluster's members. A repram-node child gets the whole list in a `view` frame. An older
+ * node gets one frame per new member.
  */
 export class ClusterView {
   readonly #clock: Clock;
@@ -134,7 +134,8 @@ export class ClusterView {
 }
 
 /**
- * Picks the members for a view in random order, starting with those in the given enclave. Leaves room for this node.
+ * Picks the members to list in a `view` frame, in random order, starting with the given enclave. Leaves room for this
+ * node.
  */
 function chooseMembers(rng: Rng, members: readonly Candidate[], enclave: string): readonly Candidate[] {
   const near = members.filter((member) => member.enclave === enclave);

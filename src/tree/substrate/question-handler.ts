@@ -81,8 +81,9 @@ export class QuestionHandler {
   }
 
   /**
-   * Checks that a request with entries is recent. If a child's cluster clock is behind, the entries it sends would
-   * expire too early. The responses to its other requests correct its clock.
+   * Rejects a request that carries entries if its timestamp is too old. The child's cluster clock may be behind, which
+   * would make the entries expire too early. Other requests are allowed, because their responses correct the child's
+   * clock.
    */
   #isRecent({ op, from, clusterMs }: ReplicaRequest, body: Uint8Array): boolean {
     return op !== 'give' || clusterMs === undefined || this.#age.admitsData(from, clusterMs, body.byteLength);

@@ -18,7 +18,7 @@ import { QuestionHandler } from './question-handler.js';
 export const MAX_WAITING_SOCKETS = 256;
 
 export interface SubstrateOptions {
-  /** Maximum number of children. 0 accepts none. */
+  /** Maximum number of children. With 0, this node accepts no children. */
   readonly maxChildren: number;
 }
 
@@ -51,7 +51,7 @@ export class Substrate implements ChildListener {
   readonly #view: ClusterView;
   readonly #writes: ChildWrites;
   readonly #questions: QuestionHandler;
-  /** Bounded because components only subscribe while the node is being set up. */
+  /** Stays small: components subscribe only while the node is being set up. */
   readonly #listeners: ((event: SubstrateEvent) => void)[] = [];
   readonly #counters: SubstrateCounters;
   #isStopped = false;
@@ -217,7 +217,7 @@ export class Substrate implements ChildListener {
 interface SubstrateCounters {
   readonly attached: Counter;
   readonly crowded: Counter;
-  /** By cause. */
+  /** Counts detached children, keyed by cause. */
   readonly detached: ReadonlyMap<ChildEvent, Counter>;
   readonly turnedAway: ReadonlyMap<ChildEvent, Counter>;
 }

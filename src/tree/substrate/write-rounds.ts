@@ -34,7 +34,8 @@ export class WriteRounds {
   readonly #children: Children;
   readonly #copies: Counter;
   /**
-   * The writes for the next round. Can exceed the queue limits, but only by what arrives in one turn of the event loop.
+   * The writes for the next batch. The queue can exceed its limits, but only by the writes that arrive in one turn of
+   * the event loop.
    */
   #waiting: WriteDown[] = [];
   #waitingBytes = 0;

@@ -10,9 +10,9 @@ import { ParentSearch, type SearchListener } from './parent-search.js';
 
 /** Full-jitter backoff, used after a failed search and after repeatedly losing a parent right after attaching. */
 export const BACKOFF = { baseMs: 250, capMs: 60_000 } as const;
-/** The minimum average rate at which a node without a parent dials candidates. See `longestPauseMs`. */
+/** A node without a parent dials at least this many candidates per second on average. See `longestPauseMs`. */
 const DIALS_PER_SECOND = 4;
-/** The lower limit for the backoff cap, in milliseconds. */
+/** The maximum backoff depends on the number of candidates, but is never less than this many milliseconds. */
 export const LEAST_CAP_MS = 1000;
 /** An attachment that lasts less than this many milliseconds counts as failed. */
 export const BRIEF_MS = 1000;
@@ -215,7 +215,10 @@ export class Attachment implements ParentListener, SearchListener {
     return this.#departure?.cause === 'homeward' ? 'home' : 'any';
   }
 
-  /** Keeps the first cause until the next parent is found, except that any other cause overrides `homeward`. */
+  /**
+   * Records why a new parent is needed. The first cause is kept until a parent is found. The exception is `homeward`,
+   * which any other cause overrides.
+   */
   #depart(cause: Departure): void {
     const { clock } = this.#ports;
     if (this.#departure !== undefined && this.#departure.cause !== 'homeward') return;

@@ -21,7 +21,7 @@ export class Candidates {
   readonly #seeds: SeedList;
   /** The alternatives from the last goodbye. Bounded by `MAX_ALTERNATIVES`. */
   #alternatives: readonly Target[] = [];
-  /** The members from the last view, starting with this node's enclave. Bounded by `MAX_VIEW_MEMBERS`. */
+  /** The members that the parent has reported, starting with this node's enclave. Bounded by `MAX_VIEW_MEMBERS`. */
   #members: readonly Target[] = [];
   /** Addresses that lead to this node itself. Bounded by `MAX_OWN_ADDRESSES`. */
   readonly #ownAddresses = new Set<string>();
@@ -39,7 +39,7 @@ export class Candidates {
     );
   }
 
-  /** The members in the last view. */
+  /** The members that the parent has reported. */
   get members(): readonly Candidate[] {
     return this.#members.map(candidateOf);
   }

@@ -12,21 +12,24 @@ export function identityOf({ parentId, topology }: WelcomeFrame): ClusterIdentit
 }
 
 /**
- * Stops a transient from drifting into another cluster. A former member's address may have been reused by another
- * cluster, and attaching there would leak values between the two.
+ * Stops a transient from joining another cluster by accident. Another cluster may have reused a former member's
+ * address, and attaching there would leak values between the two.
  *
- * A parent with a different identity is accepted immediately if its cluster occupies a majority of the known addresses,
- * as after a full restart. Otherwise the parent must be a seed, and a whole search round must have found no other
- * parent. A seed that had already left the old cluster is less trusted, and is accepted only if its cluster includes a
- * majority of the seeds.
+ * A parent from a different cluster is accepted in two cases:
+ * - Its cluster occupies a majority of the known addresses, as after a full restart.
+ * - It is a seed, and a whole search has found no other parent. If that seed had already left the old cluster, its new
+ *   cluster must also include a majority of the seeds.
  */
 export class ClusterCheck {
   readonly #self: Self;
   readonly #candidates: Pick<Candidates, 'members' | 'seeds'>;
-  /** Ids of the clusters skipped in this round and in the previous one. Bounded by the number of dials per round. */
+  /**
+   * Ids of the foreign clusters skipped in the current search and in the previous one. Bounded by the number of dials
+   * per search.
+   */
   #passed = new Set<string>();
   #passedBefore = new Set<string>();
-  /** The seeds at the time when the last parent was accepted. */
+  /** The seed list as it was when this node last accepted a parent. */
   #formerSeeds: readonly Seed[] = [];
 
   constructor(self: Self, candidates: Pick<Candidates, 'members' | 'seeds'>) {
@@ -64,7 +67,10 @@ export class ClusterCheck {
     return this.#candidates.members.map(({ address, httpPort }) => ({ host: address, port: httpPort }));
   }
 
-  /** A former member that still has the same id and address is treated like a seed. */
+  /**
+   * Whether to accept a parent from another cluster as a last resort. The parent must be a seed, or a former member
+   * with the same id and address.
+   */
   #isFallback(theirs: string, { id, address }: Target, { parentId, topology }: WelcomeFrame): boolean {
     if (!this.#passedBefore.has(theirs)) return false;
     const { seeds } = this.#candidates;

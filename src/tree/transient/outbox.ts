@@ -13,11 +13,11 @@ import type { Parent, ParentInfo } from './parent.js';
 export class QuorumView {
   readonly #self: Self;
   /**
-   * Set if the parent is an older node: the nodes that it has reported in this node's enclave, including itself. Only
-   * their ACKs count. Holds at most `MAX_WELCOME_MEMBERS` plus the parent.
+   * The nodes whose ACKs count, set only if the parent is an older node. These are the nodes in our enclave that the
+   * parent has reported, including the parent itself. Holds at most `MAX_WELCOME_MEMBERS` plus the parent.
    */
   #named: Set<string> | undefined;
-  /** Set if the parent runs repram-node: the replica count from its last view. */
+  /** The replica count that the parent last reported. Set only if the parent runs repram-node. */
   #told: number | undefined;
   readonly #uncounted: Counter;
 
@@ -29,7 +29,7 @@ export class QuorumView {
     );
   }
 
-  /** The number of substrates from which the quorum size is computed. `undefined` until the parent reports it. */
+  /** The number of substrates, which determines the quorum size. `undefined` until the parent reports it. */
   get replicas(): number | undefined {
     return this.#named?.size ?? this.#told;
   }
@@ -38,7 +38,8 @@ export class QuorumView {
     this.#told = undefined;
     this.#named = undefined;
     if (parent.isOurs) return;
-    // An older parent stores its children's writes, and often doesn't report its enclave.
+    // Count an older parent unless it reports another enclave. It stores its children's writes, and often reports no
+    // enclave at all.
     const isOwn = parent.enclave === undefined || parent.enclave === this.#self.enclave;
     this.#named = new Set(isOwn ? [parent.id] : []);
     for (const info of welcome.topology) this.named(info);
@@ -71,7 +72,6 @@ export const MAX_OUTBOX_BYTES: number = 64 * 1024 * 1024;
 const SWEEP_PERIOD_MS = 1000;
 
 export interface OutboxOptions {
-  /** The replication factor. */
   readonly replication: number;
   /** How long a write waits for its quorum, in milliseconds. */
   readonly writeTimeoutMs: number;
@@ -81,9 +81,9 @@ export interface OutboxOptions {
 interface Pending {
   readonly message: PutMessage;
   readonly expiresAtMs: number;
-  /** Monotonic time. */
+  /** When the write was added, on the monotonic clock. */
   readonly addedMs: number;
-  /** The substrates that acknowledged the write. Bounded by the largest quorum. */
+  /** The substrates that acknowledged the write. Holds at most one more than the largest quorum. */
   readonly acked: Set<string>;
   wasSent: boolean;
   readonly onRemark: ((remark: Remark) => void) | undefined;
@@ -98,7 +98,7 @@ interface Pending {
 export class Outbox {
   readonly #clock: ClusterClock;
   readonly #options: OutboxOptions;
-  /** Keyed by message id, oldest first. Bounded by `MAX_OUTBOX_WRITES` and `MAX_OUTBOX_BYTES`. */
+  /** The pending writes, keyed by message id, oldest first. Bounded by `MAX_OUTBOX_WRITES` and `MAX_OUTBOX_BYTES`. */
   readonly #writes = new Map<string, Pending>();
   /** Ids of the writes that at least one substrate has stored, ordered by first ACK. A subset of `#writes`. */
   readonly #held = new Set<string>();
@@ -161,8 +161,8 @@ export class Outbox {
   }
 
   /**
-   * Sets the number of substrates from which the quorum size is computed (`undefined` if unknown). A change may
-   * complete pending writes.
+   * Sets the number of substrates, which determines the quorum size (`undefined` if unknown). A change may complete
+   * pending writes.
    */
   set replicas(replicas: number | undefined) {
     if (replicas === this.#replicas) return;
@@ -209,7 +209,7 @@ export class Outbox {
     for (const [id, { acked }] of this.#writes) if (acked.delete(by) && acked.size === 0) this.#held.delete(id);
   }
 
-  /** Makes `next` start again from the oldest write. */
+  /** Restarts sending, so that `next()` returns the oldest write again. */
   rewind(): void {
     this.#queue = [...this.#writes.keys()];
     this.#sent = 0;
@@ -241,7 +241,10 @@ export class Outbox {
     for (const [id, write] of this.#writes) if (this.#isExpired(write)) this.#expire(id, write);
   }
 
-  /** Stops accepting writes, and responds `pending` to all waiting clients. `next` still works. */
+  /**
+   * Stops accepting writes, and responds `pending` to all waiting clients. The remaining writes can still be fetched
+   * with `next()`.
+   */
   end(): void {
     this.#isOver = true;
     for (const write of this.#writes.values()) this.#answer(write, 'pending');

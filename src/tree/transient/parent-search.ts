@@ -46,7 +46,7 @@ type Objection = keyof typeof OBJECTIONS;
  */
 class Objections {
   readonly #log: Log;
-  /** Bounded by `OBJECTIONS`. */
+  /** The reasons that have already been logged. Bounded by `OBJECTIONS`. */
   readonly #logged = new Set<Objection>();
   #latest: Objection | undefined;
 
@@ -93,14 +93,17 @@ export const MAX_DIALS = 256;
 interface Round {
   scope: Scope;
   readonly abort: AbortController;
-  /** The candidates still to dial, in order. Bounded by the known candidates plus five per goodbye. */
+  /**
+   * The candidates still to dial, in order. Holds at most the known candidates, plus five alternatives from each
+   * goodbye.
+   */
   waiting: Target[];
   /** Addresses that were dialled. Bounded by `MAX_DIALS`. */
   readonly tried: Set<string>;
   /** Links that opened during the handshake with another candidate. Bounded by `MAX_DIALS`. */
   readonly reserves: UpstreamLink[];
   dialling: number;
-  /** True while the round is waiting to make its first dial. */
+  /** True while the search is waiting to make its first dial. */
   isDelayed: boolean;
 }
 
@@ -305,8 +308,8 @@ export class ParentSearch {
     if (round === undefined) return;
     if (reason === MORE_ROOM_ELSEWHERE && !this.#isRedirected) {
       this.#isRedirected = true;
-      // This candidate still has capacity, and its alternative may be unreachable from here, so try it again at the
-      // end.
+      // The candidate that redirected us still has capacity. Try it again last, in case the node it suggested is
+      // unreachable.
       round.tried.delete(formatSeed(target.address));
       round.waiting.push(target);
     }

@@ -171,7 +171,7 @@ export type LossCause = 'closed' | 'silent' | 'unreadable';
 export interface ParentListener {
   /** Called for every frame except responses and pings. After `leave`, only writes and ACKs are reported. */
   heard(parent: Parent, frame: Frame): void;
-  /** Not called after `leave`. */
+  /** Called when the parent is lost, unless `leave` was called first. */
   lost(parent: Parent, cause: LossCause): void;
 }
 

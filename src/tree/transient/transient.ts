@@ -69,7 +69,7 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #repair: UpstreamRepair;
   readonly #reattachments: Reattachments;
   readonly #sweeper: Ticker;
-  /** Bounded because components only subscribe while the node is being set up. */
+  /** Stays small: components subscribe only while the node is being set up. */
   readonly #listeners: ((change: TransientChange) => void)[] = [];
   readonly #ignoredAcks: Counter;
   #isUsed = false;
@@ -371,7 +371,7 @@ class Reattachments {
     return { counts: { ...this.#counts }, ...(this.#last && { last: this.#last }) };
   }
 
-  /** Ignores the initial attachment at startup. */
+  /** Records a change of parent. The first attachment at startup isn't counted. */
   add(cause: string, durationMs: number): void {
     const counted = CAUSES.find((each) => each === cause);
     if (counted === undefined) return;

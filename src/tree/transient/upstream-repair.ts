@@ -113,7 +113,7 @@ class ParentPartner implements Partners {
     this.#attachedMs = this.#clock.monotonicMs();
   }
 
-  /** Catch-up must be able to time out, because an older parent can't report what it stores. */
+  /** False, so that catch-up can time out. An older parent can't report what it stores. */
   readonly mustTell = false;
 
   /** Until the first session completes, this node waits for a parent, even if it doesn't have one yet. */

@@ -86,7 +86,8 @@ function payloadBytes(frame: Frame): Buffer {
 }
 
 function maxValuesIn(text: string): number {
-  // A text can't contain more values than characters, so the type of a short frame doesn't matter.
+  // A text can't contain more values than characters. So a short frame is within the limit, and we can skip looking up
+  // its type.
   if (text.length <= MAX_MESSAGE_VALUES) return MAX_MESSAGE_VALUES;
   return maxValuesOf(memberText(text, 'type')?.slice(1, -1));
 }
@@ -108,13 +109,13 @@ const SPACE = /[^ \t\n\r]/g;
 const AFTER_SCALAR = /[,}\]\s]/g;
 
 /**
- * Returns the raw text of a member's value in a JSON object, or `undefined` if the member is missing. If a name occurs
- * twice, the last one wins, as in `JSON.parse`. `text` must be valid JSON, or the result is meaningless.
+ * Returns the raw text of a property's value in a JSON object, or `undefined` if the property is missing. If a name
+ * occurs twice, the last one wins, as in `JSON.parse`. `text` must be valid JSON, or the result is meaningless.
  */
 export function memberText(text: string, name: string): string | undefined {
   let found: string | undefined;
   let at = 0;
-  // The next quotation mark after a value starts the next name.
+  // After each value, the next quotation mark is the start of the next property name.
   for (let key = text.indexOf('"'); key !== -1; key = text.indexOf('"', at)) {
     const keyEnd = endOfString(text, key);
     const colon = text.indexOf(':', keyEnd);

@@ -48,7 +48,7 @@ export interface FrameCodec {
   encode(frame: Frame): string | Uint8Array;
   /** Like `encode`, but for several frames. The same input array always returns the same output array. */
   encodeAll(frames: readonly Frame[]): readonly (string | Uint8Array)[];
-  /** Never throws. */
+  /** Decodes a frame. Never throws. */
   decode(data: string | Uint8Array): FrameResult;
 }
 
@@ -257,8 +257,8 @@ function goodbyeFields(goodbye: GoodbyeFrame): Fields {
 }
 
 /**
- * Requires at least one of the two fields. The signature doesn't cover the frame type, so otherwise any signed payload
- * could be replayed as a goodbye.
+ * Requires `reason` or `alternative_parents`. The signature doesn't cover the frame type, so without this check any
+ * signed payload could be replayed as a goodbye.
  */
 function readGoodbye(payload: JsonObject): GoodbyeFrame | undefined {
   if ((payload['reason'] ?? payload['alternative_parents'] ?? undefined) === undefined) return undefined;
@@ -290,8 +290,8 @@ function readView(payload: JsonObject): ViewFrame | undefined {
 }
 
 /**
- * Where a candidate's capacity (`room`) goes on the wire. In a goodbye, which older nodes also read, it is nested under
- * `x`. In a view it is a plain field.
+ * Selects the wire position of a candidate's capacity (`room`). A `goodbye` frame nests it under `x`, because older
+ * nodes read that frame too. A `view` frame has it as a plain field.
  */
 type RoomPlace = 'extension' | 'plain';
 
