@@ -13,8 +13,8 @@ const TIMED = { maxWorkers: 4, isolate: false, sequence: { groupOrder: 1 } };
 const HANGS_MS = 120_000;
 
 /**
- * Each project has its own workers, which load the code again, so folders with the same settings and imports share a
- * project.
+ * Defines a Vitest project. Each project starts its own workers and loads the code again. To save time, similar folders
+ * share one project.
  */
 const project = (name: string, options: Record<string, unknown>, folders: readonly string[] = [name]) => ({
   test: {

@@ -11,7 +11,10 @@ import { createFrameCodec } from '../src/tree/wire/codecs.js';
 
 const [port = 0, count = 0, minBytes = 0] = process.argv.slice(2).map(Number);
 
-/** The substrate accepts at most 256 connections that haven't sent a hello yet. */
+/**
+ * How many children connect at once. Must stay within the substrate's limit of 256 connections that haven't sent a
+ * hello.
+ */
 const AT_A_TIME = 64;
 
 const codec = createFrameCodec('cbor', { areGiven: false, sign: () => undefined, verify: () => 'ok' });

@@ -12,7 +12,7 @@ import { cpuSecondsOf, withNodes } from './measurements.js';
 
 const CHILDREN = 3000;
 const HOST = fileURLToPath(new URL('attached-host.js', import.meta.url));
-/** Longer than any other frame that a child receives in this benchmark. */
+/** Large enough that frames with a write are longer than all other frames, which lets the children recognise them. */
 const VALUE: Uint8Array = Buffer.alloc(256, 'x');
 
 const SINGLE_WRITES = 20;

@@ -13,7 +13,7 @@ declare module 'autocannon' {
   interface Options {
     readonly url: string;
     readonly connections: number;
-    /** Seconds. */
+    /** How long the load runs, in seconds. */
     readonly duration: number;
     readonly setupClient: (client: Client) => void;
   }

@@ -106,7 +106,7 @@ export const get: Measurement = {
     }),
 };
 
-/** Time after the last write for garbage collection, and for memory to be returned to the OS. */
+/** How long to wait after the last write, so that garbage is collected and memory is returned to the OS. */
 const SETTLE_MS = 3000;
 
 export const memory: Measurement = {
@@ -142,7 +142,10 @@ async function filled(
 /** Right after starting, nodes run anti-entropy more often and V8 is still compiling. */
 const IDLE_SETTLE_MS = 60_000;
 
-/** With two nodes, each has fewer peers than the replication factor requires, which makes older nodes keep syncing. */
+/**
+ * Measures two idle nodes. Older nodes keep syncing in a cluster this small, because they have too few peers for the
+ * replication factor.
+ */
 export const idle: Measurement = {
   id: 'idle',
   title: 'Two idle nodes',

@@ -54,7 +54,7 @@ async function tableOf(
 }
 
 /**
- * Counts the writes that a node answered without confirming them. Redirects (307) and missing responses (0) don't
+ * Counts the writes that were answered with a status other than 201. Redirects (307) and missing responses (0) don't
  * count, because clients retry those on another node.
  */
 function noticed(answers: CheckedTraffic['answers']): number {

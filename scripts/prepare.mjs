@@ -4,8 +4,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { build, COMPILER, install, isBuilt, ROOT } from './lib/prepare.mjs';
 
-// A folder that is being installed elsewhere may have no node_modules yet. If it has one, keep what npm or the user
-// installed.
+// When npm installs the package from this folder, node_modules may not exist yet. An existing node_modules is left
+// alone.
 if (!existsSync(join(ROOT, 'node_modules'))) install();
 if (isBuilt() || existsSync(COMPILER)) build();
 else process.stderr.write('skipping the build because dev dependencies are missing; run npm install --include=dev\n');

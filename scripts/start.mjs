@@ -20,7 +20,8 @@ const IMPATIENT_AFTER_MS = 1000;
  */
 const IS_WINDOWS = process.platform === 'win32';
 /**
- * Shell-specific parts of the suggested commands. PowerShell resolves `npx` to a script, and blocks scripts by default.
+ * Shell-specific parts of the commands that we print. Windows needs `npx.cmd`, because plain `npx` is a PowerShell
+ * script and scripts are blocked by default.
  */
 const TYPED = IS_WINDOWS
   ? { npx: 'npx.cmd', set: '$env:REPRAM_URL = ', kill: (pid) => `kill -Force ${pid};` }
@@ -98,8 +99,8 @@ Open http://127.0.0.1:${ports[0]}/ in a browser to see the cluster. Press Ctrl-C
 }
 
 /**
- * Drains all nodes and waits for them to exit. `theyKnow` means that the nodes already got the signal. A second call,
- * more than a second later, kills them.
+ * Drains all nodes and waits for them to exit. `theyKnow` means that the nodes already got the signal. If called again
+ * more than a second later, kills the nodes.
  */
 async function stop(code, theyKnow = false) {
   if (stoppingSinceMs !== undefined) {

@@ -5,8 +5,8 @@ import { build, install, ROOT } from './lib/prepare.mjs';
 import { runInPlace } from './lib/run-in-place.mjs';
 
 /**
- * Lists the projects to include, because Vitest runs a project if any filter matches, so several exclusions don't
- * combine.
+ * The projects to run by default. We can't list exclusions instead, because Vitest runs a project if any one filter
+ * matches.
  */
 const USUAL = ['computing', 'contract', 'cluster'];
 

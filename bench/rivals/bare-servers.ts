@@ -16,14 +16,14 @@ const GO_SOURCE = resolve('bench/rivals/bare-http-server.go');
 /** The server's configuration, passed as a JSON argument. */
 export interface BareOrder {
   readonly port: number;
-  /** Alternating names and values. */
+  /** Header names and values, alternating in one flat list. */
   readonly headers: readonly string[];
   readonly body: string;
 }
 
 /**
- * A bare server stores nothing and answers every read with the same bytes as repram-node. It shows the upper limit for
- * its language.
+ * A bare server stores nothing and answers every read with the same bytes as repram-node. Its speed is an upper bound
+ * for any server in that language.
  */
 const BARE = { protocol: http, loads: ['get', 'crowd'] } as const;
 
@@ -35,7 +35,7 @@ export const bareHttp: System = {
   withServers: (use) => withServer([process.execPath, PROGRAM], use),
 };
 
-/** Shows the upper limit for the older Go nodes, which do more work per read. */
+/** A minimal Go server. Its speed is an upper bound for the older Go nodes, which do more work per read. */
 export const bareGo: System = {
   ...BARE,
   id: 'go',

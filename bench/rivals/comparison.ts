@@ -7,7 +7,7 @@ import { redis } from './redis.js';
 import { ours, session } from './session.js';
 import { LOAD_NAMES, type LoadName, type Servers, type System, versionOf } from './system.js';
 
-/** A server may fail to start once, for example because another program has just taken its port. */
+/** Allows one failed start, which can happen if another program has just taken the server's port. */
 const MOST_FAILURES = 2;
 
 /**
@@ -39,7 +39,7 @@ const RIVALS: readonly System[] = [session, redis, nats, bareHttp, bareGo];
 export const COMPARED: readonly string[] = [...RIVALS.map(({ id }) => id), ...LOAD_NAMES];
 
 interface Found {
-  /** repram-node comes first. */
+  /** The systems to compare, with repram-node first in the list. */
   readonly systems: readonly System[];
   /** Programs that aren't installed. */
   readonly missing: readonly string[];
@@ -92,7 +92,7 @@ const LOADS: Readonly<Record<LoadName, LoadPlan>> = {
     },
   },
   get: { method: 'GET', connections: [16, 64], titles: { ...READ_TITLES, rate: 'reads' } },
-  /** A connection's first read includes the time to open all connections. */
+  /** In this load, the latency of each connection's first read includes the time to open all connections. */
   crowd: { method: 'GET', connections: [1000], titles: { ...READ_TITLES, rate: 'reads, all opened at once' } },
   create: {
     method: 'PUT',

@@ -160,17 +160,17 @@ function publish(
 }
 
 interface Reply {
-  /** Excludes the headers. Empty for a server error. */
+  /** The reply's body, without headers. Empty if the server returned an error. */
   readonly payload: Buffer;
 }
 
-/** The server pings two seconds after a client connects, but tolerates a missing PONG for minutes. */
+/** The server sends this two seconds after a client connects. We needn't reply, because it waits minutes for a PONG. */
 const PING = `PING${LINE_END}`;
 
 /**
  * Parses `MSG subject sid bytes` or `HMSG subject sid header-bytes bytes` and the payload that follows. Returns
- * `undefined` if the reply is incomplete. The sizes are preceded by two spaces if the queried server has the value
- * itself.
+ * `undefined` if the reply is incomplete. Allows repeated spaces, because a server that has the value itself puts two
+ * spaces before the sizes.
  */
 function replyIn(answer: Buffer): Reply | undefined {
   const from = answer.toString('latin1', 0, PING.length) === PING ? PING.length : 0;

@@ -39,7 +39,7 @@ export const TTL_SECONDS = 3600;
 
 /** Generous, because a server on a busy machine can stall for many seconds. */
 const ANSWER_TIMEOUT_MS = 60_000;
-/** For readiness probes. A server that isn't ready may never answer. */
+/** The timeout for readiness probes. It is short because a server that isn't ready may never answer. */
 export const PROBE_TIMEOUT_MS = 2000;
 const READ_BYTES = 16 * 1024;
 const NOTHING = Buffer.alloc(0);
@@ -115,7 +115,7 @@ export function rawGenerator(protocol: Protocol): Generator {
   });
 }
 
-/** Every nth creation uses a key that already exists. */
+/** One create request in this many uses a key that already exists. */
 const OLD_EVERY = 100;
 
 /**

@@ -68,13 +68,13 @@ function masked(id: number, operation: number, key: string, body: Uint8Array = N
   head.writeUInt16LE(Buffer.byteLength(key), CALL.keyBytes);
   head.writeUInt32LE(body.length, CALL.bodyBytes);
   const bytes = Buffer.concat([head, Buffer.from(key), body]);
-  // `map` is nine times slower, and would take 7 µs of CPU away from the servers.
+  // A plain loop, because `map` is nine times slower and would take 7 µs of CPU away from the servers.
   for (let at = 0; at < bytes.length; at++) bytes[at] = (bytes[at] ?? 0) ^ MASK;
   return bytes;
 }
 
 const HEAD_BYTES = 14;
-/** Larger than any message, since the last call may push a batch over its limit. */
+/** The buffer size. It exceeds the batch limit, because the last call in a batch may go over that limit. */
 const SPACE_BYTES = 2 * MAX_BATCH_BYTES;
 const NOTHING = Buffer.alloc(0);
 
@@ -90,7 +90,7 @@ interface Asked {
  */
 class SharedSession {
   readonly #socket: Socket;
-  /** Keyed by client index. */
+  /** The calls that are waiting for a response, keyed by client index. */
   readonly #asked = new Map<number, Asked>();
   /** Reused buffers for outgoing and incoming messages. Garbage collection would take a core from the servers. */
   #space = Buffer.allocUnsafeSlow(SPACE_BYTES);

@@ -12,7 +12,7 @@ class Bell {
     this.#wake();
   }
 
-  /** Resolves at the next ring, or on timeout. */
+  /** Resolves the next time `ring()` is called, or on timeout. */
   rung(withinMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, withinMs);

@@ -8,7 +8,7 @@ export interface Target {
   readonly most: number;
 }
 
-/** The target for things that must never happen. */
+/** A limit of zero, for counting things that must never happen. */
 export const NONE: Target = { of: 'max', most: 0 };
 
 /** A quantity that is measured once per run. */
@@ -64,7 +64,7 @@ export function showMs(ms: number | undefined): string {
 }
 
 const HEAD = ['figure', 'unit', 'runs', 'p50', 'p99', 'max', 'target', 'verdict'] as const;
-/** Text columns are left-aligned. */
+/** Whether each column is left-aligned. Text columns are, and numeric columns aren't. */
 const LEFT = [true, true, false, false, false, false, false, true] as const;
 
 /** Renders one row per figure, aligned for a terminal. */

@@ -27,7 +27,7 @@ const TICK_MS = 1;
  * @returns a function that stops the calls, and resolves once the pending ones have finished
  */
 export function atRate(perSecond: number, work: (dueMs: number) => Promise<void>): () => Promise<void> {
-  /** Bounded by the rate times the longest duration of a call. */
+  /** The calls in flight. There are at most `perSecond` times the duration of the slowest call. */
   const underWay = new Set<Promise<void>>();
   let hasEnded = false;
   const launch = (dueMs: number): void => {
@@ -54,7 +54,7 @@ const KEYS = 5000;
 
 /** The results of the writes in one period. */
 export interface Window {
-  /** Measured from when each write was due until it was answered. */
+  /** The latency of each write, measured from its scheduled time to its response. */
   readonly latenciesMs: readonly number[];
   /** Writes that were not answered with 201. */
   readonly refused: number;
@@ -65,7 +65,7 @@ export class SteadyLoad {
   readonly end: () => Promise<void>;
   readonly #nodes: readonly DrillNode[];
   readonly #value: Uint8Array = Buffer.alloc(VALUE_BYTES, 'y');
-  /** Bounded by the rate times the length of a window. */
+  /** The latency of each write since the last `take()`, which clears the list. */
   #latenciesMs: number[] = [];
   #refused = 0;
   #count = 0;
@@ -91,7 +91,7 @@ export class SteadyLoad {
   }
 }
 
-/** The number of keys that a ledger cycles through. */
+/** The number of keys that a `Ledger` writes to in rotation. */
 const LEDGER_KEYS = 200;
 /** Concurrent reads when verifying a node. */
 const READERS = 16;
@@ -102,15 +102,15 @@ interface Acknowledged {
 }
 
 /**
- * Writes increasing numbers at a fixed rate, starting on construction, and remembers for each key the last number that
- * got a 201. Once that write has spread, no node may return a lower number for the key. Writes to the same key never
- * overlap, because their order would be undefined.
+ * Writes increasing numbers at a fixed rate, starting on construction. For each key, it remembers the last number that
+ * got a 201. Once that write has replicated, no node may return a lower number for the key. Writes to the same key
+ * never overlap, because their order would be undefined.
  */
 export class Ledger {
   readonly end: () => Promise<void>;
   readonly #prefix: string;
   readonly #targets: () => readonly DrillNode[];
-  /** Bounded by `LEDGER_KEYS`. */
+  /** The last acknowledged write of each key. At most `LEDGER_KEYS` entries. */
   readonly #acknowledged = new Map<string, Acknowledged>();
   /** Keys with a write in flight. Bounded by `LEDGER_KEYS`. */
   readonly #underWay = new Set<string>();
@@ -206,14 +206,14 @@ export class TwoHistories {
     return this.#answers;
   }
 
-  /** Before the partition, writes the key that this round will overwrite on one side. */
+  /** Writes a key before the partition. One side overwrites this key during the partition. */
   async prepare(round: number): Promise<void> {
     await this.#write(0, round, `old-${round}`, 'before');
   }
 
   /**
-   * Writes one key on each side and one on both sides, and overwrites the prepared key. The sides take turns writing
-   * last.
+   * Writes a separate key on each side of the partition, and one shared key on both sides. Also overwrites the key from
+   * `prepare`. The side that writes last alternates between rounds.
    */
   async play(round: number): Promise<void> {
     const last = round % 2;

@@ -49,7 +49,7 @@ const DRILLS: ReadonlyMap<DrillName, Drill> = new Map(ALL.map((drill) => [drill.
 
 const PARENT_CHECK_MS = 500;
 
-/** Exits soon after the parent process does, which also kills the nodes. */
+/** Exits this process soon after its parent exits. Exiting also kills the nodes. */
 function endWithParent(): void {
   const parent = process.ppid;
   const check = () => {

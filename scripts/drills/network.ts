@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import type { Place } from './nodes.js';
 
-/** From the range reserved for benchmarks (RFC 2544). This process uses the last host address. */
+/** A subnet from the range reserved for benchmarks (RFC 2544). This process uses the last host address. */
 const SUBNET = '198.18.0';
 const OWN = `${SUBNET}.254`;
 const BRIDGE = 'drill-bridge';
@@ -94,7 +94,7 @@ const TOOLS: Readonly<Record<string, string>> = {
 };
 const ENDING = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-/** Mounts a private /run for the names of `ip netns`, then runs its arguments. */
+/** A shell script that mounts a private /run, where `ip netns` stores namespace names, and then runs its arguments. */
 const PREPARE = 'mount -t tmpfs tmpfs /run && mkdir /run/netns && ip link set lo up && exec "$@"';
 
 export function isInside(): boolean {

@@ -27,7 +27,7 @@ interface Listed {
 }
 export type Members = ReadonlyMap<string, Listed>;
 
-/** In bytes. */
+/** A process's memory use, in bytes. */
 export interface ProcessMemory {
   readonly rss: number;
   readonly heap_used: number;

@@ -113,7 +113,7 @@ export class RootedCluster {
 
 const EXPIRED_FOR_S = 3600;
 
-/** Writes a validly signed root list that expired an hour ago into a cache directory. */
+/** Writes a root list to a cache directory. The list is validly signed, but expired an hour ago. */
 export async function cacheExpiredList(directory: string, key: ListKey, nodes: readonly string[]): Promise<void> {
   const expires = nowSeconds() - EXPIRED_FOR_S;
   const content = { version: 'omega-v1', expires, nodes };

@@ -50,9 +50,9 @@ interface Settings {
 export interface Options extends Settings {
   /** Additional variables for every node. */
   readonly environment: Readonly<Record<string, string>>;
-  /** The only row of the `changes` drill to run. Default: all rows. */
+  /** The only change or scenario that the `changes` drill should run. Default: all. */
   readonly only?: string;
-  /** The absolute path of an earlier release's executable, for the upgrade rows. */
+  /** The absolute path of an earlier release's executable, for the upgrade scenarios. */
   readonly former?: string;
 }
 

@@ -5,7 +5,7 @@ import type { DrillNode } from './nodes.js';
 
 const VALUE_BYTES = 1024;
 const FILLING = ' '.repeat(VALUE_BYTES);
-/** Longer than any write waits for its quorum. */
+/** The response timeout. It is longer than a node's own quorum timeout for writes. */
 const ANSWER_TIMEOUT_MS = 15_000;
 
 interface Answer {
@@ -56,7 +56,10 @@ class NodeConnection {
   }
 }
 
-/** TTLs for even and odd slots. Even slots are rewritten long before they expire, odd slots only afterwards. */
+/**
+ * Even-numbered keys get the long TTL and are rewritten well before they expire. Odd-numbered keys get the short TTL
+ * and expire between writes.
+ */
 const KEPT_SECONDS = 600;
 const BRIEF_SECONDS = 10;
 /** The time between two writes to the same key. */
@@ -77,7 +80,9 @@ export interface Expectation {
   readonly key: string;
   /** The last acknowledged number. A later, unacknowledged write may have replaced it. */
   readonly number: number;
-  /** Bounds on the expiry time. The TTL started some time between sending the write and its acknowledgement. */
+  /**
+   * The earliest and latest possible expiry times. The TTL started at some point between the request and its response.
+   */
   readonly livesUntilMs: number;
   readonly goneFromMs: number;
 }
@@ -107,7 +112,7 @@ export class NumberedWrites {
   }
 
   /**
-   * @returns `undefined` if the previous write to that key is still in flight, because their order would be undefined
+   * @returns `undefined` if a write to the same key is still in flight. Overlapping writes would have no defined order
    */
   begin(number: number): Write | undefined {
     const slot = number % this.slots;
@@ -185,7 +190,7 @@ const READERS = 4;
 const AGAIN_MS = 250;
 
 /**
- * Verifies the expected values on each node. Wrong values are retried for up to `settleMs`.
+ * Verifies the expected values on each node. Reads that return a wrong value are retried for up to `settleMs`.
  *
  * @returns the problems that remain after that
  */
@@ -246,7 +251,7 @@ const BUCKETS = Math.ceil(Math.log(120_000 / LEAST_MS) / LOG_STEP);
 /** Counts responses by status and keeps a latency histogram, in constant memory. */
 export class Tally {
   readonly #buckets = new Uint32Array(BUCKETS);
-  /** Status 0 means no response. */
+  /** Response counts by HTTP status. Status 0 means no response. */
   readonly #statuses = new Map<number, number>();
   #count = 0;
 
@@ -266,7 +271,7 @@ export class Tally {
     return this.#statuses;
   }
 
-  /** In milliseconds. Returns NaN if there are no samples. */
+  /** Returns the latency at this percentile in milliseconds, or NaN if there are no samples. */
   percentile(percent: number): number {
     if (this.#count === 0) return Number.NaN;
     const rank = Math.ceil((percent / 100) * this.#count);
@@ -307,7 +312,7 @@ export class Writer {
   readonly #startedMs: number = performance.now();
   readonly #lanes: Promise<unknown>;
   readonly #ticking: NodeJS.Timeout;
-  /** Lanes that are waiting for the next write to be due. At most `LANES` per node. */
+  /** Callbacks that wake idle connections when a write is due. At most `LANES` per node. */
   readonly #idle: (() => void)[] = [];
   #taken = 0;
   #hasEnded = false;
@@ -342,7 +347,7 @@ export class Writer {
   }
 
   #wake(): void {
-    // Wake one lane for each write that is due.
+    // Wake one idle connection for each write that is due.
     const due = this.#hasEnded ? this.#idle.length : Math.ceil((performance.now() - this.#dueMs) / this.#everyMs);
     for (const wake of this.#idle.splice(0, Math.max(0, due))) wake();
   }
@@ -350,7 +355,8 @@ export class Writer {
   async #lane(node: DrillNode): Promise<void> {
     let connection: NodeConnection | undefined;
     while (!this.#hasEnded) {
-      // If the connection closed while this lane waited, reconnect first. Another lane is woken for the due write.
+      // The connection may have closed while this loop was idle. Reconnect first, and leave the next write to another
+      // connection.
       if (connection === undefined || connection.isClosed) connection = await reach(node);
       if (connection === undefined) await delay(RETRY_MS);
       else if (performance.now() < this.#dueMs) await new Promise<void>((resolve) => this.#idle.push(resolve));

@@ -32,7 +32,7 @@ export class CheckedTraffic {
   readonly end: () => Promise<void>;
   /** Write counts by response status. Status 0 means no response. */
   readonly answers = new Map<number, number>();
-  /** Grows with every operation. */
+  /** Records every operation, so its memory use grows throughout the run. */
   readonly #recorder = new HistoryRecorder(Date.now);
   readonly #nodes: readonly DrillNode[];
   #count = 0;

@@ -17,7 +17,7 @@ const PAUSE_MS = 20;
 const BATCH = 20;
 const AHEAD = 1000;
 const MOST_WORK_MS = 20;
-/** Once in this many tasks, the worker stalls until its claim has expired, without noticing. */
+/** A worker stalls once in this many tasks. Its claim expires during the stall, but the worker doesn't notice. */
 const STALL_EVERY = 500;
 const STALL_MS = 1.5 * CLAIM_S * 1000;
 
@@ -40,7 +40,7 @@ export async function markOf(node: DrillNode, task: number): Promise<string | un
 /** A key that a worker believes it has written. Times come from `performance.now()`. */
 interface Own {
   readonly tag: string;
-  /** Unknown if the response to the write was lost. */
+  /** The fencing number from the write's response. Unknown if that response was lost. */
   readonly fence?: number;
   /** When the write was sent. Its TTL cannot have started earlier. */
   readonly askedMs: number;
@@ -54,7 +54,7 @@ interface Grant extends Own {
 export class Beliefs {
   /** The attempts that finished each task. More than one is a bug. Bounded by the number of tasks. */
   readonly done = new Map<number, string[]>();
-  /** Attempts that found their task already marked by another worker. Bounded by the number of expired claims. */
+  /** Attempts that found their task already marked as done by another worker. At most one per expired claim. */
   readonly tooLate = new Set<string>();
   /** Violations: a task was granted while another worker held it, or its fencing number didn't increase. */
   readonly faults: string[] = [];
@@ -121,7 +121,7 @@ export class Worker {
     }
   }
 
-  /** Returns the tasks without a mark. A node that has just restarted may not have all marks yet. */
+  /** Returns the tasks that aren't marked as done. A node that has just restarted may still be missing some marks. */
   async #left(): Promise<readonly number[]> {
     for (;;) {
       const marks = await this.#node.keys(MARK).catch(() => undefined);

@@ -28,7 +28,7 @@ export async function bundleCli() {
   const bundle = await rolldown({
     input: {
       main: source('cli', 'main.ts'),
-      // For `failing-node.mjs`.
+      // These two entry points are imported by `failing-node.mjs`.
       program: source('cli', 'program.ts'),
       'process-io': source('cli', 'process-io.ts'),
       // For programs that load the library with `require`.

@@ -1,12 +1,12 @@
 import { existsSync, renameSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 
-/** Tools and tests run from the repository root. */
+/** This relative path works because tools and tests run from the repository root. */
 const PROGRAM = resolve('scripts/lib/failing-node.mjs');
 
 /**
- * Makes a node kill a process (itself or another) once, at a given point in a migration. The points are the names that
- * `src/operations/migration` passes to its `reached` port, such as `after checkpoint CatchUp`.
+ * Makes a node kill a process (itself or another) once, at a given point in a migration. Each point has a name, such as
+ * `after checkpoint CatchUp`. The names come from the `reached` calls in `src/operations/migration`.
  */
 export class Failpoint {
   readonly #path: string;

@@ -37,8 +37,8 @@ interface ManagersOptions {
   /** Extra environment variables for every manager. */
   readonly env?: Readonly<Record<string, string>>;
   /**
-   * Shell code that replaces the well-behaved default provisioner. It can call `work` to run the default, and `first`,
-   * which succeeds once per slot.
+   * Shell code that replaces the default provisioner. Two shell functions are available: `work` runs the default
+   * provisioner, and `first` succeeds only on its first call for each slot.
    */
   readonly provisioner?: string;
 }

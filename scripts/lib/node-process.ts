@@ -12,7 +12,7 @@ export const CLI: string = resolve('dist/node/cli/main.js');
 
 const START_TIMEOUT_MS = 30_000;
 const STOP_TIMEOUT_MS = 12_000;
-/** Longer than any write waits for its quorum. */
+/** The response timeout. It is longer than a node's own quorum timeout for writes. */
 const ANSWER_TIMEOUT_MS = 30_000;
 const MIN_POLL_MS = 10;
 const MAX_POLL_MS = 100;
@@ -188,7 +188,7 @@ export class NodeProcess {
     return `${this.host}:${this.port}`;
   }
 
-  /** Also the id of the node's process group. 0 before the first start. */
+  /** The node's process id, which is also its process group id. 0 before the first start. */
   get pid(): number {
     return this.#child?.pid ?? 0;
   }
@@ -369,7 +369,7 @@ function sumOf(group: number, read: (pid: string, stat: readonly string[]) => nu
   }
 }
 
-/** Returns 0 if the process belongs to another group or has just exited. */
+/** Returns the result of `read` for one process, or 0 if the process is in another group or has just exited. */
 function ofOne(pid: string, group: number, read: (pid: string, stat: readonly string[]) => number): number {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, 'utf8');

@@ -1,6 +1,8 @@
 const CHECK_MS = 500;
 
-/** Read at startup, because installing and building can take a minute and the parent may exit in that time. */
+/**
+ * Our parent's pid. Read at startup, because the parent may exit while we install and build, which can take a minute.
+ */
 const PARENT = process.ppid;
 
 /**

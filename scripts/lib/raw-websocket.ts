@@ -21,9 +21,9 @@ export function handshake(headers: readonly string[] = [], target = '/v1/ws', ho
 }
 
 export interface FrameOptions {
-  /** Default true. */
+  /** The frame's FIN bit. Default true. */
   readonly fin?: boolean;
-  /** Default true. */
+  /** Whether the frame is masked. Default true. */
   readonly masked?: boolean;
   /** Bits 4 to 6 of the first byte. Default 0. */
   readonly reserved?: number;

@@ -20,7 +20,7 @@ export function parseFlags<const F extends Flags>(args: readonly string[], flags
 }
 
 interface WholeRange {
-  /** Default 1. */
+  /** The smallest allowed value. Default 1. */
   readonly min?: number;
   readonly max: number;
   /** The unit to name in the error message. Default `numbers`. */

@@ -211,12 +211,12 @@ export interface TargetReport {
   readonly name: string;
   /** Set if the node was specified by URL. */
   readonly url?: string;
-  /** Set if the harness started the nodes: the command templates, in the order they were mixed. */
+  /** The command templates that the nodes were started from, in order. Set only if the harness started the nodes. */
   readonly commands?: readonly string[];
   /** The node's X-REPRAM-Node header. */
   readonly implementation?: string;
   readonly nodeId?: string;
-  /** Set if no check could run, with the reason. */
+  /** The reason why no check could run, if that happened. */
   readonly error?: string;
   readonly checks: readonly CheckResult[];
 }
@@ -273,7 +273,7 @@ interface Output {
  */
 export class ConsoleList {
   readonly #output: Output;
-  /** In output order. */
+  /** The sections, in the order they are printed. */
   readonly #sections: Section[] = [];
 
   constructor(output: Output) {

@@ -6,7 +6,7 @@ import { hostOf } from '../lib/raw-websocket.js';
 
 export interface Exchange {
   readonly method?: string;
-  /** Sent verbatim, without normalisation. */
+  /** The request path. It is sent verbatim, without normalisation. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | string;

@@ -36,7 +36,10 @@ interface SoloRun {
   readonly environment?: Readonly<Record<string, string>>;
 }
 
-/** A node given by `--node` runs all of these in order, so checks that may leave bogus members behind come late. */
+/**
+ * Order matters: with `--node`, all of these run against the same node. Checks that may leave bogus members behind
+ * therefore come late.
+ */
 const SOLO_RUNS: readonly SoloRun[] = [
   { about: 'clients', groups: [identityGroup, headersGroup, valuesGroup, ttlGroup, keysGroup] },
   { about: 'peers', groups: [joiningGroup, writesGroup, deliveriesGroup] },
@@ -52,7 +55,7 @@ const SINGLE_GROUPS: readonly Group<Subject>[] = SOLO_RUNS.flatMap(({ groups }) 
 
 const LIST_GROUPS: readonly Group<ListBench>[] = [signingGroup, verifyingGroup, publishingGroup];
 
-/** Lanes run in parallel. Only the groups in the first lane share their nodes. */
+/** Each inner list is a lane, and lanes run in parallel. Only the check groups in the first lane share nodes. */
 const CLUSTER_LANES: readonly (readonly Group<Arena>[])[] = [
   [formationGroup, replicationGroup, overwritesGroup, enclavesGroup, idlenessGroup],
   [secretsGroup],
@@ -116,7 +119,8 @@ class Targets {
     const started = kinds.flatMap((kind) =>
       SOLO_RUNS.filter(({ groups }) => this.#selects(groups)).map((solo) => gate.pass(() => this.#runSolo(kind, solo))),
     );
-    // Other implementations sign, verify and publish lists with separate programs, which the harness has no flag for.
+    // Only repram-node gets the root list checks. Other implementations use separate programs for root lists, and the
+    // harness can't run those.
     const own = kinds.find((kind) => kind.own);
     if (own !== undefined && this.#selects(LIST_GROUPS)) started.push(this.#runLists(own));
     if (kinds.length > 0 && this.#selects(CLUSTER_LANES.flat())) started.push(this.#runCluster(kinds));
@@ -190,7 +194,7 @@ class Targets {
     }
   }
 
-  /** Runs the root list checks, using the kind's `omega` commands and a dedicated node. */
+  /** Runs the root list checks, using the implementation's `omega` commands and a dedicated node. */
   async #runLists(kind: Kind): Promise<TargetReport> {
     const name = `${kind.label}, signed root lists`;
     const section = this.#console.section(name);

@@ -12,13 +12,16 @@ export interface Change {
   readonly title: string;
   /** The variables before the change. Default: none. */
   readonly before?: VariablesOf;
-  /** The new variables for each round. A round reaches all nodes before the next one starts. */
+  /** The variables for each pass of rolling restarts. A pass covers all nodes before the next pass starts. */
   readonly rounds: readonly VariablesOf[];
-  /** For a misconfiguration: the reason for not being ready that the first changed node must report. */
+  /**
+   * Only for misconfigurations. The first changed node must report that it isn't ready, with a reason that matches this
+   * pattern.
+   */
   readonly says?: RegExp;
   /** Set if the node can't detect the problem alone, so the operator must rely on `repram-node next`. */
   readonly asksNext?: true;
-  /** An option that the change needs. The row is skipped if the node doesn't support it. */
+  /** A node option that this change needs. The change is skipped if the node doesn't support the option. */
   readonly option?: string;
 }
 

@@ -10,7 +10,7 @@ const PATIENCE_MS = 60_000;
 const LOOK_EVERY_MS = 250;
 
 interface Result {
-  /** `undefined` if the command timed out or couldn't start. */
+  /** The exit code, or `undefined` if the command timed out or couldn't start. */
   readonly code: number | undefined;
   /** Standard output and standard error, on one line. */
   readonly text: string;
@@ -46,7 +46,10 @@ export async function order(nodes: readonly DrillNode[], ...args: readonly strin
   return text;
 }
 
-/** `undefined` if the node has no cluster yet, or runs a release without cluster identities. */
+/**
+ * Returns the node's cluster id. Returns `undefined` if the node has no cluster yet, or if its release has no cluster
+ * ids.
+ */
 export async function clusterIdOf(node: DrillNode): Promise<string | undefined> {
   return (await node.json<{ cluster_id?: string | null }>('/v1/status')).cluster_id ?? undefined;
 }
@@ -62,7 +65,9 @@ export async function sharedClusterId(nodes: readonly DrillNode[]): Promise<stri
   return ids[0] ?? '';
 }
 
-/** Doesn't wait: a node that is ready must already be in the right cluster. */
+/**
+ * Checks that all nodes have this cluster id. Doesn't wait, because a ready node must already be in the right cluster.
+ */
 export async function expectClusterId(nodes: readonly DrillNode[], expected: string): Promise<void> {
   for (const node of nodes) {
     const id = await clusterIdOf(node);
@@ -70,7 +75,10 @@ export async function expectClusterId(nodes: readonly DrillNode[], expected: str
   }
 }
 
-/** Waits until `next` approves a stop on all nodes, and checks that they all have this `cluster_id`. */
+/**
+ * Waits until `repram-node next` reports that it is safe to stop a node, then checks that all nodes have this
+ * `cluster_id`.
+ */
 export async function expectOneCluster(nodes: readonly DrillNode[], id: string): Promise<void> {
   await order(nodes, 'next', '--wait', `${PATIENCE_MS / 1000}s`);
   await expectClusterId(nodes, id);

@@ -36,7 +36,7 @@ export class RolledCluster {
   /** The nodes that a load balancer sends clients to. */
   readonly #serving = new Set<DrillNode>();
 
-  /** @param common variables for every node */
+  /** @param common environment variables for every node */
   constructor(stage: Stage, common: Variables) {
     this.#stage = stage;
     this.#common = { REPRAM_LOG_LEVEL: 'warn', REPRAM_PEERS: endpoints(stage.places), ...common };

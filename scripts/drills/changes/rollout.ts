@@ -2,13 +2,16 @@ import type { Change, Variables } from './changes.js';
 import type { RolledCluster } from './rolled-cluster.js';
 import { type Tally, type Terms, Trial } from './trial.js';
 
-/** The result of one row of the drill. */
+/** The result of one change or scenario, shown as a row in the drill's report. */
 export interface Outcome extends Tally {
   readonly change: Pick<Change, 'name' | 'says'>;
   readonly terms: Terms;
   /**
-   * Set if the rollout stopped at a node that wasn't ready in time. `at` is `round.node`, `said` is the node's reason,
-   * and `saidAgain` is its reason if it still wasn't ready after the rollback.
+   * Set if the rollout stopped because a node wasn't ready in time.
+   *
+   * - `at`: the pass and the node, as `round.node`.
+   * - `said`: the reason that the node reported.
+   * - `saidAgain`: the reason after the rollback, if the node still wasn't ready.
    */
   readonly stopped?: { readonly at: string; readonly said: string; readonly saidAgain: string | undefined };
   /** The scenario's first failed expectation, and the last log lines of its nodes. */
@@ -44,10 +47,10 @@ async function goThrough(change: Change, cluster: RolledCluster, terms: Terms): 
 }
 
 /**
- * Returns whether a row passed. No value may be lost, and at most one second's worth of writes may fail. A correct
- * change must reach all nodes. A wrong change must stop at the first node that it cuts off; that node must report why,
- * and recover after a rollback. A wrong change also passes if the other nodes compensate for it, so that no node is cut
- * off.
+ * Returns whether a change passed. No value may be lost, and at most one second's worth of writes may fail.
+ *
+ * A correct change must reach all nodes. A misconfiguration must stop the rollout at the first node that it cuts off.
+ * That node must report why, and must recover after a rollback. A misconfiguration also passes if no node is cut off.
  */
 export function isAsItShouldBe({ change, terms, lost, failed, stopped, fault }: Outcome): boolean {
   if (fault !== undefined || lost > 0 || failed > terms.rate) return false;

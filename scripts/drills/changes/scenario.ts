@@ -5,11 +5,11 @@ import { ADMIN } from './operator.js';
 import type { Outcome } from './rollout.js';
 import { type Terms, Trial } from './trial.js';
 
-/** A row of the `changes` drill that has its own steps and expectations. */
+/** A case of the `changes` drill that has its own steps and expectations. */
 export interface Scenario {
   readonly name: string;
   readonly title: string;
-  /** Returns the reason to skip this row, if there is one. */
+  /** Returns the reason to skip this scenario, if there is one. */
   whyLeftOut?(): string | undefined | Promise<string | undefined>;
   /** The nodes' addresses. Default: free ports of 127.0.0.1. */
   places?(nodes: number): readonly Place[] | Promise<readonly Place[]>;

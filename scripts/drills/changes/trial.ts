@@ -30,7 +30,7 @@ export const KEPT = 'kept-';
 /** How long the nodes get to converge at the end. */
 const SETTLE_MS = 10_000;
 
-/** One row of the drill on one cluster: the nodes, their values and the write load. */
+/** One run of a change or scenario: the cluster, its stored values and the write load. */
 export class Trial {
   readonly terms: Terms;
   readonly stage: Stage;
@@ -46,9 +46,9 @@ export class Trial {
   }
 
   /**
-   * Doesn't start any nodes.
+   * Sets up a trial without starting any nodes.
    *
-   * @param common variables for every node
+   * @param common environment variables for every node
    */
   static async open(terms: Terms, common: Variables, places?: readonly Place[]): Promise<Trial> {
     return new Trial(terms, await Stage.open(terms.nodes, places), common);

@@ -40,8 +40,8 @@ interface Run {
 
 const RETURN_TIMEOUT_MS = 120_000;
 /**
- * Pause between runs, so that member state converges. Up to PHASE_MS is added at random, so that faults hit all phases
- * of the probe period.
+ * The pause between runs, which lets membership converge. A random delay of up to `PHASE_MS` is added, so that faults
+ * land at different points in the probe cycle.
  */
 const SETTLE_MS = 1500;
 const PHASE_MS = 1000;
@@ -142,7 +142,10 @@ export const stop: Drill = loopbackAbsence(
 );
 
 const EVICTED_WITHIN_MS = 10_000;
-/** A request over TCP needs about six packets to arrive in time, so most requests fail at 30% packet loss. */
+/**
+ * The eviction time limit under packet loss. It is long because a TCP request takes about six packets, so most requests
+ * fail at 30% loss.
+ */
 const EVICTED_WITHIN_LOSSY_MS = 90_000;
 const TIMEOUT_MS = 90_000;
 

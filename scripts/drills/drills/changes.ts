@@ -14,7 +14,10 @@ import type { Drill, Options } from '../options.js';
 
 type Row = Change | Scenario;
 
-/** How long the operator waits for a node. Must exceed the 30 s that a node waits for unresponsive members. */
+/**
+ * How long to wait for a node to become ready. Must exceed 30 s, because a node waits that long for unresponsive
+ * members.
+ */
 const PATIENCE_MS = 60_000;
 
 const HEAD = ['change', 'nodes', 'verdict', 'lost', 'failed', 's', 'stopped at', 'reason'];

@@ -7,12 +7,12 @@ import type { Drill } from '../options.js';
 
 const MINUTE_MS = 60_000;
 const LOOK_MS = 20;
-/** Long enough for a surplus manager to step down, and for any late duplicate to be started. */
+/** How long to wait after healing, so that a surplus manager can step down and any late duplicate can appear. */
 const SETTLE_MS = 10_000;
 /** How many groups heal in parallel. They spend most of their time waiting. */
 const WIDTH = 3;
 
-/** Which slots of a group survive, and what goes wrong while the other managers are replaced. */
+/** A test case: which managers survive, and what goes wrong while the others are replaced. */
 interface Case {
   readonly title: string;
   readonly size: number;
@@ -25,7 +25,7 @@ interface Case {
 
 interface Healed {
   readonly completeMs: number | undefined;
-  /** How many more managers were started than were missing. */
+  /** The number of managers started, minus the number that needed replacing. */
   readonly surplus: number;
   /** The difference between the actual and desired number of managers, after the group has settled. */
   readonly excess: number;
@@ -36,7 +36,10 @@ function left(size: number, ...survivors: readonly number[]): Case {
   return { title: `${size} managers, ${places} left: healed`, size, survivors };
 }
 
-/** Every set of survivors in a group of three, and one set of each size in a group of five. */
+/**
+ * For three managers, tests every combination of survivors. For five managers, tests one case each with 1 to 4
+ * survivors.
+ */
 const CASES: readonly Case[] = [
   ...[[1], [2], [3], [1, 2], [1, 3], [2, 3]].map((survivors) => left(3, ...survivors)),
   ...[[5], [2, 4], [1, 3, 5], [2, 3, 4, 5]].map((survivors) => left(5, ...survivors)),
@@ -99,7 +102,7 @@ export const heal: Drill = healing(
   { what: 'surplus', title: 'surplus managers started' },
 );
 
-/** Uses short timeouts by default, because a hanging provisioner costs a full timeout. */
+/** Uses short timeouts by default, because the drill has to wait for a hanging provisioner to time out. */
 export const healDisturbed: Drill = healing(
   { name: 'heal-disturbed', title: '3 of 5 managers are killed, and something goes wrong while they are replaced' },
   DISTURBANCES,

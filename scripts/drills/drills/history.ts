@@ -19,7 +19,7 @@ export const history: Drill = {
     progress(`seed ${seed}`);
     const network = isInside() ? new NamespaceNetwork(nodes) : undefined;
     const places = network?.places ?? (await loopbackPlaces(nodes));
-    // Nodes in network namespaces aren't reached over loopback, so `next` needs a token.
+    // Nodes in network namespaces aren't reached over loopback, so `repram-node next` needs an admin token.
     const adminToken = randomUUID();
     const variables = {
       REPRAM_MIN_TTL: '1',

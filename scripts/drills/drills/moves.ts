@@ -28,7 +28,7 @@ interface Group {
   readonly members: readonly { readonly logical_id: string; readonly node_id: string | null; readonly state: string }[];
 }
 
-/** The state of a migration, and the problems that remain before the cluster has settled. */
+/** The state of a migration, plus any signs that the cluster hasn't settled yet. */
 interface Standing {
   /** `undefined` if no migration is known. */
   readonly move: Move | undefined;
@@ -145,7 +145,7 @@ export class MovingCluster {
     return { move, leftOver };
   }
 
-  /** Lists the ways in which a node's view differs from the expected one. */
+  /** Lists the differences between what a node reports and what it should report. */
   async #objectionsOf(node: DrillNode, stay: readonly DrillNode[], holder: DrillNode): Promise<readonly string[]> {
     const others = stay.filter((other) => other !== node);
     try {
@@ -168,7 +168,7 @@ export class MovingCluster {
     }
   }
 
-  /** Returns the ids of all nodes that `node` lists as alive in the slot. */
+  /** Returns the ids of the live nodes that hold the migrated slot, according to `node`. */
   async #holderBy(node: DrillNode): Promise<string> {
     const { members } = await node.json<Group>(`/v1/cluster/groups/${GROUP}`);
     const holders = members.filter(({ logical_id: id, state }) => id === `L${PLACE}` && state === 'alive');
@@ -210,7 +210,7 @@ const CASES = [...casesAt('target', PHASES), ...casesAt('source', ['LeadershipTr
 
 interface Outcome {
   readonly end: string;
-  /** Measured from the victim's restart. */
+  /** How long the cluster took to settle after the killed node was restarted. */
   readonly settledMs: number | undefined;
   readonly leftOver: readonly string[];
   /** Acknowledged writes that are missing on the worst node. */
@@ -309,7 +309,7 @@ const SETTLE_MS = 10_000;
 const KIB = 1024;
 
 interface Run {
-  /** Measured from the target's start. The migration is requested right after that. */
+  /** Time from the target node's start until the data was copied. The migration is requested right after the start. */
   readonly copiedMs: number | undefined;
   readonly doneMs: number | undefined;
   readonly copiedKib: number;

@@ -16,24 +16,25 @@ const AFTER_PATH_MS = 1000;
 const TIMEOUT_MS = 90_000;
 
 /**
- * When the isolated node's network comes back, relative to the recovery cycle that its last eviction started.
+ * When the isolated node's network is restored. Intervals count from the start of the node's recovery cycle, which
+ * begins when it evicts its last peer.
  *
  * - `eviction`: at a random time in the first interval.
- * - `tick`: at a random time in the second interval. By then the node has backed off, and the next tick triggers a
- *   retry.
+ * - `tick`: at a random time in the second interval. By then the node has backed off, and retries at its next timer
+ *   tick.
  */
 type Return = 'tick' | 'eviction';
 
 interface Run {
   /**
-   * Time until the isolated node and the new nodes list each other, measured from the next tick and from the network's
-   * return.
+   * How long the isolated node and the new nodes took to list each other. `sinceTickMs` counts from the next recovery
+   * timer tick, and `sincePathMs` from when the network was restored.
    */
   readonly sinceTickMs: number | undefined;
   readonly sincePathMs: number | undefined;
   /** Recovery cycles that the isolated node started after the cut. */
   readonly cycles: number;
-  /** Repeated join events between the isolated node and the new nodes, in either direction. */
+  /** The number of duplicate join events that the isolated node and the new nodes reported about each other. */
   readonly duplicates: number;
 }
 
@@ -121,7 +122,7 @@ async function returnPath(scene: Scene, cutMs: number, when: Return): Promise<Ru
   ]);
   const sincePathMs = longest([...seen, sees]);
   const toTickMs = TICK_MS - ((pathMs - lost.upMs) % TICK_MS);
-  // Wait for a second cycle or a duplicate join to show up.
+  // Wait a little, in case the node starts a second recovery cycle or reports a duplicate join.
   await delay(TICK_MS / 10);
   return {
     sinceTickMs: sincePathMs === undefined ? undefined : Math.max(0, sincePathMs - toTickMs),

@@ -13,11 +13,11 @@ const ATTACHED_WITHIN_MS = 1000;
 const TIMEOUT_MS = 30_000;
 const POLL_MS = 5;
 const REFUSED = 69;
-/** Delays the root list until the node's retry backoff has grown to seconds. */
+/** How long the root list is withheld, so that the node's retry backoff grows to seconds. */
 const LATE_MS = 4000;
 /**
- * Corrupted records offered to a node per run, each with one bit flipped. Must be below the node's limit on records per
- * source.
+ * The number of corrupted root list records served per run, each with one bit flipped. Must be below the number of
+ * records that a node accepts from one source.
  */
 const TURNED = 12;
 const LIFETIME_S = 3600;
@@ -26,9 +26,9 @@ interface Run {
   readonly freshMs: number | undefined;
   readonly cachedMs: number | undefined;
   readonly silentMs: number | undefined;
-  /** Time from the response with the root list until the transient is attached. */
+  /** How long the transient took to attach after the root list was served. */
   readonly attachedMs: number | undefined;
-  /** The number of starts with an expired cache that didn't fail as they should. */
+  /** How many times a node with an expired root list cache should have refused to start, but didn't. */
   readonly notRefused: number;
   readonly turnedTaken: number;
 }

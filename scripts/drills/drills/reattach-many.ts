@@ -18,8 +18,8 @@ function residentKiB(nodes: readonly DrillNode[]): Promise<number> {
 }
 
 /**
- * Total memory in use: resident memory after a garbage collection, minus free heap space. Counting the free space could
- * hide later allocations.
+ * Total memory in use: resident memory after a garbage collection, minus free heap space. Free space is excluded
+ * because later allocations could fill it without raising the total.
  */
 function heldKiB(nodes: readonly DrillNode[]): Promise<number> {
   const collect = (): void => {
@@ -61,9 +61,11 @@ interface Memory {
 
 interface Run extends Memory {
   readonly backMs: number | undefined;
-  /** Children of the busier survivor, divided by an even share. */
+  /**
+   * How unevenly children are spread over the two surviving substrates: the larger child count divided by the average.
+   */
   readonly crowding: number;
-  /** Extra attachments, beyond one for each child that lost its parent. */
+  /** The number of unnecessary reattachments. Each child that lost its parent should reattach exactly once. */
   readonly needless: number;
 }
 

@@ -231,7 +231,7 @@ function figuresOf({ verb, target, takes }: Loss, runs: readonly Run[], lost: Lo
       most: SHOWN_WITHIN_MS,
     }),
     figureOf('acknowledged writes to the transient missing on a node at the end', '', lost.own, NONE),
-    // Losing all substrates at once may lose their most recent writes, so there is no target in that case.
+    // If all substrates die at once, their most recent writes may be lost, so that case has no pass/fail limit.
     figureOf(
       'acknowledged writes to substrates missing on a node at the end',
       '',

@@ -14,8 +14,9 @@ interface Reading {
 }
 
 /**
- * Divides the median memory in the last quarter of a run by the median in the second quarter, when the load has reached
- * a steady state. Medians smooth out garbage collection. Returns NaN if either quarter has no reading.
+ * Returns the memory growth: the median of the run's last quarter divided by the median of its second quarter. The load
+ * is steady by the second quarter, and medians smooth out garbage collection. Returns NaN if either quarter has no
+ * reading.
  */
 function growthOf(readings: readonly Reading[]): number {
   const between = (from: number, to: number): number =>
@@ -25,8 +26,8 @@ function growthOf(readings: readonly Reading[]): number {
 
 const NODES = 3;
 /**
- * Time until values expire about as fast as they are written. Before that, a node accepts more writes than it can
- * sustain.
+ * Warm-up before measuring the peak write rate. Until values expire as fast as they are written, the rate is higher
+ * than a node can sustain.
  */
 const PEAK_WARM_UP_MS = 60_000;
 const PEAK_MS = 15_000;
@@ -42,13 +43,15 @@ const CATCH_UP_MS = 120_000;
 const LOOK_EVERY_MS = 1000;
 /** Keys read from each node per check. */
 const SAMPLE = 100;
-/** After a kill, the other nodes are checked for all writes made within this time before the kill. */
+/**
+ * When a node is killed, the other nodes must have every write acknowledged in this many milliseconds before the kill.
+ */
 const LAST_WORDS_MS = 500;
 const GROWTH = 1.15;
 const NAMED_FAULTS = 10;
 const MIB = 2 ** 20;
 const MINUTE_MS = 60_000;
-/** Large enough that writes to the same key never overlap. */
+/** Determines how many keys the peak-rate test uses. Large enough that writes to the same key never overlap. */
 const PEAK_KEYS_A_SECOND = 10_000;
 
 /** When nodes are killed and restarted, as fractions of the run. The first node stays up. */

@@ -20,14 +20,14 @@ const DISTURBED_EVERY_MS = 2000;
 const KILLED_MS = 500;
 const STOPPED_MS = 1500;
 /**
- * Disturbances come in rounds of ROUND. The last node is cut off at step CUT_AT and reconnected at step BACK_AT. No
- * other fault is injected at BACK_AT, because a node has just been killed, and losing two nodes at once could cost the
- * voters their majority.
+ * Disturbances repeat in cycles of `ROUND` steps. The last node is cut off at step `CUT_AT` and reconnected at step
+ * `BACK_AT`. No other fault is injected at `BACK_AT`, because the previous step killed a node. With two nodes down, the
+ * voters could lose their majority.
  */
 const ROUND = 6;
 const CUT_AT = 3;
 const BACK_AT = 5;
-/** At every nth disturbance, a worker is killed and replaced. */
+/** The number of disturbances between worker kills. Each killed worker is replaced. */
 const WORKER_KILLED_EVERY = 5;
 /** The workers give up after this many disturbances in a row without a finished task. */
 const MOST_IN_VAIN = 20;
@@ -127,7 +127,7 @@ async function stop(victim: DrillNode | undefined): Promise<void> {
   victim?.signal('SIGCONT');
 }
 
-/** Compares the workers' records with each other and with the stored marks. */
+/** Compares the workers' records with each other, and with the "done" marks stored in the cluster. */
 async function verdict(
   nodes: readonly DrillNode[],
   count: number,
@@ -140,7 +140,7 @@ async function verdict(
   await concurrently(count, READERS, async (task) => {
     const mark = await markOf(nodes[task % nodes.length] as DrillNode, task);
     if (mark === undefined) left.push(task);
-    // A killed worker may have written a mark without seeing the response.
+    // It is fine if no worker recorded this task as done: a worker may have been killed before it saw the response.
     else if (tooLate.has(mark) || (done.has(task) && !done.get(task)?.includes(mark))) foreign.push(task);
   });
   const wrong = [

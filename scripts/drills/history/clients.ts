@@ -4,17 +4,25 @@ import type { Choices } from './choices.js';
 import type { Recorder } from './recorder.js';
 
 const CLIENTS = 4;
-/** A client starts a step every 35 ms on average, without waiting for the previous step. */
+/**
+ * The maximum random pause between a client's steps, so 35 ms on average. The client doesn't wait for the previous step
+ * to finish.
+ */
 const MAX_PAUSE_MS = 70;
-/** Limits how many requests pile up at a paused node, because each unanswered write widens the checker's search. */
+/**
+ * Limits how many requests pile up at a paused node. Each unanswered write makes the history more expensive to check.
+ */
 const MAX_STEPS_PER_NODE = 4;
-/** Clients move on to fresh keys this often, to keep the checker's search small. */
+/** Clients switch to fresh keys this often, because short histories are cheaper to check. */
 const ROTATE_MS = 3000;
 const KEYS_PER_FAMILY = 2;
-/** How many rotations a `reread` may go back. Rereads show whether a value survived the last fault. */
+/**
+ * A `reread` reads an older key, to see if its value survived the last fault. This is how many key rotations it may go
+ * back.
+ */
 const MAX_LOOK_BACK = 4;
 const TTL_SECONDS = 60;
-/** One conditional write in ten expires while its key is still in use. */
+/** One conditional write in ten gets a TTL of 1 s, so that it expires while clients are still using the key. */
 const CONDITIONAL_TTLS: readonly number[] = [1, ...Array<number>(9).fill(TTL_SECONDS)];
 const MAX_RACE_OFFSET_MS = 3;
 
@@ -25,7 +33,10 @@ const CONDITIONAL: readonly Action[] = [
   ...(['create', 'create', 'replace', 'replace', 'replace', 'delete', 'delete any'] as const),
 ];
 
-/** The actions for each family of keys. A repeated action is more likely. */
+/**
+ * The actions that clients choose from, for each kind of key. An action that is listed several times is chosen more
+ * often.
+ */
 const ACTIONS = {
   conditional: CONDITIONAL,
   mixed: [...CONDITIONAL, 'put', 'put', 'race', 'race', 'race'],
@@ -39,7 +50,7 @@ interface Step {
   readonly ttlSeconds: number;
   /** The node that receives the plain write in a race. */
   readonly rival: DrillNode;
-  /** How much later the plain write of a race starts than the conditional write. May be negative. */
+  /** The delay between the conditional write and the plain write in a race. Negative if the plain write goes first. */
   readonly offsetMs: number;
 }
 
@@ -47,7 +58,7 @@ interface Step {
 export class Clients {
   readonly #cluster: Cluster;
   readonly #recorder: Recorder;
-  /** Bounded by `MAX_STEPS_PER_NODE`. */
+  /** The steps in progress. At most `MAX_STEPS_PER_NODE` per node. */
   readonly #running = new Map<Step, Promise<unknown>>();
 
   constructor(cluster: Cluster, recorder: Recorder) {

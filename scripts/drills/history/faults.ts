@@ -13,9 +13,11 @@ export interface Scene {
   readonly victim: DrillNode;
   /** The fault's sequence number in the run, used to give each fault its own keys. */
   readonly number: number;
-  /** Waits until `next` approves a stop on all nodes. Returns false on timeout. */
+  /** Waits until `repram-node next` reports on every node that it is safe to stop a node. Returns false on timeout. */
   untilNext(): Promise<boolean>;
-  /** Reports that conditional writes failed although `next` had approved the stop. */
+  /**
+   * Reports that conditional writes failed after a node was stopped, although `repram-node next` said that was safe.
+   */
   onBlocked(stopped: DrillNode): void;
 }
 
@@ -29,9 +31,12 @@ const TTL_SECONDS = 60;
 /** Some outages end before the other nodes notice them, and some after the node was marked dead. */
 const OUTAGES_MS: readonly number[] = [300, 1000, 2000, 4000, 9000];
 const EARLY_READ_EVERY_MS = 5;
-/** How long the early reads continue after the restarted node is up. */
+/** How long to keep reading from a restarted node after it is up. */
 const EARLY_READS_MS = 300;
-/** Generous, because a busy machine must not look like a blocked cluster. A real block lasts a minute or more. */
+/**
+ * The cluster counts as blocked after this long. The limit allows for a busy machine, and a real block lasts a minute
+ * or more.
+ */
 export const BLOCKED_MS = 10_000;
 
 const ABSENCE_MS = 105_000;
@@ -71,7 +76,10 @@ async function crashAfterWrite({ recorder, victim, number }: Scene): Promise<voi
   }
 }
 
-/** Tests that `next` can be trusted: after a crash, kills a second node as soon as `next` approves. */
+/**
+ * Tests that `repram-node next` can be trusted. After a crash, kills a second node as soon as the command says that is
+ * safe.
+ */
 async function crashAfterNext(scene: Scene): Promise<void> {
   const { cluster, choices, victim } = scene;
   const second = choices.oneOf(cluster.without(victim));
@@ -114,8 +122,8 @@ function briefly(outage: Outage): Fault['apply'] {
 }
 
 /**
- * Keeps the victim away while its long-lived values are overwritten by short-lived ones. By the time it returns, the
- * newer values have long expired.
+ * Keeps one node unreachable while its long-lived values are overwritten by short-lived ones. The node comes back long
+ * after the newer values have expired.
  */
 async function longAbsence(scene: Scene): Promise<void> {
   const { cluster, network, recorder, choices, victim, number } = scene;

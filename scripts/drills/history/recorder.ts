@@ -14,12 +14,15 @@ export interface Tagged {
 
 type Outcome = RegisterChange['outcome'];
 
-/** `refused`: the connection was refused, so no node saw the request. `lost`: a timeout or a broken connection. */
+/**
+ * A response, or the reason why there was none. `refused` means that no node saw the request. `lost` means a timeout or
+ * a broken connection.
+ */
 type Reply = Answer | 'refused' | 'lost';
 
 type Change = Pick<RegisterChange, 'needs' | 'isPlain'> & {
   readonly headers?: Readonly<Record<string, string>>;
-  /** Omitted for a delete. */
+  /** The value's TTL. Omitted for a delete. */
   readonly ttlSeconds?: number;
 };
 
@@ -37,7 +40,10 @@ export class Recorder {
   readonly #operations: RegisterOperation[] = [];
   readonly #valuesByTag = new Map<string, string>();
   readonly #lastSeen = new Map<string, Tagged>();
-  /** A 412 response contains only a tag. The value is looked up at the end, because a later response may reveal it. */
+  /**
+   * The entity tag from each 412 response. Tags are mapped to values at the end of the run, because the value may only
+   * appear in a later response.
+   */
   readonly #foundTags = new Map<RegisterOperation, string>();
   #valuesWritten = 0;
 
@@ -46,7 +52,7 @@ export class Recorder {
     return performance.now() - this.#startedMs;
   }
 
-  /** Sorted by the time they were sent. */
+  /** All recorded operations, sorted by the time they were sent. */
   get operations(): readonly RegisterOperation[] {
     const resolved = this.#operations.map((operation) => {
       const tag = this.#foundTags.get(operation);

@@ -6,11 +6,11 @@ import type { Choices } from './choices.js';
 import { BLOCKED_MS, type Fault, LONG_ABSENCE, PARTITION, PROCESS_FAULTS, type Scene } from './faults.js';
 
 const NEXT_TIMEOUT_MS = 60_000;
-/** Poll often, because a premature approval may be unsafe for only a moment. */
+/** Poll `repram-node next` often, because it might wrongly approve stopping a node for only a moment. */
 const NEXT_EVERY_MS = 10;
 const MIN_CALM_MS = 500;
 const MAX_CALM_MS = 2000;
-/** Shorter runs have no room for a long absence. */
+/** The minimum run length for the long-absence fault. Shorter runs skip that fault. */
 const LONG_RUN_MS = 180_000;
 
 interface Setup extends Pick<Scene, 'cluster' | 'network' | 'recorder'> {
@@ -20,7 +20,9 @@ interface Setup extends Pick<Scene, 'cluster' | 'network' | 'recorder'> {
   readonly print: Progress;
 }
 
-/** Applies one fault at a time, and waits after each until `next` approves a stop on all nodes. */
+/**
+ * Applies one fault at a time. After each fault, waits until `repram-node next` reports that it is safe to stop a node.
+ */
 export class Schedule {
   readonly #setup: Setup;
   /** Never trimmed, because a run is finite. The same goes for `#waitsMs`. */
@@ -35,7 +37,8 @@ export class Schedule {
   /** Stops early if the cluster is stuck, because another fault could then take away its majority. */
   async run(choices: Choices): Promise<void> {
     const { recorder, durationMs } = this.#setup;
-    // This can take 30 s if the nodes started as two clusters and merged, so it doesn't count towards the duration.
+    // This wait doesn't count towards the run's duration. It can take 30 s if the nodes started as two clusters and had
+    // to merge.
     await this.#untilNext();
     const endMs = recorder.nowMs + durationMs;
     for (const fault of this.#faults(choices)) {
@@ -96,7 +99,7 @@ export class Schedule {
     return tookMs !== undefined;
   }
 
-  /** Returns one line for each node on which `next` doesn't approve a stop. */
+  /** Returns one line for each node on which `repram-node next` reports that it isn't safe to stop a node. */
   async #objections(): Promise<readonly string[]> {
     const { cluster, adminToken } = this.#setup;
     const headers = { Authorization: `Bearer ${adminToken}` };

@@ -6,7 +6,10 @@ import type { Progress } from '../options.js';
 /** A value may expire this much early, because a restarted node's clock differs slightly from the cluster's. */
 const EARLY_MS = 100;
 const MAX_GIVEN_UP_SHARE = 0.1;
-/** Applies separately to reads and to successful conditional writes. A healthy run has over ten times this rate. */
+/**
+ * The minimum rate of checked reads, and also of successful conditional writes. A healthy run exceeds it more than
+ * tenfold.
+ */
 const MIN_JUDGED_PER_SECOND = 1;
 const SHOWN_PER_FAMILY = 2;
 

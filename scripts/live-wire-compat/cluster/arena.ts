@@ -32,8 +32,8 @@ export class Arena {
   }
 
   /**
-   * Returns the main cluster, starting it on first use. It has at least three nodes of alternating kinds, and each
-   * lists all the others.
+   * Returns the main cluster, starting it on first use. It has at least three nodes, which alternate between the
+   * implementations and all list each other.
    */
   main(): Promise<Cluster> {
     this.#main ??= this.#formMain();
@@ -46,7 +46,7 @@ export class Arena {
     return cluster?.nodes ?? [];
   }
 
-  /** Time from when the main cluster's last node became healthy until all nodes listed each other. */
+  /** How long the main cluster's nodes took to discover each other, measured from when the last node became healthy. */
   get formedMs(): number {
     return this.#formedMs;
   }
@@ -63,7 +63,10 @@ export class Arena {
     return kind;
   }
 
-  /** Whether deviations count as failures for this kind: always for repram-node, and for others only with --strict. */
+  /**
+   * Whether deviations count as failures for this implementation: always for repram-node, and for others only with
+   * --strict.
+   */
   isStrictFor(kind: Kind): boolean {
     return this.options.strict || kind.own;
   }
@@ -114,7 +117,7 @@ export class Arena {
   }
 }
 
-/** Returns each kind once, in command-line order. */
+/** Returns each node implementation once, in command-line order. */
 export function distinctKinds(arena: Arena): readonly Kind[] {
   return [...new Set(arena.options.kinds)];
 }

@@ -23,11 +23,14 @@ interface CrashTrial {
   readonly victim: KindNode;
   readonly evictions: readonly { readonly by: KindNode; readonly afterMs: number | undefined }[];
   readonly writes: readonly { readonly on: KindNode; readonly status: number; readonly elapsedMs: number }[];
-  /** Time from when the node was healthy again until all nodes listed each other, or the error if they didn't. */
+  /**
+   * How long the nodes took to list each other after the restarted node became healthy. An error message if they never
+   * did.
+   */
   readonly rejoinedMs: number | string;
-  /** Whether a write on a survivor after the restart was readable on every node. */
+  /** Whether a value written to a surviving node after the restart could be read on every node. */
   readonly isServed: boolean;
-  /** Whether the restarted node had a value written during its downtime within five seconds. */
+  /** Whether the restarted node caught up within five seconds on a write that it missed while down. */
   readonly caughtUp: boolean;
 }
 
@@ -150,8 +153,8 @@ interface IdleSample {
   readonly seconds: number;
   readonly cluster: readonly IdleNode[];
   /**
-   * Two-node clusters that pair the first kind with each other kind. Each node has one peer, which is fewer than
-   * replication - 1. That condition triggers the message storm between older nodes.
+   * Two-node clusters, each pairing the first implementation with one of the others. Older nodes flood each other with
+   * messages if they have fewer than `replication - 1` peers, as they do here.
    */
   readonly pairs: readonly (readonly IdleNode[])[];
   /** Messages per second that each node sent to a passive observer in another enclave. */

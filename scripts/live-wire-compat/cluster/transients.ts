@@ -40,7 +40,7 @@ export class TransientBench {
   readonly #arena: Arena;
   readonly #settings: BenchSettings;
   readonly #cluster: Cluster;
-  /** Stays small: a check opens only two or three. */
+  /** The fake parents. The list stays small, because a check opens only two or three. */
   readonly #parents: ParentRecorder[] = [];
 
   constructor(arena: Arena, kind: Kind, settings: BenchSettings = {}) {

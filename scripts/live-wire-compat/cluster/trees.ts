@@ -21,14 +21,17 @@ import { type Arena, distinctKinds, sumUp } from './arena.js';
 import type { Cluster, Kind, KindNode } from './nodes.js';
 import { TransientBench } from './transients.js';
 
-/** The tree roles that a kind supports: `true`, or the reason why it can't take the role. */
+/** The tree roles that an implementation supports. Each field is `true`, or the reason why the role isn't supported. */
 interface Modes {
   readonly kind: Kind;
   readonly parent: true | string;
   readonly transient: true | string;
 }
 
-/** Three substrates with a transient attached to the first, or the reason why that tree can't be built. */
+/**
+ * Three substrates, with a transient attached to the first. `planted` holds an error message if this tree can't be
+ * built.
+ */
 interface Tree {
   readonly parentKind: Kind;
   readonly childKind: Kind;
@@ -45,7 +48,7 @@ interface Planted {
 const SUBSTRATES = 3;
 const WRITE_MS = 20_000;
 
-/** Probes which roles each kind supports. */
+/** Finds out which tree roles each node implementation supports. */
 const modesOfKinds = remembered((arena: Arena): Promise<readonly Modes[]> => {
   const modes = distinctKinds(arena).map(async (kind): Promise<Modes> => {
     const [parent, transient] = await Promise.all([canBeParent(arena, kind), canBeTransient(arena, kind)]);
@@ -79,7 +82,7 @@ async function canBeTransient(arena: Arena, kind: Kind): Promise<true | string> 
   }
 }
 
-/** Builds one tree for every combination of parent kind and transient kind. */
+/** Builds one tree for every combination of parent implementation and transient implementation. */
 const plantTrees = remembered(async (arena: Arena): Promise<readonly Tree[]> => {
   const modes = await modesOfKinds(arena);
   return Promise.all(modes.flatMap((parent) => modes.map((child) => plant(arena, parent, child))));
@@ -163,8 +166,8 @@ function backText(backMs: number): string {
 }
 
 /**
- * Checks that writes on each substrate reach the transient. One miss is only a deviation, because some older nodes
- * don't forward their own clients' writes to their children.
+ * Checks that writes on each substrate reach the transient. If only one substrate fails, that is reported as a
+ * deviation: some older nodes don't forward client writes to their children.
  */
 async function whoReaches(
   arena: Arena,

@@ -162,7 +162,10 @@ export class ListBench {
   }
 }
 
-/** An unreachable joiner. It needs no cleanup: the node evicts it or is stopped first. */
+/**
+ * A fake node that asks to join but can't be reached. It needs no cleanup, because the node under test evicts it or is
+ * stopped first.
+ */
 const JOINER = { node_id: 'wire-compat-joiner', address: '127.0.0.1', gossip_port: 1, http_port: 1 };
 
 /** Adapts a running node for the root list checks. */

@@ -88,7 +88,7 @@ function* turned(line: string): Generator<readonly [number, string]> {
   }
 }
 
-/** Signed lines that each break one syntax rule. */
+/** Signed root lists that each break one syntax rule. */
 function malformed(bench: ListBench): Readonly<Record<string, string>> {
   const content = bench.content();
   const { expires } = content;

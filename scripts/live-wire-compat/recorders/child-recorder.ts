@@ -151,7 +151,7 @@ export class ChildRecorder {
     return new ChildRecorder(options, socket);
   }
 
-  /** Sends a hello with its fields in the same order as in the recordings. `fields` overrides the defaults. */
+  /** Sends a hello with its fields in the same order as in recorded traffic. `fields` overrides the defaults. */
   hello(fields: JsonObject = {}): void {
     const { id: node_id, enclave } = this;
     const capabilities = { inbound: 'false' };
@@ -226,7 +226,10 @@ const REFUSAL_LINGER_MS = 500;
 export class ParentRecorder {
   readonly info: WireNodeInfo;
   readonly conduct: ParentConduct;
-  /** In the order they were opened. Stays small, because a recorder only lives for one check. */
+  /**
+   * The node's connections, in the order they were opened. The list stays small, because a recorder lasts for only one
+   * check.
+   */
   readonly visits: Visit[] = [];
   readonly #options: ParentOptions;
   readonly #server: Server;

@@ -26,7 +26,7 @@ const MAX_KEPT = 50_000;
 /** Records what one recorder or socket receives, in order. Only the first 50,000 entries are stored. */
 export class Inbox<Entry> {
   readonly #entries: Entry[] = [];
-  /** Stays small: only one or two checks wait at a time. */
+  /** The set stays small, because only one or two checks wait at a time. */
   readonly #waiters = new Set<Waiter<Entry>>();
 
   add(entry: Entry): void {
@@ -98,7 +98,7 @@ class AddressBook {
   readonly #urls = new Map<string, URL>();
   readonly #given = new Set<string>();
 
-  /** An advertised address never replaces one set with `give`. */
+  /** Stores a node's advertised address, unless an address was already set with `give`. */
   learn(info: WireNodeInfo): void {
     if (this.#given.has(info.id)) return;
     const host = info.address.includes(':') ? `[${info.address}]` : info.address;
@@ -140,7 +140,7 @@ export interface Received {
   readonly path: string;
   readonly raw: string;
   readonly message?: WireMessage;
-  /** Undefined if the recorder has no secret to verify with. */
+  /** Whether the request's signature is valid. Undefined if the recorder has no secret. */
   readonly signatureValid?: boolean;
 }
 

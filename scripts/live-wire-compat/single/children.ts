@@ -202,7 +202,7 @@ export const childrenGroup = group<Subject>('Children', {
 const isPut = (messageId: string) => (message: WireMessage) =>
   message.type === 'PUT' && message.message_id === messageId;
 
-/** This enclave has a single member, so its fan-out isn't random. */
+/** An enclave with a single member, so the node can't pick a random member to forward to. */
 const APART = 'tree-elsewhere';
 
 /** Waits for traffic to settle, then counts the PUTs for `key` that each child received. */

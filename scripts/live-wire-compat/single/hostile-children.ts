@@ -7,7 +7,7 @@ import type { Subject } from './subject.js';
 
 type Bytes = Uint8Array;
 
-/** More than twice the size of the largest value in base64. */
+/** A frame size that is more than twice the base64 size of the largest value. */
 const FAR_TOO_LONG = 64 * 1024 * 1024;
 
 function text(payload: Uint8Array | string): Bytes {
@@ -107,8 +107,8 @@ const hellos = (count: number) =>
   );
 
 /**
- * Tests both stages of an input in parallel, because a node waits a second for a reply to its close frame before it
- * drops the socket.
+ * Sends each input both before and after the hello. The two cases run in parallel, because a node takes a second to
+ * drop each socket while it waits for our close frame.
  */
 const hostileFrames = (inputs: readonly (readonly [string, Bytes])[]) =>
   childCheck((nursery) =>
@@ -131,7 +131,8 @@ export const childGuardsGroup = group<Subject>('Buggy and hostile children', {
       besideHonest(nursery, async (found, honest) => {
         const rival = await nursery.dial('rival', { id: honest.id });
         await noteRefusal(found, nursery.subject, rival, 'after a hello with a duplicate id');
-        // If the rival was accepted, disconnect it. Otherwise it would receive the honest child's frames.
+        // Disconnect the duplicate in case it was accepted. Otherwise it would receive frames meant for the original
+        // child.
         rival.socket.terminate();
         await rival.socket.ended;
         if (honest.socket.isOpen) return undefined;

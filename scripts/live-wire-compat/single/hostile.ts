@@ -101,7 +101,7 @@ const HOSTILE_BOOTSTRAPS: readonly Named[] = [
   ]),
 ];
 
-/** Request targets, sent on a raw socket. */
+/** Malformed or unusual request paths. They are sent on a raw socket. */
 const HOSTILE_TARGETS: readonly string[] = [
   '/v1/data/%',
   '/v1/data/%zz',
@@ -159,7 +159,7 @@ function hostileRequests(): readonly Named[] {
 
 interface Probe {
   readonly name: string;
-  /** Undefined if the connection closed without a response. */
+  /** The HTTP status, or undefined if the connection closed without a response. */
   readonly status: number | undefined;
 }
 

@@ -67,7 +67,7 @@ export const livenessGroup = group<Subject>('Liveness', {
     },
 });
 
-/** How many SYNCs about itself a node may send to a new peer: one reply and one unprompted. */
+/** How many times a node may announce itself to a new peer with a SYNC: once as a reply and once unprompted. */
 const ALLOWED_SELF_SYNCS = 2;
 const MAX_STORM_ROUNDS = 25;
 
@@ -76,7 +76,10 @@ function isSelfSync(subject: Subject): (message: WireMessage) => boolean {
     message.type === 'SYNC' && message.from === subject.nodeId && message.node_info?.id === subject.nodeId;
 }
 
-/** Imitates an older node by answering each self-announcing SYNC with its own. Returns how many the node sent. */
+/**
+ * Imitates an older node: whenever the node under test announces itself with a SYNC, replies with a SYNC. Returns the
+ * number of announcements.
+ */
 async function echoSyncs(subject: Subject, echo: Recorder): Promise<number> {
   const isSelf = isSelfSync(subject);
   let rounds = 0;
@@ -149,7 +152,8 @@ export const topologySyncGroup = group<Subject>('Topology', {
     subject,
   ) => {
     const teller = await subject.peer('teller', 'elsewhere');
-    // A node may send an unprompted SYNC at any time, so count it as a reply only if it happens twice.
+    // A single SYNC could be a coincidence, because nodes also send them unprompted. Fail only if one follows both
+    // attempts.
     const first = await tellsOf(subject, teller, 'hearsay-1');
     const second = first === 0 ? 0 : await tellsOf(subject, teller, 'hearsay-2');
     expect(first === 0 || second === 0, 'the node replied to a SYNC about a third node');
@@ -181,8 +185,8 @@ async function loseTwoPeers(subject: Subject): Promise<void> {
 }
 
 /**
- * Waits for the first probe, because a node doesn't consult others about a peer that never answered. Timing out is
- * fine: an older node may not probe this soon.
+ * Waits until the node has probed the peer once. A node only asks others about a peer that has answered before. Timing
+ * out is fine, because an older node may not probe this soon.
  */
 async function untilProbed({ timing }: Subject, { inbox }: Recorder): Promise<void> {
   await inbox.waitFor('PING', 0, timing.answerMs, ({ type }) => type === 'PING').catch(() => {});

@@ -15,7 +15,7 @@ interface ChildSettings {
 /** The children that one check attaches to the node under test. */
 export class Nursery {
   readonly subject: Subject;
-  /** Stays small: a check opens only a few. */
+  /** The list stays small, because a check attaches only a few children. */
   readonly #children: ChildRecorder[] = [];
 
   constructor(subject: Subject) {
@@ -82,8 +82,8 @@ const refusalOfChildren = remembered(async (subject: Subject): Promise<string | 
 });
 
 /**
- * How long a node may take to close a socket after bad input. Shorter than its hello and idle timeouts, so that those
- * can't be the cause of the close.
+ * How long a node may take to close a socket after bad input. Shorter than the node's hello and idle timeouts, so that
+ * a timeout can't pass the check.
  */
 const PROMPT_MS = 4000;
 
@@ -130,8 +130,8 @@ async function expectUnmoved(subject: Subject, child: ChildRecorder): Promise<vo
 }
 
 /**
- * Checks the signatures of frames from a node with a secret. Each frame must be valid over the raw bytes or the
- * re-serialised payload, and should be valid over both.
+ * Checks the signatures of frames from a node with a secret. A signature may cover the raw bytes or the re-serialised
+ * payload. Matching neither fails the check, and matching only one is reported as a deviation.
  */
 export function noteSignatures(found: Deviations, frames: readonly WireFrame[]): void {
   for (const { type, signature } of frames) {

@@ -112,7 +112,7 @@ export const signaturesGroup = group<Subject>('Signatures', {
     },
 });
 
-/** Makes a child check that is skipped if the node has no secret. */
+/** Wraps a check of child connections so that it is skipped if the node has no secret. */
 const signedCheck = (run: ChildRun): Run<Subject> => withSecret(childCheck(run));
 
 export const childSignaturesGroup = group<Subject>('Frame signatures', {

@@ -24,7 +24,7 @@ export interface SubjectOptions {
   readonly secret?: string;
   /** Whether known deviations of older nodes count as failures. */
   readonly strict: boolean;
-  /** The address that recorders advertise. Defaults to the local address of a connection to the node. */
+  /** The address that the fake peers advertise. Defaults to our local address on a connection to the node. */
   readonly recorderAddress?: string;
   readonly timing?: Timing;
   /** Restarts the node on the same ports if a check has crashed it. */
@@ -201,7 +201,7 @@ export class Subject {
     return recorder;
   }
 
-  /** Returns the reason if the response is a legitimate refusal of a bootstrap request, otherwise undefined. */
+  /** If the node had a valid reason to refuse a bootstrap request, returns that reason. Otherwise returns undefined. */
   refusalOf({ status }: Answer): string | undefined {
     return status === 403 && this.network === 'public' ? '403: the node is public and not on the root list' : undefined;
   }
@@ -210,7 +210,7 @@ export class Subject {
     await eventually(() => this.lists(id), `${id} to appear in /v1/topology`, this.timing.answerMs, 50);
   }
 
-  /** Returns the recorders in the node's enclave and the number of other peers there. */
+  /** Returns our fake peers in the node's enclave, and the number of other peers in that enclave. */
   async enclavePeers(): Promise<{ readonly recorders: readonly Recorder[]; readonly others: number }> {
     const recorders = this.#opened.filter((recorder) => recorder.info.enclave === this.enclave);
     const ids = new Set(recorders.map((recorder) => recorder.id));
@@ -218,7 +218,10 @@ export class Subject {
     return { recorders, others: peers.filter((peer) => !ids.has(peer.id)).length };
   }
 
-  /** Returns a reason to skip the check if the fan-out is random, or undefined if every peer receives each write. */
+  /**
+   * If the node sends each write to only a random subset of its peers, returns a reason to skip the check. Otherwise
+   * returns undefined.
+   */
   async chanceOfFanOut(): Promise<string | undefined> {
     const { recorders, others } = await this.enclavePeers();
     const isFull = recorders.length + others <= FULL_FAN_OUT;
@@ -252,7 +255,10 @@ export class Subject {
     return { min: await this.#minTtl(), max: await this.originalTtl(this.key('ttl-max')) };
   }
 
-  /** If the minimum TTL is one second, the value may expire before we read it, so a 404 means 1. */
+  /**
+   * Reads the node's minimum TTL from a test value. A 404 means that the minimum is one second and the value has
+   * already expired.
+   */
   async #minTtl(): Promise<number> {
     const answer = await this.read(this.key('ttl-min'));
     return answer.status === 404 ? 1 : Number(answer.headers['x-original-ttl']);

@@ -4,12 +4,12 @@ import { isObject, isSignedBy, type JsonObject, messageFrom, parseObject, sign, 
 const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\],:]/gs;
 const DEPTHS: Readonly<Record<string, number>> = { '{': 1, '[': 1, '}': -1, ']': -1 };
 
-/** Longer frames aren't scanned, because no check verifies their signatures. */
+/** The longest frame that we parse for its raw payload. No check verifies the signature of a longer frame. */
 const MAX_CHARACTERS = 1024 * 1024;
 
 /**
- * Returns the raw source text of a member's value, or undefined if the member is missing. `text` must be a valid JSON
- * object.
+ * Returns the raw source text of a JSON property's value, or undefined if the property is missing. `text` must be a
+ * valid JSON object.
  */
 function rawMember(text: string, name: string): string | undefined {
   for (const [literal, value] of members(text)) {
@@ -18,7 +18,7 @@ function rawMember(text: string, name: string): string | undefined {
   return undefined;
 }
 
-/** Yields the raw source text of each member's name and value. */
+/** Yields the raw source text of each JSON property's name and value. */
 function* members(text: string): Iterable<readonly [string, string]> {
   if (text.length > MAX_CHARACTERS) return;
   let name = '';
@@ -129,8 +129,8 @@ export interface WireFrame {
   /** The text of a JSON frame. Empty for binary frames and for frames longer than 4096 characters. */
   readonly raw: string;
   /**
-   * Whether the signature is valid as TypeScript nodes verify it (`printed`) and as Go nodes do (`sent`). Undefined
-   * without a secret.
+   * The result of verifying the signature in two ways: `printed` as TypeScript nodes do, and `sent` as Go nodes do.
+   * Undefined if there is no secret.
    */
   readonly signature?: { readonly printed: boolean; readonly sent: boolean };
 }

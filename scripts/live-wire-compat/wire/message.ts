@@ -1,6 +1,5 @@
+// Reads and writes wire v1 JSON messages for the harness. Assumes nothing about fields that wire v1 doesn't define.
 import { createHmac, timingSafeEqual } from 'node:crypto';
-
-/** Reads and writes wire v1 JSON messages for the harness. Assumes nothing about fields that wire v1 doesn't define. */
 
 export interface WireNodeInfo {
   readonly id: string;
@@ -109,7 +108,7 @@ export function signatureHeaders(secret: string | undefined, body: Uint8Array | 
 /** The message types that older nodes know. */
 const OLD_TYPES: ReadonlySet<string> = new Set(['PUT', 'GET', 'PING', 'PONG', 'SYNC', 'ACK']);
 
-/** Fields under `x` that may be sent only to nodes that have sent `x` themselves. */
+/** Fields of the `x` extension that are only for newer nodes. A node counts as newer once it has sent `x` itself. */
 const ONLY_AMONG_NEWER = ['news', 'accused', 'digest'] as const;
 
 type Rule = (value: unknown) => boolean;

@@ -38,7 +38,7 @@ export function readLine(line: string): Readonly<Record<ListField, string>> | st
   return Object.fromEntries(fields) as Record<ListField, string>;
 }
 
-/** Verifies a line against `publicKey`. Returns the problem, or `undefined` if the line is valid. */
+/** Verifies a signed root list against `publicKey`. Returns the problem, or `undefined` if the list is valid. */
 export function faultOfLine(line: string, publicKey: string): string | undefined {
   const fields = readLine(line);
   if (typeof fields === 'string') return fields;
@@ -61,7 +61,7 @@ function isSigned(text: string, signature: Uint8Array, publicKey: string): boole
 
 /** A private key for signing root lists. */
 export class ListKey {
-  /** In base64, the form that nodes are configured with. */
+  /** The public key in base64, as used in a node's configuration. */
   readonly publicKey: string;
   readonly #seed: Buffer;
 

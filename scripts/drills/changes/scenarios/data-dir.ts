@@ -7,7 +7,7 @@ import { expect, expectClusterId, expectOneCluster, order, sharedClusterId } fro
 import { expectReady, expectWaiting, idOf } from '../rolled-cluster.js';
 import type { Scenario } from '../scenario.js';
 
-/** Members keep retrying a stopped node for one minute, so this must be longer. */
+/** How long the node stays down. Must exceed the one minute for which members keep retrying a stopped node. */
 const AWAY_MS = 75_000;
 const SOLO_VALUES = 20;
 

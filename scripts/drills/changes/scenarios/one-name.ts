@@ -9,16 +9,16 @@ import { expectOneCluster, sharedClusterId } from '../operator.js';
 import type { Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 
-/** A node resolves names again every 10 s, so this must be longer. */
+/** How long the load runs. Must exceed 10 s, the interval at which nodes repeat their DNS lookups. */
 const LOAD_MS = 12_000;
 
-/** Uses the same port on 127.0.0.1, 127.0.0.2 and so on. */
+/** Returns the addresses 127.0.0.1, 127.0.0.2 and so on, all with the same port. */
 async function places(nodes: number): Promise<readonly Place[]> {
   const port = await freePort();
   return Array.from({ length: nodes }, (_, number) => ({ host: `127.0.0.${number + 1}`, port, enter: [] }));
 }
 
-/** macOS has only 127.0.0.1 by default. */
+/** Returns a reason to skip the scenario if 127.0.0.2 isn't available, which is the default on macOS. */
 async function whyLeftOut(): Promise<string | undefined> {
   const server = createServer().listen(0, '127.0.0.2');
   try {

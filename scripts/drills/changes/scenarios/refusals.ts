@@ -1,4 +1,4 @@
-// Scenarios that check that a rejection stops applying once the node that sent it is gone.
+// Scenarios in which one node rejects another and then goes away. The rejected node must recover.
 import { endpoints, type Place } from '../../nodes.js';
 import { expect, expectClusterId, expectOneCluster, expectSoon, sharedClusterId } from '../operator.js';
 import { expectReady, expectWaiting, idOf } from '../rolled-cluster.js';
@@ -17,7 +17,7 @@ export const startFirst: Scenario = {
     for (const [number, place] of stage.vacant.entries()) {
       const old = cluster.node(number);
       const successor = await cluster.add(old.id, place, peers);
-      // The successor may already be ready at this point, if another seed answered before the old process did.
+      // Don't assume that the new process is still waiting. It may already be ready if another seed answered first.
       await expectSoon(`the old ${old.id} to reject its successor`, () => successor.log.includes('same node id'));
       await cluster.stop(old);
       await cluster.admit(successor);
@@ -39,7 +39,8 @@ export const staleRefusal: Scenario = {
     await expectWaiting(first, /another cluster/);
     await cluster.stop(seed);
 
-    // Check while the node is still alone: if it remembered the rejection, it would return 202 and fail quorum reads.
+    // The node must forget the rejection. Otherwise, while still alone, it would answer writes with 202 and fail quorum
+    // reads.
     await cluster.admit(first);
     await trial.load();
     const { status } = await first.request(`/v1/data/${KEPT}0?consistency=quorum`);

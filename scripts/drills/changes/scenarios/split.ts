@@ -6,7 +6,7 @@ import type { Scenario } from '../scenario.js';
 
 const VALUES_PER_HALF = 200;
 
-/** A process can build only one network, so all cluster sizes share it. */
+/** Shared by the runs for all cluster sizes, because a process can create only one network. */
 let shared: NamespaceNetwork | undefined;
 
 function network(): NamespaceNetwork {
@@ -29,7 +29,7 @@ export const halvesRemoved: Scenario = {
     const size = Math.floor((all.length - 1) / 2);
     const [minority, majority] = [all.slice(0, size), all.slice(size)];
 
-    // The minority may answer 202 until it has removed the others, so it gets no load until then.
+    // Take the minority out of the load balancer, because it may answer 202 until it has removed the unreachable nodes.
     await Promise.all(minority.map((node) => cluster.turnAway(node)));
     network().cut(placesOf(minority), placesOf(majority));
     try {

@@ -35,7 +35,7 @@ async function upAndDown(trial: Trial, former: string, variablesOf: VariablesOf)
     cluster.program = CLI;
     await cluster.roll(variablesOf);
     await expectOneCluster(cluster.nodes, await sharedClusterId(cluster.nodes));
-    // The merge counter also catches a `cluster_id` that came and went between two polls.
+    // Also check the merge counter, because polling can miss a brief change of `cluster_id`.
     for (const node of cluster.nodes) {
       const merges = await node.metric('repram_cluster_merges_total');
       expect(merges === 0, `${node.id} has changed its cluster_id ${merges} times`);
