@@ -33,7 +33,7 @@ export interface AloneFacts {
   readonly members: Pick<MemberTable, 'live' | 'enclavePeers' | 'replicaCount'>;
   readonly seeds: Pick<ConfiguredSeeds, 'current'>;
   readonly book: Pick<SeedBook, 'findingOf' | 'onePerMachine'>;
-  /** `undefined` for a node that accepts inbound connections. */
+  /** The state of the link to the parent. `undefined` if this node accepts inbound connections. */
   readonly attachment: Attachment | undefined;
 }
 

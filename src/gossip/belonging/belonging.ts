@@ -31,15 +31,18 @@ import {
 export const LISTEN_MS = 2000;
 /** How long a new node waits for slower seeds before it joins the only cluster that has answered. */
 const ASK_MS = 500;
-/** Maximum time that writes, quorum reads and attaching children wait for a starting node to find its cluster. */
+/**
+ * Maximum time that a starting node holds requests back while it looks for its cluster. This applies to writes, quorum
+ * reads and attach requests.
+ */
 const MAX_HOLD_MS = 1000;
 /** How long to keep looking for a member that shut down gracefully. */
 export const RETURN_MS: number = 60 * 1000;
-/** How often to check whether the node is alone. A cause is logged once two consecutive checks find it. */
+/** How often to check whether the node is alone. The reason is logged only if two checks in a row agree on it. */
 export const CHECK_MS = 5000;
 /** Maximum number of former members to contact in addition to the seeds. */
 const MAX_FORMER = 16;
-/** The causes that this class logs. The joiner and the failure detector log the rest. */
+/** The reasons for being alone that this class logs. The joiner and the failure detector log the other reasons. */
 const LOGGED_CAUSES: ReadonlySet<AloneCause> = new Set(['enclave', 'itself']);
 
 /** The settings that a starting node needs to find its cluster. */
@@ -192,8 +195,8 @@ export class Belonging {
   /** The addresses at which this node looks for its cluster: the seeds and former members. */
   get places(): readonly Seed[] {
     const seeds = this.#seeds.current();
-    // The failure detector already probes lost members, so send a join request only to those whose address answered
-    // with another cluster identity.
+    // Send join requests to a lost member only if another cluster answered at its address. The failure detector already
+    // probes the other lost members.
     const absent = this.#state === 'minority' ? this.#roster.absent : [];
     const lost = absent.filter(({ address }) => this.#sightings.isAt(address));
     const former = [...this.remembered, ...this.#cutOff, ...lost].slice(0, MAX_FORMER);
@@ -224,7 +227,7 @@ export class Belonging {
     return this.#sightings.recent;
   }
 
-  /** Whether writes, quorum reads and attaching children are still being held back. */
+  /** Whether this starting node is still holding back writes, quorum reads and attach requests. */
   get isHolding(): boolean {
     return this.#isHolding;
   }
@@ -235,8 +238,8 @@ export class Belonging {
   }
 
   /**
-   * Returns a promise if a write or quorum read must wait, so that its quorum includes the nodes that are already
-   * running.
+   * Returns a promise if a write or quorum read must wait for this node to find its peers. Otherwise its quorum could
+   * leave out nodes that are already running.
    *
    * @param patienceMs how long to wait for the first enclave member to answer, if any member is known
    */
@@ -407,8 +410,8 @@ export class Belonging {
   }
 
   /**
-   * Whether the cluster that this node started has other members, including most of the seeds. A cluster restored from
-   * the data directory doesn't need the seeds.
+   * Whether other nodes, including most of the seeds, have joined the cluster that this node started. If the cluster
+   * was restored from the data directory, any one member is enough.
    */
   get #isConfirmed(): boolean {
     const seeds = this.book.onePerMachine(this.#seeds.current());

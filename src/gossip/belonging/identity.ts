@@ -83,7 +83,8 @@ export class Identity {
    */
   open(theirs: ClusterIdentity): (() => void) | undefined {
     const ours = this.#self.identity;
-    // The higher epoch makes this node's own members follow, and signals the merge to the other cluster.
+    // Raise the epoch, so that this node's current members adopt the new identity too. The higher epoch also tells the
+    // other cluster about the merge.
     const identity =
       ours.id === ''
         ? theirs

@@ -14,7 +14,7 @@ export interface ClusterRecord {
   readonly seeds: string;
   /** This node's enclave when the record was saved. */
   readonly enclave: string;
-  /** Excludes this node. */
+  /** The other members. This node isn't listed. */
   readonly members: readonly RosterEntry[];
 }
 
@@ -29,7 +29,10 @@ type Settings = Pick<ClusterRecord, 'network' | 'seeds'>;
 
 /** Keeps the cluster record in the data directory up to date, one write at a time. */
 export class ClusterMemory {
-  /** `undefined` on a first start, without a data directory, or if the cluster name or network has changed. */
+  /**
+   * The record saved by the previous process. `undefined` if there is none, or if the cluster name or network has
+   * changed.
+   */
   readonly former: ClusterRecord | undefined;
   readonly #log: Log;
   readonly #self: Self;

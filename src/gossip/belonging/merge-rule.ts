@@ -19,7 +19,7 @@ export interface MergeFacts {
   readonly remembered: readonly { readonly address: HostPort }[] | undefined;
   /** Whether the grace period for slow seeds is over. */
   readonly hasAsked: boolean;
-  /** Whether this node's own cluster has had time to answer or to contact this node. */
+  /** Whether this node has waited long enough to hear from its own cluster. */
   readonly hasListened: boolean;
   /** Whether the operator set this node's id, which then stays the same across restarts. */
   readonly hasChosenId: boolean;
@@ -31,9 +31,9 @@ export interface MergeFacts {
 /**
  * Decides whether this node joins the cluster that answered at `seed`. If it does, its members follow.
  *
- * An address may have been reassigned to an unrelated node. A working cluster therefore joins another only if the other
- * is configured to join it too, or consists of its own restarted machines. A node without a working cluster needs less
- * evidence.
+ * The address may now belong to an unrelated node, so a working cluster needs strong evidence. The other cluster must
+ * either be configured to join this one, or run on this cluster's restarted machines. A node without a working cluster
+ * needs less evidence.
  *
  * @param seed a configured seed, or the address of a former member
  * @param theirs a sample of the other cluster's nodes
@@ -50,14 +50,15 @@ export function joinsCluster(
   const isOwn = runsOnFormerMachines(facts, theirs);
   const isKnown = isOwn || other.knowsYou || isSigned(facts, seed);
   const { there, all, vacant } = countSeeds(facts, other);
-  // One IP address is too little evidence for a node that remembers its cluster. One DNS name is enough, because names
-  // are kept up to date.
+  // A node that remembers its cluster won't switch because of a single seed IP address, which may have been reassigned.
+  // A single DNS name is enough, because names are kept up to date.
   const isLikely = isKnown || (2 * there > all && (there > 1 || !isIp(seed.host)));
   const byState: Readonly<Record<BelongingState, () => boolean>> = {
     seeking: () => isSeed && (other.knowsYou || 2 * there > all || isOnlyChoice(facts, other)),
     returning: () => facts.hasListened && isLikely,
     provisional: () => (facts.remembered === undefined ? isSeed : isLikely),
-    // Unresponsive seeds count against the other cluster, because this node may just be partitioned from them.
+    // Unresponsive seeds stay in the total, which makes a majority harder to reach. They may be in this node's own
+    // cluster, behind a partition.
     minority: () => !facts.isSeparate(other.identity.id) && (isKnown || 2 * there > all - vacant),
     member: () => isSeed && isOwn,
     unattached: () => false,
@@ -85,8 +86,8 @@ export function joinsCaller(facts: MergeFacts, links: JoinerLinks): 'yes' | 'lat
 }
 
 /**
- * Whether this node, which has no seeds, could be the first node of the caller's cluster. First nodes often have no
- * seeds.
+ * Whether this node could be the first node of the caller's cluster. Called only if this node has no seeds, as is
+ * common for a first node.
  */
 function mayBeTheirSeed(facts: MergeFacts, { expects }: JoinerLinks): boolean {
   if (expects !== undefined) return !facts.hasChosenId;
@@ -115,7 +116,7 @@ export function describeCluster(facts: MergeFacts, joiner: NodeInfo, links: Join
 
 /** Builds the part of a join request that explains why this node is contacting `seed`. */
 export function linksTo(facts: MergeFacts, seed: Seed): JoinerLinks {
-  // If the seed is a name, its address is known only from its last answer.
+  // If the seed is a DNS name, take its address from its last answer.
   const finding = facts.book.findingOf(seed);
   const lone = finding?.state === 'other' && finding.members.length === 1 ? finding.members : [];
   const places = [seed, ...lone.map(addressOf)];
@@ -157,7 +158,7 @@ function seedDigests({ seeds }: MergeFacts): readonly number[] {
 
 /**
  * Whether the other cluster runs at the addresses of this node's former members. That happens when members restart
- * together without data directories. One matching address is not enough evidence.
+ * together without data directories. At least two addresses must match.
  */
 function runsOnFormerMachines({ members, remembered = [] }: MergeFacts, theirs: readonly NodeInfo[]): boolean {
   const former = [...members.all(), ...remembered];
@@ -190,8 +191,8 @@ function countSeeds(
 }
 
 /**
- * Whether this is the only cluster that the seeds lead to. Provisional clusters normally don't count, because they will
- * join whichever cluster this node picks.
+ * Whether the seeds lead to this cluster and no other. Provisional (newly started) clusters are normally ignored,
+ * because they will join whichever cluster this node picks.
  */
 function isOnlyChoice({ seeds, book, hasAsked }: MergeFacts, { identity, isProvisional }: OtherCluster): boolean {
   const findings = book.onePerMachine(seeds.current()).map((seed) => book.findingOf(seed));

@@ -22,8 +22,8 @@ export const LONGEST_DOUBT_MS = 6000;
 export const LOOK_MS = 30_000;
 const SILENT_PERIODS = 15;
 /**
- * Consecutive intervals without messages before a warning is logged. One isn't enough, because the process may have
- * been paused.
+ * A warning is logged after this many checks in a row find no incoming messages. One check isn't enough, because the
+ * process may have been paused.
  */
 const SILENCES = 2;
 
@@ -101,7 +101,7 @@ export class Reachability {
     if (this.isOpen && this.#failures > 0) await within(this.#clock, this.#decided, LONGEST_DOUBT_MS);
   }
 
-  /** Called when a seed has dialled this node, or assumes that it can. */
+  /** Called when a seed has connected back to this node, or has assumed without a test that this node is reachable. */
   dialled(): void {
     this.#conclude(true);
   }

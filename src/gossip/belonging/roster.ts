@@ -50,8 +50,8 @@ export class Roster {
   }
 
   /**
-   * Drops members whose address another node has taken over. Also drops members that the table has forgotten after a
-   * day, unless this node is alone.
+   * Drops a member if another node has taken over its address. Also drops members that have expired from the member
+   * table (after a day), unless this node is alone.
    */
   prune(): void {
     const { hasMajority } = this;
@@ -62,7 +62,10 @@ export class Roster {
     }
   }
 
-  /** Called after joining another cluster, in which the lost members don't count. */
+  /**
+   * Drops the absent members. Called after joining another cluster, because they don't count towards that cluster's
+   * majority.
+   */
   dropAbsent(): void {
     for (const { id } of this.absent) this.#entries.delete(id);
   }
@@ -70,7 +73,7 @@ export class Roster {
   #add({ id, address, enclave }: Member): void {
     const known = this.#entries.get(id);
     if (known?.enclave === enclave && sameHostPort(known.address, address)) return;
-    // A node without a fixed id gets a new id at every restart.
+    // Drop any other entry at this address, because a node without a fixed id gets a new id at every restart.
     for (const other of this.#entries.values())
       if (sameHostPort(other.address, address)) this.#entries.delete(other.id);
     this.#entries.set(id, { id, address, enclave });

@@ -25,7 +25,7 @@ export interface ConfiguredSeeds {
   readonly areConfigured: boolean;
   /** Whether every source and name has been looked up once. */
   readonly areComplete: boolean;
-  /** Describes a source that returned no seeds, although other nodes may exist. */
+  /** Describes a seed source that returned an empty list. An empty list doesn't prove that there are no other nodes. */
   readonly unnamed: string | undefined;
 }
 
@@ -49,7 +49,10 @@ export type SeedState = Finding['state'];
 /** Ranks the states by how much they reveal about the seed's machine. */
 const CERTAINTY: Readonly<Record<SeedState, number>> = { silent: 0, vacant: 1, itself: 2, met: 2, closed: 2, other: 2 };
 
-/** How often to contact a name's addresses in the IP family that isn't counted. See `onePerMachine`. */
+/**
+ * If a DNS name has both IPv4 and IPv6 addresses, only one family is counted (see `onePerMachine`). The other family is
+ * contacted at this interval.
+ */
 const OTHER_FAMILY_MS = 10_000;
 
 interface Page {
@@ -61,15 +64,15 @@ interface Page {
 }
 
 /**
- * Tracks the result of the latest request to each seed. Every request replaces the previous result, so a rejection
- * can't outlive the node that sent it.
+ * Tracks the result of the latest request to each seed. Each result replaces the previous one, so a rejection is
+ * forgotten once the rejecting node is gone.
  */
 export class SeedBook {
   readonly #clock: Clock;
   readonly #self: Self;
   readonly #members: MemberTable;
   readonly #isCutOff: (id: string) => boolean;
-  /** Keyed by `formatSeed`. Bounded by `keepOnly`. */
+  /** The latest result for each seed, keyed by `formatSeed`. `keepOnly` limits the size. */
   readonly #pages = new Map<string, Page>();
 
   /** @param isCutOff whether a removed member may still be running in a cluster of its own */
@@ -109,9 +112,9 @@ export class SeedBook {
   }
 
   /**
-   * Returns the seeds that aren't members and are due for another request. Without these requests, a node that starts
-   * at such an address and doesn't know this node would start its own cluster. Removed nodes that need a join token are
-   * skipped, because they must initiate the join.
+   * Returns the seeds that aren't members and are due for another request. A new node at such an address may not know
+   * this cluster, and would start its own unless it is contacted. Removed nodes that need a join token are skipped,
+   * because they must initiate the join.
    */
   unmet(seeds: readonly Seed[]): readonly Seed[] {
     const nowMs = this.#clock.monotonicMs();
@@ -151,8 +154,8 @@ export class SeedBook {
   }
 
   /**
-   * Called when a member is gone. Clears every `met` result, because any of those seeds may be another name for that
-   * member.
+   * Called when a member is gone. Forgets all `met` results, because any seed that admitted this node could be that
+   * member under another name.
    */
   memberGone(address: Seed): void {
     for (const [name, page] of this.#pages) {

@@ -4,7 +4,10 @@ import type { Roster } from './roster.js';
 
 /** Clusters meet briefly during every merge and first start, so only encounters that last this long are reported. */
 const LASTING_MS = 2000;
-/** Must be longer than the interval between probes of a dead member. */
+/**
+ * How long a meeting with another cluster counts as recent. Must be longer than the interval between probes of a dead
+ * member.
+ */
 const RECENT_MS = 30_000;
 const MAX_CLUSTERS = 16;
 
@@ -50,7 +53,10 @@ export class Sightings {
     return [...this.#encounters.values()].some((seen) => seen.lastMs > sinceMs && sameHostPort(seen.address, address));
   }
 
-  /** Whether the cluster ran alongside this node's working cluster. If so, it can't be this cluster's successor. */
+  /**
+   * Whether the given cluster was seen while this node's cluster was still working. If so, it is a separate cluster,
+   * not a restart of this one.
+   */
   isSeparate(id: string): boolean {
     return this.#encounters.get(id)?.isSeparate === true;
   }
@@ -67,8 +73,8 @@ export class Sightings {
     const [oldest = id] = this.#encounters.keys();
     if (this.#encounters.size > MAX_CLUSTERS) this.#encounters.delete(oldest);
     if (nowMs - encounter.firstMs < LASTING_MS) return;
-    // After this process was paused, its members may only appear alive. Require that they have answered since the
-    // encounter began.
+    // If this process was paused, dead members may still look alive. So require a majority to have answered since the
+    // other cluster was first seen.
     encounter.isSeparate ||= isWorking && this.#roster.hasMajoritySince(encounter.firstMs);
     if (encounter.isReported) return;
     encounter.isReported = true;
@@ -76,7 +82,7 @@ export class Sightings {
     this.#log.warn('found another cluster and did not join it; to merge the two, run "repram-node merge"', fields);
   }
 
-  /** Called when this node joins that cluster. */
+  /** Forgets a cluster once this node has joined it. */
   forget(id: string): void {
     this.#encounters.delete(id);
   }

@@ -15,11 +15,14 @@ export interface StartFacts {
   readonly remembered: ClusterRecord | undefined;
   /** The number of copies that make a quorum in a full enclave. */
   readonly quorum: number;
-  /** Whether a running cluster has had time to contact this node. */
+  /** Whether this node has waited long enough for an existing cluster to contact it. */
   readonly hasListened: boolean;
-  /** Whether a cluster that this node may join has just contacted it. */
+  /** Whether this node was just contacted by a cluster that it may join. */
   readonly isCalled: boolean;
-  /** Whether at some point all of this node's peers were also still looking for a cluster. */
+  /**
+   * Whether this node started before the cluster formed: at some point, all its peers were still looking for a cluster
+   * too.
+   */
   readonly cameFirst: boolean;
 }
 
@@ -46,7 +49,8 @@ export function judgeStart(facts: StartFacts): StartVerdict {
   const live = members.live();
   const settled = live.filter(({ verified, extension }) => verified && extension?.seeking !== true);
   if (settled.some(({ enclave }) => enclave === self.enclave)) {
-    // Earlier releases don't forward the cluster identity. A member that hasn't answered yet may know it.
+    // Wait if the cluster identity is still unknown and some member has yet to answer. That member may know the
+    // identity, which earlier releases don't pass on.
     const isOpen =
       self.identity.id === '' && live.some(({ reachable, failedProbes }) => !reachable && failedProbes === 0);
     return isOpen ? WAIT : { kind: 'arrived' };
@@ -79,8 +83,8 @@ function judgeCluster(facts: StartFacts): StartVerdict {
 }
 
 /**
- * Whether most seeds are running and have no saved cluster. If so, they needn't wait for a returning node, because they
- * could have started a cluster without it.
+ * Whether most seeds are running and have no saved cluster. Such seeds are enough to start a cluster, so they needn't
+ * wait for a node that has a saved one.
  */
 function areMostSeedsNew({ members, seeds, book }: StartFacts): boolean {
   const returning = members.live().filter(({ extension }) => extension?.returning);
@@ -90,8 +94,8 @@ function areMostSeedsNew({ members, seeds, book }: StartFacts): boolean {
 }
 
 /**
- * Decides whether to resume the cluster or enclave saved in the data directory. That is safe once a majority of the
- * enclave's former members is starting, because the enclave can't then be running elsewhere. A node that has met no
+ * Decides whether to resume the cluster or enclave saved in the data directory. Resuming is safe once a majority of the
+ * enclave's former members are restarting, since the enclave can't also be running elsewhere. A node that has met no
  * other node always waits.
  */
 function judgeReturn(
@@ -117,8 +121,11 @@ function judgeReturn(
 }
 
 /**
- * Decides from the seeds' answers whether to start a cluster. No cluster can exist yet in two cases: every seed refuses
- * connections or is looking for a cluster too, or most seeds are running and looking.
+ * Decides from the seeds' answers whether to start a cluster. That is safe in two cases, because no cluster can exist
+ * yet:
+ *
+ * - Every seed either refuses connections or is also looking for a cluster.
+ * - Most seeds are running and looking for a cluster.
  */
 function judgeSeeds({ members, seeds, book, remembered, hasListened, isCalled }: StartFacts): StartVerdict {
   const others = book.onePerMachine(seeds.current()).filter((seed) => book.stateOf(seed) !== 'itself');
@@ -132,7 +139,8 @@ function judgeSeeds({ members, seeds, book, remembered, hasListened, isCalled }:
   const isMost = here > 0 && here + 1 > unmet.length;
   const isEmpty = seeds.unnamed === undefined && !states.includes('silent');
   if (isAnswered && here > 0 && unmet.length === 0) return START_CLUSTER;
-  // A node with no saved cluster is about to join the cluster it has found.
+  // Don't start a cluster if this node is about to join one. A node with no saved cluster joins the one it found at a
+  // seed.
   const isJoining = isCalled || (remembered === undefined && states.includes('other'));
   if (isAnswered && hasListened && !isJoining && (isMost || isEmpty)) return START_CLUSTER;
   const silent = unmet.find((seed) => book.stateOf(seed) === 'silent');

@@ -116,7 +116,10 @@ export class AntiEntropySession {
     return this.#branches?.length ?? 0;
   }
 
-  /** Number of local values that the peer may be missing: all that it rejected, plus all in the remaining branches. */
+  /**
+   * Number of local values that the peer may be missing. Counts the values it had no room for and the values in
+   * branches not yet compared.
+   */
   get unshared(): number {
     if (this.#branches === undefined) return Number.POSITIVE_INFINITY;
     const { inventory } = this.#store;

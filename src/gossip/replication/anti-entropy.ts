@@ -15,12 +15,12 @@ export const HURRY_MS = 15_000;
 const AGAIN_MS = 50;
 const MAX_IN_A_ROW = 8;
 /**
- * Stop running sessions at the faster rate after this many in a row have failed, or have found differences but
- * transferred nothing. Two nodes may never agree if writes keep arriving, their TTL limits differ, or one clock is far
- * ahead.
+ * Sessions return to the normal rate after this many useless ones in a row. A session is useless if it fails, or if it
+ * finds differences but transfers nothing. Two nodes may never agree if writes keep arriving, their TTL limits differ,
+ * or one clock is far ahead.
  */
 const MAX_FRUITLESS = 15;
-/** How often a node that is catching up, but has no partner, checks whether it is done. */
+/** How often to check whether catch-up is done while there is no partner to sync with. */
 const LOOK_MS = 100;
 /**
  * How long members wait before they initiate a sync with a newly started node. The node catches up by itself, and would
@@ -39,8 +39,8 @@ export interface Partner {
   readonly instance: string;
   readonly ask: Ask;
   /**
-   * Set while this node may have missed writes that are still in flight to other nodes. The session then transfers even
-   * the newest differences, and the next one starts after `periodMs`.
+   * Set while this node may have missed very recent writes. The session then also transfers writes that may still be in
+   * flight, and the next session starts after `periodMs`.
    */
   readonly rush?: { readonly periodMs: number; readonly only?: OneWay };
 }
@@ -60,7 +60,7 @@ export interface Partners {
   readonly exist: boolean;
   /** Ids of the partners that this node must still sync with to catch up. */
   awaited(): readonly string[];
-  /** If true, catch-up never times out until a session with at least one partner has completed. */
+  /** If true, catch-up can't time out before at least one session has completed. */
   readonly mustTell: boolean;
   /** Picks the next partner, preferring `again`. Returns `undefined` if none is available right now. */
   choose(phase: Phase, again: string | undefined): Partner | undefined;
@@ -163,7 +163,7 @@ export class AntiEntropy {
     return this.#running;
   }
 
-  /** Catch-up progress since the start. Once `over`, it only changes through `catchUpAgain`. */
+  /** Catch-up progress since this node started. Once the state is `over`, only `catchUpAgain` can change it. */
   get catchUp(): CatchUpState {
     return this.#catchUp.check(this.#session?.movedMs);
   }
@@ -186,7 +186,8 @@ export class AntiEntropy {
 
   get phase(): Phase {
     const { kind } = this.catchUp;
-    // A node with no partners left to catch up with syncs as usual, even if it is still looking for its cluster.
+    // Once a node has synced with all known partners, it follows the normal schedule, even if it is still looking for
+    // its cluster.
     if (kind === 'comparing' || (kind === 'looking' && !this.#hasCompared)) return 'catching-up';
     // A node that found no partner within `LEFT_ALONE_MS` has nothing to catch up with.
     return !this.#hasCompared && this.ageMs < LEFT_ALONE_MS ? 'new' : 'settled';
@@ -215,8 +216,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Called when a partner missed a write. Speeds up sessions, unless those with this partner keep transferring nothing.
-   * Every second session uses a random partner, so that a node that keeps missing writes can't starve the others.
+   * Called when a partner missed a write. Runs sessions more often, unless recent sessions with this partner
+   * transferred nothing. Every second session uses a random partner, so that one failing node can't starve the others.
    */
   missed(id: string): void {
     if (!this.#isFruitless(id)) this.hurry(this.#wasDrawn ? id : undefined);
@@ -263,7 +264,7 @@ export class AntiEntropy {
     this.#session = session;
     const outcome = await session.run();
     this.#session = undefined;
-    // `start` may have been called again since the abort.
+    // Check again whether to run a session, because `start` may have been called since the abort.
     if (signal.aborted) return this.#compare(undefined);
     this.#catchUp.compared(session, outcome);
     this.#partners.compared(partner, outcome, session.unheld);
@@ -288,8 +289,7 @@ export class AntiEntropy {
   #next({ id, rush }: Partner, outcome: SessionOutcome): void {
     const isFruitless = this.#isFruitless(id) || this.#failures >= MAX_FRUITLESS;
     if (outcome !== 'equal' && !isFruitless) this.#hurriedMs = this.#ports.clock.monotonicMs();
-    // Repeat until both sides are equal, because writes that were in flight or arrived during the session may still
-    // differ.
+    // Repeat until both sides are equal. They may still differ in writes that were in flight during the session.
     if (outcome === 'repaired' && this.#inARow < MAX_IN_A_ROW) this.compareWithin(AGAIN_MS, id);
     else if (rush !== undefined && outcome !== 'failed') this.compareWithin(rush.periodMs);
     else this.compareWithin(outcome === 'failed' ? this.#retryMs() : this.#periodMs());
@@ -353,7 +353,7 @@ class CatchUp {
     this.#progressedMs = this.#clock.monotonicMs();
   }
 
-  /** Suspends catch-up, so that an inactive node doesn't conclude from having no partners that it is alone. */
+  /** Suspends catch-up. Otherwise a stopped node would see no partners and wrongly conclude that it has caught up. */
   stop(): void {
     this.#isActive = false;
   }

@@ -52,7 +52,7 @@ interface Taker {
   isFull: boolean;
   /** Number of attempts that transferred nothing although the member is missing values. */
   failures: number;
-  /** Upper bound on the values that the member is missing, from finished sessions. Infinity before the first. */
+  /** The maximum number of values that the member may be missing. Infinity until a session has finished. */
   lacked: number;
   /** Resolves when the current attempt finishes. */
   giving?: Promise<void> | undefined;
@@ -84,7 +84,7 @@ export class HandOver {
   /** Number of entries to hand over, including deletions and markers. */
   #held: number;
   #values: number;
-  /** Number of writes that the most up-to-date older node is missing. */
+  /** Number of writes missed by whichever older node has missed the fewest. */
   #missed = Number.POSITIVE_INFINITY;
 
   /** @param replication the configured number of copies of each value */
@@ -216,8 +216,8 @@ export class HandOver {
   }
 
   async #give(member: Member, taker: Taker, signal: AbortSignal): Promise<void> {
-    // A stopping member answers `busy`. Check this first, because a member that is already in sync would otherwise
-    // count as a copy.
+    // First check whether the member is stopping too, in which case it answers `busy`. A stopping member must not count
+    // as a copy, even if it is already in sync.
     const offer = await this.#client.ask(member, OFFER, STAYS_MS);
     if (offer.kind === 'busy') taker.isLeaving = true;
     if (offer.kind === 'busy' || signal.aborted) return;
@@ -254,7 +254,7 @@ export class HandOver {
       this.#ports,
       this.#local,
       (question, bytes) => this.#client.askForRepair(member, question, bytes),
-      // Skip writes that may still be in flight, until no more can arrive.
+      // Skip writes that may still be in flight. Once this node's data is final, send everything.
       { signal, settlingMs: this.#isSettled ? 0 : SETTLING_MS, only: 'give' },
     );
     taker.session = session;

@@ -5,8 +5,8 @@ import { bothRemarks, type Remark } from './remarks.js';
 import type { Waiter } from './write-batcher.js';
 
 /**
- * The remark assumed for a stopping voter. It accepts no writes, so it can't report whether a conditional write has
- * overtaken them.
+ * The remark to assume when a voter is stopping. Such a voter rejects writes, so it can't report whether a conditional
+ * write has overtaken them.
  */
 const UNSAID: Remark = { isOvertaken: true, clusterMs: 0 };
 
@@ -23,7 +23,7 @@ export class HeldAcks {
     this.#clock = clock;
   }
 
-  /** Returns a waiter to use in place of `waiter`. An unresponsive voter gets the same timeout as in a vote. */
+  /** Wraps `waiter` so that it gets no ACKs until all `voters` have answered, or until `VOTE_TIMEOUT_MS` has passed. */
   hold(waiter: Waiter, voters: readonly Member[]): Waiter {
     const silent = new Set(voters.map(({ id }) => id));
     const acks: (readonly [Member, boolean])[] = [];

@@ -67,8 +67,8 @@ export class HintedHandoff {
 
   /**
    * Records that an older node missed the latest write of a key. Unverified members get hints too, since a node that
-   * has just joined may not be verified yet. They may use only half of `MAX_HINTS`, because many nodes may be known
-   * only by hearsay.
+   * has just joined may not be verified yet. They may use only half of `MAX_HINTS`, because many of them may never
+   * answer.
    */
   add(member: Member, key: string): void {
     const { id, verified } = member;
@@ -96,8 +96,8 @@ export class HintedHandoff {
   }
 
   /**
-   * Sends all hints immediately, because no other node will once this one is gone. Returns the number of writes that
-   * the most up-to-date older node is still missing, or Infinity if there are no older nodes.
+   * Sends all hints immediately, because they are lost when this node stops. Returns the smallest number of writes that
+   * any older node is still missing, or Infinity if there are no older nodes.
    */
   async flush(): Promise<number> {
     const older = this.#peers.members
@@ -129,7 +129,10 @@ export class HintedHandoff {
     return hints.sending;
   }
 
-  /** Stops at the first write that the member doesn't accept. Hints added during the loop are sent too. */
+  /**
+   * Sends a member its hints, including any that are added meanwhile. Stops at the first write that the member doesn't
+   * accept.
+   */
   async #send(member: Member, hints: Hints): Promise<void> {
     const { composer, sender } = this.#peers;
     for (const [key, version] of hints.versions) {

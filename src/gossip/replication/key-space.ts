@@ -34,7 +34,7 @@ const TWO_TO_32 = 2 ** 32;
 export class EntryHash {
   /** The leaf of the key last passed to `take`. */
   leaf = 0;
-  /** `high` and `low` are the hash of that key and the version last passed to `mix`, as unsigned 32-bit integers. */
+  /** The two halves of the hash of the current key and version, as unsigned 32-bit integers. Set by `mix`. */
   high = 0;
   low = 0;
   #keyHigh = 0;
@@ -146,7 +146,9 @@ export function leadsOn(leaves: readonly number[], cursor: string, former: strin
   return at > formerAt || (at === formerAt && cursor > former);
 }
 
-/** Bitwise operators truncate `ms` to its lower 32 bits. */
+/**
+ * Mixes a version's time into the hash. `ms` contributes only its lower 32 bits, because bitwise operators truncate it.
+ */
 function fold(start: number, multiplier: number, upper: number, ms: number, logical: number): number {
   // Mix the upper half thoroughly before adding the lower one, because multiplication never carries bits downward.
   let hash = fmix32(start ^ upper);

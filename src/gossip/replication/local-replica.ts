@@ -72,7 +72,7 @@ export class LocalReplica {
     return this.#outbound.isOpen;
   }
 
-  /** Charges the entries of a reply to the bandwidth limit. */
+  /** Counts the entries in a reply against the outbound bandwidth limit. */
   sent(entries: readonly Entry[]): void {
     this.#outbound.spend(costOf(entries));
   }
@@ -99,8 +99,8 @@ export class LocalReplica {
   }
 
   /**
-   * Learns from a peer's listing which keys need a marker. Writes don't carry that information, and this node may never
-   * have seen the older value.
+   * Reads from a peer's key listing how long each key's version must be remembered after it expires. This node can't
+   * always work that out itself, because it may never have seen the key's older value.
    */
   keepVersions(held: readonly HeldKey[]): void {
     for (const { key, keptMs } of held) {

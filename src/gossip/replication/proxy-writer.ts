@@ -101,7 +101,7 @@ export class ProxyWriter {
     this.#spreader.begin({ message, waiter }, acks);
   }
 
-  /** The other enclave's members spread the write among themselves. */
+  /** Sends a write to members of another enclave, which then spread it among themselves. */
   #sendElsewhere(message: PutMessage, enclave: string): void {
     const peers = this.#peers.members.live().filter((member) => member.enclave === enclave);
     for (const member of writeTargets(this.#ports.rng, peers)) {

@@ -43,7 +43,7 @@ type Arrival = Pick<Belonging, 'arrival' | 'mayBeAlone' | 'isSettled' | 'settled
 interface Round {
   readonly key: string;
   readonly reading: Reading;
-  /** Increases if a member reports more replicas than this node knows of. */
+  /** Number of answers needed. Increases if a member reports more replicas than this node knows of. */
   needed: number;
   /** Whether some live member couldn't be queried or didn't answer. */
   hasGaps: boolean;
@@ -61,7 +61,7 @@ interface Round {
  * also repairs stale replicas: this node immediately, and the others after the client has its answer.
  *
  * A replica that is still catching up may have lost a write when it restarted. Its answer therefore counts only if
- * every live member has answered, which is equivalent to having caught up on this key.
+ * every live member has answered too. In that case, no other copy can have been missed.
  */
 export class QuorumReader {
   readonly #ports: GossipPorts;
@@ -209,7 +209,8 @@ export class QuorumReader {
   }
 
   /**
-   * Queries members one at a time, until the answers so far plus the other pending requests are enough for a quorum.
+   * Queries members one after another. Stops once the answers received and the requests still pending add up to a
+   * quorum.
    */
   async #askOne(round: Round): Promise<void> {
     const { reading, waiting } = round;
@@ -242,7 +243,10 @@ export class QuorumReader {
     return true;
   }
 
-  /** Stores a newer version locally first. If the store is full, the client still gets the entry as received. */
+  /**
+   * Builds the result of the read, and stores the newest version locally. If the store is full, the client still gets
+   * the entry.
+   */
   #conclude(key: string, reading: Reading): ReadOutcome {
     const entry = this.#newestOf(key, reading);
     return entry === undefined ? { kind: 'absent', version: reading.newest } : outcomeOf(entry);
@@ -321,8 +325,8 @@ class Reading {
   }
 
   /**
-   * The version that further replicas needn't send a value for. A version that one replica reported as expired doesn't
-   * qualify, because the next replica may still have the value.
+   * The newest version that this node already has, so other replicas needn't send its value. Versions that another
+   * replica reported as expired don't count, because the next replica may still have the value.
    */
   get known(): Version | undefined {
     return this.#entry?.version ?? this.#own;

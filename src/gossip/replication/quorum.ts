@@ -56,7 +56,7 @@ export function fanOut<T>(rng: Rng, peers: readonly T[], candidates: readonly T[
 
 /**
  * Picks the enclave members to send a write to. Unverified members are included unless they have failed a probe. They
- * are sampled separately, so that a member known only by hearsay never displaces a verified one.
+ * are sampled separately, so that they never displace a verified member.
  *
  * @param origin the node that already has the write; it counts towards the fan-out size but is not a target
  */

@@ -14,7 +14,7 @@ import { forwards, writeTargets } from './quorum.js';
 import type { Remark } from './remarks.js';
 import type { ExpiredKey } from './requests.js';
 
-/** How long a write from an older node can be in flight, which is the request timeout of those nodes. */
+/** The longest that a write from an older node can be in flight. Equals the request timeout of older nodes. */
 const ON_ITS_WAY_MS = 5000;
 
 /** The range of TTLs that a node allows. */
@@ -81,7 +81,7 @@ export class Applier {
     const known = this.#store.lastVersion(key);
     const id = known && writeIdOf(message);
     if (known === undefined || id === undefined || compareVersions(known, id.version) !== 0) return false;
-    // Read the entry last, because the store can't overwrite a value in place once it has been read.
+    // Read the entry only if the versions match. Reading it stops the store from overwriting the value in place later.
     return this.#store.entry(key) !== undefined;
   }
 
@@ -158,7 +158,8 @@ export class Applier {
     if (known === undefined || compareVersions(derived, known) > 0) return derived;
     const heldForMs = this.#clock.nowMs() - (this.#store.entry(key)?.createdMs ?? Number.NEGATIVE_INFINITY);
     const isOwn = isFromOlder && isStampedBy(derived, known);
-    // Timestamps are whole seconds, so assume the end of that second. It may still be in the future.
+    // Timestamps have one-second resolution, so assume that the write was sent at the end of that second. The result
+    // may be negative.
     const sinceMs = this.#clock.wallMs() - (timestampS * 1000 + 999);
     const onItsWayMs = isOwn ? ON_ITS_WAY_MS : sinceMs <= ON_ITS_WAY_MS ? sinceMs : 0;
     return heldForMs < onItsWayMs ? derived : raisedAbove(known, derived);
@@ -252,7 +253,7 @@ export class Receiver {
     };
   }
 
-  /** Returns this node's remark on a write that it applied for an attached node. */
+  /** Returns the remark (a possible-loss warning) for a write that this node applied for an attached node. */
   remarkOn(put: PutMessage): Remark {
     const isOutdated = writeIdOf(put) !== undefined && !this.#applier.holds(put);
     return { isOvertaken: this.#mayBeOvertaken(put), clusterMs: isOutdated ? this.#ports.clock.clusterMs() : 0 };
@@ -316,8 +317,8 @@ export class Receiver {
   }
 
   /**
-   * Whether the write is for another enclave or cluster. The message's own fields decide, because this process may have
-   * started at an address that belonged to a node of another enclave or cluster.
+   * Whether the write is meant for another enclave or cluster. Checks the message's own fields first, because the
+   * sender may have meant a node that used this address before.
    */
   #isForeign(message: PutMessage, origin: Member | undefined): boolean {
     const { self } = this.#peers;

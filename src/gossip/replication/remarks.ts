@@ -16,13 +16,13 @@ import type { AckMessage } from '../wire/message.js';
  * After a remark, the writer checks whether the write was lost, and if so repeats it under a new version.
  */
 export interface Remark {
-  /** A voter may have ordered a conditional write after this write without seeing it. */
+  /** True if a conditional write may have been ordered after this write without seeing it. */
   readonly isOvertaken: boolean;
-  /** Cluster time at a replica that has a higher version, or 0 if no replica has one. */
+  /** The cluster time reported by a replica that already has a higher version. 0 if no replica has a higher version. */
   readonly clusterMs: number;
 }
 
-/** Clocks have millisecond resolution, so a smaller difference may be rounding. */
+/** Clock differences up to this size are ignored, because they may come from rounding to milliseconds. */
 const ROUNDING_MS = 2;
 
 /**

@@ -38,8 +38,8 @@ const SOON_MS = 300;
 /** Maximum random delay added per enclave member, to spread out sessions in a large enclave. */
 const SPREAD_MS = 5;
 /**
- * For this long after it starts, a node treats no member as a newcomer, because the whole cluster may be starting
- * together.
+ * For this long after it starts, a node doesn't delay syncing with new members, because the whole cluster may be
+ * starting together.
  */
 const YOUNG_MS = 15_000;
 /** Time for the two sides of a merge to exchange their values before a rollout may continue. */
@@ -108,7 +108,7 @@ export class Repair {
     return this.catchUp.kind === 'over';
   }
 
-  /** Number of the enclave's values that this node had no room for. Once the node has held them all, this stays 0. */
+  /** Number of the enclave's values that this node had no room for. Stays 0 once the node has had a complete copy. */
   get unheld(): number {
     return this.#partners.unheld;
   }
@@ -129,8 +129,8 @@ export class Repair {
   }
 
   /**
-   * Called after a merge. The new members aren't catching up, so they skip the usual sync delay for newly started
-   * nodes.
+   * Called after a merge. Cancels the usual delay before syncing with new members, because these members won't catch up
+   * by themselves.
    */
   merged(): void {
     this.#mergedMs = this.#ports.clock.monotonicMs();
@@ -207,8 +207,9 @@ export class Repair {
 }
 
 /**
- * Minimum delay before syncing with a member that has just joined. It applies to a member that has been running for
- * longer than `LEFT_ALONE_MS`, which isn't catching up and may have values that others are missing.
+ * Minimum delay before syncing with a member that has just joined. Only this delay applies if the member has been
+ * running for longer than `LEFT_ALONE_MS`. Such a member isn't catching up, and may have values that others are
+ * missing.
  */
 export const MET_MS = 15_000;
 /** While catching up, this node syncs with each member once and only receives entries. */
@@ -220,9 +221,9 @@ class MemberPartners implements Partners {
   readonly #rng: Rng;
   readonly #members: MemberTable;
   readonly #client: ReplicaClient;
-  /** Time until which each newcomer is not picked, by member id. Bounded by the size of the enclave. */
+  /** When each new member may first be picked as a partner, keyed by member id. Bounded by the size of the enclave. */
   readonly #newcomers = new Map<string, number>();
-  /** Instances that this node has synced with since it started. Bounded by `FULL_FAN_OUT`. */
+  /** The instance ids of the members that this node has synced with since it started. Holds at most `FULL_FAN_OUT`. */
   readonly #through = new Set<string>();
   /**
    * Number of each member's values that this node had no room for, by member id. Bounded by the size of the enclave.
@@ -261,7 +262,7 @@ class MemberPartners implements Partners {
       .map(({ id }) => id);
   }
 
-  /** Picks `again` or a random verified, live member. */
+  /** Picks the member with id `again` if possible, and otherwise a random verified, live member. */
   choose(phase: Phase, again: string | undefined): Partner | undefined {
     const nowMs = this.#clock.monotonicMs();
     for (const [id, untilMs] of this.#newcomers) if (untilMs <= nowMs) this.#newcomers.delete(id);
@@ -286,9 +287,7 @@ class MemberPartners implements Partners {
     this.#hasHeldAll ||= this.unheld === 0 && this.awaited().length === 0;
   }
 
-  /**
-   * @param isYoung whether this node recently started or merged, in which case joining members don't count as newcomers
-   */
+  /** @param isYoung true if this node recently started or merged. Syncing with a joining member is then not delayed */
   memberChanged({ kind, member }: MemberEvent, isYoung: boolean): void {
     if (!isYoung && (kind === 'joined' || kind === 'restarted')) {
       this.#newcomers.set(member.id, this.#clock.monotonicMs() + this.#leftAloneMs(member));
@@ -305,13 +304,14 @@ class MemberPartners implements Partners {
   /** Whether this node must still sync with the member. */
   #awaits(member: Member): boolean {
     if (speaksExtension(member)) return !this.#through.has(member.extension.instance);
-    // Older nodes can't be synced with, but a repram-node peer known only by hearsay looks like one until it answers.
+    // Older nodes can't sync, so they aren't awaited. But wait for a member that hasn't answered yet, because it may
+    // turn out to run repram-node.
     return member.state === 'alive' && !member.reachable && member.failedProbes === 0;
   }
 
   /**
-   * Returns how long to delay the first sync with a new member. Its uptime is estimated from its incarnation, which
-   * begins as its start time.
+   * Returns how long to delay the first sync with a new member. The member's uptime is estimated from its incarnation
+   * number, which is initially its start time.
    */
   #leftAloneMs(member: Member): number {
     const sinceStartMs = Math.max(0, this.#clock.nowMs() - incarnationOf(member));

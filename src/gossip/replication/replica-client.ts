@@ -44,7 +44,7 @@ export class ReplicaClient {
   readonly #answerTimeoutMs: number;
   readonly #failed: Counter;
 
-  /** @param timing repair requests get twice the probe timeout */
+  /** @param timing the failure detector's timing. Repair requests time out after twice its probe timeout */
   constructor(ports: GossipPorts, peers: Peers, applier: Applier, timing: DetectorTiming) {
     this.#ports = ports;
     this.#peers = peers;
@@ -95,7 +95,7 @@ export class ReplicaClient {
     }
   }
 
-  /** Checks who replied, because a different node may have started at the member's address. */
+  /** Sends the request once. Checks who replied, because a different node may have started at the member's address. */
   async #once<Op extends ReplicaOp>(
     member: Member,
     question: QuestionOf<Op>,

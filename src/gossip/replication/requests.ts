@@ -13,7 +13,7 @@ import type { VoterList } from '../voting/voter-list.js';
  */
 
 /**
- * A replica's limits on the entries it accepts. Some values may not fit, and others would already be expired under its
+ * A replica's limits on the entries it accepts. It rejects values that are too large, or that are older than its
  * maximum TTL.
  */
 export interface Terms {
@@ -21,7 +21,10 @@ export interface Terms {
   readonly capacity?: number;
   /** The replica's maximum TTL in seconds. Absent means no limit. */
   readonly maxTtl?: number;
-  /** The replica stores markers. Earlier releases don't, and are sent a marker only to replace an older value. */
+  /**
+   * Set if the replica stores markers for expired keys. Earlier releases don't, so they get a marker only if it
+   * replaces an older value.
+   */
   readonly markers?: true;
 }
 
@@ -39,7 +42,10 @@ export interface KeyVersion {
 export interface HeldKey extends KeyVersion {
   /** Size of the value. */
   readonly bytes: number;
-  /** Set if the entry would already be expired on the requester, which then needs it only to replace an older value. */
+  /**
+   * Set if the entry is older than the requester's maximum TTL. The requester then needs it only to replace an older
+   * value.
+   */
   readonly gone?: true;
   /** How much longer the version is remembered, if the entry has a `keptUntilMs`. */
   readonly keptMs?: number;
@@ -91,9 +97,9 @@ export type QuestionOf<Op extends ReplicaOp> = ReplicaQuestion & { readonly op: 
 
 /** The time at which a request or reply was sent. */
 export interface Sent {
-  /** In the sender's local time, like all other times in the message. See `ClusterClock`. */
+  /** The send time on the sender's local clock, which all other times in the message use too. See `ClusterClock`. */
   readonly sentMs: number;
-  /** In cluster time. Earlier releases don't send it. */
+  /** The send time in cluster time. Earlier releases don't send it. */
   readonly clusterMs: number | undefined;
 }
 
@@ -101,7 +107,7 @@ export interface Sent {
 export type ReplicaRequest<Op extends ReplicaOp = ReplicaOp> = QuestionOf<Op> &
   Sent & {
     readonly from: string;
-    /** The sender's process. Earlier releases and transients don't send it. */
+    /** The instance id of the sender's process. Earlier releases and transients don't send it. */
     readonly instance?: string;
     readonly enclave: string;
     /** The sender's cluster name, if it has one. */
@@ -111,8 +117,8 @@ export type ReplicaRequest<Op extends ReplicaOp = ReplicaOp> = QuestionOf<Op> &
 /** The reply to each request. */
 interface Replies {
   /**
-   * `entry` is set if it is newer than the sender's version. Otherwise `version` is the stored or recently expired
-   * version. If `version` is newer than the sender's but comes without an entry, it expired at `expiredMs`.
+   * If the responder has a newer value than the sender, it returns `entry`. Otherwise it returns only the `version`
+   * that it stores or that recently expired. A newer `version` without an entry has expired, at `expiredMs`.
    */
   readonly read: {
     readonly entry?: Entry;
@@ -125,16 +131,19 @@ interface Replies {
     readonly lineage?: readonly Version[];
   };
   readonly give: {
-    /** Number of entries that don't need to be resent. Only entries that didn't fit are excluded. */
+    /** Number of entries that the responder accepted or already had. The rest didn't fit in its store. */
     readonly taken: number;
     /** Number of entries that the responder was missing. */
     readonly stored?: number;
-    /** Recently expired versions that are newer than the entries sent. Both sides drop those entries. */
+    /**
+     * Newer versions of the sent keys that recently expired on the responder. Both sides drop their entries for these
+     * keys.
+     */
     readonly expired?: readonly ExpiredKey[];
   };
   /** `branches` holds the digests of all branches, and is only set if the roots differ. */
   readonly digest: { readonly branches?: Uint8Array };
-  /** The leaf digests of the requested branches, in request order, and the responder's terms. */
+  /** The leaf digests of the requested branches, in request order, plus the responder's size and TTL limits. */
   readonly leaves: { readonly leaves: Uint8Array } & Terms;
   readonly list: { readonly items: readonly HeldKey[]; readonly cursor?: string };
   readonly fetch: { readonly entries: readonly Entry[] };
@@ -151,7 +160,7 @@ interface Replies {
     readonly next?: VoterList;
     readonly list?: VoterList;
   };
-  /** `page` is absent if the responder doesn't know the decisions. */
+  /** One page of past decisions. `page` is absent if the responder doesn't know them. */
   readonly learn: { readonly page?: RegisterPage };
 }
 

@@ -86,8 +86,8 @@ export class Spreader implements BatchListener {
   }
 
   /**
-   * Sends a decision of the voters to the enclave. Sending is deferred by one turn, so that the client gets its answer
-   * first.
+   * Sends a write that the voters have decided to the enclave. Waits one event loop turn first, so that the client gets
+   * its answer sooner.
    */
   announce(message: PutMessage): void {
     this.#decided.push({ message });
@@ -96,7 +96,7 @@ export class Spreader implements BatchListener {
 
   /** Relays writes to the part of the enclave that the sender specified. */
   passOn({ from, puts }: PutsMessage, part: Part): void {
-    // The writer and this node already have a copy.
+    // Subtract two copies, because the writer and this node already have the write.
     const soon = this.#options.replication - 2;
     const writes = puts.map((message) => ({ message }));
     this.#cover(part, writes, 0, soon, from);

@@ -39,7 +39,7 @@ const PATIENCE_MS = 500;
 export interface Waiter {
   /** Whether more ACKs are needed. */
   readonly isWaiting: boolean;
-  /** Called when a member has accepted the write from this node, or has failed to. */
+  /** Called with each member's result. `isTaken` is true if the member accepted the write. */
   settled(member: Member, isTaken: boolean, remark?: Remark): void;
 }
 
@@ -49,7 +49,7 @@ export interface Write {
   readonly waiter?: Waiter;
   /** Ids of the members that were asked for an ACK. Bounded by the size of the enclave. */
   asked?: string[];
-  /** Caches the message that carries only this write. It may be large, so all members share it. */
+  /** A cached message that contains only this write. It may be large, so it is built once for all members. */
   alone?: PutsMessage;
 }
 
@@ -116,7 +116,8 @@ export class WriteBatcher {
   }
 
   /**
-   * Queues writes for a member. They go out on the next turn, or when the interval since the last message has passed.
+   * Queues writes for a member. They are sent on the next event loop turn, or when the pause after the previous message
+   * ends.
    */
   add(member: Member, part: Part | undefined, writes: readonly Write[], pace: Pace): void {
     const line = this.#lineOf(part === undefined ? member.id : `${member.id} ${part.from} ${part.until}`);
@@ -248,7 +249,7 @@ export class WriteBatcher {
   }
 }
 
-/** Ignores a reply from a different node, which may have started at the member's address. */
+/** Returns the member's ACK, if any. Ignores a reply from a different node that has started at the same address. */
 function ackOf(member: Member, outcome: SendOutcome): AckMessage | undefined {
   const reply = outcome.kind === 'ok' ? outcome.reply : undefined;
   return reply?.type === 'ACK' && reply.from === member.id ? reply : undefined;

@@ -34,7 +34,7 @@ export class PendingWrite implements Waiter {
   /** Number of ACKs needed in addition to the writer's own copy. */
   #needed: number;
   #onSettled: ((reached: boolean) => void) | undefined;
-  /** Bounded by the size of the enclave, like the other arrays. */
+  /** Ids of the members that have acknowledged. Bounded by the size of the enclave. */
   readonly #acked: string[] = [];
   /**
    * The members that can acknowledge the write. `undefined` if the write is forwarded, since any member may then
@@ -55,7 +55,7 @@ export class PendingWrite implements Waiter {
     return this.#onSettled !== undefined;
   }
 
-  /** Only ACKs from verified members that aren't learners count. */
+  /** Records a member's reply. An ACK counts only if the member is verified and isn't a learner. */
   settled(member: Member, isTaken: boolean, remark?: Remark): void {
     this.remark = bothRemarks(this.remark, remark);
     if (!isTaken) this.lose(member.id);
@@ -99,7 +99,10 @@ export class PendingWrite implements Waiter {
   }
 }
 
-/** How many writes were waiting for a quorum when a member was removed, and how many of them the removal completed. */
+/**
+ * The effect of removing a member: `waited` writes were waiting for a quorum, and `answered` of them finished as a
+ * result.
+ */
 export interface Verdict {
   readonly memberId: string;
   readonly waited: number;
@@ -152,14 +155,17 @@ export class Writer {
   readonly #spreader: Spreader;
   readonly #belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>;
   readonly #decisions: Pick<ConditionalWriter, 'lineage'>;
-  /** Bounded by `MAX_PENDING_WRITES`. */
+  /** The writes that are waiting for a quorum. Bounded by `MAX_PENDING_WRITES`. */
   readonly #pending: Deadlines<PendingWrite>;
   /**
    * Pending writes by message id, because older nodes acknowledge by id. Only filled if the enclave has older nodes.
    */
   readonly #byId = new Map<string, PendingWrite>();
   #known: Known | undefined;
-  /** Number of writes waiting for this node to find its peers, or for confirmation. Bounded by `MAX_PENDING_WRITES`. */
+  /**
+   * Number of writes that are waiting for this node to find its peers, or are being checked for loss. Bounded by
+   * `MAX_PENDING_WRITES`.
+   */
   #held = 0;
   #verdict: Verdict | undefined;
   #uplink: Uplink | undefined;
@@ -203,10 +209,7 @@ export class Writer {
     peers.members.subscribe((event) => this.#memberChanged(event));
   }
 
-  /**
-   * Reports how removing a member affected the pending writes. Returns `undefined` unless it was the most recent
-   * removal.
-   */
+  /** Reports how removing this member affected the pending writes. Only the most recent removal is recorded. */
   verdictAfter(memberId: string): Verdict | undefined {
     return this.#verdict?.memberId === memberId ? this.#verdict : undefined;
   }
@@ -286,9 +289,9 @@ export class Writer {
   }
 
   /**
-   * Re-evaluates the pending writes, because a restarted member has lost its copies and a member that is gone sends no
-   * ACKs. The quorum only shrinks if an operator removed the member. A member that leaves hands over its data, but may
-   * not have received the write.
+   * Updates the pending writes after a membership change. A restarted member has lost its copies, and a member that is
+   * gone sends no ACKs. The quorum shrinks only if an operator removed the member. It doesn't shrink when a member
+   * leaves, because that member's handover may not include the write.
    */
   #memberChanged(event: MemberEvent): void {
     const { kind, member } = event;

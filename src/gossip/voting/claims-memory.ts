@@ -6,13 +6,13 @@ import type { ClusterClock } from '../cluster-clock.js';
  */
 export interface FormerVoter {
   readonly id: string;
-  /** As `host:port`. */
+  /** Formatted as `host:port`. */
   readonly address: string;
 }
 
 /** The voting state that a node keeps across restarts. */
 export interface ClaimsRecord {
-  /** Time from now until the last conditional write that this node voted for expires. */
+  /** Time left until all conditional writes that this node voted for have expired. */
   readonly leftMs: number;
   /** The last known voters. */
   readonly voters: readonly FormerVoter[];
@@ -27,7 +27,7 @@ export interface Clocks {
 
 /** Returns how much remains of a duration that was recorded at `then`. Uses whichever clock shows less elapsed time. */
 export function leftSince(leftMs: number, then: Clocks, now: Clocks): number {
-  // Uptime resets when the machine reboots.
+  // If the uptime went down, the machine has rebooted, so only the wall clock can be used.
   const upMs = now.upMs < then.upMs ? Number.POSITIVE_INFINITY : now.upMs - then.upMs;
   const passedMs = Math.max(0, Math.min(now.wallMs - then.wallMs, upMs));
   return Math.max(0, leftMs - passedMs);
@@ -40,15 +40,15 @@ export interface ClaimsFile {
   write(record: ClaimsRecord): Promise<void>;
 }
 
-/** The saved record covers this much extra time, so that it doesn't need rewriting after every vote. */
+/** The saved expiry time is padded by this much, so that the record needn't be rewritten after every vote. */
 const AHEAD_MS = 10_000;
 
 /**
  * Saves the voter list and the expiry of this node's votes in the data directory.
  *
  * A restarted process has forgotten its earlier votes. If no other node can supply them, nothing may be decided until
- * they have all expired, or a claim could be granted twice. The node must also wait while the other voters may still be
- * deciding without it.
+ * they have all expired. Otherwise a claim could be granted twice. The node must also wait while the other voters may
+ * still be deciding without it.
  */
 export class ClaimsMemory {
   readonly #clock: Pick<ClusterClock, 'monotonicMs' | 'wallMs'>;
@@ -96,8 +96,8 @@ export class ClaimsMemory {
   }
 
   /**
-   * Whether the saved record already covers a vote that lasts `leftMs`. Starts a write if it doesn't, or soon won't.
-   * The record expires by the wall clock, so it covers less if that clock has since jumped forward.
+   * Whether the saved record lasts at least another `leftMs`. Starts saving a new record if it doesn't, or soon won't.
+   * The record expires by the wall clock, so a forward clock jump shortens it.
    */
   covers(leftMs: number): boolean {
     if (this.#file === undefined) return true;
@@ -112,7 +112,7 @@ export class ClaimsMemory {
     if (this.#isWriting || this.#file === undefined) return;
     this.#isWriting = true;
     const nowMs = this.#clock.monotonicMs();
-    // Keep covering the previous process's votes, because this process may exit before they expire.
+    // The new record must also outlast the previous process's votes, because this process may exit before they expire.
     const untilMs = Math.max(nowMs + leftMs, nowMs + this.leftMs, this.#coveredMs);
     const voters = this.#voters;
     const leadMs = this.#clock.wallMs() - nowMs;

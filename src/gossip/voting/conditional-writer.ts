@@ -36,7 +36,9 @@ export class ConditionalWriter {
   readonly #keeper: Pick<VoterKeeper, 'allow' | 'search'>;
   readonly #decider: Decider;
   readonly #outcomes: Readonly<Record<ChangeOutcome['kind'], Counter>>;
-  /** Resolves when this node's latest proposal for the key finishes. Bounded by `MAX_PENDING_CHANGES`. */
+  /**
+   * For each key, a promise that resolves when this node's latest proposal finishes. Bounded by `MAX_PENDING_CHANGES`.
+   */
   readonly #turns = new Map<string, Promise<unknown>>();
   /** The queued `CONCLUDE` proposal for each key. Bounded by `MAX_PENDING_WRITES`. */
   readonly #conclusions = new Map<string, Promise<Verdict>>();
@@ -132,7 +134,7 @@ export class ConditionalWriter {
     return verdict.kind === 'kept' ? verdict.lineage : undefined;
   }
 
-  /** All callers that arrive before the proposal starts share its result. */
+  /** Queues a `CONCLUDE` proposal for the key. All callers that arrive before it starts share its result. */
   #conclude(key: string): Promise<Verdict> {
     const concluded = (this.#turns.get(key) ?? Promise.resolve()).then(() => {
       this.#conclusions.delete(key);

@@ -37,10 +37,10 @@ export interface Proposal {
   readonly isConcluding?: true;
 }
 
-/** Ensures that no earlier proposal can still be decided. */
+/** A proposal that completes or aborts all earlier proposals, so that none of them can be decided later. */
 export const CONCLUDE: Proposal = { plan: () => 'keep', isConcluding: true };
 
-/** Announces the latest decision to all nodes. */
+/** A proposal that changes nothing, but announces the latest decision to all nodes. */
 export const RECALL: Proposal = { plan: () => 'keep', isToBeTold: true };
 
 export type Plan = { readonly bytes: Uint8Array; readonly ttlSeconds: number } | 'nothing' | 'keep';
@@ -161,7 +161,7 @@ class Attempt {
   readonly #polls: Polls;
   readonly #key: string;
   readonly #proposal: Proposal;
-  /** Bounded by the number of attempts that fit in the timeout. */
+  /** The values that this proposal has asked the voters to accept. At most one per attempt. */
   readonly #asked: Asked[] = [];
   /** The next ballot must be higher than this. */
   #above: Reading | undefined;
@@ -212,7 +212,8 @@ class Attempt {
     if (decided === undefined || first === undefined) return undefined;
     const { version, former } = decided;
     const own = this.#asked.find((each) => [version, ...former].some((known) => isSame(known, each.decided.version)));
-    // If the history doesn't reach back to the first attempt, that attempt may have succeeded.
+    // If the version history is too short to include the first attempt, there is no way to tell whether that attempt
+    // succeeded.
     const oldest = former.length === MAX_FORMER ? former.at(-1) : undefined;
     const isBeyond = oldest !== undefined && compareVersions(oldest, first.decided.version) > 0;
     return own ?? (isBeyond ? 'unknown' : undefined);
@@ -279,7 +280,8 @@ class Attempt {
       this.#above = { ms: newest.version.ms + 1, logical: 0 };
       return 'at-once';
     }
-    // Skip versions whose entity tag also depends on the value's bytes, because voters don't return the bytes.
+    // Some versions need the value's bytes to form a unique entity tag. Skip them, because voters don't return the
+    // bytes.
     if (isShareable(ballot)) {
       this.#above = ballot;
       return 'at-once';
@@ -301,7 +303,7 @@ class Attempt {
     return { version, former: formerOf(newest), ttlSeconds, expiresAtMs, untilMs, bytes };
   }
 
-  /** A deletion lives as long as any replica may still have the deleted value. */
+  /** Builds a deletion. It expires only after the deleted value has expired on every replica. */
   #deletion({ ms, logical, origin }: Ballot, newest: Decided | undefined): Decided {
     const nowMs = this.#ports.clock.nowMs();
     const ttlSeconds = Math.max(1, Math.ceil(((newest?.untilMs ?? nowMs) - nowMs) / 1000));
@@ -353,7 +355,8 @@ function knowledgeOf(told: readonly Told[]): Knowledge {
     accepted === undefined ? each.accepted === undefined : isSame(accepted, each.accepted),
   );
   const isDecided = told.some((each) => each.isDecided && accepted !== undefined && isSame(accepted, each.accepted));
-  // Voters may compute different expiry times for the same decision. None of them is too early, so use the earliest.
+  // Voters may compute slightly different expiry times for the same decision. Each is at or after the true expiry, so
+  // use the earliest.
   const same = told.filter((each) => accepted !== undefined && isSame(accepted, each.accepted));
   const decided = same.map((each) => each.decided).reduce(soonest, undefined);
   newest = decided;

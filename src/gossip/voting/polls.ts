@@ -208,10 +208,10 @@ class VoteSender {
   readonly #voters: VotersView;
   readonly #list: VoterList;
   readonly #voter: Voter;
-  /** Bounded by the number of decisions in progress. */
+  /** The steps waiting to be sent. Bounded by the number of decisions in progress. */
   #queue: Item[] = [];
   #isBusy = false;
-  /** Taken from the voter's last reply. */
+  /** Whether the voter said in its last reply that it is still catching up. */
   #isCatchingUp = false;
   /** Monotonic time of the last unanswered request. */
   #silentMs = Number.NEGATIVE_INFINITY;

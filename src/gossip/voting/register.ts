@@ -25,7 +25,7 @@ export interface Decided {
   readonly expiresAtMs: number;
   /** The latest time at which any replica may still have a value for the key. */
   readonly untilMs: number;
-  /** Omitted once the value is in the sender's store. */
+  /** The value. Omitted once it is in the sender's store. */
   readonly bytes?: Uint8Array | undefined;
 }
 

@@ -66,7 +66,7 @@ export class Registers {
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #onUnshared: (key: string) => void;
-  /** Bounded by `MAX_REGISTERS`. */
+  /** One register per key. Bounded by `MAX_REGISTERS`. */
   readonly #registers = new Map<string, Node<Register>>();
   /** The same registers, ordered by last change, oldest first. */
   readonly #changes = new Yallist<Register>();
@@ -103,13 +103,13 @@ export class Registers {
 
   /**
    * Whether a conditional write could get a higher version than this plain write without having seen it. That is only
-   * possible if this process, or the previous one, made a promise before the write arrived.
+   * possible if this node made a Paxos promise before the write arrived, possibly before a restart.
    */
   mayOvertake(key: string, version: Version): boolean {
     if (version.ms < this.#clock.startMs) return true;
     const register = this.#registers.get(key)?.value;
     if (register === undefined || compareReadings(register.highest, version) < 0) return false;
-    // The decision itself arrives as a write too, and needs no remark.
+    // A decided value is also replicated as a write. That write can't be overtaken by its own decision.
     return register.decided === undefined || compareVersions(register.decided.version, version) !== 0;
   }
 
@@ -149,8 +149,8 @@ export class Registers {
   }
 
   /**
-   * Whether another proposer has just prepared this key and is about to send its `accept`. Letting it finish stops
-   * competing proposers from blocking each other.
+   * Whether another proposer has just prepared this key and is about to send its `accept`. That proposer is allowed to
+   * finish, so that competing proposers don't block each other forever.
    */
   #isAwaited({ promised, accepted, steppedMs }: Register, { origin }: Ballot): boolean {
     const isOpen = accepted === undefined || compareVersions(promised, accepted) > 0;
@@ -169,7 +169,7 @@ export class Registers {
 
   #raise(register: Register, version: Version): void {
     if (compareVersions(version, register.highest) > 0) register.highest = version;
-    // Advance the clock so that this node's later plain writes get higher versions and need no remark.
+    // Advance the clock past this version, so that this node's later plain writes are ordered after it.
     this.#clock.follow(version);
   }
 

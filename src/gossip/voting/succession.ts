@@ -12,23 +12,24 @@ type Reply = ReplicaReply<'succeed'>;
 /** The part of `Voters` that decides whether this node may vote on a new list. */
 export interface ElectorView {
   readonly list: VoterList | undefined;
-  /** Whether this node knows all decisions that it needs to vote under its current list. */
+  /** Whether this node has learned all the past decisions that it needs before it can vote. */
   readonly knowsAll: boolean;
   /** Whether a majority of the current voters is permanently gone. */
   readonly isLost: boolean;
   /** Whether this node has asked other members for a list since it started. */
   readonly hasAsked: boolean;
-  /** Time until this node may vote on a first list. */
+  /** Time until this node may vote on the enclave's first voter list. */
   readonly waitsMs: number;
   /**
-   * Whether a majority of the voters from before the restart is present, so that the rest can't be deciding elsewhere.
+   * Whether this node can see a majority of the voters that it knew before it restarted. If so, the missing voters are
+   * too few to decide anything on their own.
    */
   readonly hasFormerVoters: boolean;
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
   ask(voter: Voter, question: Question): Promise<Reply | undefined>;
 }
 
-/** This node's promise and accepted proposal for the successor of one list. */
+/** This node's Paxos state for choosing the next voter list: its promise, and the proposal it has accepted. */
 interface Promised {
   readonly after: Pick<VoterList, 'era' | 'number'>;
   ballot: Ballot;
@@ -136,8 +137,8 @@ export class Succession {
   }
 
   /**
-   * Whether a reported list supersedes the proposal. When a new era is starting, the lost list that it replaces doesn't
-   * count.
+   * Whether a list that another node reported makes this proposal obsolete. When starting a new era, lists from the
+   * failed era are ignored.
    */
   #isLater(list: VoterList, before: VoterList | undefined, { after }: Question): boolean {
     return before === undefined ? list.era.losses >= after.era.losses : compareLists(list, before) > 0;

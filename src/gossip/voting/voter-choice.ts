@@ -32,13 +32,13 @@ export class VoterChoice {
   }
 
   /**
-   * Returns the desired voters, if they differ from the current ones. Live voters keep their seats, and absent voters
-   * keep theirs until another replica is ready. `isLater` is true if another replica may become ready soon.
+   * Returns the desired voters, if they differ from the current ones. Live voters stay on the list. Absent voters stay
+   * until a replacement is ready. `isLater` is true if a replacement may be ready soon.
    */
   async wanted({ voters }: VoterList): Promise<{ readonly voters?: readonly Voter[]; readonly isLater?: boolean }> {
     const { self, members } = this.#peers;
-    // A restarted node doesn't count as a replica until it answers. Count its seat anyway, so that the list doesn't
-    // shrink in the meantime.
+    // Count a restarted voter even though it isn't a replica again until it answers. Otherwise the list would shrink in
+    // the meantime.
     const seats = voters.filter(({ id }) => {
       const member = members.get(id);
       return id === self.id ? !this.#voters.isLeaving : member !== undefined && !isGone(member);
@@ -104,8 +104,8 @@ export class VoterChoice {
   }
 
   /**
-   * Returns this node's rank among the live voters. The first one changes the list, and the others step in if it
-   * doesn't.
+   * Returns this node's position among the live voters. The voter at position 0 is responsible for changing the list,
+   * and the others step in if it doesn't.
    */
   rankIn({ voters }: VoterList): number | undefined {
     if (this.#voters.isLeaving) return 0;

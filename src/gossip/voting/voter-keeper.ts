@@ -23,15 +23,18 @@ import type { Voters } from './voters.js';
 
 /** Initial delay between reviews of the list while there is work left. */
 const AGAIN_MS = 100;
-/** Delay between a membership change and the review, since changes come in bursts. */
+/** Delay between a membership change and reviewing the voter list, since changes come in bursts. */
 const SETTLED_MS = 20;
-/** Extra delay per rank before a voter changes the list, so that the voters don't compete. */
+/** A voter waits this long for each voter ahead of it before changing the list, so that voters don't compete. */
 const TURN_MS = 200;
 /** How long a stopping voter waits for a replacement. The wait is limited because the whole cluster may be stopping. */
 const LEAVE_MS = 2000;
 /** Number of random members to ask for the list, or to announce it to. */
 const ASKED = 3;
-/** Probability per review that a node starts a new era even though another node should go first. */
+/**
+ * Normally the node with the lowest id starts a new era. This is the probability that another node tries too, each time
+ * it reviews the list.
+ */
 const LATER_SHARE = 0.1;
 /**
  * How long a lone node waits before making itself the only voter. If it was restarted, its former cluster will contact
@@ -40,7 +43,7 @@ const LATER_SHARE = 0.1;
 const ALONE_MS = 3000;
 /** Interval for asking members for a list while there is no usable one. */
 const LOST_MS = 1000;
-/** During a long wait, the interval grows to at most this multiple of `LOST_MS`. */
+/** During a long wait, the interval between requests for a voter list grows to at most this multiple of `LOST_MS`. */
 const MOST_PAUSES = 5;
 
 const NOBODY: readonly Member[] = [];
@@ -79,7 +82,7 @@ export class VoterKeeper {
   readonly #choice: VoterChoice;
   /** Monotonic time at which this node learned that a majority of the voters is permanently gone. */
   #lostMs: number | undefined;
-  /** Monotonic time at which this node changes the list, unless a voter ahead of it already has. */
+  /** Monotonic time at which this node will change the list, unless another voter does so first. */
   #turnMs: number | undefined;
   #raising: Promise<void> | undefined;
   #timer: Timer | undefined;
@@ -88,10 +91,10 @@ export class VoterKeeper {
   #askedMs = Number.NEGATIVE_INFINITY;
   /** Set when the list may be outdated, for example because a voter didn't answer. */
   #isDoubtful = false;
-  /** Monotonic time of the first start. */
+  /** Monotonic time at which `start` was first called. */
   #startedMs: number | undefined;
   #isReviewing = false;
-  /** Consecutive reviews that left work to do while nothing changed. Used for backoff. */
+  /** Number of consecutive reviews of the list that made no progress. Used for backoff. */
   #looks = 0;
   #isWaiting = false;
   #isStopped = true;
@@ -137,9 +140,9 @@ export class VoterKeeper {
   }
 
   /**
-   * The members whose ACK a plain write needs in addition to its quorum. Normally there are none. While a small enclave
-   * has too few voters, a quorum might not include any voter, so the write waits for all of them. Earlier releases are
-   * skipped because they send no remarks.
+   * The voters that must acknowledge a plain write in addition to its quorum. Normally there are none. While a small
+   * enclave has too few voters, a quorum might not include any voter, so the write waits for every voter. Earlier
+   * releases are skipped because they send no remarks.
    */
   get awaited(): readonly Member[] {
     const { members } = this.#peers;
@@ -185,7 +188,7 @@ export class VoterKeeper {
     return (this.#voters.list?.longestSeconds ?? 0) >= ttlSeconds;
   }
 
-  /** Hands this node's seat to another node, if there is one, before shutdown. Never rejects. */
+  /** Before shutdown, replaces this node on the voter list with another node, if one is available. Never rejects. */
   async leave(signal: AbortSignal): Promise<void> {
     this.#voters.isLeaving = true;
     const { clock } = this.#ports;
@@ -195,7 +198,11 @@ export class VoterKeeper {
     }
   }
 
-  /** @param isLate true once the wait for a replacement has timed out */
+  /**
+   * Tries to replace this node as a voter. Returns true when there is nothing left to wait for.
+   *
+   * @param isLate true once the wait for a replacement has timed out
+   */
   async #hasHandedOn(isLate: boolean): Promise<boolean> {
     const { list, isLost } = this.#voters;
     if (list === undefined || isLost) return true;
@@ -249,7 +256,7 @@ export class VoterKeeper {
     return this.#voters.isLost ? this.#beginAnew(list) : this.#complete(list);
   }
 
-  /** Replaces voters that are gone and fills empty seats. */
+  /** Replaces voters that are gone, and adds voters if there are too few. */
   async #complete(list: VoterList): Promise<number | undefined> {
     this.#lostMs = undefined;
     const rank = this.#choice.rankIn(list);
@@ -289,8 +296,8 @@ export class VoterKeeper {
   }
 
   /**
-   * Ends any wait for lost voters. The operator asserts that no claims are still held and that no absent voter is still
-   * running. Returns whether this node was waiting.
+   * Stops waiting for lost voters, at the operator's request. The operator guarantees that all claims have ended and
+   * all absent voters have stopped. Returns whether this node was waiting.
    */
   beginNow(): boolean {
     const { list, isWaiting } = this.#voters;
@@ -319,8 +326,8 @@ export class VoterKeeper {
     const isFirst = !members
       .enclavePeers()
       .some((member) => isCapable(member) && member.id < self.id && !this.#choice.isOlder(member));
-    // Normally the node with the lowest id starts the era. After a loss, the others try occasionally too, because that
-    // node may have started later and not know about the loss.
+    // Normally the node with the lowest id starts the era. If a majority of the voters was lost, the other nodes
+    // occasionally try too. The lowest node may have started after the loss and not know about it.
     const isOthers = losses === 0 ? !isFirst : !isFirst && this.#ports.rng.next() > LATER_SHARE;
     if (isOthers || this.#voters.isLeaving || members.ownCopies === 0) return AGAIN_MS;
     const waitMs = losses === 0 ? this.#firstWaitMs : 0;
@@ -332,8 +339,8 @@ export class VoterKeeper {
   }
 
   /**
-   * Starts a new era once the lost list's TTL limit has passed, because claims granted under that list may last until
-   * then.
+   * Starts a new era after a majority of the voters was lost. It first waits for the old list's maximum TTL, so that
+   * all claims granted under that list have expired.
    */
   async #beginAnew(list: VoterList): Promise<number> {
     const nowMs = this.#ports.clock.monotonicMs();
@@ -345,11 +352,11 @@ export class VoterKeeper {
     if (this.#voters.list !== list) return 0;
     const leftMs = this.#lostMs + list.longestSeconds * 1000 - nowMs;
     if (leftMs <= 0) return this.#begin(list.era.losses + 1);
-    // Slow down, since all members know of the loss after the first few rounds.
+    // Ask less often over time, because the first few requests already tell all members that the voters are lost.
     return Math.min(leftMs, LOST_MS * Math.min(MOST_PAUSES, ++this.#looks));
   }
 
-  /** Logs once per wait. */
+  /** Warns that conditional writes are unavailable. Logs only once per outage. */
   #tellOfWait(waitsMs: number): void {
     if (this.#isWaiting) return;
     this.#isWaiting = true;

@@ -10,7 +10,7 @@ export interface Voter {
    * process has exited.
    */
   readonly incarnation: number;
-  /** As `host:port`. A different process at this address, with any id, also proves that this one has exited. */
+  /** Formatted as `host:port`. If any other process appears at this address, this voter has exited. */
   readonly address: string;
 }
 
@@ -83,9 +83,13 @@ export function isIn(voters: readonly Voter[], { instance }: Pick<Voter, 'instan
 }
 
 /**
- * Whether a voter from `before` may vote in `next` without first learning from the others. This is safe if every
- * majority of `next` either includes a new voter, which has learned, or overlaps every majority of `before`. Otherwise
- * all voters must learn.
+ * Whether a voter on both lists may vote under `next` without first learning past decisions from the others. This is
+ * safe in either of two cases:
+ *
+ * - Every majority of `next` includes a new voter, which has learned those decisions.
+ * - Every majority of `next` overlaps every majority of `before`.
+ *
+ * Otherwise all voters must learn.
  */
 export function keepsMemory(before: VoterList, next: VoterList, voter: Pick<Voter, 'instance'>): boolean {
   const follows = compareEras(before.era, next.era) === 0 && next.number === before.number + 1;
@@ -109,8 +113,8 @@ export function votersFor(replicas: number): number {
 }
 
 /**
- * The TTL limits that a list can have, in seconds. After a majority is lost, conditional writes are unavailable for
- * this long.
+ * The possible values for a list's maximum TTL, in seconds. If a majority of the voters is lost, conditional writes are
+ * unavailable for that TTL.
  */
 const STEPS_S: readonly number[] = [60, 600, 3600, 86_400];
 export const FIRST_LONGEST_S = 60;

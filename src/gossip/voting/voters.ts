@@ -59,7 +59,7 @@ export class Voters implements VotersView, ElectorView {
   #list: VoterList | undefined;
   #knowsAll = false;
   #isStopped = false;
-  /** Position reached in each voter's records, by instance. Bounded by the current and previous voters. */
+  /** How far this node has read in each voter's records, keyed by instance. Holds only current and previous voters. */
   readonly #learnt = new Map<string, number>();
   /** Instances that other nodes report as permanently gone. Bounded like `#learnt`. */
   readonly #gone = new Set<string>();
@@ -100,7 +100,7 @@ export class Voters implements VotersView, ElectorView {
     return this.#list;
   }
 
-  /** A node that hasn't found its cluster yet neither votes nor creates a list. */
+  /** Whether this node has found its cluster. Until then, it neither votes nor creates a voter list. */
   get isSettled(): boolean {
     return this.#belonging.isSettled;
   }
@@ -124,8 +124,8 @@ export class Voters implements VotersView, ElectorView {
   isGoneForGood({ id, instance, incarnation, address }: Voter): boolean {
     const { self, members } = this.#peers;
     if (instance === self.instance) return false;
-    // Another process at this node's address must have exited. Its incarnation isn't checked, because it may be higher
-    // if the clock was ahead at the time.
+    // This node now has the voter's address, so the voter must have exited. Don't compare incarnations, because the old
+    // one may be higher if the clock was ahead.
     if (address === this.#address) return true;
     const member = members.get(id);
     const known = id === self.id ? self : member?.extension;
@@ -153,7 +153,8 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /**
-   * Time until this node may create a list. Until then, writes that its previous process voted for may still be live.
+   * Time until this node may create a voter list. It must first wait for the writes it voted for before its restart to
+   * expire.
    */
   get waitsMs(): number {
     return this.#memory.leftMs;
@@ -165,7 +166,8 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /**
-   * Whether a majority of the voters from before the restart is present, so that the rest can't be deciding elsewhere.
+   * Whether this node can see a majority of the voters that it knew before it restarted. If so, the missing voters are
+   * too few to decide anything on their own.
    */
   get hasFormerVoters(): boolean {
     const { self, members } = this.#peers;
@@ -176,7 +178,7 @@ export class Voters implements VotersView, ElectorView {
     return former.length === 0 || former.filter(isHere).length >= majorityOf(former.length);
   }
 
-  /** Whether this node can't yet create a list or vote, because it is waiting on voters that may be gone. */
+  /** Whether this node is blocked from voting or creating a list, because it is waiting for voters that may be gone. */
   get isWaiting(): boolean {
     if (this.#list === undefined) return this.waitsMs > 0 || !this.hasFormerVoters;
     return isIn(this.#list.voters, this.#peers.self) && !this.#knowsAll;
@@ -229,8 +231,9 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /**
-   * Handles a vote request. Requests older than the vote timeout are ignored, because their TTLs would start counting
-   * too late. A sender whose clock is just behind learns the cluster time from the reply and retries.
+   * Handles a vote request. A request older than the vote timeout is ignored, because its values would expire too late.
+   * If the request only looks old because the sender's clock is behind, the reply corrects that clock and the sender
+   * retries.
    */
   receiveVote({ era, number, steps, clusterMs }: ReplicaRequest<'vote'>): ReplicaReply<'vote'> {
     const list = this.#list;
@@ -266,8 +269,8 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /**
-   * Returns past decisions to a new voter. Adopting `list` first ends voting under the previous list, so the records
-   * are complete.
+   * Returns past decisions to a new voter. This node adopts `list` first, which stops it from voting under the previous
+   * list. The returned records are therefore complete.
    */
   receiveLearner({ list, position }: QuestionOf<'learn'>): ReplicaReply<'learn'> {
     this.heard(list);
@@ -278,7 +281,7 @@ export class Voters implements VotersView, ElectorView {
 
   /**
    * Whether this node has learned most past decisions and could become a voter immediately. If not, it starts learning.
-   * It needn't have caught up on values, because leaving a seat empty that long could cost the majority.
+   * It needn't wait for anti-entropy to catch up, because being a voter short for that long would risk the majority.
    */
   isPrepared(): boolean {
     const list = this.#list;
@@ -334,7 +337,8 @@ export class Voters implements VotersView, ElectorView {
     const isOver = (): boolean => this.#list !== list || this.#isStopped || this.#knowsAll;
     const judge = (): void => {
       const needed = majorityOf(list.former.length);
-      // This node can't learn from itself. It may be on the previous list without ever having voted under it.
+      // Exclude this node as a source of past decisions. It may be on the previous list without ever having voted under
+      // it.
       const mayTell = (voter: Voter): boolean => voter.instance !== self.instance && !this.isGoneForGood(voter);
       const canTell = list.former.filter((voter) => known.has(voter.instance) || mayTell(voter)).length;
       const hasEnded = clock.monotonicMs() - sinceMs >= list.longestSeconds * 1000 || this.#isTold;

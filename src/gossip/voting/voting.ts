@@ -29,8 +29,8 @@ export class Voting {
   readonly decider: Decider;
 
   /**
-   * @param spread sends a decision to all replicas. If there is only one voter, the client waits for the returned
-   * promise
+   * @param spread sends a decision to all replicas. If there is only one voter, it returns a promise that delays the
+   * reply to the client
    */
   constructor(
     ports: GossipPorts,
