@@ -9,8 +9,8 @@ import { compareReadings, type Reading, readingAfter, type Version } from './ver
 export const LATEST_MS = 221_845_392_000_000;
 
 /**
- * The minimum start time of a node, in milliseconds. Messages can't carry times before 1970, and a node may need to
- * send a time from before it started.
+ * Lower bound for a node's start time: one day after the Unix epoch, in milliseconds. A node may need to send a time
+ * from before it started, and messages can't carry negative times.
  */
 const EARLIEST_MS = 86_400_000;
 

@@ -90,7 +90,10 @@ export class Composer {
     return { type: 'PING', ...this.#envelope(), to };
   }
 
-  /** @param along extra fields, such as piggybacked updates, or another process known under the pinger's id */
+  /**
+   * @param along extra fields, such as piggybacked updates or a conflicting process that has the same id as the PING's
+   * sender
+   */
   pong(to: string, along: Pick<PongMessage, 'known' | 'knownIsGone' | 'capacity' | 'updates'> = {}): PongMessage {
     return { type: 'PONG', ...this.#envelope(), to, nodeInfo: selfInfo(this.#self), ...along };
   }
@@ -123,7 +126,7 @@ export class Composer {
     return { type: 'SYNC', ...this.#envelope(), nodeInfo };
   }
 
-  /** Introduces this node and requests the receiver's view of the cluster. Older nodes don't support this. */
+  /** Introduces this node and requests the receiver's member list. Older nodes don't support this. */
   ask(digest: ViewDigest, tasks: number): SyncMessage {
     return { ...this.sync(), wantsReply: true, digest, tasks };
   }

@@ -11,9 +11,9 @@ const DONE = Promise.resolve();
 export class EventQueue<Event> {
   readonly #log: Log;
   readonly #name: string;
-  /** Bounded because each component of the node subscribes only once. */
+  /** This list stays small, because each component of the node subscribes only once. */
   readonly #listeners: ((event: Event) => void)[] = [];
-  /** Bounded by the number of changes in one turn of the event loop. */
+  /** Events waiting for delivery. The list only holds the changes from one turn of the event loop. */
   #events: Event[] = [];
 
   /** @param name identifies this queue in the log */

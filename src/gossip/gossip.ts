@@ -46,7 +46,7 @@ import type {
 export interface GossipOptions extends MembershipOptions, WriterOptions, LocalReplicaOptions {
   readonly syncIntervalMs: number;
   readonly tagOf: VotingOptions['tagOf'];
-  /** The file that records when this node's votes expire, so that the node still knows after a restart. */
+  /** The file that records when this node's votes expire, so that the expiry survives a restart. */
   readonly claimsFile?: VotingOptions['claimsFile'];
   /** Set if unknown nodes need a join token. */
   readonly invited?: InvitedOnly | undefined;
@@ -94,7 +94,7 @@ export class Gossip {
   /** Merges entries from other replicas into the store. */
   readonly applier: Pick<Applier, 'merge' | 'mergeExpired'>;
   /**
-   * Emits each local or remote write that was stored on arrival, and each remote write that didn't fit in the store.
+   * Emits every local or remote write that is stored on arrival. Also emits remote writes that didn't fit in the store.
    */
   readonly writes: EventQueue<PutMessage>;
   readonly belonging: Belonging;
@@ -277,8 +277,9 @@ export class Gossip {
   }
 
   /**
-   * Most messages carry no cluster identity, and may be meant for the previous owner of this address. Messages that
-   * change values or membership are therefore accepted only from a known process.
+   * Whether to ignore the message because its sender is unknown. Messages that change values or membership must come
+   * from a known process. Most carry no cluster identity, so they could be meant for the previous owner of this
+   * address.
    */
   #isFromStranger({ type, from, messageId }: Message): boolean {
     const instance = FROM_MEMBERS_ONLY.has(type) ? instanceIn(messageId) : undefined;
@@ -286,7 +287,10 @@ export class Gossip {
     return instance !== undefined && (sender === undefined || !mayBeProcessOf(sender, instance));
   }
 
-  /** A PING addressed to this node's id may come from the cluster that this node belonged to before it restarted. */
+  /**
+   * Handles a message from a node with a different cluster identity. A PING addressed to this node may come from the
+   * cluster that it belonged to before a restart.
+   */
   #receiveOther(message: Message, speaker: NodeInfo): Receipt {
     const expects = message.type === 'PING' ? message.to : undefined;
     const close = this.belonging.called(speaker, { isSeed: false, expects, seedDigests: [] });
@@ -325,8 +329,8 @@ export class Gossip {
   }
 
   /**
-   * A node of another cluster may have the same id as a member. Its messages are not applied, but its PINGs are
-   * answered so that it stops sending them.
+   * Handles a message from another cluster without applying it. The sender may have the same id as a member. PINGs are
+   * still answered, so that the sender stops sending them.
    */
   #receiveForeign(message: Message, speaker: NodeInfo): Receipt {
     this.members.learn(speaker, 'direct');
@@ -407,7 +411,7 @@ export class Gossip {
     const why = kind === 'evicted' ? { why: evictionCause(member) } : {};
     this.#ports.log[isQuiet(kind) ? 'debug' : 'info'](`member ${kind}`, { peer: member.id, ...why });
     if (kind === 'evicted' || kind === 'left' || kind === 'removed') this.disconnect(member.address);
-    // Send this only after disconnecting, or the disconnect would abort the message.
+    // Send the removal notice after the disconnect above, which would otherwise abort it.
     if (kind === 'removed')
       void this.notices.tellRemoved(member).then((isTold) => isTold && this.disconnect(member.address));
     if (kind === 'moved' && previous !== undefined) this.disconnect(previous.address);

@@ -70,8 +70,8 @@ interface Waiting {
 }
 
 /**
- * Limits the messages waiting for each busy member, so that a member that keeps asking its peers to slow down can't
- * exhaust their memory. Only members with waiting messages have an entry.
+ * Limits the messages waiting for a retry to each busy member. Otherwise a member that stays busy could exhaust this
+ * node's memory. Only members with waiting messages have an entry.
  */
 class RetryBudget {
   readonly #waiting = new Map<string, Waiting>();
@@ -158,8 +158,8 @@ export class Sender {
     let first = patience && (await this.#sendFirst(member, message, patience));
     let remainingMs = deadlineMs - clock.monotonicMs();
     if (first?.kind === 'timeout') {
-      // This process was paused past the deadline. Don't retry, because the age stated in the message may be far too
-      // low.
+      // This process was paused past the deadline. Don't retry, because the message's age field doesn't include the
+      // pause.
       if (remainingMs <= 0) return this.#conclude(first);
       first = undefined;
     }
@@ -188,8 +188,8 @@ export class Sender {
     const { address } = member;
     this.#sent[message.type].inc();
     const outcome = await this.#ports.transport.send(address, message, timeoutMs);
-    // Clock skew must not make a member look dead, so `stale` counts as a sign of life. That only works for a PING,
-    // which is addressed to one node. For other messages, `stale` could come from any process at the address.
+    // Clock skew must not make a member look dead, so a `stale` response to a PING counts as a sign of life. Other
+    // messages don't name their receiver, so the response could come from any process at that address.
     const isThere = outcome.kind === 'stale' && message.type === 'PING';
     if (isThere && member.address === address) this.#members.answered(member.id);
     if (outcome.kind !== 'ok') return outcome;
@@ -197,8 +197,8 @@ export class Sender {
     const isForeign = author !== undefined && this.#members.hasOtherIdentity(author);
     if (!isForeign && member.address === address && vouchesFor(member, message, outcome))
       this.#members.answered(member.id);
-    // A reply identifies its author, so it can be used even if another process sent it. Node lists and batch ACKs are
-    // only returned to the caller.
+    // Emit the reply even if another process sent it, since the reply names its author. Node lists and batch ACKs
+    // aren't emitted, only returned to the caller.
     if (outcome.reply !== undefined && message.type !== 'PUTS') this.replies.add(outcome.reply);
     return isForeign ? { kind: 'foreign' } : outcome;
   }

@@ -10,9 +10,9 @@ export interface Self {
   readonly enclave: string;
   /** The configured cluster name. A node without one accepts any cluster name. */
   readonly cluster?: string;
-  /** Only `Identity` and `Belonging` change it. */
+  /** The identity of this node's cluster. Only `Identity` and `Belonging` may change it. */
   identity: ClusterIdentity;
-  /** Only increases, and only through `raiseAbove` and `refute`. */
+  /** Never decreases. Only `raiseAbove` and `refute` may change it. */
   incarnation: number;
   /** This node has announced its departure or is about to, so it doesn't refute reports that it has left. */
   leaving?: true;
@@ -23,24 +23,27 @@ export interface Self {
   learner?: true | undefined;
   /** This node supports migration. */
   readonly moves?: true;
-  /** The part of `Belonging`'s state that peers need. Local code should query `Belonging` instead. */
+  /** A copy of `Belonging`'s state, for sending to peers. Local code should query `Belonging` instead. */
   seeking?: true | undefined;
   returning?: true | undefined;
   /**
-   * Counts, for each other instance with this node's id, how often this node has raised its incarnation to outrank it.
-   * Holds at most `MAX_CONFLICTS` entries. If the map is full, a live instance is ignored, and an instance that is gone
-   * evicts the oldest entry.
+   * How often this node has raised its incarnation in a conflict, keyed by the other instance. Holds at most
+   * `MAX_CONFLICTS` entries. When the map is full, a new instance is only added if it is dead or has left, and replaces
+   * the oldest entry.
    */
   readonly conflicts: Map<string, number>;
 }
 
-/** The cluster rarely remembers more than one previous process of a node. */
+/**
+ * Maximum number of conflicting instances to track. The cluster rarely remembers more than one previous process of a
+ * node.
+ */
 const MAX_CONFLICTS = 8;
 
 /**
- * How far to raise the incarnation above the other instance's, for the first conflict, the second, and so on. A
- * previous process that refuted suspicions just before it exited is known under several incarnations, so it can cause
- * several conflicts. The steps grow so that a few raises cover any number of refutations.
+ * How far to raise the incarnation above the other instance's, for the first conflict, the second, and so on. One
+ * previous process can cause several conflicts, because each suspicion it refuted gave it a new incarnation. The steps
+ * grow so that a few raises are always enough.
  */
 const RAISES: readonly number[] = [1, 16, 256, 4096];
 
@@ -53,14 +56,13 @@ const RAISES: readonly number[] = [1, 16, 256, 4096];
 export type IncarnationConflict = 'raised' | 'duplicate-id' | 'none';
 
 /**
- * Resolves an incarnation conflict, in which other nodes know this node's id with an equal or higher incarnation. That
- * incarnation usually belongs to a previous process whose clock was ahead.
+ * Raises this node's incarnation if other nodes know its id with an equal or higher one. That usually happens because a
+ * previous process had a clock that was ahead. A node that is leaving never raises its incarnation.
  *
- * The conflict can also involve this node's own instance. A LEAVE doesn't identify its instance, so a late one is
- * attributed to the current process. At the maximum incarnation, only the instance names distinguish the two processes.
- * A node that is leaving never raises its incarnation.
+ * The conflict can also be with this node's own instance. A LEAVE doesn't name its instance, so a delayed LEAVE is
+ * attributed to the current process. At the maximum incarnation, only the instance names distinguish two processes.
  *
- * @param isGone the other instance is dead or has left, so the id is free
+ * @param isGone true if the other instance is dead or has left, so the id is free
  */
 export function raiseAbove(self: Self, known: NodeExtension, isGone = false): IncarnationConflict {
   const { incarnation, instance } = known;
@@ -78,8 +80,9 @@ export function raiseAbove(self: Self, known: NodeExtension, isGone = false): In
 }
 
 /**
- * Returns true if the instance is tracked or can be added. An instance that is gone can always be added: a node with a
- * duplicate id may have filled the map by restarting, and that must not stop this node from reclaiming the id.
+ * Returns true if the instance is already in `conflicts` or can be added. If the map is full, an instance that is dead
+ * or has left replaces the oldest entry. Otherwise a node with a duplicate id could fill the map by restarting, and
+ * this node could never reclaim the id.
  */
 function mayRemember(conflicts: Self['conflicts'], instance: string, isGone: boolean): boolean {
   if (conflicts.has(instance) || conflicts.size < MAX_CONFLICTS) return true;
@@ -88,8 +91,8 @@ function mayRemember(conflicts: Self['conflicts'], instance: string, isGone: boo
 }
 
 /**
- * Refutes a suspicion of the current incarnation by incrementing it. Suspicions of earlier incarnations are already
- * refuted, and later incarnations don't exist yet.
+ * Refutes a suspicion by incrementing this node's incarnation. Returns false if the suspicion is about any other
+ * incarnation than the current one.
  */
 export function refute(self: Self, incarnation: number): boolean {
   if (incarnation !== self.incarnation) return false;

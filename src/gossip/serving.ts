@@ -27,8 +27,8 @@ interface Row {
 }
 
 /**
- * A redirect helps a client more than a 503, so a moved node keeps redirecting after other events. No event leads back
- * to `serving`.
+ * The state transitions. A migrated node keeps redirecting clients after later events, because a redirect is more
+ * useful than a 503. No event leads back to `serving`.
  */
 const TABLE: Readonly<Record<ServingState, Row>> = {
   serving: { next: { move: 'moved', remove: 'removed', drain: 'draining' } },
@@ -71,7 +71,7 @@ export class Serving {
     return this.#successor;
   }
 
-  /** Stays set while a removed node shuts down. */
+  /** The tombstone for this node, if it was removed. Remains set during shutdown. */
   get removal(): Tombstone | undefined {
     return this.#removal;
   }

@@ -48,8 +48,8 @@ export class Deadlines<Item> {
   readonly #timeoutMs: number;
   readonly #onDue: (item: Item) => void;
   /**
-   * Oldest first. Callers limit the size. This is not a `Map`, because a `Map` that is constantly filled and emptied
-   * leaves old hash tables behind, and those keep deleted entries alive until V8 runs a full garbage collection.
+   * Pending items, oldest first. Callers limit the size. A `Map` would use more memory: constantly filling and emptying
+   * it leaves old hash tables behind. Those keep deleted entries alive until V8 runs a full garbage collection.
    */
   readonly #list = new Yallist<{ readonly item: Item; readonly dueMs: number }>();
   #timer: Timer | undefined;
@@ -114,7 +114,7 @@ export function within<T>(clock: Clock, promise: Promise<T>, ms: number): Promis
 /** Runs long jobs in small pieces, one piece per turn of the event loop, so that other work can run in between. */
 export class Turns {
   readonly #clock: Clock;
-  /** First in, first out. Callers limit the size. */
+  /** Queued callbacks, first in, first out. Callers limit the size. */
   readonly #waiting = new Set<() => void>();
 
   constructor(ports: { readonly clock: Clock }) {
@@ -131,8 +131,7 @@ export class Turns {
     this.#clock.setTimer(0, () => {
       const [next] = this.#waiting;
       if (next === undefined) return;
-      // Run the callback before removing it, so that anything it queues goes to the back without starting a second
-      // timer.
+      // Keep the callback in the queue while it runs. If it queues more work, `take` then won't start a second timer.
       next();
       this.#waiting.delete(next);
       if (this.#waiting.size > 0) this.#arm();

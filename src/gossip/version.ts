@@ -24,8 +24,9 @@ export interface Version extends Reading {
 export const MAX_LOGICAL = 2_147_483_647;
 
 /**
- * Logical counters from this value up mean that an older node's write had its version raised to beat a stored version.
- * Such a version doesn't reflect when the write happened. Older nodes' own message counters never get this high.
+ * Marks a raised version. A replica raises the version of an older node's write so that it wins over the stored entry,
+ * and sets the logical counter to at least this value. A raised version doesn't reflect when the write happened. Older
+ * nodes' own counters never get this high.
  */
 export const RAISED: number = 2 ** 29;
 
@@ -61,8 +62,9 @@ export function compareVersions(a: Version, b: Version): number {
 }
 
 /**
- * Returns true if a different write could have the same version. That happens if the version was derived from an older
- * node's whole-second timestamp, or was raised, which each replica does independently.
+ * Returns true if a different write could have the same version. This applies to versions derived from an older node's
+ * whole-second timestamp. It also applies to raised versions (see `RAISED`), because each replica raises them
+ * independently.
  */
 export function isShareable({ ms, logical }: Reading): boolean {
   return logical >= RAISED || (logical === 0 && ms % 1000 === 999);

@@ -4,7 +4,7 @@ import type { MemberTable } from './member-table.js';
 /** Tracks how many more nodes can attach to this node and to each member, as last reported. */
 export class Capacities {
   readonly #members: MemberTable;
-  /** Bounded by the member table: an entry is deleted when its member dies, leaves or is removed. */
+  /** Each member's last reported capacity. An entry is deleted when its member dies, leaves or is removed. */
   readonly #said = new Map<string, number>();
   #own: number | undefined;
 
@@ -33,7 +33,10 @@ export class Capacities {
     if (capacity !== undefined && member !== undefined && isLive(member)) this.#said.set(memberId, capacity);
   }
 
-  /** Checks the member's current state, not the event's: it may have returned and reported its capacity since then. */
+  /**
+   * Forgets the capacity of a member that is no longer live. Uses the current state, because the member may have come
+   * back since the event.
+   */
   #memberChanged({ member: { id } }: MemberEvent): void {
     const member = this.#members.get(id);
     if (member === undefined || !isLive(member)) this.#said.delete(id);

@@ -230,9 +230,9 @@ export class FailureDetector {
   }
 
   /**
-   * Adapts the concurrency for probes of unverified members. If many nodes start together on one machine and all probe
-   * each other at once, few replies arrive in time. So each reply that arrives while the machine is overloaded halves
-   * the concurrency. A refusal raises it, because refusals are cheap and should be detected quickly.
+   * Adjusts how many unverified members are probed at once. If many nodes start on one machine and all probe each
+   * other, few replies arrive in time. Each reply therefore halves the limit while the machine is overloaded. A refused
+   * connection raises the limit, because such probes are cheap.
    */
   #pace(result: RoundResult): void {
     if (result === 'refused') this.#unverifiedLane.widen(1);
@@ -240,9 +240,9 @@ export class FailureDetector {
   }
 
   /**
-   * Waits for the PONG after a successful probe request, because it may arrive as a separate request. The count of
-   * failed probes is already reset. If no PONG arrives, either another node has taken over the address, or the member
-   * doesn't know this node and needs an introduction.
+   * Waits for the PONG after the PING was accepted, because it may arrive as a separate request. The count of failed
+   * probes is already reset. A missing PONG has two possible causes: another node has taken over the address, or the
+   * member doesn't know this node yet.
    */
   async #awaitPong(member: Member, startedMs: number): Promise<void> {
     if (member.heardMs >= startedMs) return;
@@ -256,11 +256,11 @@ export class FailureDetector {
   }
 
   /**
-   * Whether another node has replaced the member: the member has sent nothing for `SUCCESSION_SILENCE_MS`, and another
-   * node has since sent messages from its address.
+   * Whether another node has taken over the member's address. That is the case if the member has sent nothing for
+   * `SUCCESSION_SILENCE_MS`, while another node has sent messages from its address.
    *
-   * The silence is measured from the member's last message, or from `sinceMs` if it never sent one. `sinceMs` is only a
-   * fallback, because a reply from the new node clears the suspicion and resets it.
+   * The silence is measured from the member's last message. `sinceMs` is only used if it never sent one, because a
+   * reply from the new node resets `sinceMs`.
    */
   #isSucceeded(member: Member): boolean {
     const silentSinceMs = Number.isFinite(member.heardMs) ? member.heardMs : member.sinceMs;
@@ -270,9 +270,9 @@ export class FailureDetector {
   }
 
   /**
-   * Records a failed probe, at most one per half period, so that probes that fail together count once. If another node
-   * answers at the member's address, the member is marked as replaced on the third refusal, or immediately if it is
-   * already dead.
+   * Records a failed probe. At most one is recorded per half period, so that probes that fail together count once. If
+   * another node answers at the member's address, the member is marked as replaced. That takes three such probes, or
+   * one if the member is already dead.
    */
   #failed(member: Member, result: Exclude<RoundResult, 'answered' | 'vouched' | 'open'>): void {
     const sinceLastMs = this.#ports.clock.monotonicMs() - member.failedProbeMs;

@@ -32,7 +32,8 @@ export class JoinGate {
   }
 
   /**
-   * Counts an introduction from an unknown node. Not logged, because another member may have just admitted the node.
+   * Counts a rejected introduction from an unknown node. It isn't logged, because another member may have just admitted
+   * that node.
    */
   refused(): void {
     this.#refused.inc();
@@ -57,7 +58,10 @@ const MAX_NAMES = 64;
 export class OtherClusters {
   readonly #log: Log;
   readonly #self: Self;
-  /** Names of other clusters or, if this node has no cluster name, of its members' clusters. Bounded by `MAX_NAMES`. */
+  /**
+   * The cluster names seen so far: those of other clusters, or those of the members if this node has no cluster name.
+   * Bounded by `MAX_NAMES`.
+   */
   readonly #names = new Set<string>();
 
   constructor(log: Log, self: Self) {
@@ -91,10 +95,10 @@ export class OtherClusters {
   }
 }
 
-/** Number of false evictions after which a member is still readmitted immediately. */
+/** A member is readmitted without delay for up to this many false evictions. */
 const FORGIVEN_FLAPS = 5;
 
-/** How long a false eviction counts against a member. */
+/** How long a false eviction is remembered when deciding whether a member is flapping. */
 const FLAP_MEMORY_MS = 300_000;
 
 const FIRST_HOLD_MS = 5000;
@@ -107,9 +111,9 @@ interface Flaps {
 }
 
 /**
- * Delays the return of members that keep getting evicted without having died. Starting with the sixth false eviction in
- * five minutes, a member must respond for 5 s (doubling up to 30 s) before it is readmitted. Otherwise a machine that
- * keeps stalling would make every node announce, refill and evict the member each time.
+ * Delays the readmission of members that keep getting evicted while they are still running. From the sixth false
+ * eviction in five minutes, a member must first stay responsive for 5 s (doubling up to 30 s). Otherwise each stall of
+ * its machine would make every node evict it, announce its return and resend its data.
  */
 export class FlapDamping {
   readonly #clock: Clock;
@@ -138,7 +142,7 @@ export class FlapDamping {
   }
 }
 
-/** How long a member must respond after its `count`th false eviction before it is readmitted. */
+/** Returns how long a member must stay responsive before it is readmitted, after `count` false evictions. */
 function holdMs(count: number): number {
   if (count <= FORGIVEN_FLAPS) return 0;
   return Math.min(MAX_HOLD_MS, FIRST_HOLD_MS * 2 ** (count - FORGIVEN_FLAPS - 1));

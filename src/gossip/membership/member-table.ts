@@ -59,9 +59,9 @@ type MutableMember = { -readonly [Field in keyof Member]: Member[Field] };
  * Stores every node that this node knows. The rules for state changes are in `transitions.ts`; the table applies them
  * and notifies subscribers.
  *
- * When the table reaches `MAX_MEMBERS`, it drops the unverified member that has been dead or gone the longest. A node
- * that introduces itself may also displace a node known only by hearsay. Verified members are never dropped, even if
- * dead, so that a flood of hearsay can't shrink the quorum.
+ * When the table reaches `MAX_MEMBERS`, it drops the unverified member that died or left first. A node that introduces
+ * itself may also replace a member known only from other nodes' reports. Verified members are never dropped, even if
+ * dead, so that a flood of such reports can't shrink the quorum.
  */
 export class MemberTable {
   readonly tombstones: Tombstones;
@@ -79,7 +79,10 @@ export class MemberTable {
   #dead: readonly Member[] | undefined;
   #enclavePeers: readonly Member[] | undefined;
   #verified: ReadonlyMap<string, number> | undefined;
-  /** Set when there was no room for a node known by hearsay. Avoids searching the table again until it changes. */
+  /**
+   * Set when the table had no room for a node reported by a peer. Avoids searching for room again until the table
+   * changes.
+   */
   #isCrowded = false;
   #arrivals = 0;
 
@@ -132,9 +135,9 @@ export class MemberTable {
   }
 
   /**
-   * Returns the number of nodes that an enclave's quorum is calculated from: its verified members, including dead ones,
-   * plus this node if it is in that enclave. Leaving and removal lower the count. Eviction doesn't, so that a node that
-   * lost its peers can't mistake itself for the whole enclave.
+   * Returns the enclave size used to calculate the quorum. This counts verified members, even dead ones, and this node
+   * if it is in the enclave. The count drops when a member leaves or is removed, but not when it is evicted. Otherwise
+   * an isolated node could form a quorum by itself.
    */
   replicaCount(enclave: string = this.#self.enclave): number {
     this.#verified ??= verifiedByEnclave(this.#members.values());
@@ -248,7 +251,7 @@ export class MemberTable {
 
   /**
    * Records a failed probe and returns the resulting event, if any. `certain` means the connection was refused or
-   * reset. Three certain failures in a row evict the member.
+   * reset. Three such failures in a row evict the member.
    */
   probeFailed(id: string, certain: boolean): MemberEventKind | undefined {
     const member = this.#members.get(id);
@@ -271,8 +274,8 @@ export class MemberTable {
   }
 
   /**
-   * Applies the removal of a node. Until the tombstone expires, it blocks the removed process and any other process
-   * with the same or a lower incarnation. Returns whether the tombstone is new to this node.
+   * Applies the removal of a node. Until the tombstone expires, it blocks the removed process, and any process whose
+   * incarnation isn't higher. Returns true if the tombstone is new to this node.
    */
   remove(tombstone: Tombstone): boolean {
     const isNew = this.tombstones.set(tombstone) === 'new';
@@ -372,8 +375,8 @@ export class MemberTable {
   }
 
   /**
-   * Drops the unverified member that has been dead or gone the longest. If there is none, a node that introduces itself
-   * may displace a node known only by hearsay.
+   * Frees a table entry by dropping the unverified member that died or left first. If there is none, a node that
+   * contacted this node directly may replace a member known only from other nodes' reports.
    */
   #makeRoom(evidence: Evidence): boolean {
     if (this.#isCrowded && evidence === 'hearsay') return false;
@@ -385,7 +388,7 @@ export class MemberTable {
     return displaced !== undefined && this.#members.delete(displaced.id);
   }
 
-  /** Applies a verdict to the member. Returns the kind of event emitted, if any. */
+  /** Applies the changes in `verdict` to the member. Returns the kind of event emitted, if any. */
   #apply(member: MutableMember, verdict: Verdict | undefined): MemberEventKind | undefined {
     if (verdict === undefined) return undefined;
     const { fields, kind } = verdict;

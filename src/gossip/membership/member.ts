@@ -10,7 +10,7 @@ import type { NodeExtension, NodeInfo } from '../wire/message.js';
  */
 export type MemberState = 'alive' | 'suspect' | 'dead' | 'left' | 'removed';
 
-/** This node's view of another node. Only the member table modifies it. */
+/** What this node knows about another node. Only the member table modifies it. */
 export interface Member {
   readonly id: string;
   readonly address: HostPort;
@@ -18,46 +18,56 @@ export interface Member {
   readonly enclave: string;
   /**
    * Absent if the node never supported the protocol extension. If an older node has replaced a repram-node process,
-   * this still describes the replaced process and serves as a lower bound for later incarnations.
+   * this still describes the replaced process. Its incarnation is the lower bound for later ones.
    */
   readonly extension: NodeExtension | undefined;
-  /** The instance of the previous process with this id. It may still be running, as in a start-first update. */
+  /**
+   * The instance of the previous process with this id. That process may still be running, for example if an upgrade
+   * starts the new process first.
+   */
   readonly formerInstance?: string | undefined;
   /** Whether the node supports the protocol extension, according to its latest introduction. */
   readonly speaksExtension: boolean;
   readonly state: MemberState;
   /**
-   * Sequence number of the member's latest arrival. It increases when the member joins, returns or restarts, because
-   * the member may then have lost earlier updates.
+   * A counter that increases each time the member joins, returns or restarts. A change means that the member may have
+   * missed earlier updates.
    */
   readonly arrival: number;
   /**
-   * Monotonic time at which it became a member. Reset if it rejoins after leaving or removal, but not after an
+   * Monotonic time at which the node became a member. Reset if it rejoins after leaving or removal, but not after an
    * eviction.
    */
   readonly memberSinceMs: number;
-  /** Monotonic time at which it entered `state`. */
+  /** Monotonic time at which the member entered its current state. */
   readonly sinceMs: number;
-  /** Consecutive failed probe rounds. */
+  /** Number of consecutive failed probes. */
   readonly failedProbes: number;
-  /** How many of `failedProbes` were refused or reset. Unlike a timeout, a refusal is certain evidence. */
+  /** How many of `failedProbes` were refused or reset. Unlike a timeout, that is a definite failure. */
   readonly refusals: number;
   /** Monotonic time of the last failed probe, or -Infinity. */
   readonly failedProbeMs: number;
-  /** Whether it has sent a message directly to this node. Until then it is known only by hearsay. */
+  /**
+   * Whether the member has sent a message directly to this node. If not, this node only knows it from other nodes'
+   * reports.
+   */
   readonly introduced: boolean;
-  /** Whether a request to its current address has been answered since it was last marked dead. */
+  /** Whether the member has answered a request at its current address. Cleared when the member is marked dead. */
   readonly reachable: boolean;
   /**
-   * Whether it has both sent a message and answered a request. Only verified members count towards a quorum, so hearsay
-   * can't affect writes. Stays set when the member dies, and is cleared when it leaves.
+   * Whether the member has both sent a message to this node and answered a request. Only verified members count towards
+   * a quorum, so second-hand reports can't affect writes. Stays set when the member dies, and is cleared when it
+   * leaves.
    */
   readonly verified: boolean;
-  /** Whether it announced that it was leaving. Any further messages from this incarnation are stale. */
+  /** Whether the member announced that it was leaving. Any further messages from this incarnation are stale. */
   readonly saidGoodbye: boolean;
-  /** Monotonic time of its last message to this node, or -Infinity. */
+  /** Monotonic time of the member's last message to this node, or -Infinity if there was none. */
   readonly heardMs: number;
-  /** Monotonic time at which it last answered a direct or indirect probe or refuted a suspicion, or -Infinity. */
+  /**
+   * Monotonic time at which the member last answered a probe (direct or indirect) or refuted a suspicion. -Infinity if
+   * it never has.
+   */
   readonly signOfLifeMs: number;
 }
 
@@ -86,9 +96,9 @@ export function spreads({ speaksExtension, extension }: Member): boolean {
 }
 
 /**
- * Whether the member's copies count towards a quorum. A learner is a node that is about to replace another in a
- * migration, or has been replaced. Its copies don't count, but it is included when the quorum size is calculated, so a
- * migration never reduces the number of copies a write needs.
+ * Whether the member's copies count towards a quorum. They don't if it is a learner: a node that is about to replace
+ * another, or has been replaced. Learners still count when the quorum size is calculated, so a migration never reduces
+ * the number of copies a write needs.
  */
 export function countsForQuorum({ verified, extension }: Member): boolean {
   return verified && extension?.learner === undefined;
@@ -114,7 +124,7 @@ export function lastSignMs(member: Member): number {
   return Math.max(member.heardMs, member.signOfLifeMs);
 }
 
-/** Returns the member that has been dead, left or removed the longest. */
+/** Returns the member that died, left or was removed first. */
 export function longestGone(members: readonly Member[]): Member | undefined {
   let longest: Member | undefined;
   for (const member of members) {
@@ -198,7 +208,7 @@ export interface MemberEvent {
   readonly previous?: Member;
 }
 
-/** Whether a new process has replaced the process that stored the member's copies. */
+/** Whether the event means that the member now runs as a new process. */
 export function isAnotherProcess({ member, previous }: MemberEvent): boolean {
   return previous?.extension !== undefined && member.extension?.instance !== previous.extension.instance;
 }

@@ -31,7 +31,10 @@ import { silenceSince, UpdateSender } from './update-sender.js';
 
 export interface MembershipOptions {
   readonly timing: DetectorTiming;
-  /** Enables Lifeguard's local health awareness. If false, three failed probes in a row evict (for comparison). */
+  /**
+   * Enables Lifeguard's local health awareness. If false, a member is evicted after three failed probes in a row. That
+   * mode exists only as a baseline for comparison.
+   */
   readonly localHealth: boolean;
 }
 
@@ -77,7 +80,8 @@ export class Membership {
     this.#indirect = new IndirectProbes(ports, timing, peers);
     const round = new ProbeRound(ports.clock, timing, peers, health, this.#indirect, this.updateSender);
     this.detector = new FailureDetector(ports, peers.self.id, timing, members, round, this.#watch, health);
-    // Subscribe after the detector, so that the probe of a changed member doesn't carry the update about that change.
+    // Subscribe after the detector, which probes a member as soon as it changes. That probe then goes out before the
+    // update about the member is queued, and doesn't carry it.
     members.subscribe((event) => this.updateSender.memberChanged(event));
     this.tasks = new TaskBook(ports);
     this.presence = new PresenceCheck(ports.clock, timing, peers, this.#indirect);
@@ -127,8 +131,8 @@ export class Membership {
   }
 
   /**
-   * Handles a PONG that reports a different incarnation for this node's id. Only call this for the reply to a PING, or
-   * a stranger could raise the incarnation indefinitely.
+   * Handles a PONG that reports a different incarnation for this node's id. Only call this for the reply to a PING.
+   * Otherwise any node could keep forcing the incarnation up.
    */
   receiveAnswer({ from, to, known, knownIsGone }: PongMessage): void {
     const { self } = this.#peers;
@@ -176,7 +180,8 @@ export class Membership {
     if (tombstone === undefined || own === undefined || !wantsReply) return OK;
     const instance = tombstone.instance ?? former?.extension?.instance;
     const isNew = instance !== undefined && instance !== own.instance;
-    // The removed process's incarnation may be ahead of every clock, and only a later incarnation will be accepted.
+    // Report the highest known incarnation, because the new process must exceed it and may not get there by its clock
+    // alone.
     const incarnation = Math.max(tombstone.incarnation, former === undefined ? 0 : incarnationOf(former));
     const known = { incarnation, instance: instance ?? '' };
     const along = isNew ? { known } : { updates: wordToRemoved(members, tombstone) };
@@ -226,9 +231,9 @@ export class UpdateReceiver {
   readonly #self: Self;
   readonly #serving: Serving;
   /**
-   * How much newer than the known sign of life a report must be to get forwarded. Reports carry an age, which doesn't
-   * grow in transit, so each hop makes the sign look slightly newer. This margin exceeds the transit time, which keeps
-   * two members from bouncing a report back and forth.
+   * A reported sign of life is only forwarded if it is at least this much newer than the known one. Reports contain an
+   * age that excludes transit time, so each hop makes them look slightly newer. Without this margin, two members could
+   * bounce a report back and forth.
    */
   readonly #laterByMs: number;
   readonly #members: MemberTable;
@@ -261,12 +266,12 @@ export class UpdateReceiver {
     this.#sender = sender;
   }
 
-  /** Never throws. */
+  /** Applies a list of membership updates. Never throws. */
   receive(updates: readonly MembershipUpdate[]): void {
     for (const update of updates) this.#take(update);
   }
 
-  /** Refutes a claim that this node is suspect or dead in `incarnation`, by moving to a later incarnation. */
+  /** Refutes a report that this node is suspect or dead in `incarnation`, by moving to a later incarnation. */
   accused(incarnation: number): void {
     if (incarnation > this.#self.incarnation || this.#self.leaving) return;
     if (refute(this.#self, incarnation)) this.#watch.selfAccused();
@@ -285,7 +290,7 @@ export class UpdateReceiver {
     this.#members.leave(id, incarnation);
   }
 
-  /** Rate limits responses to claims about an earlier incarnation. Usually the refutation is already on its way. */
+  /** Rate limits this node's responses to outdated suspicions about it. Usually its refutation is already spreading. */
   #mayReassert(): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#reassertedMs < REASSERT_MS) return false;
@@ -323,22 +328,24 @@ export class UpdateReceiver {
 
   #takeClaim(claim: Claim): void {
     const member = this.#members.get(claim.id);
-    // This node's own claim may be gossiped back to it after the member has answered.
+    // Ignore this node's own suspicions. They can be gossiped back to it after the member has already answered.
     if (member === undefined || claim.by === this.#self.id) return;
     if (!this.#concerns(claim, member)) return this.#correct(claim, member);
     this.#watch.accuse(member);
     if (member.state !== 'suspect') return;
     this.#takeHeard(claim.id, claim.incarnation, claim.silentMs);
     if (!this.#isConfirmation(claim) || !this.#watch.suspicions.confirm(member.id, claim.by, claim.kind)) return;
-    // Forward the claim with the known incarnation. A higher one would override updates about the current process.
+    // Forward the report with the incarnation that this node knows. A higher incarnation would override updates about
+    // the member's current process.
     this.#sender.tell({ ...claim, incarnation: incarnationOf(member) });
     if (claim.kind === 'dead') this.#detector.hint(member.id);
     this.#watch.judge(member);
   }
 
   /**
-   * Corrects a claim about an earlier incarnation. Its author missed the refutation and would eventually evict the
-   * member. A death claim also triggers a probe, in case the member really has died since.
+   * Responds to an outdated suspicion by gossiping the member's current incarnation. The reporting node missed the
+   * refutation and would otherwise evict the member. A `dead` report also triggers a probe, in case the member has died
+   * since.
    */
   #correct({ kind, incarnation }: Claim, member: Member): void {
     if (member.state !== 'alive' || incarnation >= incarnationOf(member)) return;
@@ -346,17 +353,19 @@ export class UpdateReceiver {
     if (kind === 'dead') this.#detector.hint(member.id);
   }
 
-  /** Whether the claim is about a live member's current incarnation. Claims about earlier ones were already refuted. */
+  /**
+   * Whether the report is about a live member's current incarnation. Reports about earlier ones were already refuted.
+   */
   #concerns(claim: Claim, member: Member): boolean {
     return claim.incarnation >= incarnationOf(member) && !isGone(member) && member.state !== 'dead';
   }
 
-  /** A claim only counts if its author is alive and isn't the suspect itself. */
+  /** Whether the report confirms a suspicion. The reporting member must be alive and must not be the suspect itself. */
   #isConfirmation({ id, by }: Claim): boolean {
     return by !== id && this.#members.get(by)?.state === 'alive';
   }
 
-  /** Forwards a suspect's latest sign of life. This node may have seen a more recent one than the update reports. */
+  /** Forwards a suspect's latest sign of life: either the reported one, or a newer one that this node has seen. */
   #takeHeard(id: string, incarnation: number, silentMs: number): void {
     const member = this.#members.get(id);
     if (member?.state !== 'suspect' || incarnation < incarnationOf(member)) return;
@@ -381,14 +390,17 @@ export class UpdateReceiver {
     if (this.#clock.nowMs() < told.expiresAtMs && this.#isMeant(told)) this.#serving.removed(told);
   }
 
-  /** Whether the tombstone refers to this process rather than a predecessor, whose clock may have been ahead. */
+  /**
+   * Whether the tombstone is for this process rather than a previous one with the same id. The instance decides if
+   * present, because a previous process may have had a higher incarnation.
+   */
   #isMeant({ incarnation, instance }: Tombstone): boolean {
     return instance === undefined ? incarnation >= this.#self.incarnation : instance === this.#self.instance;
   }
 
   /**
-   * Caps the incarnation of a tombstone that has no instance, based on the local clock. Without the cap it could bar
-   * future processes, which can't be distinguished from the removed one.
+   * If a tombstone names no instance, it blocks by incarnation alone. This caps that incarnation at about the current
+   * time, so that the tombstone can't block future processes.
    */
   #bounded(told: Tombstone): Tombstone {
     const mostMs = Math.max(this.#incarnationOf(told.id), this.#clock.nowMs() + MAX_CLOCK_SKEW_MS);
@@ -396,8 +408,8 @@ export class UpdateReceiver {
   }
 
   /**
-   * Raises the tombstone's incarnation to the known one, so that a refutation that the removed process has already sent
-   * can't override the removal.
+   * Raises the tombstone's incarnation to the member's known incarnation. Otherwise a refutation that is still in
+   * flight could override the removal.
    */
   #raised(told: Tombstone): Tombstone {
     const isKnown = this.#members.get(told.id)?.extension?.instance === told.instance;

@@ -3,7 +3,8 @@ import type { Member } from './member.js';
 import { MAX_MEMBERS, type MemberTable } from './member-table.js';
 
 /**
- * Probe periods per turn. Shorter turns detect an unresponsive member sooner, but cost proportionally more messages.
+ * Number of probe periods between routine probes. A lower value detects an unresponsive member sooner, but costs
+ * proportionally more messages.
  */
 const TURN_PERIODS = 2;
 
@@ -29,10 +30,10 @@ export class ProbeRota {
   }
 
   /**
-   * Returns the member to probe now, if any. Call once per period. While any member is suspect, it also returns the
-   * member halfway around the ring between turns.
+   * Returns the member to probe now, if any. Call once per period. Normally there is one probe per turn. While any
+   * member is suspect, the other periods also get a probe, of the member halfway around the ring.
    *
-   * @param members cached by identity, so never mutate it
+   * @param members must never be mutated, because the sorted order is cached per array
    */
   next(members: readonly Member[], clusterMs: number): Member | undefined {
     const turn = Math.floor(clusterMs / this.#turnMs);
@@ -111,17 +112,17 @@ export class ProbeLane {
   }
 }
 
-/** Members that died within this time are candidates for a probe in every period. */
+/** A member that died less than this long ago may be probed in any period. */
 const LATELY_MS = 60_000;
 
-/** Interval between probes of members that have been dead for longer, with ±25% jitter. */
+/** Interval between probes of members that have been dead for more than `LATELY_MS`, with ±25% jitter. */
 const RETRY_INTERVAL_MS = 10_000;
 const JITTER = 0.25;
 
 /**
- * Chooses which dead member to probe next. After a partition, each side has marked the other dead, and a single probe
- * across the partition reunites them. Members that restarted or were falsely evicted usually return within seconds, so
- * members that have been dead for longer are probed rarely.
+ * Chooses which dead member to probe next. After a partition, each side has marked the other dead, and a single
+ * successful probe reunites them. Members that restarted or were falsely evicted usually return within seconds, so
+ * long-dead members are probed rarely.
  */
 export class DeadMemberRetry {
   readonly #ports: Pick<Ports, 'clock' | 'rng'>;

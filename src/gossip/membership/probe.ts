@@ -8,9 +8,7 @@ import { isCapable, isGone, isLive, type Member, speaksExtension } from './membe
 import type { DetectorTiming, LocalHealth } from './timing.js';
 import type { UpdateSender } from './update-sender.js';
 
-/**
- * This node counts as stalled if a timer is late by at least this fraction of its duration and by at least `LATE_MS`.
- */
+/** This node counts as stalled if a timer is late by both this fraction of its duration and `LATE_MS`. */
 const LATE_SHARE = 0.25;
 const LATE_MS = 100;
 
@@ -56,8 +54,8 @@ export class ProbeRound {
   }
 
   /**
-   * @param isAccused whether the member is being reported as suspect or dead. If so, the probe includes that report, so
-   * that the member can refute it
+   * @param isAccused true if the member is reported as suspect or dead. The probe then includes that report, so that
+   * the member can refute it
    */
   async run(member: Member, isAccused: boolean): Promise<RoundResult> {
     // An unverified member may have just started on a machine that is busy starting other nodes. Use the longest
@@ -104,7 +102,7 @@ export class ProbeRound {
     return found.missing === 0 ? 'absent' : 'silent';
   }
 
-  /** Whether this node was stalled during the round. If so, a missing reply proves nothing. */
+  /** Whether this node was stalled during the probe. If so, a missing reply proves nothing. */
   #wasLate(startedMs: number, allowedMs: number): boolean {
     const lateMs = this.#clock.monotonicMs() - startedMs - allowedMs;
     return this.#health.isConsidered && lateMs > Math.max(LATE_MS, allowedMs * LATE_SHARE);
@@ -142,10 +140,16 @@ function resultOf(outcome: SendOutcome): RoundResult {
 /** Maximum number of concurrent probes on behalf of other nodes. Further requests fail immediately. */
 export const MAX_INDIRECT_PROBES = 256;
 
-/** Fraction of the timeout that a helper waits for the target. The rest covers the round trip (as in memberlist). */
+/**
+ * During an indirect probe, the helper waits this fraction of the timeout for the target. The remainder covers the
+ * round trip to the helper (as in memberlist).
+ */
 const TARGET_SHARE = 0.8;
 
-/** Either the target answered a helper, or `missing` counts the helpers that never reported back. */
+/**
+ * The result of an indirect probe. If the target answered no helper, `missing` is the number of helpers that never
+ * reported back.
+ */
 export type IndirectResult = { readonly acked: true } | { readonly acked: false; readonly missing: number };
 
 interface IndirectRound {
@@ -244,7 +248,7 @@ export type Presence = 'available' | 'slow' | 'refusing' | 'unavailable' | 'unkn
 export interface Finding {
   readonly presence: Presence;
   readonly detail: string;
-  /** The server at the address rejected the message. The failure detector counts that as a certain failure. */
+  /** The server at the address rejected the message. The failure detector counts that as a definite failure. */
   readonly isRejected?: true;
   /** The member's machine confirms that the process has exited. A member that only times out may just be cut off. */
   readonly hasEnded?: true;
@@ -331,8 +335,9 @@ function known(outcome: SendOutcome, tookMs: number, timeoutMs: number): Finding
 }
 
 /**
- * Interprets a missing reply. The helpers' reports count too, because the link from this node may be broken. A timeout
- * isn't conclusive until the failure detector marks the member dead, because a process can pause for seconds.
+ * Decides a member's status when it didn't reply. The indirect probes count too, because only this node's link may be
+ * broken. A process can pause for seconds, so a timeout is inconclusive until the failure detector marks the member
+ * dead.
  */
 function judged({ state }: Member, outcome: SendOutcome, others: IndirectResult | undefined, helpers: number): Finding {
   if (others?.acked) return { presence: 'available', detail: 'it answers other nodes but not this one' };

@@ -14,8 +14,8 @@ type Removal = Extract<MembershipUpdate, { readonly tombstone: Tombstone }>;
 /**
  * Reunites two halves of a cluster that removed each other during a partition.
  *
- * Each half ignores the other's updates, so the split would be permanent. A node detects this when a process that it
- * removed reports that this node was removed too. The node then undoes the removals that only one half made, and the
+ * Each half ignores the other's updates, so the split would be permanent. A node detects the split when a removed
+ * process replies that this node was removed too. The node then undoes the removals that only one half made, and the
  * halves rejoin as they would after any partition.
  */
 export class Reunion {
@@ -38,7 +38,10 @@ export class Reunion {
     this.#count = metrics.counter('repram_cluster_splits_total', help);
   }
 
-  /** Checks the updates in a probe or its reply for signs of a split. */
+  /**
+   * Checks a probe or its reply for signs that two halves of the cluster have removed each other, and reunites them if
+   * so.
+   */
   check(speaker: NodeInfo, updates: readonly MembershipUpdate[]): void {
     const { self, members, serving } = this.#peers;
     const ofSpeaker = members.tombstones.get(speaker.id);
@@ -46,7 +49,8 @@ export class Reunion {
     const told = updates.filter((update): update is Removal => 'tombstone' in update);
     const ofSelf = told.find(({ tombstone }) => tombstone.id === self.id && tombstone.instance === self.instance);
     const remover = ofSelf && members.get(ofSelf.tombstone.by);
-    // If a member of this half removed both nodes, the sender is only forwarding that removal.
+    // If a member on this side of the partition removed both nodes, there is no split. The sender is only forwarding
+    // that removal.
     if (ofSelf === undefined || (remover !== undefined && !isGone(remover))) return;
     const shared = new Set(told.filter(({ kind }) => kind === 'removed').map(({ tombstone }) => tombstone.id));
     const ours = members.tombstones.all().filter(({ id, by }) => !shared.has(id) && this.#isHere(by));
@@ -72,8 +76,8 @@ export class Reunion {
   }
 
   /**
-   * Notifies all members directly. Gossip could lose the race against the old tombstones, which start to spread as soon
-   * as the halves reconnect.
+   * Sends the undone removals directly to all members. Gossip could be too slow, because the old tombstones start to
+   * spread as soon as the two halves of the cluster reconnect.
    */
   #tell(speakerId: string, tombstones: readonly Tombstone[]): void {
     const { members, composer, sender } = this.#peers;

@@ -12,16 +12,19 @@ import {
 } from './timing.js';
 import type { UpdateSender } from './update-sender.js';
 
-/** Total weight of evidence needed for an eviction, from local probe failures and other members' reports. */
+/**
+ * Total weight of evidence needed to evict a suspect. The evidence is this node's failed probes and other members'
+ * reports.
+ */
 const EVICTING_WEIGHT = 3;
 
 /** Weight of another member's report that the suspect is dead. That member has had three failed probes of its own. */
 const WEIGHT_OF_A_DEATH = 2;
 
 /**
- * Consecutive failed probes after which a member is evicted even though it still sends messages. This takes a minute,
- * since a round with indirect probes lasts two periods. The limit grows with packet loss, like the suspicion timeout,
- * because 30 rounds in a row can fail on a bad network.
+ * A member is evicted after this many failed probes in a row, even if it still sends messages. This takes a minute,
+ * since each probe lasts two periods including the indirect probes. The limit grows with packet loss, because 30 probes
+ * in a row can fail on a bad network.
  */
 const UNREACHABLE_FAILED_PROBES = 30;
 
@@ -36,14 +39,14 @@ const MIN_PERIODS = 3;
 const MIN_PERIODS_UNDER_LOSS = 6;
 
 /**
- * Periods that other nodes get to contradict an announced suspicion. Grows with packet loss, like the suspicion
- * timeout.
+ * How many periods other nodes have to contradict a suspicion after it is announced. The wait grows with packet loss,
+ * like the suspicion timeout.
  */
 const REPLY_PERIODS = 2;
 
 /**
- * Once this many members have marked a suspect dead, local packet loss is an unlikely explanation. The suspicion
- * timeout's multiplier is then capped at `HURRIED_STRETCH`.
+ * Once this many members have marked a suspect dead, packet loss at this node is unlikely to be the cause. The
+ * multiplier for the suspicion timeout is then capped at `HURRIED_STRETCH`.
  */
 const DEATHS_TO_HURRY = 3;
 const HURRIED_STRETCH = 2;
@@ -51,7 +54,10 @@ const HURRIED_STRETCH = 2;
 /** The state of one open suspicion, including other members' reports. */
 interface Suspicion {
   readonly sinceMs: number;
-  /** Members whose own probes failed, and whether they marked the suspect dead. Bounded by `MAX_KEPT_CONFIRMATIONS`. */
+  /**
+   * The members that confirmed the suspicion with a failed probe of their own, and the state each one reported. Bounded
+   * by `MAX_KEPT_CONFIRMATIONS`.
+   */
   readonly confirmations: Map<string, 'suspect' | 'dead'>;
   /** Monotonic time of the latest sign of life that any node reported. */
   heardMs: number;
@@ -63,16 +69,19 @@ interface Suspicion {
 
 /** This node's own observations of a suspect. Times are monotonic. */
 export interface OwnEvidence {
-  /** Consecutive failed probe rounds. `refusals` counts those that were refused or reset. */
+  /** Number of consecutive failed probes. `refusals` counts those that were refused or reset. */
   readonly failedProbes: number;
   readonly refusals: number;
-  /** Time of the suspect's last message. `signOfLifeMs` covers replies and refutations. */
+  /** Time of the suspect's last message. The time of its last probe reply or refutation is in `signOfLifeMs`. */
   readonly heardMs: number;
   readonly signOfLifeMs: number;
 }
 
 export interface Circumstances {
-  /** Number of members that could confirm: those that support the protocol extension and aren't suspects themselves. */
+  /**
+   * Number of members that could confirm the suspicion. They must support the protocol extension and not be suspects
+   * themselves.
+   */
   readonly able: number;
   /** Multiplier for the suspicion timeout, at least 1. */
   readonly stretch: number;
@@ -90,7 +99,7 @@ export interface Circumstances {
 export class Suspicions {
   readonly #clock: Clock;
   readonly #timing: DetectorTiming;
-  /** By member id. Bounded by the member table: an entry is deleted when its member stops being a suspect. */
+  /** Open suspicions, keyed by member id. An entry is deleted when its member stops being a suspect. */
   readonly #open = new Map<string, Suspicion>();
 
   constructor(clock: Clock, timing: DetectorTiming) {
@@ -122,7 +131,7 @@ export class Suspicions {
     this.#open.delete(id);
   }
 
-  /** Records a member's claim about a suspect. Returns whether the claim is new. */
+  /** Records a member's `suspect` or `dead` report about a suspect. Returns whether the report is new. */
   confirm(id: string, by: string, claim: 'suspect' | 'dead'): boolean {
     const confirmations = this.#open.get(id)?.confirmations;
     const before = confirmations?.get(by);
@@ -134,8 +143,8 @@ export class Suspicions {
   }
 
   /**
-   * Records that some node saw a sign of life from the suspect at `heardMs`. Returns whether it is at least `byMs`
-   * newer than the known one.
+   * Records that some node saw a sign of life from the suspect at `heardMs`. Returns true if that is at least `byMs`
+   * later than the previous sign of life.
    */
   heard(id: string, heardMs: number, byMs: number): boolean {
     const suspicion = this.#open.get(id);
@@ -153,7 +162,9 @@ export class Suspicions {
     return true;
   }
 
-  /** Whether other nodes know about the suspicion. If they don't, a reply to this node is enough to clear it. */
+  /**
+   * Whether other nodes know about the suspicion. If they don't, the suspect only has to answer this node to clear it.
+   */
   isPublic(id: string): boolean {
     const suspicion = this.#open.get(id);
     return suspicion !== undefined && (suspicion.toldMs !== undefined || suspicion.confirmations.size > 0);
@@ -187,8 +198,8 @@ export class Suspicions {
   }
 
   /**
-   * Whether other nodes have had time to contradict the announced suspicion. This node may have missed a refutation or
-   * a reply to another member, and nodes don't volunteer reports about members they don't suspect.
+   * Whether other nodes have had time to contradict the announced suspicion. They may have seen a sign of life that
+   * this node missed, but they only report it once they hear of the suspicion.
    */
   #wasUncontradicted({ toldMs, pausedMs }: Suspicion, { able, stretch }: Circumstances): boolean {
     if (able === 0) return true;
@@ -217,7 +228,7 @@ export class Suspicions {
   }
 }
 
-/** Makes room for a `dead` claim by dropping a `suspect` claim, which weighs less. */
+/** Makes room for a `dead` report by dropping a `suspect` report, which is weaker evidence. */
 function makeRoom(confirmations: Map<string, 'suspect' | 'dead'>, claim: 'suspect' | 'dead'): boolean {
   if (claim === 'suspect') return false;
   for (const [by, said] of confirmations) if (said === 'suspect') return confirmations.delete(by);
@@ -227,12 +238,12 @@ function makeRoom(confirmations: Map<string, 'suspect' | 'dead'>, claim: 'suspec
 /** A timer that fires more than this many milliseconds late means that this node was paused. */
 const LATE_MS = 100;
 
-/** This many periods before a suspicion times out, this node probes the suspect itself if it hasn't yet. */
+/** If this node hasn't probed a suspect yet, it does so this many periods before the suspicion times out. */
 const LAST_LOOK_PERIODS = 2;
 
 /**
- * Consecutive timed-out rounds after which a suspicion is announced. A round counts twice if all helpers reported
- * failure too.
+ * A suspicion is announced after this many probes in a row time out. A timeout counts twice if all indirect probes
+ * reported failure too.
  */
 const FAILED_PROBES_TO_TELL = 2;
 
@@ -305,7 +316,7 @@ export class SuspicionWatch {
     else this.judge(member);
   }
 
-  /** Another member suspects this node, so the problem may be local. */
+  /** Lowers this node's local health when another member suspects it, because the problem may be on this node. */
   selfAccused(): void {
     this.#health.degrade();
   }
@@ -323,9 +334,9 @@ export class SuspicionWatch {
   /**
    * Whether this node should probe the suspect in this period.
    *
-   * If its own last probe failed, it keeps probing. The rate drops as more members fail, or an overloaded machine would
-   * never catch up. If it only heard about the suspicion, it probes with a small probability, and always before it
-   * evicts.
+   * If its own last probe failed, it keeps probing. It probes less often as more members fail, so that an overloaded
+   * machine can catch up. If it only knows the suspicion from gossip, it probes with a small probability, and always
+   * once before an eviction.
    */
   wantsProbe(member: Member): boolean {
     if (member.failedProbes > 0) return this.#ports.rng.next() * this.#health.silenceFactor(member.id) < 1;
@@ -338,8 +349,9 @@ export class SuspicionWatch {
   }
 
   /**
-   * Whether to announce the suspicion. One refusal is enough. A single timeout is usually a lost message, so two are
-   * needed: one fewer if other nodes already suspect the member, and one more under heavy packet loss.
+   * Whether to announce the suspicion. One refused connection is enough. A single timeout is usually just a lost
+   * message, so it normally takes two. It takes one fewer if other nodes already suspect the member, and one more under
+   * heavy packet loss.
    */
   #isWorthTelling({ id, failedProbes }: Member, failure: ProbeFailure): boolean {
     if (failure === 'refused') return true;
@@ -354,8 +366,9 @@ export class SuspicionWatch {
   }
 
   /**
-   * Summarizes this node's view of the cluster. If no member has shown a sign of life for the minimum suspicion
-   * timeout, this node is cut off and doesn't wait for confirmations. Cached for one gossip interval.
+   * Returns how many members could confirm a suspicion, and whether this node is cut off. It is cut off if no member
+   * has shown a sign of life for the minimum suspicion timeout, and then doesn't wait for confirmations. Cached for one
+   * gossip interval.
    */
   #outlook(): Outlook {
     const nowMs = this.#ports.clock.monotonicMs();

@@ -9,23 +9,26 @@ export interface DetectorTiming {
   readonly periodMs: number;
   /**
    * How long to wait for a reply before probing indirectly. Set it above the 99th percentile of the round-trip time.
-   * Keep it to half a period or less, so that the helpers get the same amount of time.
+   * Keep it to half a period or less, so that the indirect probes get the same amount of time.
    */
   readonly timeoutMs: number;
   /** Interval between gossip rounds while updates are queued. */
   readonly gossipIntervalMs: number;
-  /** Members to send to in each round. An update reaches n nodes in about log(n) / log(fan-out + 1) rounds. */
+  /**
+   * Number of members that each gossip round is sent to. An update reaches n nodes in about log(n) / log(fan-out + 1)
+   * rounds.
+   */
   readonly gossipFanOut: number;
   /** Number of members asked to probe an unresponsive member (SWIM's k). */
   readonly indirectProbes: number;
   /**
-   * Periods without a sign of life after which a member is evicted, if enough other members confirm. This limits the
-   * detection time, regardless of cluster size.
+   * A member is evicted after this many periods without a sign of life, if enough other members confirm. This limits
+   * the detection time, regardless of cluster size.
    */
   readonly silencePeriods: number;
   /** Periods until eviction if no other member confirms (see `silenceMs`). */
   readonly maxSilencePeriods: number;
-  /** Each node forwards an update ceil(multiplier * log10(n + 1)) times. */
+  /** Each node forwards an update ceil(multiplier * log10(n + 1)) times, in a cluster of n nodes. */
   readonly retransmitMultiplier: number;
 }
 
@@ -77,7 +80,10 @@ export function tuned(preset: DetectorTiming, periodMs: number, timeoutMs: numbe
   return { ...preset, periodMs, timeoutMs, gossipIntervalMs: Math.min(preset.gossipIntervalMs, periodMs / 5) };
 }
 
-/** A late node delays its next round by this multiple of its lateness, up to `MAX_REST_PERIODS` periods. */
+/**
+ * If a timer fires late, the node postpones its next gossip or probe round by the delay times this factor. The wait is
+ * capped at `MAX_REST_PERIODS` periods.
+ */
 const LATE_FACTOR = 40;
 const MAX_REST_PERIODS = 3;
 
@@ -89,13 +95,16 @@ export function restMs({ periodMs }: DetectorTiming, lateMs: number): number {
   return Math.min(LATE_FACTOR * lateMs, MAX_REST_PERIODS * periodMs);
 }
 
-/** Independent confirmations that reduce the suspicion timeout to its minimum (Lifeguard's K). */
+/** Number of independent confirmations at which the suspicion timeout reaches its minimum (Lifeguard's K). */
 const MAX_CONFIRMATIONS = 3;
 
-/** Consecutive failed probes that evict if local health is disabled (SWIM without suspicion, for comparison). */
+/**
+ * If local health is disabled, a member is evicted after this many failed probes in a row. This is SWIM without
+ * suspicion, kept as a baseline for comparison.
+ */
 export const FAILED_PROBES_WITHOUT_HEALTH = 3;
 
-/** Returns how many confirmations a suspicion expects if `able` other members could send one. */
+/** Returns how many confirmations to expect for a suspicion, if `able` other members could send one. */
 export function expectedConfirmations(able: number): number {
   return Math.min(MAX_CONFIRMATIONS, able);
 }
@@ -113,14 +122,14 @@ export function silenceMs(timing: DetectorTiming, confirmations: number, expecte
 }
 
 /**
- * Returns the probability that a member that only heard about a suspicion probes the suspect in this period. Regardless
- * of cluster size, about twice as many members volunteer as are needed, so a slow member isn't flooded.
+ * Returns the probability of probing a suspect in this period, for a node that only knows the suspicion from gossip. In
+ * a cluster of any size, about twice as many nodes probe as are needed to confirm, so a slow member isn't flooded.
  */
 export function volunteerChance(live: number): number {
   return Math.min(1, (2 * MAX_CONFIRMATIONS) / Math.max(1, live));
 }
 
-/** Caps the health score, and with it the probe timeout (memberlist's awareness has the same limit). */
+/** Maximum local health score, which also limits the probe timeout. memberlist uses the same limit. */
 const MAX_SCORE = 8;
 
 /** Number of recent routine probes that the failure rate is calculated over. */
@@ -183,7 +192,7 @@ export class LocalHealth {
     this.#turns = [...this.#turns.filter((turn) => turn.id !== id), { id, failed }].slice(-WINDOW);
   }
 
-  /** Drops the result of a member that has left the rotation, since no later probe would replace it. */
+  /** Drops the probe result of a member that is no longer probed regularly, since no later result would replace it. */
   forget(id: string): void {
     this.#turns = this.#turns.filter((turn) => turn.id !== id);
   }

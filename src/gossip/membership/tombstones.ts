@@ -22,15 +22,18 @@ export const MAX_TOMBSTONES = 10_000;
 export type TombstoneOutcome = 'new' | 'known' | 'expired' | 'refused';
 
 /**
- * Records deliberately removed nodes, so that hearsay can't bring them back. Merging is commutative, associative and
- * idempotent, so all members converge regardless of the order of updates.
+ * Records deliberately removed nodes, so that stale gossip can't bring them back. Merging is commutative, associative
+ * and idempotent, so all members converge regardless of the order of updates.
  */
 export class Tombstones {
   readonly #clock: Clock;
   readonly #forgotten: Counter;
-  /** By node id. Bounded by `MAX_TOMBSTONES`: the tombstone closest to expiry is dropped first. */
+  /** Keyed by node id. Beyond `MAX_TOMBSTONES` entries, the tombstone closest to expiry is dropped. */
   readonly #tombstones = new Map<string, Tombstone>();
-  /** Removals that were undone, by node id and instance, kept until they would have expired. Bounded by `MAX_TOMBSTONES`. */
+  /**
+   * Removals that were undone, keyed by node id and instance. Each is kept until its original expiry. Bounded by
+   * `MAX_TOMBSTONES`.
+   */
   readonly #lifted = new Map<string, Tombstone>();
 
   constructor(ports: { readonly clock: Clock; readonly metrics: Metrics }) {
@@ -43,8 +46,8 @@ export class Tombstones {
   }
 
   /**
-   * Merges a removal. The expiry is clamped to `REMOVAL_MEMORY_MS` plus clock skew from now, so that a node with a
-   * wrong clock can't bar another node for years.
+   * Merges a removal. The expiry is capped at now + `REMOVAL_MEMORY_MS` + `MAX_CLOCK_SKEW_MS`. Otherwise a node with a
+   * wrong clock could ban another node for years.
    */
   set(received: Tombstone): TombstoneOutcome {
     const tombstone = this.#bounded(received);
@@ -78,7 +81,10 @@ export class Tombstones {
     return lifted !== undefined && (isSameRemoval(lifted) || tombstone.incarnation <= lifted.incarnation);
   }
 
-  /** Raises a new tombstone's incarnation above any removal that was undone, regardless of the remover's clock. */
+  /**
+   * If an earlier removal of this process was undone, raises the new tombstone's incarnation above it. The new removal
+   * then takes effect even if the removing node's clock is behind.
+   */
   aboveLifted(tombstone: Tombstone): Tombstone {
     const lifted = this.#lifted.get(processOf(tombstone));
     return lifted === undefined || !this.isLifted(tombstone)
@@ -92,11 +98,11 @@ export class Tombstones {
   }
 
   /**
-   * Whether a tombstone bars the node. A tombstone bars:
+   * Whether a tombstone keeps the node from rejoining. A tombstone blocks:
    *
    * - the removed process, even if it has raised its incarnation since
    * - every incarnation up to the removed one
-   * - any mention without an incarnation, because for older nodes a real return looks like stale hearsay
+   * - any description without an incarnation, because it could be a stale report about an older node
    */
   bars({ id, extension }: NodeInfo): boolean {
     const tombstone = this.get(id);
@@ -139,8 +145,9 @@ export class Tombstones {
 export function tombstoneFor(member: Member, removedAtMs: number, by: string): Tombstone {
   return {
     id: member.id,
-    // Nodes that don't know the instance compare only incarnations. An incarnation begins as the process's start time
-    // and rises by one per refutation, so the removed process can't reach the removal time unless its clock was ahead.
+    // Some nodes compare only incarnations, so this value must cover any that the removed process can reach. The
+    // removal time is high enough, unless that process's clock was ahead: an incarnation starts at the process's start
+    // time and only grows by one per refutation.
     incarnation: Math.max(incarnationOf(member), removedAtMs),
     ...(speaksExtension(member) && { instance: member.extension.instance }),
     removedAtMs,
@@ -173,8 +180,8 @@ function compareTexts(a: string, b: string): number {
 }
 
 /**
- * Returns the highest incarnation that a tombstone bars. A tombstone with an instance bars that process in any
- * incarnation, so the number can safely be capped. That leaves room above it for later processes.
+ * Returns the highest incarnation that a tombstone blocks. If the tombstone names an instance, that process is blocked
+ * in any case. The incarnation can then be capped, so that later processes can exceed it.
  */
 function highestBarred({ incarnation, instance }: Tombstone): number {
   return instance === undefined ? incarnation : Math.min(incarnation, MAX_TIMESTAMP_MS);
@@ -185,12 +192,12 @@ function expiresBefore(a: Tombstone, b: Tombstone): boolean {
   return a.expiresAtMs < b.expiresAtMs || (a.expiresAtMs === b.expiresAtMs && a.id < b.id);
 }
 
-/** Maximum number of members, and of other removals, to send to a removed node. */
+/** A removed node is sent at most this many live members, and at most this many tombstones of other nodes. */
 const MAX_TOLD = 16;
 
 /**
- * Builds the updates that notify a node of its removal. The node will hand off data that only it stores, so the updates
- * also list live members of its enclave, which it may not know, and other removed nodes, which it must not rely on.
+ * Builds the updates that notify a node of its removal. The node then has to hand off data that no other node stores.
+ * To help it choose targets, the updates also list the live members of its enclave and other removed nodes.
  */
 export function wordToRemoved(members: MemberTable, tombstone: Tombstone): readonly MembershipUpdate[] {
   const enclave = members.get(tombstone.id)?.enclave;

@@ -2,7 +2,7 @@ import { type HostPort, sameHostPort } from '../address.js';
 import type { NodeExtension, NodeInfo } from '../wire/message.js';
 import { incarnationOf, isGone, isLive, type Member, type MemberEventKind, speaksExtension } from './member.js';
 
-/** Consecutive refused or reset probes that evict a member. */
+/** A member is evicted after this many probes in a row are refused or reset. */
 export const REFUSALS_TO_EVICT = 3;
 
 /** Whether information comes from the node itself or from another node. */
@@ -31,14 +31,17 @@ export function isFromBeforeGoodbye(info: NodeInfo, known: Member): boolean {
   return known.saidGoodbye && info.extension !== undefined && !isLaterProcess(info.extension, known.extension);
 }
 
-/** If two processes have the same incarnation, the unknown one counts as later. */
+/**
+ * Whether `said` describes a later process than `known`. A different instance counts as later even if the incarnations
+ * are equal.
+ */
 function isLaterProcess(said: NodeExtension, known: NodeExtension | undefined): boolean {
   return known === undefined || said.incarnation !== known.incarnation || said.instance !== known.instance;
 }
 
 /**
- * Whether the event counts as an arrival, after which the member may have lost earlier updates. An address change alone
- * doesn't count, or two nodes with the same id would cause endless arrivals.
+ * Whether the member has joined, returned or restarted, and so may have missed earlier updates. An address change alone
+ * doesn't count, because two nodes with the same id would trigger it endlessly.
  */
 export function arrives(kind: MemberEventKind, previous: Member, member: Member): boolean {
   if (kind === 'moved') return incarnationOf(member) !== incarnationOf(previous);
@@ -70,7 +73,7 @@ export function newMember(info: NodeInfo, evidence: Evidence, nowMs: number, arr
   };
 }
 
-/** A new process has replaced the known one, so the recorded state is reset. */
+/** Resets a member's state after a new process has replaced the known one. */
 export function renewed(known: Member, info: NodeInfo, evidence: Evidence, nowMs: number): Verdict {
   const direct = evidence === 'direct';
   const fields = {
@@ -106,7 +109,10 @@ export function refuted(known: Member, info: NodeInfo, evidence: Evidence, nowMs
   return known.state === 'suspect' ? { fields, kind: 'refuted' } : { fields };
 }
 
-/** A dead member's process refutes its eviction. It must also answer a request before it counts as alive. */
+/**
+ * Handles a refutation from a member that is marked dead. The member must also answer a request before it counts as
+ * alive.
+ */
 export function protested(known: Member, info: NodeInfo, evidence: Evidence, nowMs: number): Verdict {
   const heard = evidence === 'direct' ? ({ introduced: true, heardMs: nowMs } as const) : {};
   const reachable = known.reachable && !hasMoved(info, known);
@@ -137,8 +143,9 @@ export function introduced(known: Member, info: NodeInfo, nowMs: number): Verdic
 }
 
 /**
- * Handles a second-hand report about the known incarnation. Such a report never revives a member. It can only change an
- * older node's address, and only if that node isn't alive and reachable at its known address.
+ * Handles another node's report about a member whose incarnation hasn't changed. Such a report never revives a member.
+ * It can only update the address of an older node, and is ignored if that node is alive and reachable at its current
+ * address.
  */
 export function mentioned(known: Member, info: NodeInfo): Verdict | undefined {
   const settled = known.state === 'alive' && known.reachable;
@@ -147,8 +154,8 @@ export function mentioned(known: Member, info: NodeInfo): Verdict | undefined {
 }
 
 /**
- * Handles a failed probe. Three refusals in a row evict, but timeouts alone don't (see `Suspicions`). A dead member
- * that had answered is marked unreachable again.
+ * Handles a failed probe. Three refused connections in a row evict the member, but timeouts alone don't (see
+ * `Suspicions`). If the member is already dead, it is only marked unreachable.
  */
 export function probeFailed(known: Member, certain: boolean, nowMs: number): Verdict | undefined {
   if (!isLive(known)) return known.reachable ? { fields: { reachable: false } } : undefined;
@@ -158,7 +165,7 @@ export function probeFailed(known: Member, certain: boolean, nowMs: number): Ver
   return known.state === 'alive' ? { fields: { ...fields, state: 'suspect' }, kind: 'suspected' } : { fields };
 }
 
-/** Another node reports that the member is unresponsive. */
+/** Marks an alive member as suspect after another node reports it as unresponsive. */
 export function accused(known: Member): Verdict | undefined {
   return known.state === 'alive' ? { fields: { state: 'suspect' }, kind: 'suspected' } : undefined;
 }
@@ -194,8 +201,8 @@ export function replaced(): Verdict {
 }
 
 /**
- * The member said goodbye in `incarnation`. If that is later than the known incarnation, a refutation is still in
- * flight. Recording the incarnation keeps that refutation from bringing the member back.
+ * Handles a member that announced its departure. `incarnation` can be later than the known one if a refutation is still
+ * in flight. It is recorded so that the refutation can't bring the member back.
  */
 export function departed({ extension }: Member, incarnation: number): Verdict {
   const isLater = extension !== undefined && incarnation > extension.incarnation;
@@ -207,7 +214,7 @@ export function removed(): Verdict {
   return { fields: { ...GONE, state: 'removed' }, kind: 'removed' };
 }
 
-/** Handles an undone removal. The `mentioned` event makes the failure detector probe the member. */
+/** Marks a member as dead after its removal was undone. The `mentioned` event makes the failure detector probe it. */
 export function restored(): Verdict {
   return { fields: { state: 'dead', verified: true }, kind: 'mentioned' };
 }
@@ -232,7 +239,8 @@ type Details = Pick<Member, 'address' | 'formerInstance' | 'gossipPort' | 'encla
  * Extracts a member's details from `info`. Reuses the address object if the address is unchanged. If an older node has
  * replaced a repram-node process, the incarnation is kept as a lower bound for later ones.
  *
- * Don't use this for hearsay about the known incarnation: older nodes omit the extension when they mention a node.
+ * Don't use this for a second-hand report with an unchanged incarnation, because older nodes drop the extension from
+ * such reports.
  */
 function detailsOf(info: NodeInfo, known: Member): Details {
   return {
@@ -246,8 +254,9 @@ function detailsOf(info: NodeInfo, known: Member): Details {
 }
 
 /**
- * Returns the extension data to store. Earlier releases omit a manager's seat when they forward its description, so the
- * known seat is kept while the process is the same. An older node that replaces a manager doesn't inherit the seat.
+ * Returns the extension data to store. Earlier releases drop a manager's `seat` field when they forward its
+ * description, so the known value is kept for the same process. An older node that replaces a manager doesn't inherit
+ * it.
  */
 function extensionOf({ extension }: NodeInfo, known: Member): NodeExtension | undefined {
   if (known.extension?.seat === undefined) return extension ?? known.extension;

@@ -16,10 +16,12 @@ import { compareTasks } from './task-book.js';
 import { type DetectorTiming, restMs } from './timing.js';
 import { compareTombstones } from './tombstones.js';
 
-/** How much newer a sign of life must be to restart its retransmissions. */
+/** A sign of life must be this much newer than the queued one to be gossiped as a new update. */
 export const FRESHER_BY_MS = 250;
 
-/** Room for a comma, and for the digits that `silentMs` gains while the update is queued. */
+/**
+ * Extra bytes to reserve per update, for a separating comma and because `silentMs` grows while the update is queued.
+ */
 const SLACK_BYTES = 8;
 
 type Heard = Extract<MembershipUpdate, { readonly kind: 'heard' }>;
@@ -35,7 +37,7 @@ class QueuedUpdate {
   readonly update: MembershipUpdate;
   /** Id of the node that the update is about. */
   readonly id: string;
-  /** Unique, and higher for newer items. */
+  /** A unique number that increases with each queued update. */
   readonly sequence: number;
   transmissions = 0;
   /** Monotonic time of the sign of life that the update reports, if any. */
@@ -57,7 +59,7 @@ class QueuedUpdate {
     return this.#bytes;
   }
 
-  /** Whether the update is one member's `suspect` or `dead` claim about another. */
+  /** Whether the update is a `suspect` or `dead` report. */
   get isClaim(): boolean {
     return 'by' in this.update;
   }
@@ -70,8 +72,8 @@ class QueuedUpdate {
 
   /**
    * Compares this update with a queued update about the same node. A later incarnation supersedes an earlier one.
-   * Within an incarnation, the worse state supersedes the better (SWIM, section 4.2), so `alive` needs a later
-   * incarnation to refute. Claims by different members coexist, as do a claim and a sign of life.
+   * Within an incarnation, the worse state wins (SWIM, section 4.2), so `alive` only wins with a later incarnation.
+   * Suspicions from different members are all kept, and so is a `heard` update next to a suspicion.
    */
   relationTo(queued: QueuedUpdate): 'obsoletes' | 'beside' | 'known' {
     const ours = this.update;
@@ -85,7 +87,7 @@ class QueuedUpdate {
     return this.#signMs - queued.#firstSignMs >= FRESHER_BY_MS ? 'obsoletes' : 'known';
   }
 
-  /** Adopts a slightly newer sign of life without restarting the retransmissions. */
+  /** Takes over a slightly newer sign of life from `by`, without resetting this update's transmission count. */
   freshen(by: QueuedUpdate): void {
     if (this.update.kind !== 'heard' || by.update.kind !== 'heard') return;
     if (by.update.incarnation === this.update.incarnation) this.#signMs = Math.max(this.#signMs, by.#signMs);
@@ -108,24 +110,24 @@ function orderWithinKind(update: Status, queued: Status): number {
   return update.kind === 'task' && queued.kind === 'task' ? compareTasks(update.task, queued.task) : 0;
 }
 
-/** Whether the status makes the sign of life irrelevant. */
+/** Whether the status update supersedes the `heard` update, which then needn't be sent. */
 function silences(status: Status, heard: Heard): boolean {
   const age = subjectOf(status).incarnation - heard.incarnation;
   return age > 0 || (age === 0 && RANKS[status.kind] >= RANKS.left);
 }
 
-/** Maximum queue length. The update with the most transmissions is dropped first. */
+/** Maximum queue length. If the queue is full, the update that has been sent most often is dropped. */
 export const MAX_QUEUED_UPDATES = 4096;
 
-/** Maximum number of claims about the same node to forward. */
+/** Maximum number of `suspect` or `dead` reports to forward about the same node. */
 export const MAX_CLAIMS = 3;
 
-/** Transmissions per update, as a multiple of log10 of the cluster size (memberlist's RetransmitMult). */
+/** Each update is sent this many times log10 of the cluster size (memberlist's RetransmitMult). */
 export const RETRANSMIT_MULTIPLIER = 4;
 
 /**
- * `dead` updates are sent this many times as often as other updates. Without the extra sends, 1% of deaths in a
- * 100-node cluster miss some member, which then waits out the full suspicion timeout.
+ * `dead` updates are sent this many times as often as other updates. Without the extra sends, 1% of them fail to reach
+ * every member of a 100-node cluster. A member that misses one has to wait for the full suspicion timeout.
  */
 export const DEATH_FACTOR = 1.5;
 
@@ -153,7 +155,10 @@ export class UpdateQueue {
   readonly #dropped: Counter;
   /** Sorted by `order`, so the next update to send is at the end. Bounded by `MAX_QUEUED_UPDATES`. */
   readonly #queue: QueuedUpdate[] = [];
-  /** Queued updates by the node they are about. Per node: either its claims or one status, plus one sign of life. */
+  /**
+   * Queued updates, keyed by the node they are about. Each node has either one status update or several `suspect` and
+   * `dead` reports, plus at most one `heard` update.
+   */
   readonly #bySubject = new Map<string, QueuedUpdate[]>();
   #sequence = 0;
 
@@ -175,7 +180,7 @@ export class UpdateQueue {
     return this.#queue.length === 0;
   }
 
-  /** Queues an update unless it adds nothing to the queued ones. Returns whether it was queued. */
+  /** Queues an update, unless the queue already has the same or newer information. Returns whether it was queued. */
   add(update: MembershipUpdate): boolean {
     const item = new QueuedUpdate(update, ++this.#sequence, this.#clock.monotonicMs());
     const queued = this.#bySubject.get(item.id) ?? [];
@@ -191,8 +196,8 @@ export class UpdateQueue {
   }
 
   /**
-   * Picks the updates for one message, within both limits, and counts them as sent. An update that doesn't fit stays
-   * queued. No update starves as long as `maxBytes` is at least `MAX_UPDATE_BYTES`.
+   * Picks the updates for one message, up to `maxItems` and `maxBytes`, and counts them as sent. An update that doesn't
+   * fit stays queued. Every update is eventually sent, provided that `maxBytes` is at least `MAX_UPDATE_BYTES`.
    */
   take(maxItems: number, maxBytes: number): readonly MembershipUpdate[] {
     if (this.isEmpty) return [];
@@ -264,7 +269,7 @@ export class UpdateQueue {
   }
 }
 
-/** Sorts by most transmissions, then oldest first. */
+/** Sort order of the queue: the most often sent update comes first, and the older update breaks a tie. */
 function order(a: QueuedUpdate, b: QueuedUpdate): number {
   return b.transmissions - a.transmissions || a.sequence - b.sequence;
 }
@@ -272,10 +277,13 @@ function order(a: QueuedUpdate, b: QueuedUpdate): number {
 /** Limits for updates piggybacked on a probe or its reply. */
 const ALONG = { items: 8, bytes: 1024 } as const;
 
-/** Limits for updates in a dedicated message. */
+/** Size limits for a message that carries only membership updates. */
 const ALONE = { items: 32, bytes: 4096 } as const;
 
-/** The first round waits this fraction of the gossip interval, to batch updates that arrive together. */
+/**
+ * Fraction of the gossip interval to wait before the first gossip round, so that updates that arrive together are
+ * batched.
+ */
 const FIRST_ROUND_SHARE = 0.1;
 
 /** The silence reported for a member that has never shown a sign of life. */
@@ -319,7 +327,7 @@ export class UpdateSender {
     this.#timer = undefined;
   }
 
-  /** Queues an update for the next rounds, unless it adds nothing to the queued ones. */
+  /** Queues an update for gossip, unless the queue already has the same or newer information. */
   tell(update: MembershipUpdate): void {
     if (!this.#queue.add(update) || this.#stopped) return;
     this.#timer ??= this.#schedule(this.#timing.gossipIntervalMs * FIRST_ROUND_SHARE);
@@ -348,8 +356,9 @@ export class UpdateSender {
   }
 
   /**
-   * Returns the fields to piggyback on a probe or reply (none for an older node). If the member is marked as left, they
-   * say so, because gossip rounds only reach live members. The member then refutes that, unless it really is leaving.
+   * Returns the fields to piggyback on a probe or reply (none for an older node). A member that is marked as left gets
+   * that update here, because regular gossip only reaches live members. It can then refute the update if it isn't
+   * really leaving.
    */
   along(member: Member): Pick<PingMessage, 'capacity' | 'updates'> {
     if (!speaksExtension(member)) return {};

@@ -5,8 +5,8 @@ import type { Version } from '../version.js';
  *
  * A deletion (see `isDeletion`) is an entry without a value. It hides older writes until they would have expired.
  *
- * An entry may replace a value that has a later expiry, and an offline replica may still store that value. So when such
- * an entry expires, it remains as a **marker**: the key and version without the bytes. Only repair sees markers.
+ * An entry can expire before the value it replaced, and an offline replica may still store that old value. Such an
+ * entry leaves a **marker** when it expires: its key and version, without the bytes. Only repair sees markers.
  */
 export interface Entry {
   readonly key: string;
@@ -49,7 +49,7 @@ export function expiredEntry(key: string, { version, expiresAtMs }: ExpiredVersi
   return { key, bytes: EMPTY, createdMs: expiresAtMs - ttlSeconds * 1000, ttlSeconds, expiresAtMs, version };
 }
 
-/** See `Store.keys`. */
+/** The arguments of `Store.keys`. */
 export interface KeyQuery {
   readonly prefix?: string;
   readonly cursor?: string;
@@ -88,7 +88,10 @@ export interface Store {
   keepVersion(key: string, untilMs: number): void;
   /** Returns the key's expired version, if it is still remembered and nothing newer is stored. */
   expired(key: string): ExpiredVersion | undefined;
-  /** Returns the stored version, or the remembered one after expiry. It supersedes all older versions of the key. */
+  /**
+   * Returns the key's latest version, even if its entry has expired, as long as the store still remembers it. That
+   * version supersedes all older ones.
+   */
   lastVersion(key: string): Version | undefined;
   /**
    * Lists keys that have a value, sorted by their UTF-8 bytes. Returns up to `limit` keys that start with `prefix` and

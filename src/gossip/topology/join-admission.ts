@@ -34,7 +34,7 @@ export const MAX_DIAL_BACKS = 256;
 /** How long a joiner has to answer a dial-back. */
 const DIAL_BACK_MS = 1500;
 
-/** Maximum number of members to list for a node with another identity. */
+/** Maximum number of members to list in the reply to a joiner from another cluster. */
 const MAX_SAMPLED = 16;
 
 const NO_LINKS: JoinerLinks = { isSeed: false, seedDigests: [] };
@@ -186,8 +186,8 @@ export class JoinAdmission {
   }
 
   /**
-   * An older node can't be a member if it has no dialable address or claims this node's address. It still gets an
-   * answer: if it were refused, it would act as a cluster of its own and lose the writes it receives.
+   * Whether the joiner can be a member. An older node can't if it has no usable address or claims this node's address.
+   * It still gets the node list. Otherwise it would act as a cluster of its own and lose the writes it receives.
    */
   #mayBeMember(joiner: NodeInfo): boolean {
     const isOlder = joiner.extension === undefined;
@@ -201,8 +201,8 @@ export class JoinAdmission {
   }
 
   /**
-   * Announces the joiner to all members. A repram-node process introduces itself to every node it learns about, but an
-   * older node doesn't, and members that don't know it would ignore it.
+   * Announces the joiner to all members. Unlike repram-node, an older node doesn't introduce itself to them, and
+   * members ignore nodes that they don't know.
    */
   #announce(joiner: NodeInfo): void {
     for (const member of this.#peers.members.live()) {
@@ -218,8 +218,8 @@ export class JoinAdmission {
   }
 
   /**
-   * Returns the joiner's entry with the incarnation on record. If the joiner's own incarnation is lower, it learns
-   * which value it must exceed.
+   * Returns the joiner's description with the incarnation from the member table. If the joiner's own incarnation is
+   * lower, this shows it which value to exceed.
    */
   #asKnown(joiner: NodeInfo): NodeInfo {
     const known = this.#peers.members.get(joiner.id)?.extension;

@@ -32,7 +32,7 @@ export const TOKEN_FAULTS = {
 } as const;
 export type TokenFault = keyof typeof TOKEN_FAULTS;
 
-/** The same reasons, worded for logs and error messages. */
+/** The reasons for rejecting a join token, worded for logs and error messages. */
 export const TOKEN_PROBLEMS: Readonly<Record<TokenFault, string>> = {
   missing: 'no join token was given',
   malformed: 'the join token is malformed or incomplete',
@@ -59,8 +59,8 @@ export interface TokenUse {
   readonly id: string;
   readonly nodeId: string;
   /**
-   * The process that used the token. It may present the token to this node again, in case the answer was lost. Absent
-   * if another member admitted it.
+   * The process that used the token. That process may present the token again, in case this node's answer was lost.
+   * Absent if the token was used at another member.
    */
   readonly instance?: string;
   /** When the token expires, in cluster time. */
@@ -80,7 +80,7 @@ export class JoinTokens {
   readonly #ports: Pick<Ports, 'rng'>;
   readonly #self: Self;
   readonly #keys: TokenKeys;
-  /** By token id. Bounded by `MAX_USED_TOKENS`. */
+  /** Used tokens, keyed by token id. Bounded by `MAX_USED_TOKENS`. */
   readonly #used = new Map<string, TokenUse>();
 
   constructor(ports: Omit<Ports, 'clock'> & { readonly clock: ClusterClock }, self: Self, keys: TokenKeys) {
@@ -152,7 +152,7 @@ export class JoinTokens {
     this.uses.add(use);
   }
 
-  /** Records a use at this node or at another member. */
+  /** Records that a single-use token was used, at this node or at another member. */
   learnUse(use: TokenUse): void {
     if (!this.#used.has(use.id) && this.#hasRoom()) this.#used.set(use.id, use);
   }
@@ -202,7 +202,7 @@ export function shareTokenUses(clock: ClusterClock, selfId: string, tokens: Join
 
 /** The payload of a join token. */
 export interface JoinToken {
-  /** Random. Identifies a single-use token. */
+  /** A random id, used to detect reuse of a single-use token. */
   readonly id: string;
   /** The enclave that the holder may join. */
   readonly enclave: string;
@@ -218,7 +218,7 @@ export interface JoinToken {
 
 export const MAX_TOKEN_SEEDS = 4;
 
-/** Starts every token. Increment the number for any change that earlier releases would misread. */
+/** The prefix of every token. Increment the number for any change that earlier releases would misread. */
 const PREFIX = 'repram-join-1';
 
 const FORM: RegExp = new RegExp(`^(${PREFIX}\\.([\\w-]+))\\.([\\da-f]{64})$`);

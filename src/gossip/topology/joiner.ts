@@ -13,13 +13,14 @@ import type { BootstrapAnswer, BootstrapRequest, NodeInfo, OtherCluster } from '
 import { type Refusal, refusalFor } from './refusals.js';
 
 /**
- * How long to wait before contacting a seed again if no node advertises the seed's address. Such a seed may be a load
- * balancer that reaches a different node each time. The wait ends early if a member is lost.
+ * How long to wait before contacting a seed again, if its address doesn't belong to any known node. Such a seed may be
+ * a load balancer that reaches a different node each time. The wait ends early if a member is lost.
  */
 export const ALIAS_REST_MS: number = 5 * 60 * 1000;
 
 /**
- * How long to wait for a seed before also trying the next one. A machine that is down doesn't even refuse connections.
+ * How long to wait for a seed before also trying the next one. If a seed's machine is down, the connection attempt
+ * hangs instead of failing.
  */
 export const NEXT_SEED_MS = 250;
 /**
@@ -27,11 +28,11 @@ export const NEXT_SEED_MS = 250;
  * the next one would be too.
  */
 const NEXT_SEED_BUSY_MS = 2000;
-/** How long a busy seed may take to answer. A new request would make it start over. */
+/** How long to wait for a busy seed's answer. Retrying sooner would only make the seed start over. */
 const BUSY_ANSWER_MS = 15_000;
 
 export interface JoinOptions {
-  /** Cancels the round and its requests. */
+  /** Cancels the join and any requests in flight. */
   readonly signal?: AbortSignal;
   /** Called once every seed has been tried and waited for. Some may still answer later. */
   readonly onAsked?: () => void;
@@ -48,8 +49,8 @@ interface Attempt {
 }
 
 /**
- * The requesting side of a join (`JoinAdmission` is the other side). A seed only admits nodes with its own cluster
- * identity, and replies to all others with that identity. If `Belonging` decides to join that cluster, the joiner
+ * The requesting side of a join (`JoinAdmission` is the other side). A seed only admits nodes that share its cluster
+ * identity. Any other node gets the seed's identity in reply. If `Belonging` decides to join that cluster, the joiner
  * retries with the seed's identity.
  */
 export class Joiner {
@@ -58,7 +59,7 @@ export class Joiner {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #belonging: Belonging;
-  /** The round in progress, shared while the reachability check is open. */
+  /** The join in progress. Concurrent calls share it until this node knows whether it is reachable. */
   #doubtful: Promise<boolean> | undefined;
   /** The last node id that was logged as existing in both clusters. */
   #twinId: string | undefined;
@@ -73,7 +74,8 @@ export class Joiner {
    * Asks the seeds in turn until one admits this node or the signal aborts. The next seed is asked when one fails or is
    * slow. Returns whether a seed admitted this node. Never rejects.
    *
-   * While the reachability check is open, each request makes a seed dial back, so concurrent calls share one round.
+   * Until this node knows whether it is reachable, every request makes a seed dial back. Concurrent calls share one
+   * attempt during that time.
    */
   join(seeds: readonly Seed[], options: JoinOptions = {}): Promise<boolean> {
     if (!this.#belonging.reachability.isOpen || options.isOrdered) return this.#ask(seeds, options);
@@ -147,8 +149,8 @@ export class Joiner {
   }
 
   /**
-   * Asks a random member of the other cluster whether it has a seed in this cluster. Any of its members may have such a
-   * seed, not just the one that this node contacted.
+   * Asks a random member of the other cluster whether one of its configured seeds is in this node's cluster. Members
+   * can have different seeds, so asking only the first node isn't enough.
    */
   async #isWantedByAnother(
     seed: Seed,
@@ -157,7 +159,7 @@ export class Joiner {
     { signal }: Attempt,
   ): Promise<boolean> {
     if (!this.#belonging.isSettled || !this.#belonging.isSeed(seed)) return false;
-    // Skip nodes without an identity, because they would admit this node.
+    // Skip nodes that have no cluster identity, because they would admit this node instead of just answering.
     const able = members.filter((info) => info.extension?.identity?.id === identity.id);
     const others = able.map(addressOf).filter((address) => !seedIsAt(seed, address));
     const [other] = sample(this.#ports.rng, others, 1);
@@ -167,7 +169,10 @@ export class Joiner {
     return outcome.kind === 'other-cluster' && outcome.cluster.identity.id === identity.id && outcome.cluster.wantsYou;
   }
 
-  /** Records the outcome. Returns whether this node has joined, or has found out that it must attach instead. */
+  /**
+   * Records the outcome of a join request. Returns true if this node has joined, or if it turned out to be unreachable
+   * and must attach to a member instead.
+   */
   #conclude(seed: Seed, outcome: BootstrapOutcome, { signal }: Attempt): boolean {
     const { book, reachability } = this.#belonging;
     if (reachability.isUndialable) return true;
@@ -207,7 +212,10 @@ export class Joiner {
     return true;
   }
 
-  /** Retries a seed that couldn't dial this node, until the reachability check has a result. */
+  /**
+   * If the seed can't connect back to this node, repeats the join request until it is clear whether this node is
+   * reachable.
+   */
   async #askUntilDialled(seed: Seed, attempt: Attempt): Promise<BootstrapOutcome> {
     const { reachability } = this.#belonging;
     for (;;) {
@@ -221,7 +229,10 @@ export class Joiner {
     }
   }
 
-  /** If the seed knows this node's id in a later incarnation, asks once more with a higher one. */
+  /**
+   * Sends a join request. If the seed has a later incarnation on record for this node's id, raises the incarnation and
+   * retries once.
+   */
   async #request(seed: Seed, attempt: Attempt): Promise<BootstrapOutcome> {
     const { self, identity } = this.#peers;
     const onTaken = (): void => {
@@ -245,7 +256,10 @@ export class Joiner {
     return conflict === 'raised' ? ask() : outcome;
   }
 
-  /** @param answerer the seed's own entry, if it can be identified. It counts as verified; the rest is hearsay */
+  /**
+   * @param answerer the seed's own entry in `peers`, if known. Only this node is marked as verified, since the other
+   * entries are second-hand
+   */
   #learn(peers: readonly NodeInfo[], answerer: NodeInfo | undefined): void {
     const { members } = this.#peers;
     for (const info of peers) {

@@ -3,7 +3,7 @@ import { TOKEN_FAULTS, TOKEN_PROBLEMS, type TokenFault } from './join-tokens.js'
 /** Why a running seed rejects this node. `token` means that this node is unknown and has no valid join token. */
 export interface Refusal {
   readonly cause: 'id-taken' | 'secret' | 'tls' | 'cluster' | 'token' | 'refused';
-  /** Human-readable explanation, in which "it" is the seed. */
+  /** Human-readable explanation. The word "it" in this text refers to the seed. */
   readonly detail: string;
 }
 

@@ -13,8 +13,8 @@ import { View, type ViewAnswer } from './view.js';
 const FIRST_SYNC_MS = 1000;
 
 /**
- * Maximum number of members to probe because a peer doesn't list them. When two clusters meet, the peer lists none of
- * this node's members.
+ * Members that are missing from a peer's reply get probed, up to this many. The limit matters when two clusters meet,
+ * because all members are then missing.
  */
 const MAX_DOUBTED = 8;
 
@@ -22,8 +22,8 @@ const MAX_DOUBTED = 8;
 const MAX_TOLD_BLINDLY = 16;
 
 /**
- * When a message was last sent to a member, and the member's `arrival` at that time. A member that has arrived again
- * since then may have lost the message.
+ * Records when a message was last sent to a member. If the member's `arrival` counter has changed since then, it has
+ * rejoined or restarted and may have lost the message.
  */
 interface Told {
   readonly atMs: number;
@@ -31,15 +31,15 @@ interface Told {
 }
 
 /**
- * Exchanges member lists with peers. A node that introduces itself gets the known nodes in reply. Hearsay is applied
- * but not answered.
+ * Exchanges member lists with peers. A node that introduces itself gets the list of known nodes in reply. A SYNC about
+ * a third node is applied but not answered.
  *
- * A repram-node peer sends a digest of its view. If the views differ, the reply lists the differences and the replying
- * node sends its own digest, so an exchange is one request each way. Older nodes get one SYNC per known node, this
- * node's last.
+ * A repram-node peer sends a digest of its member list. If the lists differ, the reply contains the differences, and
+ * the replying node sends its own digest. An exchange is therefore one request each way. Older nodes instead get one
+ * SYNC per known node, ending with this node.
  *
- * A new node may know other new nodes, for example when two groups meet. Syncs are therefore frequent after an arrival
- * and then back off.
+ * A new node may know other new nodes, for example when two groups meet. Syncs are therefore frequent after a node
+ * joins and then back off.
  *
  * A reply makes the peer introduce itself, so two nodes could answer each other forever. To prevent that, each peer
  * gets at most one reply and one return request per interval.
@@ -143,7 +143,10 @@ export class TopologySync {
     return answer;
   }
 
-  /** Returns the tasks to send. If the peer's task hash differs, that is all tasks, starting at a random one. */
+  /**
+   * Returns the tasks to send to a peer. If the peer's task hash differs from ours, returns all tasks, starting at a
+   * random one.
+   */
   #tasksFor(theirs: number | undefined): readonly MembershipUpdate[] {
     const tasks = this.#membership.tasks.all();
     const toTell = theirs === undefined ? tasks.slice(0, MAX_TOLD_BLINDLY) : this.#rotated(tasks, theirs);
@@ -156,7 +159,10 @@ export class TopologySync {
     return [...tasks.slice(start), ...tasks.slice(0, start)];
   }
 
-  /** Introduces this node to a member and applies the reply. Removals go first, because they may bar listed nodes. */
+  /**
+   * Introduces this node to a member and applies the reply. Removals are applied first, because they may block nodes
+   * that the reply lists.
+   */
   #ask(member: Member): void {
     const { sender, composer } = this.#peers;
     const digest = this.#view.digest();
@@ -178,8 +184,8 @@ export class TopologySync {
   }
 
   /**
-   * Applies a peer's node list. The first entry is direct evidence if it has the expected id, and the rest is hearsay.
-   * A different process at the member's address would list itself first, and might list the member further down.
+   * Applies a peer's node list. Only the first entry counts as first-hand, and only if it has the expected id. If
+   * another process has taken over the member's address, it lists itself first but may still list the member later.
    */
   #learn(askedId: string, nodes: readonly NodeInfo[]): void {
     for (const [index, info] of nodes.entries()) {
@@ -187,7 +193,7 @@ export class TopologySync {
     }
   }
 
-  /** Sends one SYNC per node, this node's last. Stops if the peer is unreachable. */
+  /** Sends one SYNC for each live node, ending with this node. Stops if the peer is unreachable. */
   async #tellAll(member: Member): Promise<void> {
     const { members, composer, sender } = this.#peers;
     const others = members.live().filter((other) => other.id !== member.id);

@@ -29,7 +29,7 @@ const HASHES = 2 ** 32;
 
 /** A node's entry in a digest. */
 export interface ViewEntry<Item> {
-  /** Hash of the node id, so a node has the same position in every view. */
+  /** Hash of the node id. It selects the bucket and is the same on every node. */
   readonly position: number;
   /** Hash of the fields that all nodes should agree on. */
   readonly mark: number;
@@ -56,8 +56,8 @@ export function bucketCount(entries: number): number {
 }
 
 /**
- * Splits the positions into `buckets` equal ranges and XORs the marks in each. Equal views have equal digests,
- * regardless of order. The chance of missing a difference is 1 in 2^32.
+ * Hashes the entries into `buckets` numbers. Each entry's `position` selects a bucket, and its `mark` is XORed into
+ * that bucket. The order of the entries doesn't matter. The chance of missing a difference is 1 in 2^32.
  */
 export function digestOf(entries: readonly ViewEntry<unknown>[], buckets: number): ViewDigest {
   const digest: number[] = Array(buckets).fill(0);
@@ -74,8 +74,8 @@ function bucketsThatDiffer(ours: ViewDigest, theirs: ViewDigest): readonly boole
 }
 
 /**
- * Returns the entries in the selected buckets, sorted by position. Any slice of the result then covers a contiguous
- * range of positions. Even a truncated reply therefore syncs that range, regardless of the next digest's bucket count.
+ * Returns the entries in the selected buckets, sorted by position. The order ensures that a truncated reply still syncs
+ * a contiguous range, even if the next digest has a different number of buckets.
  */
 export function entriesIn<Item>(
   entries: readonly ViewEntry<Item>[],
@@ -93,9 +93,9 @@ function bucketOf(position: number, buckets: number): number {
 /** Size limit for the node list in a reply to a digest. Fits about 300 nodes. */
 export const MAX_DIFFERENCE_BYTES: number = 64 * 1024;
 
-/** The reply to a sync request. `nodes` is empty if both views are equal. */
+/** The reply to a sync request. `nodes` is empty if both nodes have the same member list. */
 export interface ViewAnswer {
-  /** The replying node comes first. */
+  /** The replying node is the first entry in this list. */
   readonly nodes: readonly NodeInfo[];
   readonly updates: readonly MembershipUpdate[];
 }
@@ -112,7 +112,10 @@ interface Known {
   readonly entry: ViewEntry<Member>;
 }
 
-/** The view of the cluster that this node exchanges with peers: itself, the live members and the tombstones. */
+/**
+ * The membership state that this node compares with its peers: its own description, the live members and the
+ * tombstones.
+ */
 export class View {
   readonly #rng: Rng;
   readonly #self: Self;
@@ -132,8 +135,8 @@ export class View {
   }
 
   /**
-   * Returns the live members that a peer's reply omits from the buckets it lists. The peer sends every node it knows in
-   * those buckets, so it may have learned that the omitted members are gone.
+   * Returns the live members that are missing from a peer's reply although their bucket is included. The peer sends
+   * every node it knows in each included bucket, so these members may be gone.
    */
   missingIn(nodes: readonly NodeInfo[], { length }: ViewDigest): readonly Member[] {
     const listed = new Set(nodes.map(({ id }) => id));
@@ -154,7 +157,10 @@ export class View {
     return { nodes: [selfInfo(this.#self), ...others.map(memberInfo)], updates: [] };
   }
 
-  /** Lists as many entries from the differing buckets as fit, starting at a random position. */
+  /**
+   * Builds a reply with the entries from the buckets that differ. If they don't all fit, it sends as many as possible,
+   * starting at a random entry.
+   */
   #difference(askerId: string, theirs: ViewDigest): ViewAnswer {
     const members = this.#memberEntries();
     const tombstones = this.#tombstoneEntries();
@@ -170,7 +176,7 @@ export class View {
     };
   }
 
-  /** Starts at a random item, so that truncated replies cover a different part each time. */
+  /** Rotates the list to start at a random item, so that a truncated reply contains different items each time. */
   #rotated<Item>(items: readonly Item[]): readonly Item[] {
     if (items.length === 0) return items;
     const start = randomInt(this.#rng, items.length);

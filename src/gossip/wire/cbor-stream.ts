@@ -5,7 +5,7 @@ const COUNT = 0;
 const BYTES = 2;
 const LIST = 4;
 
-/** Maximum size of an item's head, in bytes. */
+/** Maximum size of a CBOR item header, in bytes. */
 export const HEAD_BYTES = 9;
 
 /**

@@ -18,7 +18,7 @@ export type CborValue =
 
 export interface CborBounds {
   readonly maxBytes: number;
-  /** Includes nested values and map keys. */
+  /** Maximum number of values, including nested values and map keys. */
   readonly maxValues: number;
 }
 
@@ -68,7 +68,7 @@ const ARRAY = 4;
 const MAP = 5;
 const SIMPLE = 7;
 
-/** Complete initial bytes for major type 7. */
+/** The full one-byte headers of CBOR major type 7 (booleans and floats). */
 const FALSE = 0xf4;
 const TRUE = 0xf5;
 const DOUBLE = 0xfb;
@@ -79,8 +79,8 @@ const MAX_DEPTH = 8;
 const MAX_NAMES = 16;
 
 /**
- * Validates an item by walking its heads, including nested ones. Byte strings are skipped, so their size doesn't affect
- * the cost. Never throws.
+ * Validates a CBOR item by scanning its header and those of all nested items. The contents of byte strings are skipped,
+ * so their size doesn't affect the cost. Never throws.
  */
 class Scan {
   readonly #bytes: Uint8Array;
@@ -116,8 +116,8 @@ class Scan {
   }
 
   /**
-   * Reads the argument of a definite-length head. Returns `NaN` for an unsupported head, so that the caller's range
-   * checks fail.
+   * Reads the length or value from a CBOR item header. Returns `NaN` for an unsupported header, such as an indefinite
+   * length, so that the caller's range checks fail.
    */
   #argument(info: number): number {
     if (info < 24) return info;

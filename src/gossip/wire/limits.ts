@@ -34,7 +34,10 @@ export const MAX_MESSAGE_BYTES: number =
  */
 export const MAX_MESSAGE_VALUES = 8192;
 
-/** Maximum number of JSON values in a batch of writes. A batch with at most this many characters can't exceed it. */
+/**
+ * Maximum number of JSON values in a batch of writes. Each value takes at least one character, so shorter batches are
+ * always within the limit.
+ */
 export const MAX_PUTS_VALUES = 65_536;
 
 /** Maximum number of writes in a CBOR message. */
@@ -44,8 +47,8 @@ export const MAX_PUTS = 16_384;
 export const MAX_BOOTSTRAP_REQUEST_BYTES: number = 16 * 1024;
 
 /**
- * Maximum length of a join token, in bytes. It fits the longest names and `MAX_TOKEN_SEEDS` of the longest hosts, as
- * base64.
+ * Maximum length of a join token, in bytes. This is enough for a base64 token with maximum-length names and
+ * `MAX_TOKEN_SEEDS` maximum-length hosts.
  */
 export const MAX_JOIN_TOKEN_BYTES = 4096;
 
@@ -61,7 +64,10 @@ export const MAX_SEED_DIGESTS = 8;
 /** The largest 32-bit hash. */
 export const MAX_HASH: number = 2 ** 32 - 1;
 
-/** Maximum number of JSON values in a bootstrap response. Allows 16 per peer, of which 8 are in use. */
+/**
+ * Maximum number of JSON values in a bootstrap response. The limit allows 16 values per peer, and a peer's entry
+ * currently has 8.
+ */
 export const MAX_BOOTSTRAP_ANSWER_VALUES: number = 16 * MAX_BOOTSTRAP_PEERS;
 
 /** Maximum timestamp, in Unix seconds: the last second of the year 9999. */

@@ -36,7 +36,10 @@ export interface NodeExtension {
   readonly identity?: ClusterIdentity;
   /** The node accepts batches of writes and forwards them (`spreads`). Absent for earlier releases. */
   readonly spreads?: true;
-  /** The node understands remarks in an ACK (`remarks`). Earlier releases would reject such an ACK in CBOR. */
+  /**
+   * The node understands the ACK fields that warn of a possibly lost write (see `Remark`). Earlier releases would
+   * reject a CBOR ACK with those fields.
+   */
   readonly remarks?: true;
   /** The node's slot in a manager group, if it has one. */
   readonly seat?: Seat;
@@ -49,13 +52,13 @@ export interface NodeExtension {
   readonly moves?: true;
   /** The node is still looking for a cluster. Other nodes that meet it must not conclude that they have found one. */
   readonly seeking?: true;
-  /** The node is seeking, and is waiting for the members recorded in its data directory. */
+  /** The node is looking for its cluster, and is waiting for the members recorded in its data directory. */
   readonly returning?: true;
 }
 
 /** Distinguishes one cluster from another (`x.cluster_id`, `x.epoch`). */
 export interface ClusterIdentity {
-  /** Random. Empty while the node has no cluster. */
+  /** A random id, or empty while the node has no cluster. */
   readonly id: string;
   /** Increases when clusters merge, so that the identity of the merged cluster outranks the old ones. */
   readonly epoch: number;
@@ -66,7 +69,7 @@ export interface Seat {
   readonly group: string;
   /** The number of slots in the group. */
   readonly size: number;
-  /** From 1 to `size`, or 0 if the node has given up its slot. */
+  /** The slot number, from 1 to `size`, or 0 if the node has given up its slot. */
   readonly place: number;
   /**
    * When the node took the slot, in milliseconds of cluster time. If two nodes claim the same slot, the node that took
@@ -145,8 +148,8 @@ export type MembershipUpdate =
   | { readonly kind: 'task'; readonly task: Task };
 
 /**
- * A digest of a node's view of the cluster, with one unsigned 32-bit number per bucket. The number of buckets is a
- * power of two, up to `MAX_DIGEST_BUCKETS`.
+ * A digest of a node's member list, with one unsigned 32-bit number per bucket. The number of buckets is a power of
+ * two, up to `MAX_DIGEST_BUCKETS`.
  */
 export type ViewDigest = readonly number[];
 
@@ -166,7 +169,7 @@ export interface PutMessage extends MessageBase {
   readonly writeId?: WriteId;
   readonly key: string;
   readonly data: Uint8Array;
-  /** The TTL as sent, before clamping. 0 if absent. */
+  /** The TTL as sent, before clamping, or 0 if the message has none. */
   readonly ttlSeconds: number;
   /** When the write was sent, in cluster time (`x.at`). Absent if an older node created or forwarded it. */
   readonly sentMs?: number;
@@ -210,7 +213,7 @@ export interface AckMessage extends MessageBase {
   readonly key: string;
   /** The positions of the writes that the sender did not store (`x.lacking`). */
   readonly lacking?: readonly number[];
-  /** The positions of the writes that a conditional write may have overtaken (`x.overtaken`). See `Remark`. */
+  /** Positions in the batch of any writes that may have lost to a conditional write (`x.overtaken`). See `Remark`. */
   readonly overtaken?: readonly number[];
   /** The sender's cluster time, if it has a higher version than one of the writes (`x.at`). */
   readonly clusterMs?: number;
@@ -244,7 +247,9 @@ export interface PongMessage extends MessageBase {
   readonly type: 'PONG';
   readonly to: string;
   readonly nodeInfo?: NodeInfo;
-  /** The responder's record of the pinger, if it is newer than the pinger's own description (`x.known`). */
+  /**
+   * The responder's record of the PING's sender, if that record is newer than the sender's own description (`x.known`).
+   */
   readonly known?: NodeExtension;
   /** The process in `known` is dead or has left, so its id is free (`x.gone`). */
   readonly knownIsGone?: true;
@@ -265,7 +270,9 @@ export interface SyncMessage extends MessageBase {
    * separate requests, as in wire v1.
    */
   readonly wantsReply?: true;
-  /** A digest of the sender's view (`x.digest`). The response omits the buckets that match. */
+  /**
+   * A digest of the sender's member list (`x.digest`). The response only contains nodes from the buckets that differ.
+   */
   readonly digest?: ViewDigest;
   /**
    * A hash of the tasks that the sender knows (`x.tasks`). The response includes tasks if the receiver's hash differs.
@@ -390,7 +397,7 @@ export interface BootstrapRequest {
   readonly nodeId: string;
   /** As in `NodeInfo`, `address` and `httpPort` may be '' and 0 if the node accepts no inbound connections. */
   readonly address: string;
-  /** 0 if absent. */
+  /** The joining node's gossip port, or 0 if the request has none. */
   readonly gossipPort: number;
   readonly httpPort: number;
   readonly enclave: string;
@@ -401,7 +408,7 @@ export interface BootstrapRequest {
   readonly clockMs?: number;
   /** The join token (`x.token`). */
   readonly token?: string;
-  /** Absent for earlier releases. */
+  /** Why the joining node contacted this address. Absent if it runs an earlier release. */
   readonly links?: JoinerLinks;
 }
 
@@ -420,11 +427,14 @@ export interface OtherCluster {
   readonly identity: ClusterIdentity;
   /** The seed started this cluster because it found no other. */
   readonly isProvisional: boolean;
-  /** The joiner was a member at the same address, or the seed's own seed list includes the joiner's address. */
+  /**
+   * The seed recognizes the joiner: either it was a member at the same address, or its address is in the seed's own
+   * seed list.
+   */
   readonly knowsYou: boolean;
   /**
-   * The seed is configured for the joiner's cluster: one of its own seeds is in that cluster, or both nodes have the
-   * same seeds.
+   * The seed is configured to be in the joiner's cluster. Either its own seed list includes a node of that cluster, or
+   * both nodes have the same seed list.
    */
   readonly wantsYou: boolean;
 }

@@ -97,7 +97,7 @@ function identityJson({ id, epoch }: ClusterIdentity): JsonObject {
   return { cluster_id: id, ...(epoch > 0 && { epoch }) };
 }
 
-/** A seat that can't be parsed is ignored, because it may come from a later release. */
+/** Reads the node's manager slot. An invalid slot is ignored, because it may be in a later release's format. */
 function readSeatOf(fields: FieldReader): { readonly seat?: Seat } {
   const seat = fields.parsed('seat', (value) =>
     isJsonObject(value) ? { seat: readSeat(new FieldReader(value)) } : {},
@@ -322,7 +322,10 @@ function otherClusterJson({ identity, isProvisional, knowsYou, wantsYou }: Other
   return { ...identityJson(identity), provisional: isProvisional, knows: knowsYou, wants: wantsYou };
 }
 
-/** Even a malformed `other` means that the joining node was not admitted. */
+/**
+ * Reads the seed's description of its cluster. Returns a result even if the field is malformed, because its presence
+ * means that the join was rejected.
+ */
 function readOtherCluster(json: unknown): OtherCluster {
   const fields = new FieldReader(isJsonObject(json) ? json : {});
   return {

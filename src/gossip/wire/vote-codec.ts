@@ -21,7 +21,7 @@ import { decodeRecords, decodeResults, decodeSteps, encodeRecords, encodeResults
 
 /** Maximum number of voters in a list. */
 const MAX_VOTERS = 15;
-/** Fits the longest host name, a colon and a port. */
+/** Maximum length of an address in bytes: the longest host name, a colon and a port. */
 const MAX_ADDRESS_BYTES = 262;
 
 /** Codecs for requests to and between voters. Bulk data goes in the `data` field (see `vote-rows.ts`). */
@@ -182,8 +182,8 @@ const NO_ERA: Era = { losses: 0, sinceMs: 0, by: '' };
 const NO_LIST: VoterList = { era: NO_ERA, number: 0, voters: [], former: [], longestSeconds: 0 };
 
 /**
- * Converts the times in a voting message to local time. Lifetimes count from when the message arrives, however long it
- * was in transit. That way a claim never expires on a voter before it expires for its holder.
+ * Converts the times in a voting message to local time. Lifetimes start when the message arrives, regardless of transit
+ * time. This ensures that a claim never expires on a voter before it expires for its holder.
  */
 export function decidedByOwnTime<Message extends object>(message: Message, byMs: number): Message {
   const {

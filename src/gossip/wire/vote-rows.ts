@@ -27,7 +27,7 @@ const RESULTS: readonly StepResult['kind'][] = ['told', 'refused', 'accepted', '
 
 /** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const MAX_UNIT_BYTES = 3;
-/** Maximum number of CBOR heads in a row, not counting its versions. */
+/** Maximum number of CBOR item headers in one row, not counting those of the row's versions. */
 const ROW_HEADS = 16;
 
 export function encodeSteps(steps: readonly Step[]): Uint8Array {
