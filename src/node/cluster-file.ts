@@ -5,7 +5,7 @@ import { MAX_MEMBERS } from '../gossip/membership/member-table.js';
 import { FieldReader, isJsonObject, parseJsonText } from '../gossip/wire/fields.js';
 import { readIdentity } from '../gossip/wire/node-info.js';
 
-/** Enough for a full member table with the longest ids and names. */
+/** Maximum size of `cluster.json`. It has room for a full member table with the longest ids and names. */
 export const MAX_CLUSTER_FILE_BYTES: number = 16 * 1024 * 1024;
 
 const FORMAT = 1;

@@ -125,7 +125,7 @@ export function createCore(
     gossip,
     {
       current: () => seeds.current(),
-      // An unattached node refreshes its seeds no more often than any other isolated node. The first refresh already
+      // Limit seed refreshes to one per recovery interval, as for any other isolated node. The first refresh already
       // happened at startup.
       refresh: throttled(clock, config.recoveryIntervalMs, () => seeds.refresh()),
     },

@@ -33,7 +33,10 @@ import { quoted } from './text.js';
 const ID_FILE = 'node-id';
 /** The migration that the node takes part in. Absent if there is none. */
 const MOVE_FILE = 'move.json';
-/** Records when the conditional writes that the node voted for expire. Absent if it has never voted. */
+/**
+ * Stores the expiry time of the conditional writes that this node voted for. The file is absent if the node has never
+ * voted.
+ */
 const CLAIMS_FILE = 'claims.json';
 const MAX_CLAIMS_BYTES = 8192;
 /** The identity and members of the node's cluster. Absent until the node has been in a cluster. */
@@ -53,7 +56,7 @@ const NO_SYNC = ['EINVAL', 'ENOTSUP', 'EISDIR', 'EPERM', 'EACCES'];
 export interface DataDir {
   readonly nodeId: string;
   readonly moves: { readonly memory: MoveMemory; readonly remembered: Remembered };
-  /** Records when the conditional writes that the node voted for expire. */
+  /** Stores the expiry time of the conditional writes that this node voted for. */
   readonly claims: ClaimsFile;
   readonly cluster: ClusterFile;
   /** A readable reason why the directory could not be locked, or `undefined` if it is locked. */
@@ -231,7 +234,7 @@ interface ClaimsJson {
   readonly voters: readonly FormerVoter[];
 }
 
-/** Assumed if the record exists but can't be read. Most claims last less than a minute. */
+/** The record to assume if `claims.json` exists but can't be read. One minute covers most claims. */
 const UNREADABLE: ClaimsRecord = { leftMs: 60_000, voters: [] };
 
 async function openClaims(directory: string): Promise<ClaimsFile> {

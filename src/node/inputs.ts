@@ -20,7 +20,7 @@ type CreateOmega = typeof import('./omega/create-omega.js')['createOmega'];
 export interface GivenJoinToken {
   readonly place: TokenPlace;
   readonly read: FileRead;
-  /** Whether the node has no other way to find a cluster. */
+  /** Whether the join token is the node's only way to find a cluster. */
   readonly isOnlyWay: boolean;
 }
 

@@ -12,7 +12,8 @@ import { RefreshedSeeds } from './refreshed-seeds.js';
 import { quoted } from './text.js';
 
 /**
- * Leaves room for a line ending or a second token, so that such a file is reported as malformed rather than too large.
+ * Maximum size of a token file. It is generous so that a file with a second token is reported as malformed rather than
+ * too large.
  */
 const MAX_FILE_BYTES: number = 2 * MAX_JOIN_TOKEN_BYTES;
 
@@ -29,7 +30,7 @@ interface Holder {
 
 /** The file or variable that contains this node's join token. */
 export interface TokenPlace {
-  /** Used in error messages. */
+  /** The file or variable name to show in error messages. */
   readonly name: string;
   read(): Promise<FileRead>;
 }

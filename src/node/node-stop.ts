@@ -5,7 +5,9 @@ import type { StepListener } from './stop-steps.js';
 export interface LeftBehind {
   /** Number of values that no other node is known to have. */
   readonly values: number;
-  /** Whether other nodes could have stored them. Dead nodes count, because they may come back. */
+  /**
+   * Whether there were other nodes that could have stored these values. Dead nodes count, because they may come back.
+   */
   readonly hadOthers: boolean;
 }
 
@@ -16,7 +18,7 @@ export class NodeStop {
   readonly #run: (onStep: StepListener) => Promise<LeftBehind>;
   /** Finished steps, replayed to late listeners. Each step appears at most once. */
   readonly #ended: (readonly [step: TaskStep, isLast: boolean])[] = [];
-  /** Stays small: only a drain adds a listener, and a drain has a single task. */
+  /** This list stays small: only a drain task adds a listener, and there is only one such task. */
   readonly #listeners: StepListener[] = [];
   #resolveStopped: () => void = () => undefined;
   #stopping: Promise<void> | undefined;

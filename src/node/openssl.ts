@@ -1,6 +1,6 @@
 /**
- * For each binary format: the hex pattern that its outer SEQUENCE starts with, its name, and the OpenSSL command that
- * reads it.
+ * Each row describes a binary format: a hex pattern for the start of its outer SEQUENCE, the format's name, and the
+ * OpenSSL command that reads it.
  */
 const BINARY_KINDS: readonly (readonly [RegExp, string, string])[] = [
   [/^30(?:82.{4}|81..|..)a003/, 'a DER certificate', 'x509 -inform DER'],

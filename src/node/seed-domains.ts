@@ -17,7 +17,8 @@ import { RefreshedSeeds } from './refreshed-seeds.js';
 export const MAX_SEEDS_OF_A_NAME = 256;
 
 /**
- * Seeds older than this are refreshed on the next read, in milliseconds. An isolated node refreshes them immediately.
+ * Seeds older than this many milliseconds are refreshed the next time they are read. An isolated node refreshes them
+ * immediately.
  */
 export const FRESH_MS = 10_000;
 

@@ -96,7 +96,8 @@ export async function drainAndStop(
     const given = isAttached || hasGivenAll ? settled : handOver.run(settled, over.signal);
     const replaced = gossip.voters.leave(over.signal);
     await Promise.race([Promise.all([given, replaced]), clock.sleep(timeoutMs * SHARE_OF_DATA, over.signal)]);
-    // Record the count now. Later, other members may leave too and hand our values on, which would distort it.
+    // Record the number of unshared values now. It would be wrong later, because other members may also leave and pass
+    // our values on.
     unshared = handOver.unshared;
     steps.end('data', handedOver());
     tree.stop();
@@ -130,8 +131,8 @@ function followChildren({ role, substrate }: { role: string; substrate: Substrat
   const attached = substrate.children.length;
   const moved: string[] = [];
   substrate.subscribe(({ kind, child, cause }) => {
-    // A child says goodbye once it has a new parent. Older nodes don't: they only look for one after we disconnect
-    // them.
+    // A child says goodbye once it has found a new parent. Older nodes never do, because they only look for a new
+    // parent after we disconnect them.
     if (kind === 'detached' && cause === 'goodbye') moved.push(child.id);
   });
   return () => {

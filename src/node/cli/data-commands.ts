@@ -204,7 +204,7 @@ export async function runRm(io: CliIo, key: string, { ifMatch: etag, ...flags }:
   return EXIT.ok;
 }
 
-/** Default page sizes, with and without `--all`. */
+/** Default page sizes for `ls`: `ALL_LIMIT` with `--all`, and `DEFAULT_LIMIT` without it. */
 const ALL_LIMIT = 10_000;
 const DEFAULT_LIMIT = 1000;
 

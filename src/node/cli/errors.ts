@@ -86,7 +86,8 @@ export function messageOf(error: unknown): string {
       : 'choose a node with --url or REPRAM_URL';
     return `${printable(error.message)} (${help})`;
   }
-  // Only a node's bind error carries `port`. Other commands name their own flag in the message.
+  // Only a node's own bind error has `port` in its metadata. Bind errors from other commands already name the flag to
+  // change.
   if (error instanceof RepramError && error.code === 'CANNOT_BIND' && error.meta['port'] !== undefined) {
     return `${printable(error.message)} (choose another port with --http-port, or 0 for any free port)`;
   }

@@ -84,8 +84,8 @@ export async function follow(
 const GONE: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'UND_ERR_SOCKET']);
 
 /**
- * Follows a task that stops the first node. The result comes from that node's final response if possible, otherwise
- * from the other nodes.
+ * Follows a task that shuts down the first node in the list. The result comes from that node's final response if
+ * possible, otherwise from the other nodes.
  *
  * @param ended the stopping node's final response, if it was requested
  */

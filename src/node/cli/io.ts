@@ -37,9 +37,7 @@ export interface StoppableNode {
   stop(): Promise<void>;
   /** Resolves when the node has stopped, for any reason. */
   readonly stopped?: Promise<void>;
-  /**
-   * Number of values that were lost at shutdown although other nodes could have stored them. Set after the node stops.
-   */
+  /** Number of values lost at shutdown that other nodes could have stored. Set after the node stops. */
   readonly leftBehind?: number;
 }
 

@@ -44,8 +44,8 @@ function whenNpmIsGone(env: NodeJS.ProcessEnv, onGone: () => void): void {
 }
 
 /**
- * Returns the parent of the shell with this `pid`. The shell survives if npm is killed, so we have to watch its parent
- * too. Returns `undefined` if `pid` is npm itself or the system has no proc_pid_stat(5).
+ * Returns the parent pid of the shell that npm started. We watch that parent too, because the shell survives if npm is
+ * killed. Returns `undefined` if `pid` is npm itself or the system has no /proc.
  */
 function parentOfShell(pid: number): number | undefined {
   try {
@@ -85,8 +85,8 @@ export function outputOf(stream: OutputStream): Output {
 }
 
 /**
- * Messages share the log's writer. This keeps messages and log lines in order, and a stalled reader can't block the
- * process.
+ * Writes user-facing messages through the same writer as the log. This keeps messages and log lines in order, and a
+ * stalled reader can't block the process.
  */
 const messages: Output = {
   write: (chunk) => standardError.write(typeof chunk === 'string' ? chunk : Buffer.from(chunk).toString()),
@@ -126,8 +126,8 @@ export function processIo(): CliIo {
     startNode: async (config) => (await import('../node.js')).startNode(config),
     checkStart: async (config) => (await import('../inputs.js')).checkStart(config),
     onSignal: (signal, handler) => {
-      // Node.js undoes nohup's effect, so ignore SIGHUP ourselves if there is no terminal. Don't ignore it on Windows,
-      // which kills the process a few seconds after its window closes, even if all streams are redirected.
+      // Node.js undoes the effect of nohup, so we ignore SIGHUP ourselves if there is no terminal. Windows is the
+      // exception: it kills the process a few seconds after its window closes anyway.
       const isIgnored = signal === 'SIGHUP' && TERMINALS.length === 0 && process.platform !== 'win32';
       process.on(signal, isIgnored ? () => undefined : handler);
     },

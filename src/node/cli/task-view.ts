@@ -3,7 +3,7 @@ import { printable } from '../text.js';
 import type { Output } from './io.js';
 
 interface Line {
-  /** Used to print each line only once. */
+  /** Identifies the line, so that it is printed only once. */
   readonly key: string;
   readonly text: string;
 }
@@ -16,7 +16,7 @@ interface Style {
   readonly underWay: (task: ClusterTask) => string;
 }
 
-/** Key of a task's final line. */
+/** The `key` of the last line printed for a task. */
 const END = 'end';
 
 /** Moves the cursor to the start of the line and clears the line. */

@@ -120,8 +120,8 @@ async function underWay(client: ApiClient): Promise<ClusterMigration> {
 }
 
 /**
- * Follows a migration. The source node stops at the end, so if we are polling the source, we follow the migration like
- * a drain.
+ * Follows a migration until it finishes. The source node shuts down at the end. If that is the node we are polling,
+ * `followDrain` handles the lost connection.
  */
 async function followToItsEnd(
   io: CliIo,

@@ -26,7 +26,7 @@ export interface Topology {
   /** Dead nodes that still count toward the quorum. Older nodes omit this field and the next three. */
   readonly dead?: readonly TopologyPeer[] | undefined;
   readonly role?: string | undefined;
-  /** The node that this one is attached to, if this one doesn't accept inbound connections. */
+  /** The node's parent. Only nodes that accept no inbound connections have a parent. */
   readonly parent?: TopologyPeer | null | undefined;
   /** The nodes attached to this one. */
   readonly children?: readonly { readonly id: string; readonly enclave?: string | undefined }[] | undefined;
@@ -64,20 +64,29 @@ export interface NodeStatus {
   readonly memory?: Readonly<Record<string, unknown>> | undefined;
   /** Number of other nodes that this node knows. Older nodes omit this field and the next two. */
   readonly members?: { readonly up: number; readonly down: number } | undefined;
-  /** The number of copies a write needs for a 201, and the number of live replicas. Transients also omit this field. */
+  /**
+   * `needed` is the number of copies that a write needs for a 201, and `live` is the number of live replicas.
+   * Transients omit this field.
+   */
   readonly quorum?: { readonly needed: number; readonly live: number } | undefined;
   readonly storage?: Storage | undefined;
-  /** Why the node has no peer to replicate to. Omitted if it has one, and by older nodes. Nodes may add causes. */
+  /**
+   * Why the node has no peer to replicate to. Omitted if it has a peer. Older nodes never send this field, and later
+   * releases may add causes.
+   */
   readonly alone?: { readonly cause: string; readonly detail: string } | undefined;
   /** The cluster's identity, or `null` until the node has one. Earlier releases omit this field and the next two. */
   readonly cluster_id?: string | null | undefined;
-  /** `seeking`, `returning`, `provisional`, `member`, `minority`, `unattached` or `transient`. */
+  /**
+   * The node's relation to its cluster: `seeking`, `returning`, `provisional`, `member`, `minority`, `unattached` or
+   * `transient`.
+   */
   readonly belonging?: string | undefined;
   /** Why the node is not ready. Omitted once it is ready. */
   readonly waiting?: string | undefined;
-  /** Omitted if no signed root list is configured, and by older nodes. */
+  /** The state of the signed root list. Omitted if no list is configured. Older nodes never send this field. */
   readonly omega?: RootListStatus | undefined;
-  /** `substrate` or `transient`. Each of the remaining fields applies to only one role. */
+  /** `substrate` or `transient`. Each field below is sent for only one of these roles. */
   readonly role?: string | undefined;
   /** The number of nodes attached to this substrate, and how many more it accepts. */
   readonly children?: number | undefined;
@@ -96,7 +105,7 @@ export interface NodeStatus {
 export interface Next {
   readonly ok: boolean;
   readonly detail: string;
-  /** Omitted until the node is in a cluster, and by earlier releases. */
+  /** Omitted until the node is in a cluster. Earlier releases never send this field. */
   readonly cluster_id?: string | undefined;
 }
 
@@ -160,11 +169,11 @@ export interface ClusterTask {
 
 /** A slot in a manager group. */
 export interface ClusterGroupMember {
-  /** `L1`, `L2` and so on. */
+  /** The slot's name: `L1`, `L2` and so on. */
   readonly logical_id: string;
   /** The node that fills the slot, or last filled it. `null` if unknown. */
   readonly node_id: string | null;
-  /** That node's state, or `starting` or `missing`. */
+  /** The state of the node in this slot, or `starting` or `missing`. */
   readonly state: string;
 }
 
@@ -185,19 +194,19 @@ export interface ClusterGroup {
 /** A manager that will be started next if nothing changes. */
 export interface PlannedStart {
   readonly logical_id: string;
-  /** Node id and logical id of the manager that will start it. */
+  /** Node id of the manager that will start the new manager. `by_logical_id` is its logical id. */
   readonly by: string;
   readonly by_logical_id: string;
-  /** Whether a majority must agree first. */
+  /** Whether a majority of the group must agree before the manager is started. */
   readonly needs_consent: boolean;
-  /** Milliseconds until the start. */
+  /** Milliseconds until the new manager is started. */
   readonly in_ms: number;
 }
 
 /** What a manager group will do next. Nodes may add fields. */
 export interface ClusterGroupPlan {
   readonly name: string;
-  /** Describes the group's state and, if no start is planned, the reason. */
+  /** Describes the group's state. If no manager is going to be started, it also says why. */
   readonly detail: string;
   readonly starts: readonly PlannedStart[];
   readonly [extra: string]: unknown;

@@ -62,7 +62,7 @@ import { type HttpAnswer, type HttpCall, type HttpStream, readBody } from './htt
 /** Maximum size of a JSON response. Far larger than a full page of maximum-length keys. */
 const MAX_JSON_BYTES = 256 * 1024 * 1024;
 
-/** Three missed heartbeats. Nodes send one every 15 seconds. */
+/** A stream times out after three missed heartbeats. Nodes send a heartbeat every 15 seconds. */
 const MAX_SILENCE_MS = 45_000;
 
 /** Selects the schema for a response. The schemas are loaded lazily, when the first response arrives. */
@@ -346,8 +346,8 @@ export class ApiClient {
   }
 
   /**
-   * Sends the client token only to the configured node, or to the same path on a redirect target. Following a redirect
-   * leaks nothing, because the redirecting node has already seen the token.
+   * Returns the client token header if the request goes to the configured node, or to the same path on a redirect
+   * target. Sending the token after a redirect is safe, because the redirecting node has already seen it.
    */
   #shownAt({ origin, path: there }: Place, path: string): Pick<HttpCall, 'headers'> {
     const isNode = there === path || (origin === this.#node.origin && there === this.#node.prefix + path);

@@ -81,7 +81,7 @@ export function missingSecretProblems(config: NodeConfig, origins?: Origins): re
   ];
 }
 
-/** Rejects two join tokens, because it would be unclear which one is used. */
+/** Reports an error if both a join token and a token file are set, because it would be unclear which one is used. */
 function joinTokenProblems({ joinToken, joinTokenFile }: NodeConfig, origins: Origins): readonly string[] {
   if (joinToken === undefined || joinTokenFile === undefined) return [];
   return [`${origins.joinToken.name} and ${origins.joinTokenFile.name} both set the join token; use only one`];

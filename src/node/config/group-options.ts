@@ -10,14 +10,12 @@ const SECOND = 1000;
 const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
 
-/**
- * Default for `--heal-after`: how long the group's view must be stable before a manager acts on it, in milliseconds.
- */
+/** Default for `--heal-after`, in milliseconds: how long a manager must be missing before it is replaced. */
 export const HEAL_AFTER_MS: number = 20 * SECOND;
 /** Default for `--heal-timeout`, in milliseconds. */
 export const HEAL_TIMEOUT_MS: number = MINUTE;
 
-/** Group names are shorter than other identifiers, to leave room for an appended logical id. */
+/** Group names have a lower length limit than other identifiers, because a logical id gets appended to them. */
 const groupName: ValueType<string> = {
   ...identifier,
   allowed: `a name of up to ${MAX_GROUP_BYTES} bytes`,

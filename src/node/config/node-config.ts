@@ -79,8 +79,8 @@ export interface NodeConfig {
   /** Token required by the admin routes. Without it, they only accept requests from loopback. */
   readonly adminToken?: string | undefined;
   /**
-   * Token that grants clients read and write access. If `clientTokensFile` is set too, this token grants nothing by
-   * itself and is only sent by local CLI commands. If neither is set, clients need no token.
+   * Token that grants clients read and write access. If `clientTokensFile` is also set, only the tokens in that file
+   * are accepted, and this token is just what local CLI commands send. If neither is set, clients need no token.
    */
   readonly clientToken?: string | undefined;
   /** File listing client tokens and their permissions. */
@@ -140,7 +140,10 @@ export interface NodeConfig {
   readonly logicalId?: number | undefined;
   /** How long a manager must be missing before it is replaced. Defaults to 20 s. */
   readonly healAfterMs?: number | undefined;
-  /** Timeout for the provisioner, and then again for the new manager to join. Defaults to 1 minute. */
+  /**
+   * Timeout for the provisioner to start a manager. The new manager then gets the same time again to join. Defaults to
+   * 1 minute.
+   */
   readonly healTimeoutMs?: number | undefined;
   /** Id of the launch that created this manager. Set only if a provisioner started it. */
   readonly healStart?: string | undefined;

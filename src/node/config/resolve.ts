@@ -127,7 +127,10 @@ function applySetting<Name extends SettingName>(name: Name, raw: RawValue, draft
   }
 }
 
-/** If only one TTL limit is set and it conflicts with the other limit's default, both limits get the same value. */
+/**
+ * Resolves a conflict between the minimum and maximum TTL if the user set only one of them. The other limit then gets
+ * the same value instead of its default.
+ */
 function applyTtlRange(sources: Sources, { settings, origins }: Draft): void {
   const { minTtlSeconds: min, maxTtlSeconds: max } = settings;
   if (min <= max || (sources.values.has('minTtlSeconds') && sources.values.has('maxTtlSeconds'))) return;

@@ -53,7 +53,8 @@ export function collectSecrets(settings: SecretSettings, sources: Sources, readF
   const first = [...given('clusterSecret'), ...given('clusterSecretFile')];
   const others = [...given('alsoAcceptSecrets'), ...given('alsoAcceptSecretFiles')];
   const [variable, file] = [originOf('clusterSecret'), originOf('clusterSecretFile')];
-  // Reject two sources for the signing secret even if they match, because it would be unclear which one is used.
+  // Reject a signing secret that is set in two places, even if the values match. It would be unclear which setting is
+  // in effect.
   const problems =
     variable !== undefined && file !== undefined
       ? [`${variable.name} and ${file.name} both set the cluster secret; use only one`]

@@ -112,7 +112,8 @@ function unknownWarning(name: string, known: readonly string[]): string {
 }
 
 /**
- * Warns about a name that other nodes may read differently. Mismatched names would keep the nodes apart.
+ * Warns about a name that other nodes might parse differently. Nodes that disagree about a name won't connect to each
+ * other.
  *
  * @param written the variable's raw value, before quotes were stripped
  */

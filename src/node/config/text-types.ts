@@ -22,7 +22,7 @@ export const UNSEEN: RegExp = /[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\u206
 const ADDITIONS: readonly (readonly [RegExp, string])[] = [
   [/^\s|\s$/, 'it starts or ends with whitespace or a newline'],
   [/^(["'`]).*\1$|^[\u2018-\u201f\u00ab\u00bb].*[\u2018-\u201f\u00ab\u00bb]$/s, 'it is wrapped in quotes'],
-  // Base64 doesn't match, because it only has `=` at the end.
+  // This pattern doesn't match a base64 secret, which only has `=` at the end.
   [/^(?:export[ \t]+)?["']?[\w-]+["']?[ \t]*(?:=[ \t]*[^=\s]|:[ \t]+\S)/m, 'it starts with a prefix like NAME='],
   [/^#\s|\s#/, 'it contains a # comment'],
   [/[\r\n]/, 'it contains a line break'],

@@ -34,8 +34,8 @@ export const MAX_CLIENT_TOKENS = 100;
 
 const FORM = 'each line must be "TOKEN NAME read" or "TOKEN NAME read,write"';
 /**
- * Names are shorter than typical generated tokens. If the two columns are swapped, the token fails this check instead
- * of appearing in messages as a name.
+ * Token names are limited to 30 characters, which is shorter than a typical token. If someone swaps the name and token
+ * columns, the line is rejected and the token isn't printed as a name.
  */
 const NAME = /^[\w.@-]{1,30}$/;
 const RIGHTS: ReadonlyMap<string, boolean> = new Map([

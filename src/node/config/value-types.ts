@@ -26,13 +26,13 @@ export interface SecretSettings {
   readonly healTokenFile: string | undefined;
 }
 
-/** The values of all options, by field name. */
+/** The values of all options, keyed by field name. */
 export type Settings = Omit<NodeConfig, 'clusterSecrets'> & SecretSettings;
 export type SettingName = keyof Settings;
 
 /** One row of the option table. The flag, the variable and the file key are derived from `name`. */
 export interface Option<T> {
-  /** In kebab-case. */
+  /** The option's name, in kebab-case. */
   readonly name: string;
   readonly group: Group;
   /** Help text: a short phrase without a full stop. */
@@ -167,7 +167,7 @@ export function positiveNumber(max: number): ValueType<number> {
   };
 }
 
-/** Written in MiB, stored in bytes. */
+/** A size option that the user gives in MiB. The parsed value is in bytes. */
 export function mebibytes(range: Range): ValueType<number> {
   const megabytes = wholeNumber(range, { placeholder: 'MiB', what: 'a whole number of MiB' });
   return {
@@ -180,7 +180,7 @@ export function mebibytes(range: Range): ValueType<number> {
   };
 }
 
-/** Largest first, so that `formatDuration` picks the largest unit that divides the value. */
+/** Duration units, largest first, so that `formatDuration` picks the largest unit that divides the value. */
 const UNITS = [
   ['h', 3_600_000],
   ['m', 60_000],

@@ -31,7 +31,10 @@ export class EventLog implements NodeEvents {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #kept: RecentEvents<NodeEvent>;
-  /** Stays small: all event streams share one listener, and the rest belong to the program that embeds the node. */
+  /**
+   * This set stays small. All event streams share one listener, and any other listeners come from the program that
+   * embeds the node.
+   */
   readonly #listeners = new Set<NodeEventListener>();
 
   /** Ids start at the current time, so they keep increasing across restarts. */
@@ -41,7 +44,7 @@ export class EventLog implements NodeEvents {
     this.#kept = new RecentEvents(Math.floor(ports.clock.nowMs()), MAX_KEPT_EVENTS);
   }
 
-  /** Id of the latest event. If there is none yet, one less than the first id. */
+  /** Id of the latest event. If there is none yet, this is the first id minus 1. */
   get lastId(): number {
     return this.#kept.lastId;
   }
@@ -61,7 +64,7 @@ export class EventLog implements NodeEvents {
     return () => void this.#listeners.delete(subscription);
   }
 
-  /** Returns the retained events after `id`. An id that hasn't been issued yet counts as a gap. */
+  /** Returns the retained events after `id`. If `id` hasn't been issued yet, the result reports a gap. */
   after(id: number): Replay<NodeEvent> {
     return this.#kept.after(id);
   }
@@ -81,7 +84,7 @@ export class EventLog implements NodeEvents {
 
 /** The events that a reader missed. */
 export interface Replay<Event> {
-  /** The id after which `events` starts. Nothing is missing from there on. */
+  /** `events` contains every event after this id. */
   readonly from: number;
   /** True if events between the reader's position and `from` may have been lost. */
   readonly hasGap: boolean;
@@ -96,14 +99,14 @@ export class RecentEvents<Event extends { readonly id: number }> {
   readonly #firstId: number;
   #lastId: number;
 
-  /** @param before one less than the first id */
+  /** @param before the first event's id minus 1 */
   constructor(before: number, capacity: number) {
     this.#capacity = capacity;
     this.#lastId = before;
     this.#firstId = before + 1;
   }
 
-  /** Id of the latest event. If there is none yet, one less than the first id. */
+  /** Id of the latest event. If there is none yet, this is the first id minus 1. */
   get lastId(): number {
     return this.#lastId;
   }
@@ -114,7 +117,7 @@ export class RecentEvents<Event extends { readonly id: number }> {
     this.#ring[this.#slot(event.id)] = event;
   }
 
-  /** Returns the retained events after `id`. An id that hasn't been issued yet counts as a gap. */
+  /** Returns the retained events after `id`. If `id` hasn't been issued yet, the result reports a gap. */
   after(id: number): Replay<Event> {
     const oldestId = Math.max(this.#firstId, this.#lastId - this.#capacity + 1);
     const hasGap = id < oldestId - 1 || id > this.#lastId;

@@ -137,7 +137,10 @@ export class HealingEvents {
     return { kind: KINDS[task.state], manager, by: task.by, ...(cause && task.state !== 'running' && { cause }) };
   }
 
-  /** A joining node receives the last day's tasks. Anything that happened before this node started is not reported. */
+  /**
+   * Whether a task change happened before this node started. A joining node receives all tasks of the last day, and we
+   * don't report those as new events.
+   */
   #isHistory({ state, beganMs, changedMs }: Task): boolean {
     const agoMs = this.#clock.sinceMs(state === 'running' ? beganMs : changedMs);
     return agoMs > this.#clock.monotonicMs() - this.#createdMs;

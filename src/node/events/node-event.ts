@@ -22,7 +22,7 @@ export interface EventParent {
 /** The slot in a manager group for which a new manager is being started. */
 export interface EventManager {
   readonly group: string;
-  /** `L1`, `L2` and so on. */
+  /** The slot's name: `L1`, `L2` and so on. */
   readonly logical_id: string;
 }
 
@@ -39,9 +39,9 @@ interface Details {
   };
   readonly start: {
     readonly manager: EventManager;
-    /** Id of the manager that is starting the new one. */
+    /** Id of the manager that is starting the new manager. */
     readonly by: string;
-    /** Why the start succeeded or failed. */
+    /** Why starting the manager succeeded or failed. */
     readonly cause?: string | undefined;
   };
   readonly node: object;
@@ -97,7 +97,10 @@ export type NodeEvent = {
   readonly at: string;
 } & NodeEventDraft;
 
-/** The first event of a stream, listing the live members. The list already reflects any replayed events that follow. */
+/**
+ * The first event of a stream. It lists the members that are live right now, so any replayed events after it are
+ * already reflected in the list.
+ */
 export interface HelloEvent {
   /** The stream continues after this id. */
   readonly id: number;
@@ -108,7 +111,8 @@ export interface HelloEvent {
 }
 
 /**
- * Reports that the events between `after` and `id` are lost, because they were dropped or belong to another process.
+ * Reports that the events between `after` and `id` are lost. Either the node dropped them, or `after` came from another
+ * process.
  */
 export interface GapEvent {
   readonly id: number;

@@ -10,32 +10,32 @@ import { clientAddress, networkOf } from './request-admission.js';
 /** Maximum bytes held only for unread responses. Clients and peers each get a budget of this size. */
 export const MAX_UNREAD_BYTES: number = 128 * 1024 * 1024;
 
-/** An address that uses more than this share of the limit has its responses aborted first. */
+/** If one address uses more than this share of the memory budget, its responses are aborted first. */
 const MAX_ADDRESS_SHARE = 1 / 2;
 
 /** A block of memory that one or more responses are sent from. */
 interface AnswerBuffer {
   readonly bytes: number;
-  /** The address of the first reader, which is charged for the memory. */
+  /** The address of the first client to read this buffer. The memory counts against that address. */
   readonly address: string;
   /** One callback per response, which aborts that response. */
   readonly readers: Set<() => void>;
 }
 
 /**
- * Tracks memory that is held only because clients haven't read their responses yet. Responses that share a value count
- * once, and a stored value only counts after the store releases it.
+ * Tracks memory that is held only because clients haven't read their responses yet. A value that several responses
+ * share is counted once. A stored value is only counted after the store releases it.
  *
- * Over the limit, the response that has been stalled longest is aborted. A client that doesn't read therefore never
- * causes another client to be rejected.
+ * If the total exceeds the limit, we abort the response that has been stalled the longest. So a client that doesn't
+ * read never causes another client to be rejected.
  */
 export class UnreadBudget {
   /**
-   * Buffers that the store also holds, keyed by their memory. This collection and the next two are bounded by the
-   * number of connections.
+   * Buffers that the store also holds, keyed by their underlying memory. Like the next two collections, this map is
+   * bounded by the number of connections.
    */
   readonly #stored = new Map<object, AnswerBuffer>();
-  /** Buffers held only for responses, longest stalled first. */
+  /** Buffers that only responses still hold. The buffer that has gone unread the longest comes first. */
   readonly #unstored = new Set<AnswerBuffer>();
   readonly #byAddress = new Map<string, number>();
   #heldBytes = 0;
@@ -141,8 +141,8 @@ export interface UnreadShare {
 
 /**
  * How long a client may go without reading any of its response, in milliseconds. Detection can take up to 24 s longer.
- * The limit is higher than for request bodies because, on a fast link, the kernel only reports progress every megabyte
- * or two.
+ * This is longer than the timeout for request bodies, because on a fast link the kernel only reports progress every
+ * megabyte or two.
  */
 export const MAX_UNREAD_MS = 120_000;
 
@@ -180,7 +180,10 @@ export class UnreadAnswers {
     if (this.#budgets.clients.readsStored) this.#budgets.clients.releasedByStore(entry.bytes.buffer);
   }
 
-  /** Charges the unread part of a response that was written in a single call. */
+  /**
+   * Counts the unread bytes of a response against the memory budget. Use this for a response that was written in a
+   * single call.
+   */
   count(res: ServerResponse, reader: Reader): void {
     const bytes = res.writableLength;
     if (bytes === 0 || res.destroyed) return;
@@ -237,12 +240,14 @@ function cut(socket: Socket, counter: Counter): void {
 }
 
 /**
- * Larger values are written in parts of this size, and progress is measured between parts. Smaller parts would save
- * memory but slow down fast clients: 128 KiB parts cost them a third of their time.
+ * Values larger than this are written in parts of this size, and the client's progress is checked after each part.
+ * Smaller parts would save memory but slow down fast clients: with 128 KiB parts, a third of their time is overhead.
  */
 const PART_BYTES = 1024 * 1024;
 
-/** The parts of a body. The iterator yields all but the last and returns the last. */
+/**
+ * Iterates over the parts of a response body. The last part is the iterator's return value, and all others are yielded.
+ */
 export type BodyParts = Iterator<Uint8Array, Uint8Array, undefined>;
 
 /** Writes response bodies to clients, applying backpressure to large ones. The caller must write the headers first. */

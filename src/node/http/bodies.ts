@@ -60,12 +60,12 @@ export const SMALL_BODY_BYTES: number = 64 * 1024;
  */
 export const SAFE_MS = 2000;
 
-/** The share of either limit that one address may use. */
+/** The share of `MAX_BODIES_BYTES` and `MAX_LARGE_BODIES_BYTES` that one address may use. */
 const MAX_ADDRESS_SHARE = 1 / 2;
 
 /**
- * Maximum number of addresses to remember while they hold no bytes. They are likely to send again, and emptying a `Map`
- * after every request creates long-lived garbage (see the note on `Set` in `BodyWatch`).
+ * Maximum number of idle addresses to keep in the usage map. They are likely to send again soon. Emptying the map after
+ * every request would also create long-lived garbage (see `BodyWatch`).
  */
 export const MAX_IDLE_ADDRESSES = 64;
 
@@ -87,9 +87,9 @@ interface Body extends Usage {
  * Tracks the memory used by incoming request bodies, in total and per address. It counts received bytes, not
  * Content-Length.
  *
- * If a small body doesn't fit, it displaces small bodies older than `SAFE_MS`. To block small bodies, an attacker would
- * have to refill the whole budget every two seconds. Large bodies never displace each other, because then none would
- * finish.
+ * If a small body doesn't fit, we abort small bodies older than `SAFE_MS` to make room. To block small requests, an
+ * attacker would have to refill the whole budget every two seconds. Large bodies are never aborted for each other,
+ * because then none would finish.
  */
 export class BodyBudget {
   readonly #clock: Clock;
@@ -142,8 +142,8 @@ export class BodyBudget {
   }
 
   /**
-   * Displaces older small bodies, oldest first, until `body` fits. If its address is over its share, only bodies from
-   * that address are displaced.
+   * Aborts older small bodies, oldest first, until `body` fits. If the sender's address exceeds its share of the
+   * budget, only bodies from that address are aborted.
    */
   #displaceFor(body: Body, bytes: number): boolean {
     const safeSinceMs = this.#clock.monotonicMs() - SAFE_MS;
@@ -194,12 +194,15 @@ function hasCapacity(usage: Readonly<Usage>, added: number, addedLarge: number, 
 /** How long a body may go without progress, in milliseconds. Detection can take up to 2 s longer. */
 export const MAX_STALL_MS = 10_000;
 
-/** Bytes that a large body must deliver per `MAX_STALL_MS` (13 kbit/s). For a small body, one byte is enough. */
+/**
+ * A large body must deliver at least this many bytes every `MAX_STALL_MS`, which is 13 kbit/s. A small body only has to
+ * deliver one byte.
+ */
 export const MIN_PROGRESS_BYTES: number = 16 * 1024;
 
 /**
- * Number of checks per `MAX_STALL_MS`. Counting checks instead of measuring time tolerates a paused process: data that
- * arrived during the pause is read before the next check.
+ * Number of progress checks per `MAX_STALL_MS`. We count checks instead of measuring time, so that a pause of this
+ * process doesn't look like a stalled client. Data that arrived during the pause is read before the next check.
  */
 const CHECKS_PER_STALL = 10;
 

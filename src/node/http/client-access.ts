@@ -11,8 +11,8 @@ import { PAGE_PATH } from './page-routes.js';
 import { isRead, replyText } from './replies.js';
 
 /**
- * Paths that reveal nothing about the cluster: the health check, the page without its data, and the upgrade hints for
- * peers.
+ * Paths that need no token because they reveal nothing about the cluster. These are the health check, the status page
+ * without its data, and the peer WebSocket paths, which only answer "upgrade required".
  */
 const OPEN_PATHS = [HEALTH_PATH, PAGE_PATH, TREE_PATH, MUX_PATH];
 

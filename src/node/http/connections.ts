@@ -12,19 +12,25 @@ export interface Connection {
   unanswered: number;
   /** The latest request parsed by node:http, or `undefined` once it is answered. */
   lastRequest: IncomingMessage | undefined;
-  /** Callbacks that start the queued pipelined requests. Bounded by `MAX_WAITING` plus one 64 KiB read. */
+  /**
+   * Callbacks that start the queued pipelined requests. Bounded by `MAX_WAITING`, plus the requests in one 64 KiB
+   * socket read.
+   */
   readonly next: (() => void)[];
   /** Called once all earlier requests are answered. */
   waiting: (() => void) | undefined;
   /** True if the connection has switched to another protocol, or is about to. */
   isUpgraded: boolean;
-  /** Called when a response finishes. It runs on every read, so all requests on a connection share one closure. */
+  /**
+   * Called when a response finishes. All requests on a connection share this one closure, to avoid an allocation per
+   * request.
+   */
   readonly onAnswered: () => void;
 }
 
 /**
- * Returns true if all requests that precede the incoming bytes have been answered. A request whose body is still
- * arriving is excluded, because those bytes belong to it.
+ * Returns true if every earlier request on the connection has been answered. A request whose body is still arriving
+ * doesn't count as earlier.
  */
 function isAnswered({ unanswered, lastRequest }: Connection): boolean {
   return unanswered === 0 || (unanswered === 1 && lastRequest?.complete === false);

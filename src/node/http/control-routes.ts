@@ -165,8 +165,8 @@ function topology(gossip: Gossip, verbose: boolean): object[] {
 }
 
 /**
- * Lists dead members that still count towards the quorum. A node that restarted after they died doesn't know about
- * them.
+ * Lists dead members that still count towards the quorum. A restarted node needs this list to learn about members that
+ * died before its restart.
  */
 function deadOf({ members }: Gossip): object[] {
   const counted = members.dead().filter(({ verified }) => verified);

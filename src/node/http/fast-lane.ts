@@ -190,8 +190,8 @@ class Lane {
     if (request.headBytes + request.fields.contentLength !== chunk.length || socket.writableLength > 0) return false;
     this.#isWaiting = true;
     this.#connection.unanswered++;
-    // Send all responses of one event loop turn back to back. A local client that is still busy with one response then
-    // needs no wakeup for the next, and a wakeup costs as much as serving a read.
+    // Send all responses of one event loop turn back to back. A client on the same machine is then still awake when the
+    // next response arrives. Waking it again would cost as much as serving a read.
     let isAnswered = false;
     const onAnswer = (answer: HttpReply): void => {
       // Ignore a second answer. A write that threw has already been answered with a 500, but may still reach its quorum

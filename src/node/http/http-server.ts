@@ -36,7 +36,7 @@ export const MAX_CONNECTIONS = 20_000;
  */
 const BACKLOG = 16_384;
 
-/** Above this share of the limit, idle connections are closed to make room. */
+/** Above this share of the connection limit, idle connections are closed to make room. */
 const CROWDED_SHARE = 0.95;
 
 /** How long a rejected connection stays open for reading, in milliseconds, so that the client receives the response. */
@@ -52,7 +52,7 @@ const OPTIONS = {
   IncomingMessage: Request,
   ServerResponse: Response,
   headersTimeout: 20_000,
-  /** Covers the whole request, and is long enough for a maximum-size value on a slow link. */
+  /** This timeout covers the whole request. It is long enough to upload a maximum-size value over a slow link. */
   requestTimeout: 120_000,
   connectionsCheckingInterval: 5000,
   maxHeaderSize: 16 * 1024,
@@ -240,7 +240,9 @@ export class HttpServer {
     return (req, res) => this.#connections.addRequest(req, res, () => handler(req, res));
   }
 
-  /** Adds the error listener first, so that a connection reset can't crash the process. */
+  /**
+   * Handles an upgrade request. The error listener is added first, so that a connection reset can't crash the process.
+   */
   #onUpgrade(req: IncomingMessage, socket: Socket, head: Buffer): void {
     socket.on('error', () => socket.destroy());
     const { upgrade } = this.#handlers;

@@ -72,23 +72,24 @@ function keyQuery(query: string): Parsed<Pick<KeyQuery, 'prefix' | 'cursor' | 'l
   });
 }
 
-/** Target length of one part, in characters. Building a part takes a millisecond or two. */
+/** Target length of one part of the streamed key list, in characters. Building a part takes a millisecond or two. */
 export const PART_LENGTH: number = 64 * 1024;
 
 /**
- * Number of keys read from the store per batch. A batch is shorter than a part unless most characters need escaping.
+ * Number of keys read from the store per batch. One batch fits within `PART_LENGTH` unless most of its characters need
+ * escaping.
  */
 const KEYS_AT_A_TIME = 64;
 
 /**
- * Maximum number of keys scanned per batch. Skipping expired keys takes time too, so a batch that reaches this limit
- * ends the current part early.
+ * Maximum number of keys scanned per batch, including expired keys, which also take time to skip. If a batch reaches
+ * this limit, the response part built so far is sent early.
  */
 const LOOKS_AT_A_TIME = 2000;
 
 /**
- * Generates the key list as JSON, in parts. It yields every part except the last, which it returns. Parts are read from
- * the store lazily, so the list reflects changes to keys that it hasn't reached yet.
+ * Generates the key list as JSON, in parts. The last part is the generator's return value, and all others are yielded.
+ * Keys are read from the store lazily, so the list can include changes made while it is being sent.
  *
  * @param itemOf maps a key to its list item, or to `undefined` to omit it
  */

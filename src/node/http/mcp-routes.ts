@@ -11,10 +11,12 @@ import { BASE_HEADERS, pairsOf, reply, replyText } from './replies.js';
 
 export const MCP_PATH = '/mcp';
 
-/** Fits a maximum-size value even if JSON escapes every character as six bytes, plus the rest of the message. */
+/**
+ * Maximum size of an MCP message. It has room for the largest value, even if JSON escapes every character as six bytes.
+ */
 export const MAX_MESSAGE_BYTES: number = 6 * MAX_VALUE_BYTES + 1024 * 1024;
 
-/** JSON-RPC 2.0 section 5.1. */
+/** The "parse error" response (JSON-RPC 2.0 section 5.1). */
 const NO_JSON = '{"jsonrpc":"2.0","id":null,"error":{"code":-32700,"message":"the body is not valid JSON"}}';
 
 interface Parts {

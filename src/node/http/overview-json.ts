@@ -48,7 +48,7 @@ export interface Overview {
   readonly uptime_ms: number;
   readonly memory_bytes: number;
   readonly storage: { readonly keys: number; readonly bytes: number; readonly max_bytes: number | null };
-  /** Counts since the node started. */
+  /** Write counts since the node started. */
   readonly writes: {
     /** Writes that returned 201. */
     readonly quorum: number;
@@ -65,8 +65,8 @@ export interface Overview {
   readonly alone: string | null;
   /** Reasons why the node is not ready. Empty if it is ready. */
   readonly unready: readonly string[];
-  /** This node's enclave comes first. Empty on a transient, which doesn't track quorums. */
+  /** All enclaves, starting with the responding node's own. Empty on a transient, which doesn't track quorums. */
   readonly enclaves: readonly OverviewEnclave[];
-  /** This node comes first. */
+  /** All known nodes, starting with the responding node. */
   readonly nodes: readonly OverviewNode[];
 }

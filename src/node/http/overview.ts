@@ -116,8 +116,8 @@ export class ClusterOverview {
   }
 
   /**
-   * Lists a transient's possible parents. A transient sends no probes, so it shows each one as alive unless it fails to
-   * answer the `Survey`.
+   * Lists a transient's possible parents. A transient sends no probes, so each candidate is shown as alive unless it
+   * fails to answer our status polls (see `Survey`).
    */
   #candidates(): readonly OverviewNode[] {
     const candidates = [...this.#parts.core.tree.transient.members].sort(byId);
@@ -158,11 +158,11 @@ function ownWord(answer: NodeAnswer | undefined): Partial<OverviewNode> {
   return { children, ...(storage && { keys: storage.values }), ...(version !== undefined && { version }) };
 }
 
-/** Minimum time between the starts of two rounds, in milliseconds. */
+/** Minimum time between the starts of two polling rounds, in milliseconds. */
 const ROUND_MS = 2000;
-/** A round lasts at least this long per node, which caps the survey at 20 requests per second. */
+/** A polling round lasts at least this many milliseconds per node, which limits polling to 20 requests per second. */
 const ROUND_PER_NODE_MS = 50;
-/** A node's last response is kept for two rounds plus this many milliseconds. */
+/** A node's last response is kept for two polling rounds plus this many milliseconds. */
 const KEPT_MS = 20_000;
 const ANSWER_MS = 1000;
 const AT_A_TIME = 16;
@@ -179,9 +179,9 @@ interface Asked {
 class Survey {
   readonly #clock: Clock;
   readonly #askNode: AskNode;
-  /** Latest response by node id. Bounded by the nodes polled in recent rounds. */
+  /** The latest response from each node, keyed by node id. It only contains nodes that were polled recently. */
   readonly #answers = new Map<string, { readonly answer: NodeAnswer; readonly atMs: number }>();
-  /** Ids of the nodes that didn't respond in the last round. */
+  /** Ids of the nodes that didn't respond to the last poll. */
   readonly #silent = new Set<string>();
   #isAsking = false;
   #nextMs = Number.NEGATIVE_INFINITY;
@@ -191,7 +191,10 @@ class Survey {
     this.#askNode = askNode;
   }
 
-  /** Returns a node's last response. It is kept for a while after the node is gone, because it may list children. */
+  /**
+   * Returns a node's last response. The response is kept for a while after the node is gone, because it may list the
+   * node's children.
+   */
   answerOf(id: string): NodeAnswer | undefined {
     return this.#answers.get(id)?.answer;
   }
@@ -200,7 +203,7 @@ class Survey {
     return this.#silent.has(id);
   }
 
-  /** Starts a round in the background if one is due. */
+  /** Starts polling `nodes` in the background, unless the last poll is still running or was too recent. */
   ask(nodes: readonly Asked[]): void {
     const nowMs = this.#clock.monotonicMs();
     if (this.#isAsking || nowMs < this.#nextMs) return;

@@ -44,7 +44,7 @@ const DRAINING = textAnswer(503, 'Shutting down', { 'retry-after': '1', connecti
 const PARTING = textAnswer(503, 'Removed from the cluster: this node is handing over its data', {
   'retry-after': '10',
 });
-// Joining nodes match on the next three texts (see refusals.ts), so don't change them.
+// Don't change the next three texts: joining nodes look for them (see refusals.ts).
 const SIGNED = textAnswer(403, NO_SECRET);
 const MISSING_SIGNATURE = textAnswer(403, 'Missing signature');
 const INVALID_SIGNATURE = textAnswer(403, 'Invalid signature');
@@ -139,8 +139,8 @@ export class PeerHandler {
       return ACCEPTED;
     }
     const { gossip, ageBound } = this.#core;
-    // Report a misdirected PING as such even if it is stale. Otherwise the sender would think that it reached the
-    // intended node. The reply reveals nothing secret.
+    // If a PING was meant for another node, say so even if the PING is stale. Otherwise the sender would think that it
+    // reached the intended node. The reply reveals nothing secret.
     if (!ageBound.admits(message)) return gossip.isMisdirected(message) ? MISDIRECTED : staleAnswer(ageBound);
     if (gossip.serving.isDraining && (message.type === 'PUT' || message.type === 'PUTS')) return DRAINING;
     const receipt = gossip.receive(message);
@@ -166,8 +166,8 @@ export class PeerHandler {
     const decoded = decodeBootstrapRequest(body);
     if (!decoded.ok) return this.#refuse(decoded.error);
     const { request } = decoded;
-    // We have no secret, and a joining node with one would reject all our unsigned replies, so reject it now. Older
-    // nodes are admitted anyway, because on their own they would lose the data written to them.
+    // Reject a signed join request if we have no secret, because the joiner would reject all our unsigned replies.
+    // Older nodes are the exception. If we rejected them, they would run alone and lose the data written to them.
     if (!keys.areGiven && signature && request.extension) return SIGNED;
     ageBound.met(request.nodeId, request.clockMs);
     const clock = request.clockMs === undefined ? {} : { clockMs: ageBound.clock.wallMs() };
@@ -181,9 +181,10 @@ export class PeerHandler {
 
   /**
    * Handles a join request on a transient. A joiner that accepts no inbound connections gets a list of possible
-   * parents. If we rejected it instead, an older node would assume that it is the whole cluster.
+   * parents. We don't reject it, because a rejected older node would assume that it is the only node in the cluster.
    *
-   * Our own parent gets a 421. It may be the only member, and must not mistake us for a separate cluster.
+   * If the request comes from our own parent, we respond with 421. The parent may be the only member, and it must not
+   * mistake us for a separate cluster.
    */
   #referElsewhere(body: Uint8Array): PeerReply {
     const { members, status } = this.#core.tree.transient;
@@ -258,7 +259,7 @@ function answerTo(admission: JoinDecision, clock: Pick<BootstrapAnswer, 'clockMs
     case 'id-taken':
       return ID_TAKEN;
     case 'foreign':
-      // Joining nodes match on "another cluster".
+      // Don't change the phrase "another cluster": joining nodes look for it.
       return textAnswer(403, `This node belongs to another cluster: ${admission.cluster}`);
     case 'uninvited':
       return textAnswer(403, TOKEN_REFUSAL + admission.why);
@@ -310,7 +311,7 @@ export class PeerRoutes {
     this.#answer(req, res, answer, path === MESSAGE_PATH && answer.status === 200 ? MUX_OFFER : undefined);
   }
 
-  /** A sender without a valid signature is not a peer, so the client rate limit applies to it. */
+  /** Sends the reply. A sender without a valid signature isn't a peer, so the client rate limit applies to it. */
   #answer(req: IncomingMessage, res: ServerResponse, answer: PeerReply, extraHeaders: RawHeaders = []): void {
     if (refusesUnsigned(answer) && !this.#admission.admitClient(req, res)) return;
     reply(req, res, answer.status, answer.body, [...rawHeaders(answer.headers), ...extraHeaders]);

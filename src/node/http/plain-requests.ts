@@ -21,7 +21,7 @@ export interface PlainFields {
   readonly ttl: string;
   /** Parsed from `If-Match` and `If-None-Match`. */
   readonly condition: Condition | undefined;
-  /** True if the condition is valid and no other header could affect the response of a data route. */
+  /** True if the request's condition is valid and all of its headers are in `USUAL`. */
   readonly isUsual: boolean;
 }
 

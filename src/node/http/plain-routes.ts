@@ -45,7 +45,8 @@ export class PlainRoutes implements PlainHandler {
     const target = parseTarget(url);
     if (target === undefined) return false;
     const path = target.path.slice(DATA_PREFIX.length);
-    // A read doesn't keep its key, so a substring of the request is fine. Decoding creates a separate string.
+    // A GET doesn't store its key, so the key can be a substring of the request. Other requests get a copy from
+    // `percentDecode`.
     const key = method === 'GET' && !path.includes('%') ? path : percentDecode(path);
     if (!isKey(key)) return false;
     if (method === 'PUT') return this.#write(key, target.query, fields, body, socket, onAnswer);

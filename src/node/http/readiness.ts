@@ -60,7 +60,10 @@ function servingCheck({ serving: { successor, isDraining } }: Core): ReadinessCh
   return { name: 'serving', ok: !isDraining, detail: isDraining ? 'draining' : 'accepting requests' };
 }
 
-/** A removed node rejects clients. It should only be restarted after it has handed over its data. */
+/**
+ * Fails if the node was removed from its cluster, because it then rejects clients. The detail says whether the node has
+ * handed over its data and can be restarted.
+ */
 function memberCheck({ serving: { removal }, gossip: { repair } }: Core): ReadinessCheck {
   if (removal === undefined) return { name: 'member', ok: true, detail: 'not removed' };
   const { isDone = false, left = 0 } = repair.lastDuty ?? {};
@@ -70,7 +73,9 @@ function memberCheck({ serving: { removal }, gossip: { repair } }: Core): Readin
   return { name: 'member', ok: false, detail: `removed by ${removal.by}; ${rest}` };
 }
 
-/** Informational only, because a foreign node at a seed's address must not take a healthy cluster out of service. */
+/**
+ * This check never fails. Finding another cluster at a seed's address must not take a healthy cluster out of service.
+ */
 function clusterCheck({ self, belonging }: Core): ReadinessCheck {
   const others = belonging.otherClusters.map((sighting) => `${sightingText(sighting)}; the clusters are kept separate`);
   return { name: 'cluster', ok: true, detail: [self.identity.id || 'none yet', ...others].join('; ') };
@@ -95,10 +100,11 @@ function peersCheck({ gossip, belonging, tree, self }: Core): ReadinessCheck {
 }
 
 /**
- * A transient without a parent is still ready: it serves its own data and queues writes until it attaches.
+ * Checks the node's place in the tree. A transient passes even without a parent, because it serves its own data and
+ * queues writes until it attaches.
  *
- * The check fails if the node became a transient only because its configured address is unreachable. A transient's
- * copies don't count towards a quorum, so a cluster of such nodes would have no replicas.
+ * The check fails if the node became a transient only because its configured address is unreachable. Copies on a
+ * transient don't count towards a quorum, so a cluster of such nodes would have no replicas.
  */
 function treeCheck({ self, hasOwnAddress, tree: { role, substrate, transient } }: Core): ReadinessCheck {
   if (role === 'substrate')

@@ -103,8 +103,8 @@ export class RateLimiter {
 }
 
 /**
- * Rate limit per peer address. It is far above the client limit, because gossip carries the writes of all the cluster's
- * clients and must not compete with them.
+ * Rate limit per peer address. It is separate from the client limit and much higher, because gossip carries the writes
+ * of every client in the cluster.
  */
 const PEER_LIMIT = { perSecond: 50_000, burst: 100_000 } as const;
 
@@ -117,7 +117,7 @@ export interface AdmissionOptions {
 /** Authorizes peers by their TLS certificate. Each method returns the reason for rejection, or `undefined`. */
 export interface PeerCertificates {
   refusalOf(socket: Socket): string | undefined;
-  /** The check for a joining node, which this node must also be able to connect to. */
+  /** Like `refusalOf`, for a joining node. Also checks that our TLS mode lets us connect back to that node. */
   refusalOfJoiner(req: IncomingMessage): string | undefined;
 }
 

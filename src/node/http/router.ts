@@ -54,7 +54,10 @@ import { WATCH_PATH, WatchRoutes } from './watch-routes.js';
 /** Liveness and readiness probes. They bypass the rate limit and are still served during a drain. */
 export const PROBES: ReadonlySet<string> = new Set([LIVE_PATH, READY_PATH]);
 
-/** Aliases for the default paths of load balancers and Prometheus. An alias follows the access rules of its target. */
+/**
+ * Aliases for the paths that load balancers and Prometheus request by default. Each alias has the same access rules as
+ * the path it maps to.
+ */
 export const MEANT: ReadonlyMap<string, string> = new Map([
   ['/metrics', METRICS_PATH],
   [PAGE_PATH, READY_PATH],

@@ -9,11 +9,14 @@ const HANDSHAKE_MS = 10_000;
 /** The first byte of a TLS connection (RFC 8446 section 5.1). An HTTP request starts with a letter instead. */
 const HANDSHAKE_RECORD = 22;
 
-/** A node that doesn't trust our certificate closes the connection without saying why. */
+/**
+ * This message lists the likely causes, because a node that doesn't trust our certificate disconnects without saying
+ * why.
+ */
 const BROKEN_OFF =
   'the client aborted the handshake: it timed out, or rejected this node’s certificate (unknown CA, expired, or wrong address)';
 
-/** Joining nodes match on "speaks HTTPS" (see refusals.ts), so keep that phrase. */
+/** Don't change the phrase "speaks HTTPS": joining nodes look for it (see refusals.ts). */
 const PLAIN = rawResponse(
   426,
   'This port speaks HTTPS, but the request was plain HTTP: use https://, or start the connecting node with --tls-cert-file',

@@ -5,7 +5,7 @@ import type { MemoryStore } from '../store/memory-store.js';
 /** Maximum number of requests that can wait for a value at once. */
 const MAX_WAITS = 10_000;
 
-/** The share of that limit that one address may use. */
+/** The share of all waiting requests that may come from one address. */
 const ADDRESS_SHARE = 1 / 4;
 
 /** How often to check for timeouts and for the node leaving, in milliseconds. */
@@ -84,7 +84,9 @@ export class Waits {
   }
 
   /**
-   * Resolves when it is time to respond or the client disconnects. `onGone` receives the callback to run on disconnect.
+   * Resolves when it is time to respond or the client disconnects.
+   *
+   * @param onGone registers a callback to run when the client disconnects
    */
   hold(waiter: Waiter, ms: number, onGone: (end: () => void) => void): Promise<void> {
     return new Promise((resolve) => {
@@ -127,8 +129,8 @@ export class Waits {
   }
 
   /**
-   * Waiters are answered in a microtask, so that the write is forwarded first. Timers are only used to split up large
-   * batches, because on a busy machine a timer costs more than the responses.
+   * Wakes the requests that are waiting on `key`. They are answered in a microtask, so that the write is forwarded to
+   * peers first. Timers are slow on a busy machine, so we only use them to split up large batches.
    */
   #wake(key: string): void {
     const ofKey = this.#byKey.get(key);

@@ -82,9 +82,11 @@ export class WatchRoutes {
   }
 
   /**
-   * The long-polling version of `handle`. Resolves with the changes under `prefix` after `since` as soon as there are
-   * any, or with just the current position after `ms`. Resolves with `undefined` if too many polls are pending.
-   * `onGone` receives the callback to run when the client disconnects.
+   * The long-polling version of `handle`. Waits for changes after `since` to keys that start with `prefix`. After `ms`
+   * without a change, it resolves with only the current event id. It resolves with `undefined` if too many polls are
+   * pending.
+   *
+   * @param onGone registers a callback to run when the client disconnects
    */
   poll(
     prefix: string,

@@ -20,9 +20,12 @@ const PROGRESS_MS = 15_000;
 
 /** The store that the tools operate on. */
 export interface NotesAccess {
-  /** Only tool calls wait for this promise. Other requests are answered right away. */
+  /**
+   * The client that the tools use. If this is a promise, only tool calls wait for it, and other requests are answered
+   * right away.
+   */
   readonly notes: Repram | Promise<Repram>;
-  /** Resolves when the notes from other nodes have arrived. Read-only tools also wait for this. */
+  /** Resolves when this node has received the data from other nodes. Read-only tools wait for this. */
   readonly complete?: Promise<void> | undefined;
   /** Returns why the caller may not use a tool, or `undefined` if it may. */
   readonly refusalOf?: (isReadOnly: boolean) => string | undefined;

@@ -51,10 +51,14 @@ export interface Omega {
   /** Resolves when there is a usable list, or when the first refresh has failed. Never rejects. */
   start(): Promise<void>;
   stop(): void;
-  /** Looks for a newer list. Resolves once a refresh that started at or after this call has finished. */
+  /**
+   * Looks for a newer list. A refresh that is already running doesn't count, so the promise waits for a new one to
+   * finish.
+   */
   refresh(): Promise<void>;
   /**
-   * Like `refresh`, but doesn't wait for a running refresh to finish. Does nothing shortly after a successful refresh.
+   * Like `refresh`, but queries the sources immediately even if a refresh is already running. Does nothing if a refresh
+   * succeeded recently.
    */
   refreshNow(): void;
   /** Calls `listener` whenever a new list is accepted. */
@@ -98,7 +102,7 @@ export function createOmega(
   const poller = new SourcePoller(ports, sources, verifier, holder);
   const root = new RootStatus(ports, self, holder);
   const refresher = new RootRefresher(ports, poller, cache);
-  // A rejected joiner may have a newer list in which this node is a root.
+  // Refresh the list when we reject a joiner. The joiner may have a newer list that names this node as a root.
   const refreshThrottled = throttled(ports.clock, REFRESH_PAUSE_MS, () => void refresher.refresh());
   warnOfManualPeers(config, ports.log);
   return {
@@ -202,9 +206,9 @@ function statusOf(
 }
 
 /**
- * Returns the error that should stop the node if its first refresh found only an expired root list. Such a node can't
- * find any peers and would treat its own copy of a write as a quorum. A node with configured peers, or on a private
- * network, can join without a list and gets no error.
+ * Returns an error if the first refresh found only an expired root list. The node should then stop, because it can't
+ * find any peers and would treat its own copy of a write as a quorum. There is no error if the node has configured
+ * peers or is on a private network, since it can then join without a list.
  */
 export function refusalOf(
   config: Pick<NodeConfig, 'network' | 'peers' | 'seedDomains'>,

@@ -264,7 +264,7 @@ export class DnsServer {
 
 export const LIST_PATH = '/omega';
 
-/** No keep-alive, since a client's next request is days away. */
+/** Keep-alive is disabled, since a client won't send its next request for days. */
 const HEADERS = {
   'content-type': 'text/plain; charset=utf-8',
   'x-content-type-options': 'nosniff',

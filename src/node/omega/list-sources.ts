@@ -39,7 +39,10 @@ export async function askServers<T>(
   throw failure;
 }
 
-/** Short enough that two unresponsive servers fit within a source's timeout. */
+/**
+ * Timeout per DNS server, in milliseconds. It is short enough to get past two unresponsive servers before the root list
+ * lookup times out.
+ */
 const TRY_MS = 2000;
 
 /** Looks up TXT records with Node's resolver, which retries over TCP if the answer doesn't fit in a datagram. */
@@ -68,12 +71,12 @@ export class DnsResolver implements Resolver {
   }
 }
 
-/** Timeout for a whole request, in milliseconds. Shorter than a source's timeout. */
+/** Timeout for a whole HTTP request, in milliseconds. It is shorter than the overall timeout for a root list source. */
 const CALL_MS = 8000;
 
 /**
- * Fetches a document and closes the connection, since the next request is days away. Never dials forbidden addresses or
- * follows redirects, so only the configured URL is contacted.
+ * Fetches a document and closes the connection, since the next request won't come for days. Never dials forbidden
+ * addresses or follows redirects, so only the configured URL is contacted.
  */
 export const httpGet: HttpGet = {
   async get(url: string, maxBytes: number): Promise<HttpGetAnswer> {

@@ -7,7 +7,7 @@ import { printable } from '../text.js';
 import { CommandProvisioner } from './command.js';
 import { HttpHook } from './http-hook.js';
 
-/** Short enough to fit in a task's detail together with the exit status. */
+/** Maximum number of output characters to report. They must fit in a task's detail together with the exit status. */
 const MAX_CHARACTERS = 140;
 
 /**

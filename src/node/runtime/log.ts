@@ -38,8 +38,8 @@ interface Line {
 }
 
 /**
- * Makes writes to a terminal, pipe or socket fail with EAGAIN instead of waiting for the reader. The setting belongs
- * to the open file, so another process that shares it may have reset it.
+ * Makes writes to a terminal, pipe or socket fail with EAGAIN instead of blocking. Another process that shares the same
+ * open file can turn this setting off again.
  */
 function setNonBlocking(): void {
   const { _handle: handle } = process.stderr as { _handle?: { setBlocking?(isBlocking: boolean): void } };

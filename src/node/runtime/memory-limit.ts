@@ -16,8 +16,8 @@ const VERSIONS = {
 } as const;
 
 /**
- * Patterns for each memory ulimit and the current usage that counts against it. Usage includes reserved address space,
- * which takes no real memory.
+ * For each memory ulimit, two patterns: one finds the limit and the other finds the current usage. The usage includes
+ * reserved address space, which takes no real memory.
  */
 const ULIMITS = [
   [/^Max address space +(\d+)/m, /^VmSize:\s+(\d+)/m],
@@ -64,7 +64,10 @@ function groupLimits(read: Read): readonly number[] {
     });
 }
 
-/** Returns a cgroup and all its ancestors. A container may see only the root, which is then its own group. */
+/**
+ * Returns a cgroup and all its ancestors. Inside a container, the root may be the only visible cgroup, and it is then
+ * the container's own.
+ */
 function upwards(path: string): readonly string[] {
   const above = path.replace(/\/[^/]*$/, '');
   return path === '' || path === '/' ? [''] : [path, ...upwards(above)];

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
 
-/** Matches a V8 stack frame and captures the prefix, file, line and column. */
+/** Matches a V8 stack frame and captures the text before the location, then the file, line and column. */
 const CALL = /^(\s+at (?:[^(/\\]*\()?)(?:file:\/\/)?(.+):(\d+):(\d+)/gm;
 
 /** Source maps by file, or `undefined` for a file without one. Bounded by the number of files in this program. */

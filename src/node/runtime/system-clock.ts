@@ -2,7 +2,10 @@ import { getRandomValues } from 'node:crypto';
 import { uptime } from 'node:os';
 import type { Clock, Rng, Timer } from '../../gossip/ports/ports.js';
 
-/** Minimum awake time between wall-clock checks, in milliseconds. Every write reads the time several times. */
+/**
+ * Check the wall clock for jumps at most this often, in milliseconds. The check must be cheap, because every write
+ * reads the time several times.
+ */
 const LOOK_MS = 1;
 
 /** The smallest wall-clock jump that may indicate system sleep, in milliseconds. */

@@ -122,8 +122,8 @@ export class SessionCalls {
   #write(session: Session, call: Call): void {
     const { id, key, body, ttlSeconds } = call;
     const { core, writes } = this.#parts;
-    // Copy a small value. As a slice, it would keep the much larger message in memory until the write reaches its
-    // quorum.
+    // Copy the value if it is small compared with its message. A slice would keep the whole message in memory until the
+    // write reaches its quorum.
     const value = 2 * body.length < body.buffer.byteLength ? Buffer.from(body) : body;
     const end = (answer: CallAnswer): void => {
       session.end(answer);

@@ -52,7 +52,7 @@ export class Session {
    * processed.
    */
   readonly #messages: CallReader[] = [];
-  /** Bounded by `MAX_CALLS` and `MAX_UNREAD_BYTES`. */
+  /** Responses waiting to be sent. Bounded by `MAX_CALLS` and `MAX_UNREAD_BYTES`. */
   #answers: CallAnswer[] = [];
   #answerBytes = 0;
   #underWay = 0;

@@ -25,7 +25,8 @@ function isNamedIn(ifNoneMatch: string, tag: string): boolean {
 }
 
 /**
- * Whether the entry is news to a client: either a value it hasn't seen, or a deletion of the value it has.
+ * Returns true if the client's copy is out of date: the key has a value that the client hasn't seen, or the client's
+ * value was deleted.
  *
  * @param known the client's `If-None-Match` header
  */

@@ -41,8 +41,8 @@ export class ExpiryIndex {
   }
 
   /**
-   * Returns the slot of an entry from the earliest expired second, or `NONE`. An entry is returned only after its whole
-   * second has passed.
+   * Returns the slot of an expired entry from the oldest one-second bucket, or `NONE`. A bucket counts as expired only
+   * after its whole second has passed.
    */
   firstExpired(nowMs: number): number {
     const second = this.#seconds.minKey();
@@ -50,7 +50,7 @@ export class ExpiryIndex {
     return this.#seconds.get(second)?.head ?? NONE;
   }
 
-  /** Number of seconds in use. */
+  /** The number of one-second buckets that contain entries. */
   get seconds(): number {
     return this.#seconds.size;
   }
@@ -85,10 +85,13 @@ export class ExpiredVersions {
   readonly #clock: Clock;
   readonly #memoryMs: number;
   readonly #forgotten: Counter;
-  /** By key, in order of removal. Bounded by `MAX_EXPIRED_VERSIONS`: the oldest are forgotten first. */
+  /**
+   * Keyed by the entry's key, in the order the entries were removed. Above `MAX_EXPIRED_VERSIONS`, the oldest are
+   * dropped.
+   */
   readonly #versions = new Map<string, ExpiredVersion>();
 
-  /** @param maxTtlSeconds the longest time an older write can live */
+  /** @param maxTtlSeconds the longest TTL, which limits how long an outdated write can still arrive */
   constructor(ports: Pick<Ports, 'clock' | 'metrics'>, maxTtlSeconds: number) {
     this.#clock = ports.clock;
     this.#memoryMs = Math.max(EXPIRED_MEMORY_MS, maxTtlSeconds * 1000);

@@ -22,7 +22,10 @@ export type KeyChange = {
   readonly at: string;
 } & (({ readonly kind: 'written' } & EntryFacts) | { readonly kind: 'expired' | 'deleted'; readonly key: string });
 
-/** The size of one id range. Each recording starts in a random one of `RECORDS` ranges. Ids have at most 15 digits. */
+/**
+ * The number of change ids in one range. There are `RECORDS` ranges, and each recording starts in a random one. This
+ * keeps every id within 15 digits.
+ */
 const IDS = 2 ** 30;
 const RECORDS = 2 ** 19;
 
@@ -46,7 +49,7 @@ export class KeyChanges {
     this.#onChange = onChange;
   }
 
-  /** The id of the last change. Before the first change, one less than the first id. */
+  /** The id of the last change. If there is none yet, this is the first id minus 1. */
   get lastId(): number {
     return this.#kept.lastId;
   }
@@ -92,8 +95,8 @@ export class KeyChanges {
 }
 
 /**
- * Ids start at a random value. A reader that resumes with an id from another recording or node then sees a gap, instead
- * of unrelated changes that happen to have matching ids.
+ * Creates an empty change log whose ids start at a random value. If a reader resumes with an id from another log, it
+ * gets a gap event instead of unrelated changes.
  */
 function emptyRecord(): RecentEvents<KeyChange> {
   return new RecentEvents(randomInt(1, RECORDS) * IDS, MAX_KEPT_CHANGES);

@@ -10,7 +10,7 @@ type Module = typeof sortedBtree;
 export const BTree: Module['default'] = (createRequire(import.meta.url)('sorted-btree') as Module).default;
 export type BTree<K, V> = sortedBtree.default<K, V>;
 
-/** Matches surrogates, which encode the highest code points, and the code units above them. */
+/** Matches the UTF-16 code units from U+D800 up. Their order differs from code point order because of surrogates. */
 const HIGH_UNITS = /[\ud800-\uffff]/g;
 const SURROGATES = 0x800;
 const AFTER_SURROGATES = 0xe000;

@@ -26,9 +26,9 @@ const PERIOD_MS = 1000;
 const SWEEP_SLICE = 500;
 
 /**
- * Frees expired entries once a second. It works in slices and yields to the event loop in between, so even a million
- * expiries in one second don't delay requests. Sweeping only reclaims memory: readers never see an expired entry either
- * way.
+ * Frees expired entries once a second. It works in small batches and yields to the event loop between them, so even a
+ * million expiries in one second don't delay requests. Sweeping only reclaims memory, since reads already skip expired
+ * entries.
  */
 class Sweeper {
   readonly #clock: Clock;
@@ -65,7 +65,7 @@ export interface StoreObserver {
   /** A value was stored, replacing any previous value of its key. The entry is only valid until the next write. */
   stored(entry: Entry): void;
   /**
-   * The key has no value any more. An expiry is reported when the memory is freed, which may be some time later. A
+   * Called when a key loses its value. An expiry is reported when the memory is freed, which may be some time later. A
    * deletion is reported even if the key had no value.
    */
   removed(key: string, why: 'expired' | 'deleted'): void;
@@ -91,7 +91,7 @@ const FREED_FOR_DIGESTS = 5000;
 export class MemoryStore implements Store {
   readonly #clock: Clock;
   readonly #use: StorageUse;
-  /** The slots of all entries by key. */
+  /** Maps each key to the slot of its entry. */
   readonly #entries = new Map<string, number>();
   readonly #keys = new KeyIndex();
   readonly #slots = new Slots();
@@ -107,7 +107,7 @@ export class MemoryStore implements Store {
   /** At most two: one for clients waiting for a value and one for clients watching keys. */
   #observers: readonly StoreObserver[] = [];
 
-  /** @param maxTtlSeconds the longest TTL of this node: see `ExpiredVersions` */
+  /** @param maxTtlSeconds this node's maximum TTL, which determines how long expired versions are remembered */
   constructor(ports: Pick<Ports, 'clock' | 'log' | 'metrics'>, caps: StorageCaps, maxTtlSeconds = 0) {
     const { clock, metrics } = ports;
     this.#clock = clock;
@@ -143,7 +143,7 @@ export class MemoryStore implements Store {
     };
   }
 
-  /** Starts freeing expired entries. Reads and writes work without it. */
+  /** Starts freeing expired entries in the background. Reads and writes work even if this is never called. */
   start(): void {
     this.#sweeper.start();
   }
@@ -153,13 +153,13 @@ export class MemoryStore implements Store {
   }
 
   /**
-   * If two versions are equal, the later arrival wins. Older nodes give all their writes in the same second the same
-   * version, so arrival order is the best guess at write order.
+   * Stores an entry unless the key already has a newer version. If the versions are equal, the later arrival wins. That
+   * matters for older nodes, which use one version for all their writes within a second.
    *
-   * A write that arrives already expired still removes the older version. Replicas that received it in time did the
-   * same, so the old value disappears everywhere.
+   * A write that has already expired on arrival still removes the previous value, as it did on the replicas that
+   * received it in time.
    *
-   * Regardless of arrival order, the newer version is remembered until the older one would have expired.
+   * The store remembers the winning version until the losing write would have expired, whichever arrived first.
    */
   put(entry: Entry, isNew = false): PutOutcome {
     const nowMs = this.#clock.nowMs();
@@ -240,8 +240,8 @@ export class MemoryStore implements Store {
   }
 
   /**
-   * The number of values, including expired ones not yet swept, and the bytes that count towards the cap. Deletions and
-   * markers also use bytes.
+   * The number of stored values, and the bytes that count towards the storage cap. The number includes expired values
+   * that haven't been swept yet. The bytes also include deletions and markers.
    */
   get held(): { readonly values: number; readonly bytes: number } {
     return { values: this.#values, bytes: this.#use.bytes };
@@ -312,8 +312,8 @@ export class MemoryStore implements Store {
   }
 
   /**
-   * Remembers the version of an expired entry whose key has no slot. Stores a marker if an older version may still be
-   * alive, which is possible until `keptUntilMs`. Returns `full` if the marker doesn't fit.
+   * Remembers the version of an expired entry whose key has no slot. An older write may still be alive until
+   * `keptUntilMs`, so a marker is stored if that time is in the future. Returns `full` if the marker doesn't fit.
    */
   #remember(
     key: string,

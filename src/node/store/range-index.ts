@@ -15,7 +15,10 @@ import type { Slots } from './slots.js';
 /** A leaf with more entries than this is kept sorted. Random keys never fill a leaf that much, but crafted keys can. */
 export const MAX_UNORDERED: number = 1024;
 
-/** A sorted leaf that shrinks to this size stops being kept sorted. The gap to `MAX_UNORDERED` prevents flapping. */
+/**
+ * A leaf is no longer kept sorted once it shrinks to this size. This is well below `MAX_UNORDERED`, to prevent
+ * flapping.
+ */
 const MIN_ORDERED: number = MAX_UNORDERED / 2;
 
 /** Compares by UTF-16 code unit, like `<`. Replicas page through a leaf's entries in this order. */
@@ -24,12 +27,13 @@ function compareUnits(a: string, b: string): number {
   return a < b ? -1 : 1;
 }
 
-/** Slots by key. */
+/** The slots of a leaf, sorted by key. */
 type Ordered = BTree<string, number>;
 
 /**
- * Keeps large leaves sorted by key, so that the cost of reading a page depends on the page size rather than the leaf
- * size. Small leaves are sorted on read and cost only four bytes here. The store's size bounds the rest.
+ * Keeps the entries of large leaves sorted by key, so that reading one page doesn't require sorting the whole leaf.
+ * Small leaves are sorted when they are read, and take only four bytes here. Memory for large leaves is bounded by the
+ * size of the store.
  */
 class LeafOrder {
   readonly #slots: Slots;

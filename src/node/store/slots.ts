@@ -14,14 +14,14 @@ const END_MS = 4;
 const NUMBERS = 5;
 
 /**
- * A marker only affects the hash if it outlives the value by at least this long, because replicas disagree about end
- * times by a few milliseconds.
+ * An entry's hash only includes its marker if the marker outlives the value by at least this long. The margin is needed
+ * because expiry times differ between replicas by a few milliseconds.
  */
 const KEPT_IN_DIGEST_MS = 1000;
 
 const NO_VALUE: ValuePlace = { buffer: new ArrayBuffer(0), offset: 0, length: 0 };
 
-/** Maximum number of interned ids of writing nodes. A cluster only reaches this if ids are forged. */
+/** Maximum number of node ids to intern. A cluster only reaches this limit if ids are forged. */
 const MAX_ORIGINS = 4096;
 
 /**
@@ -34,10 +34,13 @@ export class Slots {
   readonly #keys: string[] = [];
   readonly #origins: string[] = [];
   #numbers = new Float64Array(NUMBERS * 1024);
-  /** 1 for each slot that holds a marker: see `Entry`. */
+  /** Contains 1 for each slot that holds a marker (see `Entry`). */
   #markers = new Uint8Array(1024);
   readonly #free: number[] = [];
-  /** Interned ids of writing nodes, since each message brings its own copy of the string. Bounded by `MAX_ORIGINS`. */
+  /**
+   * Interned ids of the nodes that wrote entries. Without interning, every entry would keep its own copy of the id.
+   * Bounded by `MAX_ORIGINS`.
+   */
   readonly #names = new Map<string, string>();
 
   /**
@@ -82,17 +85,17 @@ export class Slots {
     return this.#number(slot, EXPIRES_AT_MS);
   }
 
-  /** See `endOf`. */
+  /** Returns the time at which both the entry and its marker have expired. */
   endMs(slot: number): number {
     return this.#number(slot, END_MS);
   }
 
-  /** Postpones the end time. The slot must not be in any index. */
+  /** Keeps the entry's marker until at least `endMs`. The slot must not be in any index. */
   extend(slot: number, endMs: number): void {
     this.#numbers[NUMBERS * slot + END_MS] = Math.max(endMs, this.endMs(slot));
   }
 
-  /** When the slot must be freed: the end time for a marker, otherwise the expiry time. */
+  /** Returns the time at which the slot must be freed: when the marker or the value in it expires. */
   dueMs(slot: number): number {
     return this.isMarker(slot) ? this.endMs(slot) : this.expiresAtMs(slot);
   }
@@ -119,8 +122,8 @@ export class Slots {
   }
 
   /**
-   * Hashes the key and version. The hash also covers whether the entry needs a marker, because another replica may not
-   * know that yet.
+   * Hashes the key, the version, and whether the entry needs a marker. Including the marker lets anti-entropy find
+   * replicas that don't know about it yet.
    */
   hashInto(hash: EntryHash, slot: number): EntryHash {
     const needsMarker = this.endMs(slot) - this.expiresAtMs(slot) >= KEPT_IN_DIGEST_MS;

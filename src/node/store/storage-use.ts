@@ -12,8 +12,8 @@ const ENTRY_OVERHEAD_BYTES = 256;
 const BUFFER_OVERHEAD_BYTES = 272;
 
 /**
- * The part of the overhead that is on the V8 heap. Keys are on the heap too, but values are not. Measured by filling a
- * heap with entries.
+ * The part of the per-entry overhead that is on the V8 heap. Keys are on the heap too, but values are not. Measured by
+ * filling a heap with entries.
  */
 const HEAP_OVERHEAD_BYTES = 144;
 
@@ -29,7 +29,7 @@ export function footprint(keyBytes: number, valueBytes: number): number {
 /** Maximum size of V8's young generation, which is not available for entries. */
 const YOUNG_BYTES = 48 * 1024 * 1024;
 
-/** The fraction of the old generation that entries may use. V8 aborts the process if it can't free enough memory. */
+/** The fraction of V8's old generation that entries may use. V8 aborts the process if it can't free enough memory. */
 const HEAP_SHARE = 3 / 4;
 
 /** The maximum size of a `Map`. */

@@ -25,7 +25,9 @@ interface Page {
   end: number;
   /** Bytes used by live values, including their headers. */
   used: number;
-  /** Whether a reader may still refer to this page, even to values that have been removed. */
+  /**
+   * True if a reader may still hold a view into this page. That view may include values that have since been removed.
+   */
   isRead: boolean;
 }
 
@@ -38,10 +40,13 @@ interface Page {
  * `MAX_SPARE_PAGES`.
  */
 export class ValuePages {
-  /** Pages and single-value buffers. Bounded by the number of values. */
+  /**
+   * The memory that holds the values: shared pages, and the separate buffers of long values. Bounded by the number of
+   * values.
+   */
   readonly #places: (Page | ArrayBufferLike | undefined)[] = [];
   readonly #freePlaces: number[] = [];
-  /** Three numbers per slot: the index in `#places`, the offset and the length. */
+  /** Three numbers per slot locate its value: the index in `#places`, the offset and the length. */
   #where = new Int32Array(3 * 1024);
   /** Bounded by `MAX_SPARE_PAGES`. */
   readonly #spare: Page[] = [];

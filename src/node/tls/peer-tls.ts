@@ -70,7 +70,8 @@ export class PeerTls {
   }
 
   /**
-   * Returns the response text if the connection isn't from a trusted peer. Joiners match the word "certificate" in it.
+   * Returns the rejection text if the connection isn't from a trusted peer. The text must contain "certificate",
+   * because joining nodes look for that word.
    */
   refusalOf(socket: Socket): string | undefined {
     const { credentials, mode } = this.#tls;

@@ -122,7 +122,7 @@ export async function resolveName(name: string): Promise<readonly string[] | und
 /**
  * Returns the `net.connect` options shared by all dialers.
  *
- * @param attemptMs a value of `ATTEMPT_MS`
+ * @param attemptMs connect timeout per IP address, taken from `ATTEMPT_MS`
  * @param to if its `ip` is set, that address is used instead of resolving the name
  */
 export function connectOptions(

@@ -149,7 +149,10 @@ export class HttpTransport implements Transport {
     return reply === undefined ? outcome : { kind: 'ok', reply };
   }
 
-  /** Requests that clients wait for share the lane for writes. Repair traffic has its own lane. */
+  /**
+   * Sends a replica request. If a client is waiting for the result, the request uses the same connections as writes.
+   * Repair traffic uses separate connections.
+   */
   async ask<Op extends ReplicaOp>(
     to: HostPort,
     request: ReplicaRequest<Op>,
@@ -203,13 +206,14 @@ export class HttpTransport implements Transport {
     this.#skippedPeers.inc(decoded.skipped);
     const { atMs, other, ...answer } = decoded.answer;
     if (other !== undefined) {
-      // This response can make the whole cluster merge into another one, so it must be signed. `refusalFor` matches the
-      // reason.
+      // This response can make the whole cluster merge into another one, so it must be signed. Don't change the reason
+      // text, which `refusalFor` looks for.
       if (!this.#isGenuine(received)) return { kind: 'turned-away', reason: 'Invalid signature' };
       return { kind: 'other-cluster', cluster: other, members: answer.peers };
     }
     this.#ageBound.met(formatHostPort(seed), answer.clockMs);
-    // We accept a member list from any seed. The timestamp moves the whole cluster's clock, so it must be signed.
+    // We accept the member list even from an unsigned response. The timestamp must be signed, because it can advance
+    // the whole cluster's clock.
     const isBelieved = atMs !== undefined && this.#isGenuine(received);
     return { kind: 'joined', answer: { ...answer, ...(isBelieved && { atMs }) } };
   }

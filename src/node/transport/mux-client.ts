@@ -45,7 +45,10 @@ export class Mux {
   /** Unanswered posts by id, oldest first. Bounded by `MAX_QUEUED_REQUESTS` and `MAX_QUEUED_BYTES`. */
   readonly #posted = new Map<number, Posted>();
   #bytes = 0;
-  /** Runs while the peer owes a response, even to a post that has timed out. Every message from the peer resets it. */
+  /**
+   * A timer that runs while we wait for any response from the peer, even for a post that has timed out. Every message
+   * from the peer resets it.
+   */
   #silence: NodeJS.Timeout | undefined;
   #silentSinceMs = Number.POSITIVE_INFINITY;
   #nextId = 0;
@@ -76,8 +79,8 @@ export class Mux {
   }
 
   /**
-   * Whether a new post is likely to get a prompt response. Also false if there are too many pending posts to resend
-   * after a broken connection.
+   * Whether to send more posts over this WebSocket. False if the peer is slow to respond, or if so many posts are
+   * pending that we couldn't resend them all after a disconnect.
    */
   get takesMore(): boolean {
     const [oldest] = this.#posted.values();
@@ -217,7 +220,7 @@ const IDLE_TIMEOUT_MS = 600_000;
 const KEEP_ALIVE_MS = 30_000;
 
 export interface MuxDialling {
-  /** A value of `ATTEMPT_MS`. */
+  /** Connect timeout per IP address, taken from `ATTEMPT_MS`. */
   readonly attemptMs?: number;
   readonly tls?: DialTls | undefined;
   /** An agent with an idle connection to the peer. That connection is upgraded to the WebSocket. */

@@ -19,7 +19,7 @@ export interface Frame {
 export const QUESTION = 1;
 
 const HEAD_BYTES = 12;
-/** Counted in JSON values, including the object itself. */
+/** Maximum number of JSON values in a frame's headers, counting the enclosing object. */
 const MAX_HEADERS = 16;
 const NO_HEADERS: Frame['headers'] = {};
 

@@ -124,7 +124,7 @@ export class MuxServer extends WebSocketEndpoint {
     return first !== undefined && performance.now() - first[1] >= UNUSED_MS ? first[0] : undefined;
   }
 
-  /** An exception fails only this message instead of crashing the process. */
+  /** Handles one post. An exception fails only that post instead of crashing the process. */
   #answer({ status, body, headers }: Frame, address: string): PeerReply {
     try {
       const refusal = this.#admission.refusalOfPeer(address);

@@ -23,7 +23,9 @@ class HoldQueue {
     this.#timer.unref();
   }
 
-  /** Whether a request may wait. At least half of its timeout must remain afterwards. */
+  /**
+   * Whether a request may wait in the queue. It may only wait if at least half of its timeout would remain afterwards.
+   */
   accepts({ timeoutMs }: PeerRequest): boolean {
     return !this.#isOver && this.#waiting.length < MAX_HELD && timeoutMs >= 2 * HOLD_MS;
   }
@@ -63,13 +65,22 @@ export class MuxedLink implements PeerLink {
   #mux: Mux | undefined;
   /** Whether the peer's last response offered a WebSocket. */
   #isOffered = false;
-  /** Earlier releases mistake a replica request on the WebSocket for a gossip message and reject it. */
+  /**
+   * Whether the peer accepts replica requests over the WebSocket. Earlier releases mistake them for gossip messages and
+   * reject them.
+   */
   #takesQuestions = true;
-  /** Set if the last probe on the WebSocket failed. Further probes use HTTP requests, which reveal the cause sooner. */
+  /**
+   * Set if the last probe over the WebSocket failed. Later probes use HTTP requests, which show sooner why the peer
+   * isn't answering.
+   */
   #isDoubted = false;
   #isOpening = false;
   #nextOpenMs = 0;
-  /** Whether the last attempt to open failed slowly. If so, messages don't wait for the next attempt. */
+  /**
+   * Whether the last attempt to open the WebSocket took a long time to fail. If so, messages don't wait for the next
+   * attempt.
+   */
   #wasSlowToFail = false;
   #hold: HoldQueue | undefined;
   #closed = false;

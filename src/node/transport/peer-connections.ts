@@ -21,7 +21,7 @@ const IDLE_TIMEOUT_MS = 60_000;
 /** Timeout for a TLS handshake, in milliseconds. The handshake may outlive the request that started it. */
 const HANDSHAKE_TIMEOUT_MS = 5000;
 
-/** A response is aborted if it exceeds the requested length by more than this many bytes. */
+/** A response is aborted if its body is more than this many bytes longer than the caller wants to keep. */
 const MAX_DISCARDED_BYTES: number = 64 * 1024;
 
 /**
@@ -39,7 +39,8 @@ export class PeerConnections implements PeerLink {
   /** Requests that are queued or in progress. Bounded by `MAX_QUEUED_REQUESTS`. */
   readonly #exchanges = new Set<Exchange>();
   /**
-   * `ending`: the peer announced that it will close the connection, or it is already closed or upgraded to a WebSocket.
+   * The state of each connection. `ending` means that the connection is closed, is about to be closed by the peer, or
+   * was upgraded to a WebSocket.
    */
   readonly #states = new WeakMap<Socket, 'opening' | 'open' | 'ending'>();
   #bytes = 0;

@@ -4,8 +4,9 @@ import type { Patience, SendOutcome } from '../../gossip/ports/transport.js';
 import { platformCode } from '../platform-code.js';
 
 /**
- * Connect timeout for each address of a host name except the last, in milliseconds. Node's default of 250 ms is too
- * short for a WAN. On a LAN it stays short, so that a dead address doesn't delay a probe.
+ * If a host name has several addresses, this is how long to try each one before moving to the next, in milliseconds.
+ * Node's default of 250 ms is too short for a WAN. On a LAN it stays short, so that a dead address doesn't delay a
+ * probe.
  */
 export const ATTEMPT_MS: Readonly<Record<ProfileName, number>> = { lan: 250, wan: 1200, local: 250 };
 
@@ -36,7 +37,10 @@ export interface PeerRequest {
   readonly body: Uint8Array;
   readonly headers: Readonly<Record<string, string>>;
   readonly timeoutMs: number;
-  /** Only for requests that open their own connection. */
+  /**
+   * A longer timeout that applies once the peer accepts the connection. Only used by requests that open their own
+   * connection.
+   */
   readonly patience?: Patience | undefined;
   /** Marks a replica request with a small response. */
   readonly isQuestion?: boolean;
@@ -68,7 +72,10 @@ export interface PeerLink {
    * Never rejects.
    */
   post(request: PeerRequest, keepBytes?: number): Promise<PeerResult>;
-  /** Whether the peer has announced, on a connection that is still open, that it accepts writes encoded as CBOR. */
+  /**
+   * Whether the peer accepts writes encoded as CBOR. The peer announces this when a connection opens, and it only holds
+   * while that connection stays open.
+   */
   readonly takesCbor?: boolean;
   /** Opens the multiplexed WebSocket if necessary, and keeps it from being closed as idle. */
   keepConnected?(): void;
@@ -105,8 +112,8 @@ export function outcomeOfError(error: unknown): SendOutcome {
 }
 
 /**
- * Whether the peer's machine actively refused the connection. If a name has several addresses, all were tried, and
- * those in an IP family that we can't route are ignored.
+ * Whether the peer's machine actively refused the connection. If the host name has several addresses, every address
+ * that we can route to must have refused.
  */
 function isRefusedByMachine(error: unknown): boolean {
   const codes = error instanceof AggregateError ? error.errors.map(platformCode) : [platformCode(error)];

@@ -26,8 +26,8 @@ const pieces = new EncodedOnce(framesOf);
 export interface LinkObserver {
   readonly log: Log;
   /**
-   * Called when bytes arrive. `incompleteBytes` is an upper bound for the buffered part of an incomplete message. It
-   * includes control frames.
+   * Called when bytes arrive. `incompleteBytes` is an upper bound on the bytes buffered for an incomplete message,
+   * because it also counts control frames.
    */
   read(link: WsLink, incompleteBytes: number): void;
   /** The other end violated the protocol. */
@@ -148,7 +148,7 @@ class WsLink implements ChildLink {
     this.#notify(() => this.onClose?.(code));
   }
 
-  /** An exception in a handler closes only this link instead of crashing the process. */
+  /** Runs a handler. An exception closes only this link instead of crashing the process. */
   #notify(handler: () => void): void {
     try {
       handler();

@@ -147,7 +147,8 @@ class Dialling {
   }
 
   /**
-   * A response that isn't a valid WebSocket handshake means `rejected`. No response means that the peer is unreachable.
+   * Classifies a connection error. If the peer responded, but not with a valid WebSocket handshake, the result is
+   * `rejected`. If it didn't respond, it is unreachable.
    */
   #kindOf(error: Error): 'refused' | 'timeout' | 'rejected' | 'tls' {
     if (isTlsFault(error)) return 'tls';

@@ -31,8 +31,10 @@ export class AgeBound {
   readonly #warnedPeers = new Set<string>();
 
   /**
-   * @param ports.standstill suppresses warnings after a local pause, which makes messages look late
-   * @param options.maxAgeMs 0 disables the check, as for unsigned messages, whose timestamps can't be trusted
+   * @param ports.standstill used to suppress warnings after this process was paused, because a pause makes messages
+   * look late
+   * @param options.maxAgeMs 0 disables the check. Use 0 if messages are unsigned, since their timestamps can't be
+   * trusted.
    */
   constructor(
     ports: {
@@ -91,7 +93,9 @@ export class AgeBound {
     return { [TIME_HEADER]: String(this.clock.clusterMs()) };
   }
 
-  /** Whether a rejection with this time header means that our message was stale. */
+  /**
+   * Returns true if a peer rejected our message for being stale. Such a rejection carries the peer's time in `header`.
+   */
   isStaleRefusal(by: HostPort, header: string | undefined): boolean {
     if (header === undefined || !TIME.test(header)) return false;
     const aheadMs = Number(header) - this.clock.clusterMs();

@@ -5,8 +5,8 @@ import type { NodeConfig } from '../config/node-config.js';
 export const SIGNATURE_HEADER = 'x-repram-signature';
 
 /**
- * Sent by a node without a secret in response to a signed join request. Most nodes that sign would reject this node's
- * unsigned messages anyway. Joiners match this text, so it must not change.
+ * The error that a node without a secret returns for a signed join request. The joiner would usually reject this node's
+ * unsigned messages anyway. Don't change the text: joining nodes look for it.
  */
 export const NO_SECRET = 'Signed, and this node has no cluster secret';
 
@@ -38,9 +38,9 @@ const PURPOSE = Buffer.from('repram node token');
 type SecretConfig = Pick<NodeConfig, 'clusterSecrets' | 'alsoAcceptUnsigned'>;
 
 /**
- * Returns the bearer tokens that nodes use to call each other's client API, one per cluster secret, with the signing
- * secret first. If unsigned messages are accepted, anyone can act as a node anyway, so the last token is derived from
- * an empty secret.
+ * Returns the bearer tokens that nodes use to call each other's client API. There is one token per cluster secret, and
+ * the signing secret's token comes first. If unsigned messages are accepted, the list ends with a token derived from an
+ * empty secret. That is safe because anyone can then act as a node anyway.
  */
 export function nodeTokensOf({ clusterSecrets, alsoAcceptUnsigned }: SecretConfig): readonly string[] {
   const isOpen = clusterSecrets.length === 0 || alsoAcceptUnsigned;

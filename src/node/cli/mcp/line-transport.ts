@@ -9,7 +9,10 @@ import {
 import { MAX_VALUE_BYTES } from '../../../gossip/wire/limits.js';
 import type { CliIo } from '../io.js';
 
-/** Fits the largest value even if JSON escapes every byte as six characters, plus the rest of the message. */
+/**
+ * Maximum length of an input line. It has room for the largest value, even if JSON escapes every byte as six
+ * characters.
+ */
 const MAX_LINE_BYTES = 6 * MAX_VALUE_BYTES + 1024 * 1024;
 
 /** How long to keep answering pending calls after stdin closes, in milliseconds. The client may already be gone. */

@@ -29,7 +29,7 @@ const DEFAULTS: Partial<Settings> = {
   maxStorageBytes: 50 * 1024 * 1024,
   logLevel: 'warn',
   drainTimeoutMs: 3000,
-  // Almost all requests come from this process.
+  // The limit is high because almost all requests come from this process itself.
   rateLimit: 10_000,
 };
 
