@@ -73,8 +73,8 @@ describe('the history of three nodes, one of which is killed and restarted', () 
   it(`has no violations (HISTORY_SEED=${SEED})`, async () => {
     const [first, doomed, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
     const anywhere = { keys: names('any', 8), ttlSeconds: [1, 1, 2, 30], writers: cluster.nodes };
-    // Killing a node can leave its writes on a quorum but not on every node. Writes through the two survivors always
-    // reach both survivors.
+    // If a node is killed, its writes may have reached a quorum but not every node. So write these keys only through
+    // the two nodes that stay up.
     const steady = { keys: names('steady', 6), ttlSeconds: [1, 30, 30], writers: [first, third] };
     const late = { keys: names('late', 20), ttlSeconds: [1, 30, 30], writers: cluster.nodes };
 

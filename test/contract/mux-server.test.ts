@@ -68,7 +68,7 @@ describe('the mux server', () => {
 
   const post = (id: number, text = `${id}`): Frame => ({ ...NONE, id, body: Buffer.from(text) });
   const open = () => metrics.value('repram_muxes_open');
-  /** Opens the maximum number of connections. The first two open in order. */
+  /** Opens the maximum number of connections. The first two are opened one at a time, so their order is known. */
   const connectAll = async (): Promise<void> => {
     await connect(port);
     await connect(port);

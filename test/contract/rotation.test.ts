@@ -124,7 +124,7 @@ test('a three-step rolling change of the cluster secret locks out no node and fa
   await changeNodeByNode(rounds, async () => {
     expect(await refusals()).toEqual([0, 0, 0]);
     if (++round !== 2) return;
-    // No node signs with the old secret at this point. An operator waits for this before dropping it.
+    // By now, no node signs with the old secret. An operator must wait for this before removing that secret.
     const [node] = nodes as [RunningNode];
     const [byNew, byOld] = [await verified(node, 1), await verified(node, 2)];
     await expect.poll(() => verified(node, 1)).toBeGreaterThan(byNew + 20);
@@ -134,8 +134,8 @@ test('a three-step rolling change of the cluster secret locks out no node and fa
 });
 
 /**
- * Reads the metric that an operator checks before the last round. It is 0 if the last node to restart has met no peer
- * with the old settings.
+ * Reads a metric that counts unsigned or unencrypted traffic on the most recently restarted node. An operator checks
+ * that it is 0 before the last round of restarts.
  */
 const lagging = (series: string) => metric(nodes[2] as RunningNode, series);
 

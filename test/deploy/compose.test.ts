@@ -26,8 +26,9 @@ describe('Compose file', () => {
   });
 
   it('matches the schema', () => {
-    // The schema predates the top-level `name` field, and uses an old JSON Schema draft in which `id` was a keyword.
-    // Its durations use Go's format.
+    // The schema doesn't know the top-level `name` field, so check that field separately. The schema also uses an old
+    // JSON Schema draft, so strip its `$schema` and `id` keywords. Formats aren't validated, because Compose writes
+    // durations in Go's syntax.
     expect(project).toBe('repram');
     const schema = JSON.parse(JSON.stringify(composeSchema), (key, value) =>
       key === '$schema' || (key === 'id' && typeof value === 'string') ? undefined : value,

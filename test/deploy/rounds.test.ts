@@ -42,8 +42,8 @@ test('a cluster enables TLS and its first secret in the same rolling restarts, w
   const mayStop = async (node: NodeProcess): Promise<boolean> =>
     (await node.json<{ ok: boolean }>('/v1/cluster/next')).ok;
   /**
-   * Waits as the guide says. A node may list a peer that it hasn't reached yet, and would then lose its quorum if the
-   * third node stopped.
+   * Waits until every node reports that it is safe to stop the next one, as the guide requires. Checking the member
+   * lists isn't enough, because a node may list a peer that it hasn't reached yet.
    */
   const untilNextMayStop = async (): Promise<void> => {
     await untilComplete(nodes);

@@ -110,7 +110,7 @@ class Story {
     const refresher = new RootRefresher(ports, poller, cache);
     let newestS = 0;
     holder.subscribe((list) => {
-      // This holds per process. After a restart, the previous list is known only if the cache was written.
+      // A process never goes back to an older list. A restarted process may, if the newer list wasn't cached.
       expect(list.expiresS).toBeGreaterThanOrEqual(newestS);
       newestS = list.expiresS;
     });

@@ -35,7 +35,10 @@ class NaiveStore {
     return 'stored';
   }
 
-  /** Whether the older of the two versions would outlive the newer one. Markers aren't modelled: unit tests cover them. */
+  /**
+   * Whether the older version would outlive the newer one, in which case the store needs a marker. This model has no
+   * markers; unit tests cover them.
+   */
   needsMarker(written: Entry, nowMs: number): boolean {
     const known = this.newest.get(written.key);
     if (known === undefined) return false;

@@ -38,7 +38,7 @@ const steps: fc.Arbitrary<readonly Step[]> = fc.array(
 const open = (clock: VirtualClock = new VirtualClock()): Tombstones =>
   new Tombstones({ clock, metrics: new ReadableMetrics() });
 
-/** Returns the highest barred incarnation for an instance that no tombstone names, or -1 if nothing is barred. */
+/** Returns the highest incarnation of `id` that the tombstones block, or -1 if they block none. */
 function bar(among: Tombstones, id: string): number {
   const barred = [0, 1, 2, 3, 4].filter((incarnation) => among.bars(infoOf(id, { incarnation })));
   expect(barred, 'all lower incarnations are barred too').toEqual([0, 1, 2, 3, 4].slice(0, barred.length));
@@ -46,7 +46,7 @@ function bar(among: Tombstones, id: string): number {
   return barred.length - 1;
 }
 
-/** Checks a tombstone set against all tombstones it has received, with their expiry clamped. */
+/** Wraps a `Tombstones` set and checks it against a plain list of every tombstone it has received. */
 class Watched {
   readonly clock: VirtualClock = new VirtualClock();
   readonly #set: Tombstones = open(this.clock);

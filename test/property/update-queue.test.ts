@@ -20,9 +20,7 @@ const ids = fc.constantFrom('a', 'b', 'c');
 const incarnations = fc.nat(2);
 const signs = fc.constantFrom(0, 100, 249, 250, 1000);
 
-/**
- * Uses few nodes, incarnations and accusers so that updates collide. All other fields of an accusation are constant.
- */
+/** Generates updates from only a few nodes, incarnations and accusers, so that the updates often collide. */
 const items: fc.Arbitrary<MembershipUpdate> = fc.oneof(
   fc
     .tuple(ids, incarnations)

@@ -70,7 +70,10 @@ const pointsOf = (phases, prefix = '') =>
     .flatMap((phase) => [`before checkpoint ${phase}`, `after checkpoint ${phase}`, `after effect ${phase}`])
     .map((point) => prefix + point);
 
-/** Each case kills the node that reaches the point. `npm run drill -- move-crashes` also kills the other nodes. */
+/**
+ * Each case kills a node when it reaches a given point in the migration. `npm run drill -- move-crashes` also tests
+ * killing the other nodes.
+ */
 const CASES = [
   ...pointsOf(PHASES).map((point) => ['d', 'd', point]),
   ...pointsOf(['LeadershipTransfer', 'Cutover'], 'source ').map((point) => ['c', 'c', point]),

@@ -21,7 +21,7 @@ function old(id: string, at?: SimLegacy): SimLegacy {
   return startLegacy(world, { id, enclave: 'default', seeds: [nodes[0].address], flavour: 'go', ...address });
 }
 
-/** Kills an older node after two minutes, and restarts it `afterMs` later with the id `second`. */
+/** Kills an older node after two minutes. After `afterMs`, restarts it under a new id. */
 async function restarted(afterMs: number): Promise<void> {
   const first = old('first');
   await world.run(2 * MINUTE_MS);

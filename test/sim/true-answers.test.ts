@@ -98,13 +98,13 @@ describe('a quorum read on a node that has just restarted', () => {
     await site.run(5);
     expect(node(1).core.gossip.members.replicaCount()).toBe(3);
     expect(await site.result(put(node(5), 'k', 'new'))).toBe(201);
-    // Take the voters out of the picture, so that only the known replicas can answer.
+    // Disable the voters, so that only the known replicas can answer.
     node(1).core.gossip.conditional.recall = () => Promise.resolve(undefined);
     expect(await read(node(1), 'k')).toBe('unreached');
   });
 });
 
-/** In the second case, the clock is so far behind that the other nodes reject the write as stale. */
+/** In the second test case, the clock is so far behind that the other nodes reject the write as stale. */
 test.each([
   [3000, 201, 'new'],
   [3_600_000, 202, 'previous'],

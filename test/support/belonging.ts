@@ -38,7 +38,7 @@ export class FakeSeeds implements ConfiguredSeeds {
 /** An in-memory `cluster.json`. */
 export class FakeClusterFile implements ClusterFile {
   readonly former: ClusterRecord | undefined;
-  /** Includes the writes that failed. */
+  /** All attempted writes, including the failed ones. */
   readonly writes: ClusterRecord[] = [];
   /** While this is set, writes fail with this reason. */
   fault: string | undefined;

@@ -66,9 +66,9 @@ export class FakeSubstrate {
   /** The id reported in the welcome. */
   parentId: string;
   instance: string;
-  /** Whether it acknowledges every write immediately. */
+  /** Whether this substrate acknowledges every write immediately. */
   acknowledges = false;
-  /** How far ahead the cluster time in its answers is. */
+  /** This substrate reports a cluster time that is ahead by this much. */
   aheadMs = 0;
   /** The data used to answer repair requests. If undefined, requests get no answer. */
   replica: Replica | undefined;

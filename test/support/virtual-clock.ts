@@ -157,7 +157,7 @@ function pop(heap: Pending[]): void {
   heap[at] = last;
 }
 
-/** A fixed time source for decoders, under which every message appears to have just been sent. */
+/** A fixed clock for decoders. It makes every message look as if it had just been sent. */
 export function timeOf(nowMs: number): { nowMs(): number; sinceMs(): number } {
   return { nowMs: () => nowMs, sinceMs: () => 0 };
 }

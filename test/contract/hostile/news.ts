@@ -23,7 +23,7 @@ const post = (name: string, fields: Fields, expect: number): HostileInput => ({
 
 const show = (value: unknown): string => (JSON.stringify(value) ?? 'omitted').slice(0, 80);
 
-/** Wraps the same news in every message type that can carry news. */
+/** Wraps the same membership updates in every message type that can carry them. */
 const carried = (news: unknown, expect: number): HostileInput[] => [
   post(`NEWS with news ${show(news)}`, { type: 'NEWS', x: { news } }, expect),
   post(`PING with news ${show(news)}`, { type: 'PING', x: { news } }, expect),
@@ -31,7 +31,7 @@ const carried = (news: unknown, expect: number): HostileInput[] => [
   post(`SYNC with news ${show(news)}`, { type: 'SYNC', node_info: { ...info, id: 'peer' }, x: { news } }, expect),
 ];
 
-/** Builds each kind of news about `id`, with extreme incarnations and silence times. */
+/** Builds each kind of membership update about `id`, with extreme values for `inc` and `silent`. */
 const against = (id: string): readonly Fields[] => [
   { k: 'suspect', id, inc: MAX, by: 'peer', silent: MAX },
   { k: 'dead', id, inc: MAX, by: 'peer', silent: MAX },
@@ -97,5 +97,5 @@ const INDIRECT_PROBES: readonly HostileInput[] = [
   ),
 ];
 
-/** Malformed and malicious membership news and indirect probes. */
+/** Malformed and malicious membership updates and indirect probes. */
 export const NEWS_INPUTS: readonly HostileInput[] = [...NEWS, ...INDIRECT_PROBES];

@@ -58,7 +58,7 @@ const MAX_FAILURES = 1000;
 export class Totals {
   readonly #startedMs = performance.now();
   readonly #failures: Outcome[] = [];
-  /** Bounded by the number of invariants. */
+  /** Number of failed runs per invariant. */
   readonly #byInvariant = new Map<string, number>();
   #runs = 0;
   #failed = 0;

@@ -21,9 +21,9 @@ import { type EventFilter, Output, Timeline } from './timeline.js';
 type Contained<Value> = { readonly value: Value } | { readonly escaped: unknown };
 
 /**
- * Calls `run` and resolves on the first of these: its promise settles, an exception goes uncaught, a rejection goes
- * unhandled, or the event loop runs empty. After an error the handlers stay installed, because the run may still be
- * active and throw again.
+ * Calls `run` and resolves with its result. Resolves with an error instead if there is an uncaught exception or an
+ * unhandled rejection, or if the event loop runs empty. After an error the handlers stay installed, because the run may
+ * still be active and throw again.
  */
 function contained<Value>(run: () => Promise<Value>): Promise<Contained<Value>> {
   return new Promise((resolve) => {

@@ -106,7 +106,10 @@ function isShown(filter: EventFilter, event: LoggedEvent): boolean {
   return filter.topics.includes(topicOf(event));
 }
 
-/** Number of recent events kept overall, and for each node and key. A node's upkeep events are counted separately. */
+/**
+ * How many recent events to keep: `LAST` in total, and `LAST_OF_EACH` for each node and key. A node's periodic probes
+ * and syncs are counted separately.
+ */
 const LAST = 30;
 const LAST_OF_EACH = 15;
 
@@ -211,8 +214,8 @@ export class Timeline {
   }
 
   /**
-   * Prints the events that led up to a violation, ignoring the filter: first for the nodes and keys it mentions, then
-   * the latest overall.
+   * Prints the events that led up to a violation, ignoring the filter. Events for the nodes and keys involved come
+   * first, followed by the last events of the run.
    */
   printBefore(violation: string): void {
     const names = this.#recent.namedIn(violation);

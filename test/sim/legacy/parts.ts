@@ -15,7 +15,7 @@ import {
 /** A group of timers that can be cancelled together. */
 export class Timers {
   readonly #clock: Clock;
-  /** Bounded by the work in flight, since every timer is removed when it fires or is cancelled. */
+  /** Timers that haven't fired or been cancelled yet. */
   readonly #pending = new Set<Timer>();
   #ended = false;
 
@@ -70,7 +70,7 @@ interface Peer {
 /** The known peers. An evicted peer is forgotten completely, so any mention brings it back, even if it is dead. */
 export class PeerTable {
   readonly #selfId: string;
-  /** In order of discovery. Older nodes have no limit here, but a simulation has a limited number of ids. */
+  /** Peers in order of discovery. As in the real older nodes, there is no size limit. */
   readonly #peers = new Map<string, Peer>();
 
   constructor(selfId: string) {
@@ -226,7 +226,7 @@ interface Held {
 /** An older node's store. Values have no versions: the last write to arrive wins, and its TTL starts on arrival. */
 export class LegacyStore {
   readonly #clock: Clock;
-  /** Bounded by the TTL, since `sweep` drops expired entries. */
+  /** Stored values by key. `sweep` drops the expired ones. */
   readonly #held = new Map<string, Held>();
 
   constructor(clock: Clock) {
@@ -270,7 +270,7 @@ export function quorumOf(enclaveNodes: number, replication: number): number {
 /** Writes that are waiting for ACKs. Every ACK counts as another copy, even a duplicate from the same sender. */
 export class PendingWrites {
   readonly #timers: Timers;
-  /** Bounded by the 5 s write timeout. */
+  /** Pending writes by message id. Each entry is removed within the 5 s write timeout. */
   readonly #pending = new Map<string, Pending>();
   #ended = false;
 

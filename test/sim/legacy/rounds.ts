@@ -51,8 +51,8 @@ const ANSWER_COST_MS = 1;
 const MAX_OWED = 4;
 
 /**
- * Topology exchange, including its flaw. A node answers every SYNC in which the sender describes itself, and every
- * answer includes such a SYNC. Two nodes that have exchanged one SYNC therefore never stop.
+ * Models how older nodes exchange topology, including a flaw. A node answers every SYNC in which the sender describes
+ * itself. The answer includes a SYNC of the same kind, so two nodes keep answering each other forever.
  */
 export class Topology {
   readonly #parts: LegacyParts;

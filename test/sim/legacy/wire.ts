@@ -286,7 +286,7 @@ export class Composer {
     return this.#message('PONG', { to, node_info: this.#self });
   }
 
-  /** Describes this node by default, or passes on another node's info as hearsay. */
+  /** Builds a SYNC that describes this node, or another node if `info` is given. */
   sync(info: LegacyNodeInfo = this.#self): LegacyMessage {
     return this.#message('SYNC', { node_info: info });
   }

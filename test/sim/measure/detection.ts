@@ -91,7 +91,10 @@ class Evictions implements WorldObserver {
     this.#evictions++;
   }
 
-  /** Milliseconds from each victim's failure to its eviction by the first, the last and every survivor. */
+  /**
+   * Returns how long the survivors took to evict each failed node, in milliseconds. Reports the first eviction, the
+   * last one, and the full list.
+   */
   figures(): Figures {
     const delaysMs = [...this.#goneMs].map(([victim, goneMs]) =>
       [...(this.#evictedMs.get(victim) ?? [])].map(([, atMs]) => atMs - goneMs),
@@ -104,7 +107,10 @@ class Evictions implements WorldObserver {
   }
 }
 
-/** Enough seeds for about ten node failures at each size, and thirty at common cluster sizes. */
+/**
+ * Returns how many seeds to run. They add up to 30 node failures in clusters of up to 100 nodes, and about ten in
+ * larger ones.
+ */
 function seedsAt(size: number): number {
   if (size <= 100) return 30;
   return size <= 300 ? 4 : 1;

@@ -115,7 +115,7 @@ interface Begun {
   readonly figures?: () => Figures;
 }
 
-/** Seeds per measurement, as the targets require. */
+/** The targets require this many seeds per measurement. */
 export const SEEDS = 100;
 
 function underTrouble({ name, sizes, durationMs, config, begin }: Trouble): Measurement {

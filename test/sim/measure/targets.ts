@@ -16,11 +16,12 @@ interface Bound {
   readonly format: (value: number) => string;
 }
 
-/** Bytes per second, for any node at any cluster size. */
+/** Limit for an idle node's traffic at any cluster size, in bytes per second. */
 const MOST_IDLE_BYTES = 10_000;
 
 /**
- * Body bytes per second per node. At any cluster size, probes take 600, and the member and replica digests about 30.
+ * Limit for an idle node's message bodies, in bytes per second. At any cluster size, probes use 600 and digests about
+ * 30.
  */
 const IDLE_BODY_BYTES = 1000;
 
@@ -101,7 +102,10 @@ interface Target {
   readonly what: string;
   /** Returns the figure to compare with the target, or undefined if it wasn't measured. */
   readonly of: (results: Results) => number | undefined;
-  /** The measurement and size that must run with all seeds. With fewer seeds, the target is only met "so far". */
+  /**
+   * The measurement and cluster size that this target depends on. Until all of its seeds have run, the target is only
+   * reported as met "so far".
+   */
   readonly wants?: { readonly name: string; readonly size: number };
   readonly atMost: number;
   readonly format: (value: number) => string;
@@ -131,7 +135,10 @@ function at(
   };
 }
 
-/** False evictions with local health, as a fraction of the number without it. Undefined if that number is zero. */
+/**
+ * Returns the ratio of false evictions with local health on to those with it off. Returns `undefined` if there were
+ * none with it off.
+ */
 function shareOfTrusting(results: Results): number | undefined {
   const inARun = (name: string): number => sum(results.values(name, 'all', 100)) / results.seeds(name, 100);
   const without = inARun('stalled-trusting');

@@ -14,7 +14,7 @@ import { type Figures, joinFigures, type Measurement } from './results.js';
 
 /** Counts which nodes list which others as live, starting when it is registered as an observer. */
 export class Acquaintance implements WorldObserver {
-  /** Bounded by the number of nodes. */
+  /** For each node, the number of nodes that list it. */
   readonly #listedBy = new Map<string, number>();
   readonly #listing = new Map<string, number>();
   #pairs = 0;
@@ -113,7 +113,7 @@ export function headBytes(requests: number): number {
 
 /** Counts the bytes into and out of each machine, including HTTP headers. */
 class Flow implements WorldObserver {
-  /** Bounded by the number of machines. */
+  /** Bytes received by each machine. */
   readonly #in = new Map<Machine, number>();
   readonly #out = new Map<Machine, number>();
 
@@ -154,7 +154,7 @@ export const IDLE: Measurement = {
   take: async (size, seed) => {
     const world = new World(seed, { logs: false });
     const nodes = standingCluster(world, size);
-    // Each node announces itself at startup and the others forward the news. Wait for that traffic to die down.
+    // Each node announces itself at startup and the others forward the announcement. Wait for that traffic to die down.
     await world.run(2 * PHASES_MS);
     let requests = 0;
     const flow = new Flow();

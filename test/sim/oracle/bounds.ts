@@ -125,30 +125,28 @@ export class BoundsHold implements Invariant {
 }
 
 /**
- * Limit for the SYNCs about itself that a node sends to one peer per interval. It may send one for each of three
- * reasons: to request a sync, to introduce itself, and to finish an answer. Answers can be slow, so twice as many may
- * fall into one interval. The same number is allowed again whenever the peer joins, returns, restarts or changes
- * address.
+ * Limit for the SYNCs that a node sends about itself, per peer and interval. It may send three: one to request a sync,
+ * one to introduce itself, and one to finish an answer. The limit is doubled because a slow answer can slip into the
+ * next interval. It grows by the same amount whenever the peer joins, returns, restarts or changes address.
  */
 const SYNCS_PER_INTERVAL = 2 * 3;
 
 /**
- * Limit for those SYNCs that request a reply. They go only to nodes that reply immediately, for two reasons: to request
- * a sync (scheduled or in response), and to introduce the sender. The limit is doubled because one SYNC may still be
- * queued when the next is due.
+ * Limit for SYNCs that request a reply, per peer and interval. A node may send two: one to request a sync and one to
+ * introduce itself. The limit is doubled because one SYNC may still be queued when the next is due.
  */
 const ASKS_PER_INTERVAL = 2 * 2;
 
 /**
- * The limit for probes to one node in ten periods is 11 regular probes (counting both ends of the window), 11 triggered
- * by `FailureDetector.hint`, and 2 when in doubt.
+ * Probes are counted over this many periods. In that window, a node may send one peer 11 regular probes, 11 triggered
+ * by `FailureDetector.hint`, and 2 extra ones.
  */
 const PROBE_PERIODS = 10;
 const PROBES_IN_TEN_PERIODS = 11 + 11 + 2;
 
 /**
- * Limit for sending the same message to one address. A busy peer gets about ten attempts before the deadline, and up to
- * two ids may share an address.
+ * How often a node may send the same message to one address. A busy peer gets about ten attempts before the deadline,
+ * and two node ids may share an address.
  */
 const SENDS_OF_A_MESSAGE = 24;
 
@@ -164,7 +162,7 @@ interface Count {
 export class NobodyIsFlooded implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
-  /** By process, then by kind and id. Bounded by the number of ids in the run. */
+  /** Keyed by process, then by message kind and node id. Bounded by the number of ids in the run. */
   readonly #counts = new PerNode<string, Count>();
   /** Number of times each message was sent to each address. Entries are garbage-collected with the message. */
   readonly #sends = new WeakMap<Uint8Array, Map<string, number>>();

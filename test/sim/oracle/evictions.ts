@@ -11,7 +11,10 @@ import type { Cast } from './ledger.js';
 import { isOurs, PerNode } from './ledger.js';
 import { readMessage, readReply, type WireMessage } from './wire.js';
 
-/** Weight of evidence needed for an eviction. A refused probe weighs 1, and another node's death report weighs 2. */
+/**
+ * An eviction needs evidence worth this many points. A refused probe is worth 1, and another node's report of the death
+ * is worth 2.
+ */
 const EVICTING_WEIGHT = 3;
 const WEIGHT_OF_A_DEATH = 2;
 
@@ -61,7 +64,7 @@ interface Eviction {
 export class EvictionTakesEvidence implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
-  /** By process, then by id. Bounded by the number of ids in the run. */
+  /** Keyed by process, then by member id. Bounded by the number of ids in the run. */
   readonly #evidence = new PerNode<string, Evidence>();
 
   /** Evictions in the current step. */
@@ -147,8 +150,8 @@ export class EvictionTakesEvidence implements Invariant {
   }
 
   /**
-   * Detects a timed-out probe that shows up as aborted. The probe's own timer may fire before the request's timer, and
-   * the resulting eviction aborts all requests to the member.
+   * Detects a probe that timed out but was reported as aborted. This happens if the probe's timer fires before the
+   * request's timer: the member is evicted, which aborts all requests to it.
    */
   #wasGivenUp({ postedMs, request }: Post, result: PostResult): boolean {
     if ('answer' in result || result.failure.kind !== 'aborted') return false;

@@ -134,9 +134,9 @@ export interface Copy {
   readonly value: string;
   readonly version: Version;
   readonly write: WriteOperation | undefined;
-  /** By the process's own clock. */
+  /** Expiry time, measured by the process's own clock. */
   readonly expiresAtMs: number;
-  /** In world time. */
+  /** World time at which the process stored the entry. */
   readonly storedMs: number;
 }
 
@@ -146,7 +146,7 @@ const KEPT_EXPIRED_MS = 5000;
 /** Tracks what each process should have in its store, based on the entries it was seen to store. */
 export class Ledger {
   readonly #world: World;
-  /** By running repram-node process, then by key. `prune` drops expired copies, so this is bounded by the stores. */
+  /** The stored copies, keyed by running process and then by key. `prune` drops expired copies. */
   readonly #holdings = new Map<SimNode, Map<string, Copy>>();
   readonly #nodes = new Map<SimProcess, SimNode>();
 

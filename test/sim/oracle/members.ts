@@ -31,14 +31,14 @@ const UNKNOWN: Readonly<Past> = {
 };
 
 /**
- * Checks each member table against the messages its process received. Incarnations never decrease, a node never lists
- * itself, and an evicted member returns only with a higher incarnation or after it has been heard from and has
- * answered.
+ * Checks each member table against the messages that its process received. Incarnations never decrease, and a node
+ * never lists itself. An evicted member may return only if it has a higher incarnation, or if it has sent a message and
+ * answered a request.
  */
 export class TableKeepsItsRules implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
-  /** By process, then by id. Bounded by the number of ids in the run. */
+  /** Keyed by process, then by member id. Bounded by the number of ids in the run. */
   readonly #pasts = new PerNode<string, Past>();
   /** When each address last answered a request, by process. Bounded by the number of machines in the run. */
   readonly #answeredMs = new PerNode<string, number>();
@@ -130,7 +130,10 @@ interface Goodbyes {
   instance: string | undefined;
 }
 
-/** Records that `node` marked `id` as having left with a goodbye. `known` is the incarnation it had listed for `id`. */
+/**
+ * Records that `node` marked member `id` as having left gracefully. `known` is the incarnation that `node` listed for
+ * that member.
+ */
 interface Departure {
   readonly node: SimNode;
   readonly id: string;
@@ -144,7 +147,7 @@ interface Departure {
 export class GoodbyesAreBelieved implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
-  /** By process, then by id. Bounded by the number of ids in the run. */
+  /** Keyed by process, then by member id. Bounded by the number of ids in the run. */
   readonly #goodbyes = new PerNode<string, Goodbyes>();
   /**
    * Departures in the current step. They are checked at its end, because the goodbye may be observed after its effect.
@@ -213,14 +216,14 @@ export class GoodbyesAreBelieved implements Invariant {
 const SPREAD_INTERVALS = 2;
 
 /**
- * Checks that no node lists a removed member until its tombstone expires, unless it is a new process with a higher
- * incarnation. Nodes get time to learn of the removal: after it happens, after they start, and after the scenario
- * reports them reachable again.
+ * Checks that no node lists a removed member before its tombstone expires. A new process with a higher incarnation is
+ * exempt. Nodes get a grace period to learn of the removal, which restarts when a node starts or becomes reachable
+ * again.
  */
 export class RemovedStayAway implements Invariant {
   readonly #world: World;
   readonly #cast: Cast;
-  /** By id. Bounded by the number of removals in the run. */
+  /** Keyed by member id. Bounded by the number of removals in the run. */
   readonly #removals = new Map<string, { readonly tombstone: Tombstone; readonly sinceMs: number }>();
 
   /** World time at which an isolated node became reachable again. Bounded by the number of nodes in the run. */
@@ -274,7 +277,7 @@ export class RemovedStayAway implements Invariant {
   }
 }
 
-/** Older nodes have no incarnation, so their return can't be told apart from a stale rumour. */
+/** Older nodes have no incarnation, so a real restart looks the same as an outdated announcement. */
 function isBarred({ extension }: Member, { incarnation, instance }: Tombstone): boolean {
   return extension === undefined || extension.incarnation <= incarnation || extension.instance === instance;
 }

@@ -26,7 +26,7 @@ const SCAN_INTERVAL_MS = 1000;
  * entries, and has it scan all processes once a second. The first violation ends the run (see `World.violated`).
  */
 export class Oracle implements WorldObserver {
-  /** Scenarios must report unreachable nodes here. */
+  /** If a scenario cuts a node off, it must report that through `removals.cutOff`. */
   readonly removals: RemovedStayAway;
   /** Public so that a scenario can run this check itself if it never calls `atRest`. */
   readonly registers: KeysAreRegisters;

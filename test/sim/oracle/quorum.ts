@@ -16,7 +16,7 @@ const REMEMBERED_MS = 23 * 60 * 60 * 1000;
 
 interface Acquaintance {
   metMs: number;
-  /** The highest incarnation that said goodbye, or -Infinity if none has. */
+  /** The highest incarnation for which a goodbye was received, or -Infinity if there was none. */
   goodbye: number;
 }
 
@@ -28,7 +28,7 @@ interface Acquaintance {
 export class Acquaintances implements WorldObserver {
   readonly #world: World;
   readonly #cast: Cast;
-  /** By process, then by id. Bounded by the number of ids in the run. */
+  /** Keyed by process, then by member id. Bounded by the number of ids in the run. */
   readonly #known = new PerNode<string, Acquaintance>();
 
   constructor(world: World, cast: Cast) {
@@ -92,10 +92,9 @@ interface Open {
 }
 
 /**
- * Checks that a member returns 201 only if a quorum of distinct members has the value. The holders are observed at the
- * stores. The quorum is computed from the nodes that the origin has met, whatever state it lists them in, minus any
- * that an operator removed. A holder that died after storing the value still counts, because the origin can only rely
- * on its acknowledgement.
+ * Checks that a member returns 201 only if a quorum of distinct members has stored the value. The quorum size is based
+ * on all nodes that the origin has met, alive or not, except nodes that an operator removed. A node that died after
+ * storing the value still counts, because the origin has only its acknowledgement to go by.
  */
 export class QuorumIsHeld implements Invariant {
   readonly #world: World;
@@ -160,13 +159,13 @@ function quorum(replicas: number, replication: number): number {
 }
 
 /**
- * The minimum number of substrates that a transient must count in its enclave, and the world time since which that
- * applies.
+ * The minimum number of substrates that a transient must count for its quorum, and when it learned that number (in
+ * world time).
  */
 interface Word {
   /**
-   * If several frames arrive together, this is their lowest count. Any of them may have completed the quorum, but the
-   * write is answered only after the last.
+   * If several frames arrive together, this is the lowest count among them, because any of them may have completed the
+   * quorum.
    */
   readonly replicas: number;
   readonly atMs: number;
@@ -190,7 +189,8 @@ export class CarriedQuorumIsHeld implements Invariant {
   /** For each frame, the number of substrates that its sender knew. Entries are garbage-collected with the frame. */
   readonly #known = new WeakMap<Uint8Array, number>();
   /**
-   * For each transient, the count implied by its parent's last frame. Bounded by the number of processes in the run.
+   * For each transient, the substrate count from its parent's last frame. Bounded by the number of processes in the
+   * run.
    */
   readonly #words = new WeakMap<SimNode, Word>();
 
@@ -245,10 +245,7 @@ export class CarriedQuorumIsHeld implements Invariant {
   }
 }
 
-/**
- * Matches the frames that can complete a child's quorum. The child handles them after all earlier frames from its
- * parent.
- */
+/** Returns true for the frame types that can complete a child's quorum: views and acknowledgements. */
 function isWord(data: Uint8Array): boolean {
   const type = readFrame(data)?.type;
   return type === 'view' || type === 'ack';

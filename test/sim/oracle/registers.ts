@@ -3,12 +3,12 @@ import type { SimHost } from '../world/host.js';
 import type { World } from '../world/world.js';
 import { INVARIANTS, type Invariant } from './invariant.js';
 
-/** Nodes count whole milliseconds. */
+/** A value may expire this much too early, because nodes round to whole milliseconds. */
 const EARLY_MS = 1;
 
 /**
- * How long a value may outlive its TTL. Each voter starts the TTL when it learns of the decision, so this covers the
- * time that a decision can spend in transit.
+ * How long a value may outlive its TTL. Each voter starts the TTL only when it learns of the write, which may be
+ * delayed in transit.
  */
 const LATE_MS = 20_000;
 
@@ -16,9 +16,8 @@ const LATE_MS = 20_000;
  * Checks at the end of a run that each key is a linearizable register for conditional writes and quorum reads (see
  * `checkRegisters`).
  *
- * Fencing numbers are timestamps. They can go backwards if all nodes that know the latest one exit, and a node with a
- * slow clock starts. They are therefore not checked once a node has started with its clock behind another node's, or
- * behind its own earlier clock.
+ * Fencing numbers are timestamps, so they can go backwards if a node with a slow clock starts after the others have
+ * exited. They are therefore no longer checked once a node starts with its clock behind.
  */
 export class KeysAreRegisters implements Invariant {
   readonly #world: World;

@@ -9,8 +9,8 @@ import { INVARIANTS, type Invariant, type InvariantName, type Sighting } from '.
 import { type Copy, isOurs, type Ledger } from './ledger.js';
 
 /**
- * How far apart the copies of a value may expire. This is the longest time that data can be in transit, and so also the
- * largest clock error between nodes that have just met.
+ * Maximum difference between the expiry times of a value's copies. It equals the longest transit time, which limits how
+ * well two nodes that have just met can align their clocks.
  */
 export const APART_MS = 10_100;
 
@@ -32,7 +32,10 @@ interface Planned {
 export class ExpiredIsGone implements Invariant {
   readonly #world: World;
   readonly #ledger: Ledger;
-  /** Keyed by world time, so replicas whose clocks agree are checked together. At most `MAX_PLANNED` entries. */
+  /**
+   * Scheduled expiry checks, keyed by world time. Copies that expire at the same time are checked together. At most
+   * `MAX_PLANNED` entries.
+   */
   readonly #planned = new Map<number, Planned[]>();
 
   /** World time at which the origin's copy of each write expires. Bounded by the number of writes in the run. */
@@ -92,8 +95,8 @@ export class ExpiredIsGone implements Invariant {
   }
 
   /**
-   * Returns true if the node has just resumed from a stall and only now learned that cluster time is ahead of its
-   * clock. A write that was queued during the stall looks new to such a node.
+   * Returns true if the node can't tell the age of a write that was queued during a stall. This happens if it learns on
+   * resuming that cluster time is ahead of its own clock.
    */
   #cannotDate(node: SimNode): boolean {
     const metMs = leadMs(node) - (this.#leadMs.get(node) ?? 0);
@@ -151,7 +154,7 @@ function textOfCopy(copy: Copy): string {
 interface Touched {
   readonly node: SimNode;
   readonly key: string;
-  /** The previous copy, if the incoming write had already expired. */
+  /** The copy that the incoming write replaced. Set only if that write had already expired on arrival. */
   readonly superseded: Copy | undefined;
 }
 
@@ -238,7 +241,7 @@ function instead(node: SimNode, copy: Copy): string {
   );
 }
 
-/** A mismatch between replicas. The invariant depends on whether a member or a transient differs. */
+/** A mismatch between replicas. Members and transients are reported under different invariants. */
 interface Difference {
   readonly invariant: InvariantName;
   readonly detail: string;

@@ -146,7 +146,7 @@ function listsAll(node: SimNode, ids: ReadonlySet<string>): boolean {
 interface IdleCluster {
   /** Number of running members. */
   readonly nodes: number;
-  /** Number of older nodes among them. */
+  /** How many of the running members are older nodes. */
   readonly legacy: number;
   /** Number of processes that have exited. */
   readonly gone: number;
@@ -157,10 +157,10 @@ interface IdleCluster {
   readonly syncIntervalMs: number;
 }
 
-/** After an update, extra syncs follow at 1, 3, 7 and 15 s. The normal rate is one per interval. */
+/** Number of extra syncs after a membership update. They follow at 1, 3, 7 and 15 s. */
 const HURRIED_SYNCS = 4;
 
-/** Unresponsive seeds are retried with a backoff that doubles from 0.5 s to 4 s. */
+/** Maximum retries of an unresponsive seed per sync interval. The backoff doubles from 0.5 s to 4 s. */
 const SEED_ROUNDS_PER_INTERVAL = 18;
 /** An isolated node retries its seeds as often as every 0.25 s. */
 const LONE_ROUNDS_PER_INTERVAL = 120;
@@ -169,13 +169,16 @@ const LONE_ROUNDS_PER_INTERVAL = 120;
 const MENTIONS_PER_INTERVAL = 4;
 
 /**
- * Replicas that can't become equal run one session per second while repair is urgent. That lasts for 15 s plus 15
- * futile attempts. Each session takes four requests.
+ * Maximum number of anti-entropy sessions between replicas that can't become equal. They run one session per second for
+ * 15 s, and back off after 15 more futile attempts.
  */
 const VAIN_SESSIONS = 15 + 19;
 const REQUESTS_OF_A_SESSION = 4;
 
-/** The network drops anything slower than this, so an older request must have been queued at the receiving machine. */
+/**
+ * The longest time that a request can spend on the network. An older request must have been waiting in the receiving
+ * machine's queue.
+ */
 const LONGEST_WAY_MS = 10_000;
 
 /**
@@ -273,11 +276,13 @@ export interface AtRestOptions {
   readonly replicas?: 'equal' | 'complete' | 'unclaimed';
   /** How long member tables may take to converge. Defaults to `convergenceBoundOf`. */
   readonly withinMs?: number;
-  /** How long replicas may then take to become equal. Defaults to `EQUAL_WITHIN_MS`. */
+  /**
+   * How long replicas may take to become equal after the member tables have converged. Defaults to `EQUAL_WITHIN_MS`.
+   */
   readonly equalWithinMs?: number;
 }
 
-/** One repair interval. */
+/** By default, replicas get one repair interval to become equal. */
 export const EQUAL_WITHIN_MS = 10_000;
 
 /** Interval between comparisons while waiting for replicas to become equal. */
@@ -285,13 +290,13 @@ const LOOK_MS = 250;
 
 /** Measurements taken while a world came to rest. Times are in virtual milliseconds. */
 export interface AtRestReport {
-  /** Time from the call until every node listed exactly the running members. */
+  /** Time until every node listed exactly the running members, counted from the call to `atRest`. */
   readonly convergedAfterMs: number;
-  /** Time from the call until every transient was attached as well. */
+  /** Time until every transient was attached, counted from the call to `atRest`. */
   readonly attachedAfterMs: number;
-  /** Further time until all replicas were equal, or 0 if that wasn't checked. */
+  /** Time spent waiting for the replicas to become equal, or 0 if they weren't compared. */
   readonly equalAfterMs: number;
-  /** Further time until all earlier writes and messages had finished. */
+  /** Time spent waiting for pending writes and messages to finish. */
   readonly quietAfterMs: number;
   /** Measured at rest. Includes both requests and responses. */
   readonly messagesPerNodeSecond: number;
@@ -308,7 +313,7 @@ export interface RestParts {
 }
 
 /**
- * How long a write can stay active beyond its timeout, on any kind of node. It may first wait for seeds and then be
+ * How long a write can stay active beyond its timeout. It may first have to wait for the seeds, and may then be
  * forwarded.
  */
 const WRITE_GRACE_MS = 7000;

@@ -24,13 +24,13 @@ interface Search {
   /** World time at which `isIsolated` last changed. */
   sinceMs: number;
   isIsolated: boolean;
-  /** World time by which the join requests that were in flight at `sinceMs`, and their follow-ups, have finished. */
+  /** World time by which any round of join requests that was running at `sinceMs` must be over. */
   clearMs: number;
   /** Join requests in flight, each with the time at which its seed was first contacted. */
   readonly open: Map<Post, number>;
   /**
-   * For the last finished join request: when it finished, its seed, and when that seed was first contacted. In world
-   * time.
+   * These three fields describe the last join request that finished: its end time, its seed, and when that seed was
+   * first contacted. Times are in world time.
    */
   lastSettledMs: number;
   lastSeed: HostPort | undefined;
@@ -76,8 +76,7 @@ export class SeedsAreAskedInTurn implements Invariant {
     const node = this.#askerOf(post);
     if (node === undefined) return;
     const search = this.#of(node);
-    // When the last member disappears, the new cycle sends its first request before observers are notified of the
-    // change.
+    // Check for isolation here too. A node that loses its last peer contacts a seed before observers learn of the loss.
     this.#turn(node, search, node.core.gossip.members.live().length === 0);
     const settledMs = this.#world.elapsedMs - longestRoundMs(node);
     if (search.isIsolated && search.clearMs <= this.#world.elapsedMs) this.#checkSingleFlight(node, post, search);
@@ -101,7 +100,8 @@ export class SeedsAreAskedInTurn implements Invariant {
   }
 
   #checkSingleFlight(node: SimNode, post: Post, search: Search): void {
-    // A node without seeds has no cycle. It immediately tries all addresses at which members just stopped.
+    // A node without seeds has no recovery cycle. Instead, it contacts the addresses of all recently stopped members at
+    // once.
     if (node.omega === undefined && node.config.peers.length === 0) return;
     const { open, sinceMs } = search;
     const nowMs = this.#world.elapsedMs;
@@ -126,8 +126,8 @@ export class SeedsAreAskedInTurn implements Invariant {
   }
 
   /**
-   * A round tries the next seed as soon as the previous request finishes. So if no request is open or just finished, no
-   * round is running.
+   * Records that the node became isolated or stopped being isolated. A round of join requests may still be running if a
+   * request is open or has just finished.
    */
   #turn(node: SimNode, search: Search, isIsolated: boolean): void {
     if (search.isIsolated === isIsolated) return;
@@ -155,7 +155,10 @@ function isRepeated({ to }: Post, { lastSeed, lastSettledMs }: Search, nowMs: nu
   return lastSettledMs === nowMs && lastSeed !== undefined && sameHostPort(lastSeed, to);
 }
 
-/** A round may contact each seed twice (see `raiseAbove`). */
+/**
+ * Returns the longest time that a round of join requests can take. A round may contact each seed twice (see
+ * `raiseAbove`).
+ */
 function longestRoundMs({ config, omega }: SimNode): number {
   const seeds = omega === undefined ? config.peers.length : MOST_ROOTS;
   return (2 * seeds + 1) * SEND_TIMEOUT_MS;

@@ -10,7 +10,7 @@ import { readFrame } from './wire.js';
 /** One process's sockets, grouped by handshake state. */
 interface Sockets {
   /**
-   * Open links on which the process sent a hello: `greeted` until it gets an answer, and `welcomed` after a welcome.
+   * Open links on which the process sent a hello. A link moves from `greeted` to `welcomed` when the welcome arrives.
    */
   greeted: SimLink[];
   welcomed: SimLink[];
@@ -26,7 +26,7 @@ interface Sockets {
  */
 export class TreeWatch implements WorldObserver {
   readonly #cast: Cast;
-  /** Bounded by the number of processes in the run. */
+  /** Each process's sockets. Bounded by the number of processes in the run. */
   readonly #sockets = new WeakMap<SimNode, Sockets>();
 
   constructor(cast: Cast) {

@@ -28,7 +28,7 @@ export interface WireMessage {
   readonly dead: readonly Death[];
   /** The writes in a batch. */
   readonly puts: readonly WireMessage[];
-  /** Members that the attached updates report as left or removed, up to a given incarnation. */
+  /** Members that have left or were removed, according to the message's membership updates. */
   readonly gone: readonly Departure[];
 }
 

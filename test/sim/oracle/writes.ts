@@ -36,7 +36,7 @@ export class ValuesAreGenuine implements Invariant {
  */
 export class VersionsAreNames implements Invariant {
   readonly #world: World;
-  /** By key and version. Bounded by the number of writes in the run. */
+  /** Indexed by key and version. Bounded by the number of writes in the run. */
   readonly #writes = new Map<string, WriteOperation>();
 
   /** Writes that have been offered to at least one store. */
@@ -75,8 +75,8 @@ export class VersionsAreNames implements Invariant {
 
 /**
  * Checks that a value written in one enclave is never stored in another. Sending it to another enclave is a violation
- * only if the sender can't have been misled: just one node has ever run at that address, and that node was never in the
- * value's enclave.
+ * too, unless the sender may have had outdated information. That is possible if several nodes have used the address, or
+ * if the receiver was once in the value's enclave.
  */
 export class EnclavesKeepTheirData implements Invariant {
   readonly #world: World;
@@ -154,16 +154,16 @@ export class OnceIsEnough implements Invariant {
   }
 
   offered({ node, entry, outcome, write }: Sighting): void {
-    // Local client writes don't arrive in a message. A write that loses to a newer version changes nothing, however
-    // often it arrives.
+    // Only track writes that arrived in a gossip message and were stored. A write that loses to a newer version changes
+    // nothing, so it may arrive any number of times.
     if (write === undefined || write.isConditional || write.host === node || outcome !== 'stored') return;
     const idStart = `hlc.${entry.version.ms}.${entry.version.logical}.`;
     this.#offered.set(entry.key, { node, write, idStart, atMs: this.#world.elapsedMs });
   }
 
   /**
-   * Attributes to a message whatever was stored while it was handled. Repair may deliver the same write too, which
-   * doesn't count as a repeat.
+   * Matches the writes in a message with the entries that were stored while the node handled it. A write that repair
+   * delivers again doesn't count as a duplicate.
    */
   taken({ request }: Exchange, by: Machine, { status }: HostAnswer): void {
     const node = this.#cast.at(by);
@@ -180,7 +180,7 @@ export class OnceIsEnough implements Invariant {
     const offered = this.#offered.get(key);
     const nowMs = this.#world.elapsedMs;
     if (offered?.node !== node || offered.atMs !== nowMs) return;
-    // A child's write of the same key may have arrived in the same millisecond.
+    // Check the message id, because a child may have written the same key in the same millisecond.
     if (isOurs(offered.write.host) && !messageId.startsWith(offered.idStart)) return;
     const applied = this.#applied.of(node);
     const atMs = applied.get(messageId);

@@ -6,7 +6,10 @@ import { type Cluster, isUp, type Seat, seatName } from './cluster.js';
 import { arrivalMs, between, chance, pick } from './drawn.js';
 import { CUTS, type Episode, type Fault, type FaultSite, LINK_FAULTS, LinkLayers } from './link-faults.js';
 
-/** Most clock jumps are typical of well-maintained machines. A few may exceed `MAX_CLOCK_SKEW_MS` (60 s). */
+/**
+ * Most clock jumps are small, as on well-maintained machines. A few are large and may exceed `MAX_CLOCK_SKEW_MS` (60
+ * s).
+ */
 const SMALL_SKEW_MS = 5000;
 const LARGE_SKEW_MS = 90_000;
 const LARGE_SKEW_SHARE = 0.1;
@@ -157,8 +160,8 @@ export interface BuggifyOptions {
 }
 
 /**
- * How long member tables may take to converge after random faults. This is twice the interval at which isolated nodes
- * and unanswered seeds are retried. The slowest of 1,700 runs took 34 s, with three times as many faults.
+ * How long member tables may take to converge after random faults. This is twice the retry interval for isolated nodes
+ * and unresponsive seeds. In 1,700 runs at three times the usual fault rate, the slowest took 34 s.
  */
 export const AFTER_FAULTS_MS = 60_000;
 

@@ -16,8 +16,8 @@ const HOUR_MS = 60 * MINUTE_MS;
 const SIZES = [1, 2, 3, 4, 5, 8] as const;
 
 /**
- * The initial limit on claim lifetimes, which no claim here exceeds. After a majority is lost, no conditional write is
- * decided for this long.
+ * The initial limit on claim lifetimes. No claim in these scenarios lasts longer. After a majority of the voters is
+ * lost, conditional writes are blocked for this long.
  */
 const LONGEST_CLAIM_MS = MINUTE_MS;
 
@@ -25,8 +25,8 @@ const LONGEST_CLAIM_MS = MINUTE_MS;
 const SOON_MS = 60 * SECOND_MS;
 
 /**
- * These scenarios only cut links silently. If all peers refused a restarted node's connections, the node would assume
- * they had exited and start its own cluster, which would know nothing of their decisions.
+ * These scenarios cut links by dropping traffic, never by refusing connections. A restarted node that is refused by all
+ * its peers assumes that they have exited. It would then start a new cluster that knows none of their decisions.
  */
 const CUTS = ['silent'] as const;
 

@@ -40,7 +40,7 @@ interface ClusterOptions {
  */
 export class Cluster {
   readonly world: World;
-  /** Bounded by the number of nodes that the scenario adds. */
+  /** One seat for each node that the scenario has added. */
   readonly seats: Seat[] = [];
   /** All seats share this array, so earlier nodes also know the seeds that are added later. */
   readonly #seeds: HostPort[] = [];

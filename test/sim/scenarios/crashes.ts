@@ -3,7 +3,10 @@ import { between } from './drawn.js';
 import type { Scenario } from './scenario.js';
 import { expectStatus, Workload } from './workload.js';
 
-/** A killed process is probed immediately because its connections close, and then twice more, one period apart. */
+/**
+ * Time allowed to detect a crash. The first probe is sent as soon as the connections close, and two more follow, one
+ * period apart.
+ */
 const CRASH_DETECTED_MS = 4000;
 
 const ALL_TOGETHER_MS = 15_000;
@@ -136,9 +139,9 @@ export const returnBehind: Scenario = {
 };
 
 /**
- * A node returns twice with its clock behind, and each time picks an incarnation just above the one its seed reports.
- * The second time, the seed has missed the first return. The node therefore picks the same incarnation that has already
- * said goodbye to everyone else.
+ * A node restarts twice with its clock behind. Each time, it picks an incarnation just above the one that its seed
+ * reports. The second seed has missed the first restart, so the node picks the same incarnation again. All other nodes
+ * have already received a goodbye for that incarnation.
  */
 export const returnCollides: Scenario = {
   name: 'return-collides',
@@ -149,13 +152,13 @@ export const returnCollides: Scenario = {
     if (deaf === undefined || other?.node === undefined || gone?.node === undefined) return;
     world.kill(gone.node);
     world.jumpClock(gone.node, -BEHIND_MS);
-    // One seed misses the first return.
+    // Cut off one seed, so that it misses the first restart.
     const others = cluster.seats.filter((seat) => seat !== deaf);
     world.network.partition([[cluster.machine(deaf)], others.map((seat) => cluster.machine(seat))]);
     cluster.start(gone);
     await world.run(10_000);
     await cluster.leave(gone);
-    // At the second return, only that seed is available.
+    // For the second restart, only the seed that was cut off is available.
     world.network.heal();
     world.kill(other.node);
     cluster.start(gone);

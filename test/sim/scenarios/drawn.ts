@@ -142,9 +142,8 @@ class OldNodes {
 }
 
 /**
- * Injects every kind of fault in quick succession, so that recoveries are interrupted by new faults. With older nodes,
- * member tables only have to converge, without the tighter deadline, because older nodes keep announcing dead nodes
- * until their own pings fail.
+ * Injects every kind of fault in quick succession, so that recoveries are interrupted by new faults. Runs with older
+ * nodes get more time to converge, because older nodes keep announcing dead nodes until their own pings fail.
  */
 export const rough: Scenario = {
   name: 'rough',

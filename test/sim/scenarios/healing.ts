@@ -7,7 +7,7 @@ import { reached } from './cluster.js';
 import { arrivalMs, between, chance, pick, wholeBetween } from './drawn.js';
 import type { Scenario } from './scenario.js';
 
-/** Longer than any consent remains valid. */
+/** A manager's consent always expires within this time. */
 const CONSENT_MS = 3000;
 
 interface Consent {
@@ -31,8 +31,8 @@ function watchManagers(world: World, managers: SimManagers, coolDownMs: number):
 }
 
 /**
- * Checks that a manager never steps down for a node that took its slot later, unless the manager was replaced while it
- * was away. The other node may have exited since.
+ * Checks that when two managers share a slot, the one that took it first never steps down. The exception is a manager
+ * that was replaced while it was away.
  */
 function watchSeniority(world: World, managers: SimManagers): void {
   const endedMs = new Map<SimHost, number>();
@@ -63,9 +63,8 @@ function hasSteppedDown({ id, core }: SimNode): boolean {
 }
 
 /**
- * Checks that a majority never consents to starting the same slot twice within one cool-down. The exception is a
- * partition in which both sides have restored the group: slots then have two holders, and each side has its own
- * majority.
+ * Checks that a majority never consents to two starts for the same slot within one cool-down. The exception is a
+ * partition in which both sides have restored the group, because each side then has its own majority.
  */
 function watchConsents(world: World, managers: SimManagers, coolDownMs: number): void {
   const startedMs = new Map<SimHost, number>();
@@ -86,7 +85,10 @@ function watchConsents(world: World, managers: SimManagers, coolDownMs: number):
       world.violated('a majority consents to a slot only once per cool-down', `L${place}, by ${by.id}`);
     },
   };
-  /** Whether `giver` was already running when another holder of its slot consented to the rival start. */
+  /**
+   * Whether `giver`'s slot had two managers at the time of the rival start, and the other manager consented to that
+   * start.
+   */
   const wasThereTwice = (giver: SimNode, rival: Agreed): boolean =>
     rival.givers.some((other) => other !== giver && placeOf(other) === placeOf(giver)) &&
     (startedMs.get(giver) ?? 0) <= rival.atMs;
@@ -99,7 +101,10 @@ const HOUR_MS = 60 * MINUTE_MS;
 const HEAL_AFTER_MS = 10 * SECOND_MS;
 const FAULT_EVERY_MS = 15 * SECOND_MS;
 
-/** Worst case: one hung start, followed by seven slots started one after another. */
+/**
+ * Time allowed to restore the group. In the worst case, one start hangs and then seven managers start one after
+ * another.
+ */
 const COMPLETE_MS = 5 * MINUTE_MS;
 const SETTLED_MS = 2 * MINUTE_MS;
 
@@ -109,7 +114,7 @@ class Trouble {
   readonly #root: SimNode;
   readonly #managers: SimManagers;
   readonly #rng: Rng;
-  /** Bounded by the number of nodes in the run. */
+  /** Nodes that were sent SIGTERM, including paused nodes that haven't handled it yet. */
   readonly #toLeave = new Set<SimNode>();
   #isOver = false;
 
@@ -144,7 +149,7 @@ class Trouble {
 
   #injectFault(): void {
     const rng = this.#rng;
-    // A manager that was replaced while paused may still be running, but it has been removed and can't restore the
+    // Skip removed managers. A manager that was replaced while paused may still be running, but it can't restore the
     // group.
     const { tombstones } = this.#root.core.gossip.members;
     const live = this.#managers.live.filter(
@@ -200,8 +205,8 @@ function described({ live, name }: SimManagers): string {
 }
 
 /**
- * Like most real clusters, this one has a node that is not a manager. If every original manager has been replaced, the
- * two sides of a partition find each other through that node.
+ * Like most real clusters, this one includes a node that is not a manager. That node lets the two sides of a partition
+ * find each other, even after every original manager has been replaced.
  */
 export const healing: Scenario = {
   name: 'healing',

@@ -15,8 +15,8 @@ const DAY_S = 86_400;
 export const NEXT_IS_SAFE = 'conditional writes keep working after a stop that `next` allowed';
 
 /**
- * Injects one fault at a time and, like a careful operator, waits for `next` to approve before the following one. The
- * cluster therefore never loses its data or its voters, so every wrong answer is a bug.
+ * Injects one fault at a time. Like a careful operator, it waits until the `next` check reports that another node may
+ * stop. The cluster therefore never loses its data or its voters, so every wrong answer is a bug.
  */
 class Disturber {
   readonly #world: World;
@@ -41,7 +41,7 @@ class Disturber {
     await this.untilNextSaysYes();
   }
 
-  /** Cuts off a node that stores one-day values while short-lived values overwrite them. */
+  /** Writes values with a one-day TTL, cuts off one node, and then overwrites the values with short-lived ones. */
   async absence(): Promise<void> {
     const { contenders } = this.#world;
     const [member, ...others] = this.#shuffled();
@@ -55,11 +55,12 @@ class Disturber {
       await this.#write(node, key, wholeBetween(this.#rng, 1, 40), true);
       if (chance(this.#rng, 0.3)) await this.#answer((onAnswer) => contenders.delete(node, key, undefined, onAnswer));
     }
-    // With one of three members away, the other two must not be restarted.
+    // Restart the connected members only if there are more than two, so that the cluster keeps its majority.
     const staying = this.#members.filter((seat) => seat !== away);
     for (const seat of staying.length > 2 && chance(this.#rng, 0.7) ? staying : []) {
       await this.#restart([seat]);
-      // `next` refuses while a member is away, so wait for readiness plus a margin instead.
+      // The `next` check fails while a member is cut off. Instead, wait until the node is ready and then a little
+      // longer.
       await reached(this.#world, 'a restarted node is ready', () => nodeOf(seat).isReady, 60 * SECOND_MS);
       await this.#world.run(5 * SECOND_MS);
     }

@@ -16,7 +16,7 @@ export interface FaultSite {
   readonly others: readonly Machine[];
   /** The ways in which links may be cut. */
   readonly cuts: readonly Path[];
-  /** Fraction of link faults that last longer than the protocol's intervals. */
+  /** Fraction of link faults that last 20 to 60 s instead of up to 20 s. */
   readonly longLinkShare: number;
   /** Stopped processes that are waiting for a restart. Bounded by the number of episodes. */
   readonly returning: Set<SimNode>;
@@ -24,7 +24,7 @@ export interface FaultSite {
 
 /** A fault in progress. */
 export interface Episode {
-  /** For the event log. */
+  /** Describes the fault in the event log. */
   readonly text: string;
   readonly lastsMs: number;
   /** Undoes the fault. Called once, when the episode ends or all faults are stopped. */
@@ -46,7 +46,7 @@ interface LinkChange {
  */
 export class LinkLayers {
   readonly #network: Network;
-  /** Oldest first. Bounded by the number of concurrent faults. */
+  /** The active faults' changes, oldest first. Bounded by the number of concurrent faults. */
   readonly #layers = new Set<readonly LinkChange[]>();
 
   constructor(network: Network) {
@@ -76,7 +76,7 @@ export class LinkLayers {
 
 const SHORT_MS = [1000, 20_000] as const;
 
-/** Long enough to outlast recovery and topology sync, which run every 30 s. */
+/** Duration range for long faults, which can outlast the 30 s recovery and topology sync intervals. */
 const LONG_MS = [20_000, 60_000] as const;
 
 export const CUTS: readonly Path[] = ['silent', 'silent', 'refused', 'reset'];

@@ -14,14 +14,14 @@ interface Deposit {
   readonly write: WriteOperation;
   /** Running processes that have the write. */
   readonly holders: Set<SimHost>;
-  /** Holders that have exited since the write was last on every running node, or since it was written. */
+  /** Number of processes that had the write and exited. Reset whenever all running nodes have the write. */
   lost: number;
 }
 
 /**
- * Tracks which processes have each acknowledged write, so that a scenario only crashes nodes when the quorum can
- * tolerate it. A crash is tolerable if every acknowledged write has lost fewer than half of its holders, counted since
- * the write was last on every running node (or since it was written). Each key must be written only once.
+ * Tracks which processes have each acknowledged write, so that a scenario can skip crashes that might lose a write. A
+ * crash is safe if every write keeps a majority of its copies. The count of lost copies is reset whenever all running
+ * nodes have the write. Each key must be written only once.
  */
 class Custody implements WorldObserver {
   readonly #world: World;

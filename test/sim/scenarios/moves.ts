@@ -25,7 +25,7 @@ interface Place {
 
 /** Runs random migrations between nodes while injecting faults. */
 export class Movers {
-  /** Bounded by the number of nodes in the run. */
+  /** One entry for each machine in the run. */
   readonly places: Place[] = [];
   readonly #world: World;
   readonly #rng: Rng;
@@ -141,8 +141,8 @@ function leftOver(movers: Movers): string | undefined {
 }
 
 /**
- * Returns the sources that handed off their data themselves. If a source is gone during a partition, two nodes may each replace
- * it, and both remain members.
+ * Returns the migrated nodes that handed off their data themselves. Other migrations are left out, because during a
+ * partition two nodes may each replace the same dead node.
  */
 function givenPlaces({ nodes: [node] }: Movers): readonly string[] {
   const done = node?.core.moves.all().filter(({ state }) => state === 'done') ?? [];

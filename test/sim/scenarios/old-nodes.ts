@@ -8,7 +8,9 @@ import { expectStatus, Workload } from './workload.js';
 
 const MINUTE_MS = 60_000;
 
-/** repram-node learns of older nodes by SYNC and probes them immediately, but older nodes ping only every 30 s. */
+/**
+ * Time allowed for the member lists to become correct. Older nodes need the longest, because they ping only every 30 s.
+ */
 const ALL_TOGETHER_MS = 35_000;
 
 export const oldAndNew: Scenario = {
@@ -41,7 +43,10 @@ const CALM_PER_NODE_SECOND = 5;
 const STORM_BEGINS_MS = 35_000;
 const OBSERVED_MS = 20_000;
 
-/** Two older nodes that know fewer peers than the replication factor requires answer each other's SYNCs forever. */
+/**
+ * Two older nodes answer each other's SYNCs forever. This happens if they know too few peers for the replication
+ * factor.
+ */
 export const oldStorm: Scenario = {
   name: 'old-storm',
   summary: '2 older nodes with too few peers flood each other with SYNCs; the current node does not join in',

@@ -5,14 +5,17 @@ import { Cluster, reached, running, type Seat } from './cluster.js';
 import type { Scenario } from './scenario.js';
 import { ANSWERED_MS, expectStatus } from './workload.js';
 
-/** Dead members are retried at one per second. Seeds are retried within 4 s, and at least every 30 s. */
+/**
+ * Time allowed for the nodes to find each other again. They retry one dead member per second, and each seed at least
+ * every 30 s.
+ */
 const ALL_TOGETHER_MS = 35_000;
 
 const MINUTE_MS = 60_000;
 
 /**
- * If all peers are unresponsive, a node suspects its own link and evicts them later: after 27 periods, each four times
- * as long as usual.
+ * Time allowed for an isolated node to evict its peers. If no peer answers, the node assumes that its own link is at
+ * fault. It then waits 27 probe periods, each four times as long as usual.
  */
 export const ALONE_MS = 115_000;
 
@@ -55,15 +58,15 @@ export const isolationOfOne: Scenario = {
 
 const TWO_HALVES_MS = 300_000;
 
-/** A lost member is retried every 10 s, with jitter. */
+/** Time allowed for the two halves to reunite. A lost member is retried about every 10 s. */
 const ONE_CLUSTER_MS = 15_000;
 
-/** The halves compare their data as soon as they reconnect. */
+/** Time allowed for the replicas to become equal. The two halves compare their data as soon as they reconnect. */
 const EQUAL_MS = 10_000;
 
 const TTL_SECONDS = 3600;
 
-/** Each half writes keys of its own, and keys that the other half also writes. */
+/** Each half of the cluster writes some keys of its own and some keys that both halves share. */
 const OWN_KEYS = 50;
 const SHARED_KEYS = 50;
 const PAUSE_MS = 20;

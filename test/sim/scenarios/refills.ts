@@ -14,7 +14,7 @@ const ANSWERED_MS = 6000;
 const JOINER_HAS_ALL_MS = 20_000;
 const RESTARTED_HAS_ALL_MS = 10_000;
 
-/** Shorter than a probe period. */
+/** How long the node is down. This is shorter than a probe period. */
 const AWAY_MS = 100;
 
 const NOTICED_MS = 4000;
@@ -140,7 +140,10 @@ export const lastCopies: Scenario = {
   },
 };
 
-/** One member accepts everything immediately, but the leaving node must not rely on that single copy. */
+/**
+ * One peer accepts the leaving node's data immediately. The leaving node must still wait for the slow peer, because one
+ * copy isn't enough.
+ */
 export const lossAfterLeaving: Scenario = {
   name: 'loss-after-leaving',
   summary:

@@ -18,7 +18,7 @@ const CONFIG: Partial<NodeConfig> = { pingIntervalMs: 30_000, pingTimeoutMs: 500
 
 const TOLD_EVERY_MS = MINUTE_MS;
 
-/** Stops just before the tombstone expires, a day after the removal. */
+/** The scenario ends just before the tombstone expires, which happens a day after the removal. */
 const PLAYED_MS = 24 * HOUR_MS - 10 * MINUTE_MS;
 
 const EVICTED_MS = 15 * MINUTE_MS;
@@ -48,7 +48,7 @@ class Rumours {
     if (!this.#runs) return;
     const { id, address, port, httpPort, enclave } = this.#ghost;
     const withoutIncarnation = { id, address, port, httpPort, enclave };
-    // The older node then includes it in its SYNCs and join responses until its own pings fail.
+    // Tell the older node about the removed node. It will keep announcing that node until its own pings fail.
     this.#impostor.tellOf(this.#old, withoutIncarnation, id);
     for (const node of this.#world.nodes) {
       this.#impostor.tellOf(node, withoutIncarnation, this.#old.id);
@@ -60,8 +60,8 @@ class Rumours {
 }
 
 /**
- * The oracle checks that no node lists the removed node again. Besides the rumours, one node is cut off during the
- * death and removal, one restarts, and two join later, one of them through the older node.
+ * The oracle checks that no node lists the removed node again. To make that harder, one node is cut off during the
+ * removal and another restarts. Two more nodes join later, one of them through the older node.
  */
 export const removedForADay: Scenario = {
   name: 'removed-for-a-day',

@@ -10,7 +10,10 @@ const NODES = 7;
 /** Lifetime of a root list. Some lists expire before the next one is published. */
 const LIFETIME_S = 600;
 const FOUND_MS = 35_000;
-/** A node with peers fetches a newer list after 90% of the old list's lifetime, and then contacts the new roots. */
+/**
+ * Time allowed for the nodes to connect through a new root list. A node that has peers fetches the new list only after
+ * 90% of the old list's lifetime.
+ */
 const CONNECTED_MS = 1000 * LIFETIME_S + 60_000;
 /** Maximum clock error. Smaller than the grace period for using a cached list after it expires. */
 const OFF_MS = 240_000;

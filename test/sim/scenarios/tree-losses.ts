@@ -13,10 +13,13 @@ const ROAMING = 4;
 /** A child finds a new parent within this time after a goodbye or a closed socket. */
 const MOVED_MS = 1000;
 
-/** A child that finds no parent retries a second later. */
+/** Time allowed to find a parent at startup. A child that finds none retries a second later. */
 const FOUND_MS = 3000;
 
-/** A child abandons an unresponsive parent after 10 s, and finds the next one within two search steps. */
+/**
+ * Time allowed to replace an unresponsive parent. A child gives up on it after 10 s, and then needs a moment to find
+ * another.
+ */
 const SILENT_MS = 12_000;
 
 /** After 30 s without a parent, the backoff between search rounds can be a full minute. */
@@ -34,7 +37,7 @@ class Losses {
   readonly #world: World;
   readonly #oracle: Oracle;
   readonly #cluster: Cluster;
-  /** One transient per substrate that has only that substrate as its seed. */
+  /** For each substrate, a transient that knows no other seed. */
   readonly #loyal: readonly Seat[];
   /** Writes to verify at the end of the scenario. Bounded by the number of failures and transients. */
   readonly #probes: WriteOperation[] = [];

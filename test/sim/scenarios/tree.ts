@@ -9,9 +9,7 @@ import type { Scenario } from './scenario.js';
 import { CHECKS } from './traps/support.js';
 import { expectStatus, Workload } from './workload.js';
 
-/**
- * Names of the checks that tree scenarios make in addition to the oracle's. A violation reports one as its `invariant`.
- */
+/** Names of the extra checks that the tree scenarios make. A violation reports the name in its `invariant` field. */
 export const TREE_CHECKS = {
   attached: 'all transients attach in time',
   moves: 'after a goodbye, a child switches parents before its socket closes',
@@ -44,7 +42,10 @@ export function childrenOf({ transients }: Cluster, oracle: Oracle, parent: SimN
 const FOREIGN = 2;
 const HOME = 'second';
 
-/** A parent lists its members in the welcome message, and announces new members shortly after learning of them. */
+/**
+ * Time allowed for a transient to move to a parent in its own enclave. It learns of such a parent from its current one,
+ * either in the welcome message or in a later update.
+ */
 const HOMEWARD_MS = 2000;
 
 /** A child abandons an unresponsive parent after 10 s. */
@@ -101,7 +102,7 @@ const CROWD = 300;
 const ATTACHED_MS = 3000;
 const WATCHED_MS = 30_000;
 
-/** A survivor may have up to this multiple of its fair share of children. */
+/** After a parent is lost, each remaining parent may have at most this many times the average number of children. */
 const UNEVEN = 1.2;
 
 export const treeCrowd: Scenario = {
@@ -179,8 +180,8 @@ export const treeRough: Scenario = drawn(
 );
 
 /**
- * With one enclave, the substrates may have barely enough room for the transients. With two, they always have plenty,
- * because a transient that is forced into another enclave runs no anti-entropy.
+ * Builds a random cluster with transients. With one enclave, the substrates may have barely enough slots. With two
+ * enclaves there are always plenty, because a transient that attaches outside its enclave runs no anti-entropy.
  */
 function drawTree(world: World): Cluster {
   const rng = world.fork('tree');
@@ -199,7 +200,10 @@ function drawTree(world: World): Cluster {
   return cluster;
 }
 
-/** Latency between substrates, so that a child reaches its parent sooner than the seeds do. */
+/**
+ * Latency between substrates. It is high so that a child reaches a restarted parent before the seeds can answer that
+ * parent.
+ */
 const FAR_MS = 200;
 
 const PARENT_FOUND_MS = 5000;

@@ -117,8 +117,8 @@ export const ANSWERED_MS = 6000;
 const TTL_SECONDS = 600;
 
 /**
- * Writes once on each node, and reports a violation unless every write returns `status`. `when` is also part of the
- * keys.
+ * Writes once on each node, and reports a violation unless every write returns `status`. `when` labels the keys and the
+ * violation.
  */
 export async function expectStatus(
   world: World,

@@ -68,7 +68,7 @@ export class SimConnections implements PeerLink {
   readonly #peer: Machine;
   readonly #mayDial: boolean;
   readonly #queues: Readonly<Record<Lane, Pending[]>> = { bulk: [], control: [], replica: [], join: [] };
-  /** Oldest first, which is also the order of reuse. At most `LANE_CONNECTIONS` per lane. */
+  /** The connections of each lane, at most `LANE_CONNECTIONS` each. The oldest come first and are reused first. */
   readonly #slots: Readonly<Record<Lane, Slot[]>> = { bulk: [], control: [], replica: [], join: [] };
   #requests = 0;
   #bytes = 0;
@@ -96,7 +96,9 @@ export class SimConnections implements PeerLink {
     return this.#opened;
   }
 
-  /** Reflects the process currently at that address, which may be replaced before the request arrives. */
+  /**
+   * Whether the process now at the peer's address accepts CBOR. That process may be replaced before a request arrives.
+   */
   get takesCbor(): boolean {
     return this.#opened > 0 && this.#peer.listener?.takesCbor === true;
   }
@@ -201,8 +203,8 @@ export class SimConnections implements PeerLink {
   }
 
   /**
-   * Closing a connection takes a moment, so queued requests that are cancelled at the same instant don't open new
-   * connections.
+   * Fails a request and closes its connection. Closing takes a moment, so queued requests that are cancelled at the
+   * same instant don't open new connections.
    */
   #giveUp(pending: Pending, failure: SendOutcome): void {
     const { lane } = pending.request;

@@ -37,7 +37,7 @@ type Open<Operation> = { -readonly [Field in keyof Operation]: Operation[Field] 
  */
 export class Contenders {
   readonly #world: World;
-  /** Bounded by the length of the run. */
+  /** All recorded operations. Bounded by the length of the run. */
   readonly #operations: RegisterOperation[] = [];
   /** Maps the tag of each stored entry to its value. Bounded by the number of writes in the run. */
   readonly #values = new Map<string, string>();
@@ -96,7 +96,7 @@ export class Contenders {
     node.process.input(async () => {
       const hadVoters = hasVoters(this.#world);
       const outcome = await node.readOnQuorum(key);
-      // Decisions can be lost when a majority of the voters is gone, so such a read isn't recorded.
+      // Don't record the read if a majority of the voters was gone, because decisions may have been lost.
       if (!hadVoters || !hasVoters(this.#world)) return onAnswer?.({ outcome: 'undone' });
       if (outcome.kind !== 'found' && outcome.kind !== 'absent') return onAnswer?.({ outcome: 'undone' });
       const entry = outcome.kind === 'found' ? outcome.entry : undefined;

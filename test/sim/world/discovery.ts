@@ -36,7 +36,7 @@ export class Discovery {
   /** Machines that can't reach DNS. Bounded by the number of machines in the run. */
   readonly cutOff = new Set<Machine>();
   readonly #rng: () => Rng;
-  /** In order of publication. Bounded by the length of the run. */
+  /** The published lists, oldest first. Bounded by the length of the run. */
   readonly #published: string[] = [];
   readonly #genuine = new Set<string>();
   /** Each machine's disk, which survives process restarts. */
@@ -44,7 +44,7 @@ export class Discovery {
   #drawn: Rng | undefined;
   #newestS = 0;
 
-  /** @param rng called on first use */
+  /** @param rng returns the random generator; called only when it is first needed */
   constructor(rng: () => Rng) {
     this.#rng = rng;
   }

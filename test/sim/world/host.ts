@@ -55,7 +55,10 @@ export interface WriteOperation {
   status: PutStatus | undefined;
   /** The version that the origin stored. Undefined until then, and always for older nodes. */
   version: Version | undefined;
-  /** The versions of earlier attempts. The origin repeats a write that would be lost, but only while the client waits. */
+  /**
+   * The versions of earlier attempts. The origin may retry a write with a new version while the client is still
+   * waiting.
+   */
   readonly formerVersions: Version[];
   /** When the origin's copy expires. */
   expiresAtMs: number | undefined;
@@ -71,7 +74,7 @@ export interface ReadOperation {
 
 /** Simulated clients. Every value they write is unique, so a read identifies the write that it saw. */
 export class Clients {
-  /** By value. Bounded by the length of the run. */
+  /** All writes, keyed by their value. Bounded by the length of the run. */
   readonly writes = new Map<string, WriteOperation>();
   readonly #clock: VirtualClock;
   readonly #observer: WorldObserver;

@@ -167,7 +167,7 @@ export type Override = Partial<Conditions>;
  * whole network, the two machines, and the link itself.
  */
 export class Links {
-  /** Bounded by the number of machines in the run. The other maps are bounded by the number of machine pairs. */
+  /** Overrides per machine and per link. Bounded by the number of machines and machine pairs in the run. */
   readonly #ofMachine = new Map<Machine, Override>();
   readonly #ofLink = new Map<string, Override>();
   /** Caches the merged conditions of each link until a layer changes. */

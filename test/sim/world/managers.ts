@@ -47,7 +47,7 @@ export class SimManagers {
   readonly name = 'managers';
   /** The group size configured for managers started from now on. */
   size: number;
-  /** In chronological order. Bounded by the length of the run. */
+  /** All manager starts, oldest first. Bounded by the length of the run. */
   readonly starts: Started[] = [];
   /** Start ids for which the provisioner received a `destroy` request. */
   readonly destroyed: string[] = [];

@@ -21,7 +21,7 @@ export interface Exchange {
   readonly id: number;
   readonly from: Machine;
   readonly to: HostPort;
-  /** The gossip message type, BOOTSTRAP or REPLICA. */
+  /** The gossip message type, or BOOTSTRAP or REPLICA for those requests. */
   readonly type: string;
   readonly request: HostRequest;
   readonly sentMs: number;
@@ -39,7 +39,7 @@ export interface Connection {
 export interface Post {
   readonly process: SimProcess;
   readonly to: HostPort;
-  /** Same values as `Exchange.type`. */
+  /** The gossip message type, or BOOTSTRAP or REPLICA for those requests. */
   readonly type: string;
   readonly request: PostRequest;
   readonly postedMs: number;
@@ -87,7 +87,7 @@ export class Network {
   readonly #observer: NetworkObserver;
   /** DNS records: the addresses for each name. Any other host name is treated as a machine's address. */
   readonly names = new Map<string, readonly string[]>();
-  /** By address. Bounded by the number of addresses in the run. */
+  /** Keyed by address. Bounded by the number of addresses in the run. */
   readonly #machines = new Map<string, Machine>();
   readonly #links = new Links();
   readonly #queues = new LinkQueues();

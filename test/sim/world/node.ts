@@ -282,7 +282,10 @@ export class SimNode implements SimHost {
     return this.core.serving.isDraining;
   }
 
-  /** A migrated node would redirect clients. Redirects aren't simulated, so it serves them itself. */
+  /**
+   * A real node redirects clients after a migration. Redirects aren't simulated, so a migrated node keeps serving
+   * clients here.
+   */
   get #refusesClients(): boolean {
     const { isDraining, removal } = this.core.serving;
     return isDraining || removal !== undefined;

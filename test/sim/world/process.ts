@@ -9,7 +9,7 @@ import { InvariantViolated, type Violation, type WorldObserver } from './observe
  */
 const runMicrotasks: () => void = compileCheckpoint();
 
-/** The V8 flag is never reset, because it is process-wide and other threads may be compiling this at the same time. */
+/** Leaves the V8 flag on, because the flag is process-wide and another thread may be running this function too. */
 function compileCheckpoint(): () => void {
   setFlagsFromString('--allow-natives-syntax');
   return new Function('%PerformMicrotaskCheckpoint()') as () => void;

@@ -73,7 +73,7 @@ export class SimLink implements ChildLink, StreamEnd {
   #code: number = ABNORMAL;
   #hasSentClose = false;
   #hasSentFin = false;
-  /** Incoming messages are ignored, but control frames are still handled. */
+  /** If set, incoming messages are ignored, but control frames are still handled. */
   #hasRefused = false;
   /** All incoming frames are ignored. */
   #isDeaf = false;
@@ -181,7 +181,7 @@ export class SimLink implements ChildLink, StreamEnd {
     }
   }
 
-  /** Nothing after the oversized frame's header is read. */
+  /** Closes the link and ignores everything after the oversized frame's header. */
   oversized(): void {
     if (this.#isDeaf) return;
     this.close(CLOSE.tooBig, '');

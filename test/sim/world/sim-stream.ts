@@ -12,7 +12,7 @@ export const SYN_RETRY_MS = 1000;
 /** The timeout doubles with each attempt, up to this limit. */
 const MAX_RETRY_MS = 60_000;
 
-/** The same as in Linux. With these timeouts, the attempts take about eight minutes. */
+/** Linux uses the same limit. All attempts together take about eight minutes. */
 const MAX_ATTEMPTS = 15;
 
 /** A packet that the kernel retransmits until it arrives. */
@@ -21,7 +21,7 @@ interface Packet {
   readonly to: Machine;
   readonly bytes: number;
   readonly retryMs: number;
-  /** Checked before each attempt. */
+  /** Checked before each attempt. If it returns false, the packet isn't sent again. */
   readonly isWanted: () => boolean;
   /** Called when the packet reaches the machine, or is rejected on the way. */
   readonly onArrival: (path: Exclude<Path, 'silent'>) => void;

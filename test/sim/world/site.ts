@@ -6,7 +6,7 @@ import { World } from './world.js';
 
 interface SiteOptions extends Omit<NodeOptions, 'id' | 'address' | 'seeds'> {
   readonly port?: number;
-  /** A number refers to the machine with that number. */
+  /** The node's seeds, given as machine numbers or addresses. */
   readonly seeds?: readonly (number | HostPort)[];
 }
 

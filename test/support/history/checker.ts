@@ -9,9 +9,7 @@ import type { Violation } from './violation.js';
 export interface HistoryOptions {
   /** Defaults to 0, meaning that every node's clock equals the history's clock. */
   readonly skewMs?: SkewMs;
-  /**
-   * Treats these nodes' reads from `sinceMs` on as final. Without this option, nodes aren't compared with each other.
-   */
+  /** Nodes that must have all data from `sinceMs` on. Without this option, nodes aren't compared with each other. */
   readonly complete?: Rest;
 }
 
@@ -37,7 +35,7 @@ export function checkHistory(operations: readonly Operation[], options: HistoryO
   });
 }
 
-/** A node that was never read would pass the checks trivially. */
+/** Throws if a node was never read, because such a node would pass every check. */
 function demandReads(operations: readonly Operation[], { nodes, sinceMs }: Rest): void {
   const final = operations.filter((operation) => operation.kind === 'read' && operation.invokedMs >= sinceMs);
   const read = new Set(final.map((operation) => operation.node));

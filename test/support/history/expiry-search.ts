@@ -1,6 +1,6 @@
 import type { KnownWrite } from './known-write.js';
 
-/** Finds out whether a key may be empty because its newest write may have expired. Each query takes O(log n). */
+/** Determines whether expiry can explain a missing key. Each query takes O(log n). */
 export class ExpirySearch {
   /** The writes' `high` bounds, in ascending order. */
   readonly #highs: readonly number[];
@@ -17,7 +17,7 @@ export class ExpirySearch {
     this.#earliestMs = earliestMs;
   }
 
-  /** Whether any write that isn't provably older than `low` may have expired by `clockMs`. */
+  /** Whether any write may have expired by `clockMs`. Ignores writes that are provably older than `low`. */
   mayHaveExpired(low: number, clockMs: number): boolean {
     const earliestMs = this.#earliestMs[this.#firstNotOlder(low)];
     return earliestMs !== undefined && earliestMs <= clockMs;

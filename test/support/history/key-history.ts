@@ -13,9 +13,9 @@ export interface Observation {
 export class KeyHistory {
   readonly key: string;
   readonly skew: Skew;
-  /** Excludes refused writes. */
+  /** All writes to the key, except refused ones. */
   readonly writes: readonly KnownWrite[];
-  /** Reads that found nothing, or found a value that may have been written by then. */
+  /** The plausible reads. Each found either nothing or a value that may already have been written. */
   readonly observations: readonly Observation[];
   /** Reads of a value that was never written, was refused, or was only written later. */
   readonly impossible: readonly { readonly read: ReadOperation; readonly write: WriteOperation | undefined }[];
@@ -44,7 +44,7 @@ export class KeyHistory {
     });
   }
 
-  /** Whether expiry can explain why `read` found nothing on a node that stored `write` or something newer. */
+  /** Whether expiry can explain why `read` found nothing, given that the node had stored `write` or a newer value. */
   mayBeEmpty(read: ReadOperation, write: KnownWrite): boolean {
     return this.#expiry.mayHaveExpired(write.low, this.skew.latest(read.node, read.completedMs));
   }

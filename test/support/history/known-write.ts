@@ -20,13 +20,13 @@ export interface KnownWrite {
 }
 
 /**
- * Computes bounds for the writes to one key that may have happened. `seenMs` gives the time at which each value was
- * first read, which proves that its write had happened.
+ * Computes the order and expiry bounds for each write to one key. `seenMs` gives the time at which each value was first
+ * read. Its write must have happened by then.
  *
- * If any version is known, versions define the order, and a write without a version may be anywhere in it. Otherwise
- * real time defines the order. A write takes its version from the clock, in whole milliseconds, between invocation and
- * completion. So with synchronised clocks, a write is older if it finished in an earlier millisecond than the other one
- * started. A hybrid clock may run as far ahead as the fastest clock, but never behind its own node's clock.
+ * If any write has a known version, versions define the order, and a write without a version may be anywhere in it.
+ * Otherwise real time defines the order, because a write takes its version from the clock while it runs. With
+ * synchronised clocks, write A is older than write B if A finished in an earlier millisecond than B started. A hybrid
+ * clock may run as far ahead as the fastest clock, but never falls behind its own node's clock.
  */
 export function knownWrites(
   writes: readonly WriteOperation[],

@@ -10,7 +10,7 @@ export type WriteOutcome = 'quorum' | 'pending' | 'refused' | 'unknown';
 export interface WriteVersion {
   readonly ms: number;
   readonly logical: number;
-  /** Compared by code unit. */
+  /** The id of the writing node. Ids are compared by UTF-16 code unit. */
   readonly origin: string;
 }
 
@@ -27,7 +27,8 @@ export interface WriteOperation {
   readonly ttlSeconds: number;
   readonly invokedMs: number;
   /**
-   * When the answer arrived. If the outcome is unknown, this may be a time after which the write can't happen any more.
+   * When the answer arrived. If the outcome is unknown, this may instead be the latest time at which the write could
+   * take effect.
    */
   readonly completedMs?: number | undefined;
   readonly outcome: WriteOutcome;

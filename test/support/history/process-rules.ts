@@ -85,7 +85,10 @@ function older(read: ReadOperation, write: KnownWrite, than: Operation): Violati
   return violation(code, read, message, [than, write.operation]);
 }
 
-/** Setting a clock back can revive an expired value. Only skewed clocks are ever set back. */
+/**
+ * Whether the value may have expired and then reappeared because the clock was set back. This can only happen on nodes
+ * with clock skew.
+ */
 function clockMayHaveGoneBack(history: KeyHistory, empty: ReadOperation, write: KnownWrite): boolean {
   const { skew } = history;
   return skew.of(empty.node) > 0 && write.earliestExpiryMs <= skew.latest(empty.node, empty.completedMs);

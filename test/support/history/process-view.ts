@@ -19,7 +19,9 @@ export interface KnownSighting extends Sighting {
 export class ProcessView {
   readonly #first = new Map<KnownWrite, KnownSighting>();
   #newest: KnownSighting | undefined;
-  /** `#last` is the sighting that started last. `#lastOther` is the latest-starting sighting with a different value. */
+  /**
+   * `#last` is the operation that started last. `#lastOther` is the last one that saw a different value than `#last`.
+   */
   #last: Sighting | undefined;
   #lastOther: Sighting | undefined;
 
@@ -33,13 +35,14 @@ export class ProcessView {
     this.#noteLast(sighting);
   }
 
-  /** The sighting that gives the highest lower bound for the process's version. */
+  /** The operation that saw the newest write. The process's version is at least that new. */
   get newest(): KnownSighting | undefined {
     return this.#newest;
   }
 
   /**
-   * Checks whether `write` was replaced. If so, returns its first sighting and a later sighting of a different value.
+   * Checks whether `write` was replaced. If so, returns the first operation that saw it and a later operation that saw
+   * a different value.
    */
   replaced(write: KnownWrite): { readonly first: KnownSighting; readonly by: Sighting } | undefined {
     const first = this.#first.get(write);

@@ -13,8 +13,8 @@ export interface Rest {
 }
 
 /**
- * Checks the reads at rest. All nodes must return the same value, no quorum write may have superseded that value, and
- * no quorum write may be missing before it expires.
+ * Checks the final reads, made once the cluster is idle. All nodes must return the same value. That value must not be
+ * older than any write that reached a quorum, and the key may be missing only if it has expired.
  */
 export function restViolations(history: KeyHistory, rest: Rest): Violation[] {
   const nodes = new Set(rest.nodes);
@@ -26,7 +26,7 @@ export function restViolations(history: KeyHistory, rest: Rest): Violation[] {
   return reads.flatMap((read) => brokenPromise(history, read, promised) ?? divergence(history, read, reference) ?? []);
 }
 
-/** Returns the quorum write that gives the highest lower bound for every node's version. */
+/** Returns the newest write that reached a quorum by `beforeMs`. Every node must have that write or a newer one. */
 function newestPromised(history: KeyHistory, beforeMs: number): KnownWrite | undefined {
   let newest: KnownWrite | undefined;
   for (const write of history.writes) {

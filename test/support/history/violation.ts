@@ -15,13 +15,13 @@ const VIOLATION_CODES = [
   'resurrected',
   /** A process served an older value than it had acknowledged. */
   'own-write-missed',
-  /** A process lost a value that it had served or acknowledged, and that can't have expired. */
+  /** A process lost an unexpired value that it had already served or acknowledged. */
   'lost',
-  /** At rest, a node served a value that an acknowledged write had superseded. */
+  /** Once the cluster was idle, a node still served a value that an acknowledged write had replaced. */
   'stale-at-rest',
-  /** At rest, a node was missing an acknowledged write that can't have expired. */
+  /** Once the cluster was idle, a node was still missing an acknowledged, unexpired write. */
   'missing-at-rest',
-  /** At rest, two nodes answered differently. */
+  /** Once the cluster was idle, two nodes still gave different answers. */
   'diverged',
 ] as const;
 

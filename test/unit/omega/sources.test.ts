@@ -112,7 +112,10 @@ const TURNED = Array.from({ length: BITS }, (_, bit) => {
   return bytes;
 });
 
-/** Returns the positions of the bit flips that a node accepts. `BITS` stands for the unmodified line. */
+/**
+ * Flips each bit of the line in turn, and returns the positions at which the node still accepts it. Position `BITS`
+ * stands for the unmodified line.
+ */
 async function taken(sourceOf: (bytes: Buffer) => RootListSource): Promise<readonly number[]> {
   const clock = new VirtualClock();
   const ports = { clock, log: new RecordingLog(), metrics: new ReadableMetrics() };

@@ -7,7 +7,7 @@ import { ALONE_MS } from '../partitions.js';
 import type { Scenario } from '../scenario.js';
 import { CHECKS, Impostor, isTo, watchSent } from './support.js';
 
-/** Keeps nodes joining, and so membership news flowing, for longer than failure detection takes. */
+/** Enough joins to keep membership updates flowing for longer than failure detection takes. */
 const JOINS = 24;
 const JOIN_PERIOD_MS = 500;
 
@@ -27,8 +27,8 @@ const newName: Scenario = {
 };
 
 /**
- * A dead node's successor accepts the steady stream of news sent to its address. That must not delay the dead node's
- * eviction.
+ * A new node takes over a dead node's address and accepts the membership updates sent there. That must not delay the
+ * dead node's eviction.
  */
 const newNameInBusyTimes: Scenario = {
   name: 'new-name-in-busy-times',
@@ -240,9 +240,9 @@ const PERIOD_MS = 50;
 const WATCHED_MS = 20_000;
 
 /**
- * Sends 20 messages per second about a dead member, or in its name. In a small cluster, a dead member gets at most one
- * regular probe per second. Messages in its name may add one probe per second, and hearsay may add one every ten
- * seconds.
+ * Sends 20 messages per second that mention a dead member or claim to come from it. In a small cluster, a dead member
+ * gets at most one regular probe per second. Messages that claim to come from it may add one probe per second. Mentions
+ * may add one every ten seconds.
  */
 function talkOfTheDead(isItself: boolean): Scenario {
   const perSecond = isItself ? 2 : 1.1;

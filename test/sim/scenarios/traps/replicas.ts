@@ -8,8 +8,8 @@ import type { Scenario } from '../scenario.js';
 import { CHECKS } from './support.js';
 
 /**
- * Nodes write the same key at the same instant, so their clock readings are equal. Each also writes a second key, so
- * that it reads its clock twice in that instant.
+ * Several nodes write the same key at the same instant, so their timestamps are equal. Each node also writes a second
+ * key, which makes it generate two versions in that instant.
  */
 const tiedWrites: Scenario = {
   name: 'tied-writes',
@@ -62,7 +62,7 @@ const lateWrite: Scenario = {
     await world.run(10);
     world.network.heal();
     world.clients.put(writer, 'default/late', 1);
-    // Read right after it arrives, before repair can tell the other node that it was superseded.
+    // Read as soon as the delayed write arrives, before repair can remove it.
     await world.run(4000);
     const read = world.clients.get(other, 'default/late');
     if (read?.value !== undefined) world.violated(CHECKS.superseded, `${other.id} reads ${read.value}`);
@@ -114,7 +114,7 @@ const ttlRanges: Scenario = {
     if (writer === undefined || strict?.node === undefined) return;
     world.clients.put(writer, 'default/long-lived', 60);
     await world.run(1000);
-    // Add several nodes, because a node that catches up from the strict node gets a TTL that is already clamped.
+    // Add several nodes, so that some catch up from a node that hasn't already clamped the TTL.
     const late = cluster.add(4, 'default', { maxTtlSeconds: 10 });
     for (const seat of late) cluster.start(seat);
     await world.run(10_000);
@@ -132,12 +132,18 @@ export const REPLICAS: readonly Scenario[] = [tiedWrites, lateOverwrite, lateWri
 
 const TIMES = 4;
 
-/** Longer than a message is retried. A busy node is not suspected. */
+/**
+ * How long the older node rejects requests as busy. This outlasts the sender's retries, but doesn't make the node a
+ * suspect.
+ */
 const BUSY_MS = 7000;
 
 const KNOWN_MS = 10_000;
 
-/** The sender checks its hints once a second, and backs off a little after each failure. */
+/**
+ * Time allowed to deliver a missed write. The sender checks its hints once a second, and backs off a little after each
+ * failure.
+ */
 const BROUGHT_MS = 10_000;
 
 /** Older nodes don't run anti-entropy, so only the writer can deliver a write that they missed. */
@@ -168,10 +174,10 @@ const ROUNDS = 3;
 const WRITTEN_MS = 1000;
 const READ_MS = 10_000;
 
-/** Nodes that start together first check that no voters have been chosen elsewhere. */
+/** Time allowed to choose the voters. Nodes that start together first check that the cluster has no voters yet. */
 const VOTERS_MS = 20_000;
 
-/** A node misses an overwrite and then a short-lived overwrite. Its quorum reads must get both from the third node. */
+/** A node misses two overwrites of a key, the second with a short TTL. Its quorum reads must still see both. */
 export const quorumReads: Scenario = {
   name: 'quorum-reads',
   summary: 'a quorum read sees an overwrite that its node missed, and sees that a later overwrite has expired',

@@ -11,7 +11,7 @@ import type { SimNode } from '../../world/node.js';
 import { SimProcess } from '../../world/process.js';
 import type { World } from '../../world/world.js';
 
-/** Names of the checks that traps make in addition to the oracle's. A violation reports one as its `invariant`. */
+/** Names of the extra checks that these scenarios make. A violation reports the name in its `invariant` field. */
 export const CHECKS = {
   falseAcks: 'false acknowledgements do not count',
   superseded: 'a superseded value does not come back',
@@ -75,7 +75,7 @@ export class Impostor {
     this.post(to, { type: 'ACK', ...this.#envelope(from), messageId, to: to.id, key: '' });
   }
 
-  /** Sends a SYNC about a node. It counts as first-hand if `from` is that node's id, and as hearsay otherwise. */
+  /** Sends a SYNC about a node. It counts as first-hand if `from` is that node's id, and as second-hand otherwise. */
   tellOf(to: SimHost, nodeInfo: NodeInfo, from: string): void {
     this.post(to, { type: 'SYNC', ...this.#envelope(from), nodeInfo });
   }

@@ -6,7 +6,7 @@ import { CHECKS, forbid, Impostor, isTo, watchSent } from './support.js';
 
 const SILENCES = 4;
 
-/** Long enough to see the refusal, but too short for a third probe. */
+/** Long enough for the second probe to be refused, but too short for a third probe to start. */
 const REFUSED_MS = 100;
 
 /** Once the link is restored, a probe is answered within this time. */
@@ -66,7 +66,7 @@ const suddenDeath: Scenario = {
     const periodMs = victim.config.pingIntervalMs;
     const diedMs = world.elapsedMs;
     world.kill(victim);
-    // The broken connections are the first failed probe. The other two follow at intervals of half a period.
+    // The broken connections count as the first failed probe. Two more probes follow, half a period apart.
     world.observe({
       memberChanged: (node, { kind }) => {
         const afterMs = world.elapsedMs - diedMs;
@@ -129,7 +129,7 @@ const pathDown: Scenario = {
 const CROWD = 30;
 const FOUND_OUT_MS = 10_000;
 
-/** Each confirmation shortens the suspicion timeout. With a single accuser it would be 27 s. */
+/** Each node that confirms a suspicion shortens its timeout. Without confirmations, the eviction would take 27 s. */
 const silenceInACrowd: Scenario = {
   name: 'silence-in-a-crowd',
   summary: `one of ${CROWD} nodes loses power; all others evict it within ${FOUND_OUT_MS / 1000} s`,

@@ -18,7 +18,7 @@ const SETTLING_ALLOWANCE = 300;
 /** Messages of each type that an idle node may send during `WATCHED_MS`. This is slightly more than it needs. */
 const IDLE_ALLOWANCE: ReadonlyMap<string, number> = new Map([
   ['PING', WATCHED_MS / 1000 + 2],
-  // One self-announcement per interval. All member lists match, so no SYNC triggers another.
+  // A node announces itself once per interval. All member lists match, so no SYNC triggers another.
   ['SYNC', WATCHED_MS / SYNC_INTERVAL_MS + 1],
   ['REPLICA', WATCHED_MS / QUIET_PERIOD_MS + 2],
 ]);
@@ -97,7 +97,7 @@ class Quota {
 const FORWARDING_NODES = 14;
 
 /**
- * With more than ten peers, writes are forwarded. Each node must get each write once, except for the write's origin.
+ * With more than ten peers, writes are forwarded. Every node except the origin must receive each write exactly once.
  */
 export const forwarding: Scenario = {
   name: 'forwarding',
@@ -117,7 +117,7 @@ export const forwarding: Scenario = {
   },
 };
 
-/** Returns a live set with one entry per write and recipient. */
+/** Records which write was sent to which node. The returned set grows as more writes are sent. */
 function watchForwarding(world: World): ReadonlySet<string> {
   const sent = new Set<string>();
   for (const node of world.nodes) {
@@ -149,7 +149,7 @@ const MAX_WAITING = 1024;
 /** Maximum requests queued or in flight to one peer. */
 const MAX_QUEUED = 4096;
 
-/** Maximum total size of those requests. */
+/** Maximum total size of the requests queued or in flight to one peer. */
 const MAX_QUEUED_BYTES: number = 64 * 1024 * 1024;
 
 /** Maximum writes waiting for a quorum on one node. */
@@ -157,7 +157,7 @@ const MAX_PENDING = 10_000;
 
 const WRITES = 1500;
 
-/** Each 429 asks for a one-second wait and a write times out after five seconds, which allows this many attempts. */
+/** Maximum attempts per write. Each 429 asks for a one-second wait, and a write times out after five seconds. */
 const MOST_ATTEMPTS = 6;
 
 /** A peer rejects everything while clients write. Both the backlog and the retry rate must stay bounded. */
@@ -189,9 +189,11 @@ export const busyPeer: Scenario = {
 
 /** Slow enough for the healthy peer to keep up, so that only the stalled peer's queue grows. */
 const PACE_MS = 10;
-/** Shorter than three failed probes, so the stalled peer stays a member and is sent every write. */
+/** The burst ends before three probes can fail, so the stalled peer stays a member and is sent every write. */
 const BURST_MS = 2000;
-/** Ends before the queued requests time out, so that the oracle sees the queue while it is full. */
+/**
+ * How long the queue stays full, so that the oracle can check it. The queued requests don't time out within this time.
+ */
 const FULL_MS = 1500;
 const RECOVERED_MS = 20_000;
 
@@ -200,7 +202,9 @@ interface Load {
   readonly of: string;
   readonly writes: number;
   readonly bytes: number;
-  /** The queue limit per peer, in the unit of `measure`. `share` is the maximum that one write adds to the queue. */
+  /**
+   * The queue limit per peer, in requests or bytes depending on `measure`. One write adds at most `share` to the queue.
+   */
   readonly bound: number;
   readonly share: number;
   readonly measure: 'queuedRequests' | 'queuedBytes';
@@ -214,7 +218,7 @@ function fullQueue(load: Load): Scenario {
     play: async (world, oracle) => {
       const cluster = await running(new Cluster(world, { config: { replication: 3 } }), 3);
       await world.run(3000);
-      // The writer sends each write to the next node immediately, and batches writes to the other node.
+      // The writer sends each write to `deaf` immediately, but batches its writes to `sound`.
       const [writer, deaf, sound] = cluster.nodes;
       if (writer === undefined || sound === undefined || deaf === undefined) return;
       forbidEvictionOfThe(world, [writer, sound]);
@@ -297,8 +301,8 @@ const BEYOND = 100;
 const WATCHED_FULL_MS = 2000;
 
 /**
- * With more than ten peers, writes are forwarded and any peer may acknowledge them, so every write waits until it times
- * out. In a smaller enclave the peer queues would overflow first, and those writes would return 202 immediately.
+ * This needs more than ten peers. Writes are then forwarded and any peer may acknowledge them, so each write waits for
+ * its full timeout. With fewer peers, the send queues would overflow first and writes would return 202 immediately.
  */
 export const fullOfWrites: Scenario = {
   name: 'full-of-writes',

@@ -33,7 +33,10 @@ const earlyWrite: Scenario = {
   },
 };
 
-/** A full node receives a write twice: first as a forwarded copy, then from the origin, which would count its ACK. */
+/**
+ * A node whose store is full receives a write twice: first from a forwarding peer, then from the origin. The origin
+ * would count an ACK toward its quorum.
+ */
 const fullPeer: Scenario = {
   name: 'full-peer',
   summary: 'a full node receives the same write twice; it acknowledges neither copy',
@@ -61,7 +64,8 @@ const fullPeer: Scenario = {
 };
 
 /**
- * With more than ten peers, writes are forwarded and any peer may acknowledge them, so only the timeout ends the wait.
+ * With more than ten peers, writes are forwarded and any peer may acknowledge them. The writer therefore can't give up
+ * before the timeout.
  */
 const deafWriter: Scenario = {
   name: 'deaf-writer',
@@ -82,7 +86,7 @@ const deafWriter: Scenario = {
 
 export const WRITERS: readonly Scenario[] = [earlyWrite, fullPeer, deafWriter];
 
-/** Returns the ids to send false ACKs as. `holder` is the member that really has the write. */
+/** Returns the node ids to forge ACKs for. `holder` is the member that really has the write. */
 type Acknowledgers = (cluster: Cluster, holder: SimHost) => readonly string[];
 
 /**

@@ -56,7 +56,7 @@ export function checkRegisters(
 
 type Found = Omit<RegisterFault, 'key'> | undefined;
 
-/** Finds a change that was refused although the value it found meets its condition. */
+/** Finds a change that was refused even though its condition was met. */
 function wrongAnswer(operations: readonly RegisterOperation[]): Found {
   const wrong = operations.find(
     (each) => each.kind === 'change' && each.outcome === 'unmet' && isMet(each.needs, each.found),
@@ -124,8 +124,8 @@ function stepsOf(
 }
 
 /**
- * Checks that fencing numbers increase. A change needs a higher number than every change answered before its call, and
- * than the change that it replaces.
+ * Checks that fencing numbers increase. A change must have a higher number than the change it replaces. The same goes
+ * for every change that finished before it started.
  */
 function fallingFence(operations: readonly RegisterOperation[]): Found {
   const fenced = operations.filter(isFenced).sort((a, b) => a.invokedMs - b.invokedMs);

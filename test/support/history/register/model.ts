@@ -10,7 +10,7 @@ type Named = 'nothing' | 'anything' | 'whatever' | 'present' | 'former';
 
 export type RegisterCommand =
   | { readonly kind: 'pass'; readonly ms: number }
-  /** Applies a delayed change whose answer was lost, if its condition is met. */
+  /** Applies a delayed change if its condition is met. The client never got an answer for that change. */
   | { readonly kind: 'land'; readonly which: number }
   | ({ readonly kind: 'read' } & Around)
   | ({ readonly kind: 'write' | 'delete' } & Around & ChangeChoices);

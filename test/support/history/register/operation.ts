@@ -1,4 +1,7 @@
-/** The condition of a change. `whatever` always passes. A value identifies the single write that stored it. */
+/**
+ * The condition of a change: the key is missing (`nothing`), exists (`anything`) or has a given value. `whatever`
+ * always passes.
+ */
 export type Needs = 'nothing' | 'anything' | 'whatever' | { readonly value: string };
 
 /** Stands for a value whose entity tag is known but can't be matched to a write. */
@@ -40,7 +43,10 @@ export interface RegisterChange extends Call {
   readonly found?: string | undefined;
   /** The fencing number in the answer. */
   readonly fence?: number | undefined;
-  /** Marks an unconditional PUT. Its `needs` is `whatever`; 201 maps to `done` and 202 to `unknown`. */
+  /**
+   * Marks an unconditional PUT. Its condition is `whatever`. Its outcome is `done` after a 201 and `unknown` after a
+   * 202.
+   */
   readonly isPlain?: true;
 }
 

@@ -1,8 +1,8 @@
 import { isMet, type RegisterChange, type RegisterOperation, SOME_VALUE } from './operation.js';
 
 /**
- * Plain writes are ordered by clocks that agree to about a millisecond. So a write may still win over changes made up
- * to this long after its answer.
+ * Plain writes are ordered by node clocks, which differ by about a millisecond. A write may therefore win over a change
+ * that was made up to this much later.
  */
 const CLOCKS_APART_MS = 3;
 
@@ -37,8 +37,8 @@ function mayHaveSeenEarly(look: RegisterOperation, write: RegisterChange): boole
 }
 
 /**
- * A retried plain write gets a new entity tag. A condition that uses the old tag then fails, although the value is the
- * same.
+ * Whether `change` failed only because `write` was retried. A retry gets a new entity tag, so a condition on the old
+ * tag fails although the value is the same.
  */
 function namesFormerTag(change: RegisterOperation, write: RegisterChange): boolean {
   const hasFailed = change.kind === 'change' && change.outcome === 'unmet';

@@ -43,8 +43,8 @@ interface Way {
 }
 
 /**
- * A failed search: `step` fits nowhere in the order or, if `isEnd`, its value didn't expire in time. `states` lists the
- * possible states before that point.
+ * Describes a failed search. `step` fits nowhere in the order. If `isEnd` is set, the problem is that its value didn't
+ * expire in time. `states` lists the possible states before the failure.
  */
 export interface DeadEnd {
   readonly kind: 'dead end';
@@ -144,7 +144,7 @@ class Search {
     this.#ways = ways.all;
   }
 
-  /** Extends the current ways, step by step, until each satisfies `isReached`. */
+  /** Applies more steps to each candidate order until it satisfies `isReached`. */
   #reach(isReached: (way: Way) => boolean, nowMs: number): readonly Way[] {
     const reached = new Ways(this.#steps);
     const seen = new Ways(this.#steps);
@@ -181,7 +181,7 @@ class Search {
   }
 
   /**
-   * Builds a normalised way. Marks every open `Look` that matches `state` as done, and drops steps that can't be
+   * Builds a `Way` in normal form. Marks every open read that matches `state` as done, and drops steps that can't be
    * applied any more.
    */
   #way(state: State, done: readonly number[]): Way {
@@ -243,12 +243,12 @@ function with_(sorted: readonly number[], added: number): readonly number[] {
 }
 
 /**
- * A set of ways without redundant ones. A way is redundant if another way has the same state and the same required
- * steps, and has used up only a subset of its optional steps.
+ * A set of `Way`s that drops redundant entries. An entry is redundant if another has the same state and required steps,
+ * but uses only a subset of its optional steps.
  */
 class Ways {
   readonly #steps: readonly Step[];
-  /** Keyed by state and required steps. Like the search, bounded by `mostWays`. */
+  /** Entries grouped by their state and required steps. Bounded by `mostWays`. */
   readonly #groups = new Map<string, { readonly way: Way; readonly optional: readonly number[] }[]>();
 
   constructor(steps: readonly Step[]) {
@@ -259,7 +259,7 @@ class Ways {
     return [...this.#groups.values()].flatMap((group) => group.map(({ way }) => way));
   }
 
-  /** Returns false if the way is redundant. */
+  /** Adds the entry and returns true, or returns false if it is redundant. */
   add(way: Way): boolean {
     const isFree = (index: number): boolean => this.#steps[index]?.untilMs === Number.POSITIVE_INFINITY;
     const optional = way.done.filter(isFree);

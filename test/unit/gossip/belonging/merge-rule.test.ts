@@ -18,7 +18,7 @@ import { VirtualClock } from '../../../support/virtual-clock.js';
 interface Situation extends Partial<Pick<MergeFacts, 'hasAsked' | 'hasListened' | 'hasChosenId'>> {
   readonly remembers?: boolean;
   readonly id?: string;
-  /** By node id. `undefined`: the seed hasn't answered yet. */
+  /** What each seed answered, keyed by node id. `undefined` means that the seed hasn't answered yet. */
   readonly seeds?: Readonly<Record<string, Finding | undefined>>;
   readonly areComplete?: boolean;
   readonly members?: readonly NodeInfo[];
@@ -54,7 +54,7 @@ const PROVISIONAL = otherCluster('c2', { isProvisional: true });
 const THEIRS = foundOther(STRANGER);
 const rival = (parts: Partial<OtherCluster> = {}): Finding => foundOther(otherCluster('c3', parts));
 
-// The other cluster always answers at `a`.
+// The other cluster always answers at seed `a`.
 const ONE_SEED = { a: THEIRS, b: SILENT, c: SILENT };
 const MOST_SEEDS = { a: THEIRS, b: THEIRS, c: SILENT };
 const HALF_THE_SEEDS = { a: THEIRS, b: SILENT };
@@ -160,7 +160,7 @@ it.each<[string, readonly string[], boolean]>([
   expect(joinsCluster(facts, seedOf('a'), STRANGER, nodes)).toBe(joins);
 });
 
-/** The links that node `id`, configured with these seeds, sends when it contacts this node. */
+/** Returns the `JoinerLinks` that node `id` would send to this node if it had these seeds. */
 function linksOf(id: string, seeds: readonly string[]): JoinerLinks {
   const found = Object.fromEntries(seeds.map((seed) => [seed, undefined]));
   return linksTo(factsOf('member', { id, seeds: found }), SELF.address);

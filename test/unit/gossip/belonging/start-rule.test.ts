@@ -15,7 +15,7 @@ import {
 } from '../../../support/belonging.js';
 import { GossipBench, IDENTITY, infoOf } from '../../../support/gossip-bench.js';
 
-/** `undefined`: the seed hasn't answered yet. */
+/** What is known about each seed. `undefined` means that the seed hasn't answered yet. */
 type Known = Readonly<Record<string, Finding | 'itself' | 'vacant' | 'silent' | 'met' | undefined>>;
 
 const WRONG_SECRET = foundClosed('secret', 'it has a different cluster secret');

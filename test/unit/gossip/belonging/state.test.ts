@@ -9,7 +9,7 @@ import {
 
 const STARTING = { arrived: 'member, settle', started: 'provisional, settle', undialable: 'unattached, attach' };
 
-/** For each event that has an effect: the next state, and the action if there is one. */
+/** The expected next state and action for each event. Events without an effect are left out. */
 const EFFECTS: Readonly<Record<BelongingState, Readonly<Record<string, string>>>> = {
   seeking: { ...STARTING, recalled: 'returning' },
   returning: STARTING,

@@ -84,7 +84,7 @@ describe('a member that restarts needs no token', () => {
 });
 
 describe('a new process with a removed id', () => {
-  /** By default, its clock is behind the tombstone. */
+  /** Describes a new process for node `a`. By default, its clock is behind the time of the removal. */
   const again = (incarnation = 7): NodeInfo => infoOf('a', { incarnation });
   const later = () => again(bench.clock.nowMs() + 1);
 

@@ -51,7 +51,7 @@ const rumour = () => table.learn(ours(), 'hearsay');
 const leave = () => table.leave('a');
 const replaced = () => table.replaced('a');
 
-/** Removes `a`, which bars it up to this incarnation for an hour. */
+/** Removes `a`. The tombstone blocks this and all lower incarnations for an hour. */
 function remove(incarnation: number): boolean {
   const removedAtMs = clock.nowMs();
   return table.remove({ id: 'a', incarnation, removedAtMs, expiresAtMs: removedAtMs + 3_600_000, by: 'b' });

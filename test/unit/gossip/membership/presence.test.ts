@@ -23,7 +23,10 @@ beforeEach(() => {
   peers.members.learn(infoOf('a', { incarnation: 5 }), 'direct');
 });
 
-/** Only the member's machine can confirm that the process exited. A timeout or a missing route may be a partition. */
+/**
+ * Only an answer from the member's machine proves that the process exited. A timeout or a missing route could be caused
+ * by a partition.
+ */
 const saysThatItHasEnded = ({ kind, unreachable }) => kind === 'misdirected' || (kind === 'refused' && !unreachable);
 
 /** Runs the check. The member answers with `outcome` after `afterMs`, and the helpers report `found`. */

@@ -64,7 +64,7 @@ describe('ProbeRound', () => {
     return new ProbeRound(clock, PROFILES.lan, peers, health, indirect, updates);
   }
 
-  /** Returns the result of a round and its duration in milliseconds. */
+  /** Probes a member once, and returns the result and the duration in milliseconds. */
   async function run(id = 'a'): Promise<readonly [string, number]> {
     const startedMs = clock.monotonicMs();
     let ended: readonly [string, number] = ['unfinished', Number.NaN];
@@ -137,7 +137,7 @@ describe('ProbeRound', () => {
 
   it.each([
     ['dead', 500],
-    // A node known only by hearsay may have just started, so it gets the longest timeout.
+    // A node known only from other nodes' reports may have just started, so it gets the longest timeout.
     ['rumoured', 5000],
   ])('does not degrade local health if a %s member times out', async (id, waitedMs) => {
     members.learn(infoOf('rumoured'), 'hearsay');

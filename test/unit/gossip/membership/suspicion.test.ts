@@ -133,9 +133,7 @@ describe('Suspicions', () => {
     describe('a suspicion that other nodes could contradict', () => {
       beforeEach(() => clock.advance(600_000));
 
-      /**
-       * Announces the suspicion of a long-unresponsive member, and returns the number of periods until its eviction.
-       */
+      /** Announces that an unresponsive member is suspect, and returns the number of periods until it is evicted. */
       function periodsFromTelling(circumstances: typeof CALM): number {
         suspicions.tell('a');
         for (let periods = 0; periods < 100; periods++, clock.advance(1000)) {

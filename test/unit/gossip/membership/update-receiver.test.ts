@@ -20,7 +20,7 @@ afterEach(() => {
   SELF.conflicts.clear();
 });
 
-/** Delivers updates from `from` to this node. */
+/** Delivers membership updates to this node, with `from` as the sender. */
 function tell(from: string, ...updates: readonly MembershipUpdate[]): void {
   bench.gossip.receive({ type: 'NEWS', from, timestampS: 1, messageId: '', updates });
 }

@@ -33,7 +33,7 @@ async function run(parts: CompareOptions = {}): Promise<{ outcome: string; moved
   return { ...ended, moved: session.moved };
 }
 
-/** Passes requests to `there`, but drops those for which `fails` returns true. */
+/** Passes requests to the other replica, but drops a request if `fails` returns true. */
 function failing(fails: (op: ReplicaOp, count: number) => boolean): { readonly ask: Ask } {
   let count = 0;
   return {
@@ -42,7 +42,7 @@ function failing(fails: (op: ReplicaOp, count: number) => boolean): { readonly a
   };
 }
 
-/** Passes requests to `there`, but answers `op` with `lie`. */
+/** Passes requests to the other replica, but returns the false answer `lie` for requests of type `op`. */
 function lying(op: ReplicaOp, lie: object): { readonly ask: Ask } {
   return {
     ask: <Op extends ReplicaOp>(question: QuestionOf<Op>): Promise<ReplicaReply<Op> | undefined> =>

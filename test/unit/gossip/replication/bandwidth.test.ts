@@ -9,7 +9,7 @@ beforeEach(() => {
   clock = new VirtualClock();
 });
 
-/** Returns the milliseconds needed to take `bytes` repeatedly. */
+/** Takes `bytes` from the bandwidth limiter `times` times, and returns the elapsed milliseconds. */
 async function timeFor(bandwidth: Bandwidth, bytes: number, times: number): Promise<number> {
   const startMs = clock.monotonicMs();
   let doneMs: number | undefined;

@@ -54,7 +54,7 @@ function made(agoMs: number, text: string, parts: Partial<Entry> = {}): Entry {
   return entry(bench.clock.nowMs() - agoMs, { text, ...parts });
 }
 
-/** A member's answer for a version that has expired there. By this node's clock it expires in `inMs`. */
+/** Builds the answer of a member whose copy has expired. By this node's clock, the copy expires in `inMs`. */
 function expired(version: Version, inMs: number): Omit<Read, 'op'> {
   return { version, expiredMs: bench.clock.nowMs() + inMs };
 }
@@ -352,7 +352,7 @@ describe('QuorumReader', () => {
 
 describe('readQuorumSize', () => {
   it.each([
-    // replicas, replication, copies
+    // Columns: number of replicas, replication factor, expected quorum size.
     [1, 3, 1],
     [2, 3, 2],
     [3, 3, 2],

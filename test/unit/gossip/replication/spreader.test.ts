@@ -3,7 +3,7 @@ import { isWithin, placeOf } from '../../../../src/gossip/replication/spreader.j
 import { entry } from '../../../support/entries.js';
 import { answerOf, GossipBench, infoOf, putOf } from '../../../support/gossip-bench.js';
 
-/** Together with `self`, these form two groups of seven. The relays are `a` and `r`. */
+/** Together with this node, these nodes form two groups of seven. The relays are `a` and `r`. */
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'r', 's', 't', 'u', 'v', 'w'];
 
 let bench: GossipBench;

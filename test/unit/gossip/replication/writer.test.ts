@@ -287,7 +287,10 @@ describe('Writer', () => {
       expect(await restartBetweenTheAcks(() => undefined, next('elsewhere.test', 'a5'))).toBe('quorum');
     });
 
-    /** Writes to four peers, needing two ACKs. `a` acks and is then replaced by `after`, and then `b` acks. */
+    /**
+     * Starts a write that needs two ACKs from four peers. Peer `a` acknowledges it and restarts as `after`. Then peer
+     * `b` acknowledges it.
+     */
     async function restartBetweenTheAcks(
       before: () => void,
       after: ReturnType<typeof next>,
@@ -312,7 +315,7 @@ describe('Writer', () => {
 
 describe('quorumSize', () => {
   it.each([
-    // replicas, replication, copies
+    // Columns: number of replicas, replication factor, expected quorum size.
     [1, 3, 1],
     [2, 3, 2],
     [3, 3, 2],

@@ -9,8 +9,8 @@ const END = '<!-- /cases -->';
 const upTo = (count) => Array.from({ length: count }, (_, i) => i + 1);
 
 /**
- * Formats how many managers are started until the group is complete. A plain number is one round of parallel starts by
- * the survivors. A bold number counts the starts by the leader alone.
+ * Formats the number of manager starts needed to complete the group. Each plain number is one round in which the
+ * survivors start managers in parallel. A bold number counts the managers that the leader starts alone.
  */
 function startsOf(size, alive) {
   const rounds = [];

@@ -11,7 +11,7 @@ function checkOf(ours: string, members: readonly string[] = ['a', 'b', 'c']): Cl
   return new ClusterCheck({ ...SELF, identity: { id: ours, epoch: 0 } }, candidates);
 }
 
-/** Builds a welcome from a node at `host` whose cluster also runs at `others`. */
+/** Builds a welcome from the node at `host`. `others` lists the other members of its cluster. */
 function welcome(
   cluster: string | undefined,
   host: string,
