@@ -4,7 +4,7 @@ import { CLEAR, lineOf } from './lib/figures.js';
 import { Managers, type Plan } from './lib/managers.js';
 import { runTool } from './lib/usage.js';
 
-const WIDTHS = [7, 14, 9] as const;
+const WIDTHS = [7, 20, 9] as const;
 
 /** Renders the group's state as reported by the first manager that answers. */
 async function tableOf(managers: Managers): Promise<string> {

@@ -62,7 +62,7 @@ export function unauthorized(text: string): AccessRefusal {
 /** Returns the reason why a request may not be local, or `undefined` if it is local. */
 function whyNotLocal(req: IncomingMessage): string | undefined {
   const { socket, headers, httpVersionMinor } = req;
-  if (!LOOPBACK_ADDRESS.test(socket.remoteAddress ?? '')) return 'came from another machine';
+  if (!LOOPBACK_ADDRESS.test(socket.remoteAddress ?? '')) return 'did not come from a loopback address';
   const proxied = Object.keys(headers).find((name) => PROXY_HEADER.test(name));
   if (proxied !== undefined) return `came through a proxy (it has the header ${quoted(proxied)})`;
   // By default nginx adds no proxy headers, but it has long used HTTP/1.0 for upstream requests.

@@ -182,7 +182,7 @@ function refusalOf(
 ): readonly [status: number, text: string] {
   switch (answer.kind) {
     case 'alive':
-      return [409, `The node may be alive: ${answer.detail}. Use force=true to remove it anyway`];
+      return [409, `The node may be alive (${answer.detail}). Use force=true to remove it anyway`];
     case 'below-quorum': {
       const { enclave, live, needed } = answer;
       const left = `${live} live ${live === 1 ? 'node' : 'nodes'}, but a majority is ${needed}`;

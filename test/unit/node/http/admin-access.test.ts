@@ -47,9 +47,9 @@ describe('without a token', () => {
   });
 
   test.each([
-    ['192.0.2.1', LOCAL, 'came from another machine'],
-    ['::ffff:192.0.2.1', LOCAL, 'came from another machine'],
-    ['', LOCAL, 'came from another machine'],
+    ['192.0.2.1', LOCAL, 'did not come from a loopback address'],
+    ['::ffff:192.0.2.1', LOCAL, 'did not come from a loopback address'],
+    ['', LOCAL, 'did not come from a loopback address'],
     [
       '127.0.0.1',
       { ...LOCAL, 'x-forwarded-for': '127.0.0.1' },
