@@ -77,7 +77,7 @@ describe('removing a node', () => {
     [
       { kind: 'alive', detail: 'it answered a probe' },
       409,
-      'alive: it answered a probe. Use force=true to remove it anyway',
+      'alive (it answered a probe). Use force=true to remove it anyway',
     ],
     [
       { kind: 'below-quorum', enclave: 'e', live: 1, needed: 2 },
