@@ -9,7 +9,7 @@ export const NAME_FRESH_MS = 10_000;
 export const MAX_ADDRESSES_OF_A_NAME = 256;
 
 interface Name {
-  /** Sorted. */
+  /** The addresses that the name resolves to, sorted. */
   addresses: readonly string[];
   /** Monotonic time of the last answer or failure. */
   resolvedMs: number | undefined;
@@ -24,7 +24,7 @@ export class SeedNames {
   readonly #clock: Clock;
   readonly #resolve: ResolveName;
   readonly #onChange: () => void;
-  /** Bounded by the seeds: `keepOnly` drops the rest. */
+  /** Keyed by host name. Bounded by the number of seeds, because `keepOnly` drops all other names. */
   readonly #names = new Map<string, Name>();
 
   constructor(clock: Clock, resolve: ResolveName, onChange: () => void) {
@@ -33,7 +33,7 @@ export class SeedNames {
     this.#onChange = onChange;
   }
 
-  /** Uses the last answers, and starts new lookups for those that are old. */
+  /** Expands seeds using cached lookups, and refreshes stale ones in the background. */
   expand(seeds: readonly HostPort[]): readonly Seed[] {
     return seeds.flatMap((seed): readonly Seed[] => {
       const addresses = isIp(seed.host) ? [] : this.#nameOf(seed.host).addresses;
@@ -68,7 +68,8 @@ export class SeedNames {
     name.isResolving = true;
     const found = (await this.#resolve(host)) ?? name.addresses;
     const addresses = [...new Set(found)].sort().slice(0, MAX_ADDRESSES_OF_A_NAME);
-    // The first answer for a name with one address changes no seed.
+    // The first lookup only counts as a change if it finds several addresses. A name with a single address isn't
+    // expanded, so the seed list stays the same.
     const isChanged =
       addresses.join() !== name.addresses.join() && (addresses.length > 1 || name.resolvedMs !== undefined);
     Object.assign(name, { addresses, resolvedMs: this.#clock.monotonicMs(), isResolving: false });

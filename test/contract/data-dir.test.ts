@@ -13,7 +13,7 @@ beforeEach(async () => {
 
 afterEach(() => rm(dataDir, { recursive: true }));
 
-test('a node keeps its id, and starts with a record that it cannot read', async () => {
+test('a node keeps its id and starts despite an unreadable migration record', async () => {
   const first = await startTestNode({ dataDir });
   expect(await metric(first.port, 'repram_move_records_unreadable_total')).toBe(0);
   await first.stop();
@@ -23,12 +23,12 @@ test('a node keeps its id, and starts with a record that it cannot read', async 
   expect(await metric(second.port, 'repram_move_records_unreadable_total')).toBe(1);
   const headers = ['Host: localhost'];
   const { tasks } = json(await ask(second.port, 'GET', '/v1/cluster/tasks', { headers }));
-  const detail = expect.stringMatching(/^it is no JSON object, or not complete; see move\.unreadable-/);
+  const detail = expect.stringMatching(/^it is truncated or not a JSON object; see move\.unreadable-/);
   expect(tasks).toMatchObject([{ kind: 'move-record', state: 'failed', target: first.nodeId, steps: [{ detail }] }]);
   await second.stop();
 });
 
-test('a node that cannot start lets go of its directory', async () => {
+test('a node that fails to start releases its data directory', async () => {
   const other = await startTestNode();
   const taken = startTestNode({ dataDir, httpPort: other.port });
   await expect(taken).rejects.toMatchObject({ code: 'CANNOT_BIND' });
@@ -38,7 +38,7 @@ test('a node that cannot start lets go of its directory', async () => {
   await Promise.all([other.stop(), node.stop()]);
 });
 
-test('a node grants nothing that its former process may have granted, unless an operator says so', async () => {
+test('a restarted node rejects conditional writes that could conflict with earlier ones, until an operator overrides it', async () => {
   const headers = ['Host: localhost', 'If-None-Match: *', 'X-TTL: 60'];
   const create = async (port) => (await ask(port, 'PUT', '/v1/data/lock', { headers, body: 'x' })).status;
   const first = await startTestNode({ dataDir });
@@ -46,7 +46,7 @@ test('a node grants nothing that its former process may have granted, unless an 
   await first.stop();
   const second = await startTestNode({ dataDir });
   const refusal = await ask(second.port, 'PUT', '/v1/data/lock', { headers, body: 'x' });
-  expect([refusal.status, String(refusal.body)]).toEqual([503, expect.stringContaining('before a restart')]);
+  expect([refusal.status, String(refusal.body)]).toEqual([503, expect.stringContaining('before the restart')]);
   const begun = await ask(second.port, 'POST', '/v1/cluster/begin', { headers: ['Host: localhost'] });
   expect(json(begun)).toEqual({ status: 'begun' });
   await expect.poll(() => create(second.port)).toBe(201);

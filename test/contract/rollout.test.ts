@@ -23,7 +23,7 @@ const readiness = async ({ port }) => {
   return [status, body.toString()];
 };
 
-/** Two nodes that hold a value. */
+/** Starts two nodes that store one value. */
 async function pair(parts = {}) {
   const first = await start({ nodeId: 'first', ...parts });
   const second = await start({ nodeId: 'second', peers: [seedAt(first)], ...parts });
@@ -32,13 +32,13 @@ async function pair(parts = {}) {
   return [first, second];
 }
 
-test('a node of an enclave that is not there is not ready, and stops a rollout, until it is told to begin it', async () => {
+test('a node in an unknown enclave is not ready and blocks a rollout until an operator runs begin', async () => {
   const [first] = await pair();
   await expect
     .poll(() => operatorOf(first).next())
     .toEqual({ ok: true, detail: 'all 2 nodes are ready', cluster_id: expect.stringMatching(/^[\da-f]{16}$/) });
   const strange = await start({ nodeId: 'strange', peers: [seedAt(first)], enclave: 'defualt' });
-  await expect.poll(async () => (await readiness(strange))[1]).toContain('no other node is in its enclave, defualt');
+  await expect.poll(async () => (await readiness(strange))[1]).toContain('no other node is in enclave defualt');
   await expect.poll(async () => (await operatorOf(first).next()).detail).toMatch(/^strange is not ready: .*defualt/);
   expect(await operatorOf(strange).begin()).toEqual({ status: 'begun' });
   await strange.caughtUp;
@@ -46,16 +46,16 @@ test('a node of an enclave that is not there is not ready, and stops a rollout, 
   expect(await operatorOf(strange).begin()).toEqual({ status: 'in_a_cluster' });
 });
 
-test('a node that a seed turns away is not ready, whatever became of the others', async () => {
+test('a node that a seed rejects is not ready, even if its other seeds are down', async () => {
   const [first] = await pair({ clusterSecrets: ['the secret of this cluster'] });
   const gone = await start();
   await gone.stop();
   const wrong = await start({ peers: [seedAt(gone), seedAt(first)], clusterSecrets: ['the secret of another'] });
-  await expect.poll(async () => (await readiness(wrong))[1]).toContain('it has another cluster secret');
+  await expect.poll(async () => (await readiness(wrong))[1]).toContain('it has a different cluster secret');
   expect((await readiness(wrong))[0]).toBe(503);
 });
 
-test('next says no while the node stops, and while two halves of the cluster reunite', async () => {
+test('`next` is not ok while the node is stopping or the cluster is merging', async () => {
   const serving = { isDraining: false };
   const repair = { isMerging: false };
   const nodes = ['a', 'b'].map((id) => ({
@@ -74,16 +74,16 @@ test('next says no while the node stops, and while two halves of the cluster reu
   repair.isMerging = true;
   expect(await next()).toMatchObject({ ok: false, detail: expect.stringContaining('have just merged') });
   serving.isDraining = true;
-  expect(await next()).toEqual({ ok: false, detail: 'the node that was asked stops', cluster_id: 'c1' });
+  expect(await next()).toEqual({ ok: false, detail: 'the node you asked is shutting down', cluster_id: 'c1' });
   server.close();
 });
 
-test('a node that has no room for what the others hold is not ready, until it once held all', async () => {
+test("a node that cannot fit the cluster's values is not ready, but stays ready if it fills up later", async () => {
   const [first] = await pair();
   await first.client.put('long', 'x'.repeat(2000), { ttl: 600 });
   const small = await start({ peers: [seedAt(first)], maxStorageBytes: 2000 });
   await small.caughtUp;
-  expect(await readiness(small)).toEqual([503, expect.stringContaining('1 value does not fit into its storage')]);
+  expect(await readiness(small)).toEqual([503, expect.stringContaining('1 value does not fit in storage')]);
   const large = await start({ peers: [seedAt(first)], maxStorageBytes: 5000 });
   await expect.poll(async () => (await readiness(large))[0]).toBe(200);
   await first.client.put('longer', 'x'.repeat(4000), { ttl: 600 });
@@ -92,7 +92,7 @@ test('a node that has no room for what the others hold is not ready, until it on
   expect((await readiness(large))[0]).toBe(200);
 });
 
-test('a node that comes back without seeds is found where it was, also by others that have none', async () => {
+test('a node that restarts without seeds is found at its old address, even by nodes without seeds', async () => {
   const [first, second] = await pair();
   for (const node of [first, second]) {
     await node.stop();

@@ -6,31 +6,31 @@ import { Stage } from './stage.js';
 
 export interface Terms {
   readonly nodes: number;
-  /** Values that the cluster holds. */
+  /** The number of values written before the change. */
   readonly keys: number;
-  /** Writes a second meanwhile. */
+  /** Writes per second during the change. */
   readonly rate: number;
-  /** How long a node may take to be ready. */
+  /** How long a node may take to become ready. */
   readonly patienceMs: number;
-  /** Whether a node that says what is wrong gets no more time than that takes. */
+  /** Stop waiting for a node as soon as it reports the expected problem. */
   readonly isBrief?: boolean;
 }
 
 /** What clients saw during a trial. */
 export interface Tally {
-  /** Values that a client does not find on every node in the end. */
+  /** Values that are missing or stale at the end, on the worst node. */
   readonly lost: number;
-  /** Writes that were not answered 201. */
+  /** Writes that didn't return 201. */
   readonly failed: number;
   readonly seconds: number;
 }
 
-/** The prefix of values that are written once and must never get lost. */
+/** The key prefix for values that are written once and must never be lost. */
 export const KEPT = 'kept-';
-/** How long nodes have in the end to show the same. */
+/** How long the nodes get to converge at the end. */
 const SETTLE_MS = 10_000;
 
-/** One row of the drill on one cluster: the nodes, their values and the write load. */
+/** One run of a change or scenario: the cluster, its stored values and the write load. */
 export class Trial {
   readonly terms: Terms;
   readonly stage: Stage;
@@ -45,7 +45,11 @@ export class Trial {
     this.cluster = new RolledCluster(stage, common);
   }
 
-  /** Starts no node yet. @param common variables of every node */
+  /**
+   * Sets up a trial without starting any nodes.
+   *
+   * @param common environment variables for every node
+   */
   static async open(terms: Terms, common: Variables, places?: readonly Place[]): Promise<Trial> {
     return new Trial(terms, await Stage.open(terms.nodes, places), common);
   }
@@ -57,7 +61,11 @@ export class Trial {
     this.#startedMs = performance.now();
   }
 
-  /** Writes new values that every node must hold in the end. @throws if a write isn't answered 201 */
+  /**
+   * Writes new values that every node must have at the end.
+   *
+   * @throws if a write doesn't return 201
+   */
   async keep(through: readonly DrillNode[], count: number, label = ''): Promise<void> {
     await fill(through, count, KEPT + label);
     this.#kept += count;
@@ -80,7 +88,7 @@ export class Trial {
   }
 }
 
-/** Of the node that lacks most. */
+/** Counts the missing or stale values on the worst node. */
 async function countLost(
   nodes: readonly DrillNode[],
   keys: number,

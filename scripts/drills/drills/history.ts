@@ -13,17 +13,17 @@ const VOTERS_TIMEOUT_MS = 60_000;
 
 export const history: Drill = {
   name: 'history',
-  title: 'Clients compete for keys while nodes fail, and the history checker judges every answer',
+  title: 'Clients compete for keys while nodes fail, and the history checker verifies every response',
   isolated: 'where-possible',
   async run({ nodes, seconds, seed, environment }, progress, print) {
     progress(`seed ${seed}`);
     const network = isInside() ? new NamespaceNetwork(nodes) : undefined;
     const places = network?.places ?? (await loopbackPlaces(nodes));
-    // Nodes in network namespaces aren't reached over loopback, so `next` needs a token.
+    // Nodes in network namespaces aren't reached over loopback, so `repram-node next` needs an admin token.
     const adminToken = randomUUID();
     const variables = {
       REPRAM_MIN_TTL: '1',
-      // Plain and conditional writes only have one order if every node counts as a replica.
+      // Plain and conditional writes share a single order only if every node is a replica.
       REPRAM_REPLICATION: String(nodes),
       ...environment,
       REPRAM_ADMIN_TOKEN: adminToken,

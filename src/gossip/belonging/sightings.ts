@@ -2,9 +2,12 @@ import { formatHostPort, type HostPort, sameHostPort } from '../address.js';
 import type { Clock, Log, Ports } from '../ports/ports.js';
 import type { Roster } from './roster.js';
 
-/** Clusters meet for a moment during every merge and first start. Only a longer encounter is reported. */
+/** Clusters meet briefly during every merge and first start, so only encounters that last this long are reported. */
 const LASTING_MS = 2000;
-/** Longer than the pause between two probes of a dead member. */
+/**
+ * How long a meeting with another cluster counts as recent. Must be longer than the interval between probes of a dead
+ * member.
+ */
 const RECENT_MS = 30_000;
 const MAX_CLUSTERS = 16;
 
@@ -22,19 +25,19 @@ interface Encounter {
   isSeparate: boolean;
 }
 
-/** Remembers and reports the clusters with another identity that this node has met. */
+/** Tracks and reports other clusters that this node has met. */
 export class Sightings {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #roster: Pick<Roster, 'hasMajoritySince'>;
-  /** By cluster id, the least recently seen first. Bounded by `MAX_CLUSTERS`. */
+  /** Keyed by cluster id, least recently seen first. Bounded by `MAX_CLUSTERS`. */
   readonly #encounters = new Map<string, Encounter>();
 
   constructor({ clock, log, metrics }: Ports, roster: Pick<Roster, 'hasMajoritySince'>) {
     this.#clock = clock;
     this.#log = log;
     this.#roster = roster;
-    const help = 'Clusters with another identity that this node has met in the last 30 s.';
+    const help = 'Number of other clusters this node has met in the last 30 s.';
     metrics.gauge('repram_other_clusters', help, () => this.recent.length);
   }
 
@@ -44,13 +47,16 @@ export class Sightings {
     return recent.map(([id, { address }]) => ({ id, address }));
   }
 
-  /** Whether another cluster was last seen at this address, even if only briefly. */
+  /** Whether another cluster was recently seen at this address, even briefly. */
   isAt(address: HostPort): boolean {
     const sinceMs = this.#clock.monotonicMs() - RECENT_MS;
     return [...this.#encounters.values()].some((seen) => seen.lastMs > sinceMs && sameHostPort(seen.address, address));
   }
 
-  /** A cluster that existed next to this node's working cluster can't be its successor. */
+  /**
+   * Whether the given cluster was seen while this node's cluster was still working. If so, it is a separate cluster,
+   * not a restart of this one.
+   */
   isSeparate(id: string): boolean {
     return this.#encounters.get(id)?.isSeparate === true;
   }
@@ -67,15 +73,16 @@ export class Sightings {
     const [oldest = id] = this.#encounters.keys();
     if (this.#encounters.size > MAX_CLUSTERS) this.#encounters.delete(oldest);
     if (nowMs - encounter.firstMs < LASTING_MS) return;
-    // After a pause of this process its members only seem alive, so they must have answered since.
+    // If this process was paused, dead members may still look alive. So require a majority to have answered since the
+    // other cluster was first seen.
     encounter.isSeparate ||= isWorking && this.#roster.hasMajoritySince(encounter.firstMs);
     if (encounter.isReported) return;
     encounter.isReported = true;
     const fields = { address: formatHostPort(address), theirs: id, ours };
-    this.#log.warn('met another cluster and stayed separate; to make them one, run "repram-node merge"', fields);
+    this.#log.warn('found another cluster and did not join it; to merge the two, run "repram-node merge"', fields);
   }
 
-  /** This node has joined that cluster. */
+  /** Forgets a cluster once this node has joined it. */
   forget(id: string): void {
     this.#encounters.delete(id);
   }

@@ -7,19 +7,31 @@ import type { Task } from '../../gossip/wire/message.js';
 import type { TaskRunner } from '../task-runner.js';
 import { MOVE } from './record.js';
 
-/** What stands in the place of the progress: nobody can know the time left. */
-const AWAY = 'the new node is away; the move is given up unless that comes back';
+/** Replaces the progress text while the target is down, since the remaining time is unknown. */
+const AWAY = 'the new node is down; the migration will be aborted unless it comes back';
+
+/**
+ * The status texts for a target that is down. Earlier releases write the second one. A node never replaces either text,
+ * or nodes on different releases would keep overwriting each other.
+ */
+const AWAY_TEXTS: readonly (string | undefined)[] = [
+  AWAY,
+  'the new node is away; the move is given up unless that comes back',
+];
 
 interface AwayTargetsParts {
   readonly clock: ClusterClock;
   readonly self: Self;
   readonly gossip: Gossip;
   readonly runner: TaskRunner;
-  /** How long the target of a move may be away, in milliseconds. */
+  /** How long a migration's target may be down. */
   readonly abortAfterMs: number;
 }
 
-/** Ends moves whose target does not come back. Every node sees to it by itself, as any other one may be gone, too. */
+/**
+ * Aborts migrations whose target doesn't come back. Every node does this independently, since any other node may be
+ * down too.
+ */
 export class AwayTargets {
   readonly #parts: AwayTargetsParts;
   #timer: Timer | undefined;
@@ -48,7 +60,9 @@ export class AwayTargets {
     return id !== self.id && (member === undefined || !isLive(member));
   }
 
-  /** Returns how long the target may still be away, in milliseconds. */
+  /**
+   * Aborts the migration if the target has been down too long. Returns the milliseconds left, or Infinity if aborted.
+   */
   #judge(task: Task): number {
     const { abortAfterMs, clock, gossip, runner } = this.#parts;
     const unchangedMs = clock.sinceMs(task.changedMs);
@@ -58,10 +72,11 @@ export class AwayTargets {
       runner.note(task, [...task.steps, { name: 'end', state: 'failed', detail }], 'failed');
       return Number.POSITIVE_INFINITY;
     }
-    // Others may still hear from a node that this one has lost.
+    // Other nodes may still reach the target. Report the target as down only if the task hasn't changed since this node
+    // lost contact with it.
     const lostMs = clock.monotonicMs() - (gossip.members.get(task.by)?.sinceMs ?? Number.POSITIVE_INFINITY);
     const step = task.steps.at(-1);
-    if (step?.state === 'running' && step.detail !== AWAY && unchangedMs >= lostMs) {
+    if (step?.state === 'running' && !AWAY_TEXTS.includes(step.detail) && unchangedMs >= lostMs) {
       runner.note(task, [...task.steps.slice(0, -1), { ...step, detail: AWAY }]);
     }
     return leftMs;

@@ -5,69 +5,71 @@ import type { WorldObserver } from '../world/observer.js';
 import { momentText, versionText } from '../world/observer.js';
 import type { Copy } from './ledger.js';
 
-/** What the oracle calls each invariant it watches: the `invariant` of a violation. */
+/** The name of each invariant, as reported in a violation's `invariant` field. */
 export const INVARIANTS = {
   expiry: 'nothing expired is readable',
-  lifetime: 'a value lives exactly as long as its write says',
+  lifetime: 'a value lives exactly as long as its TTL',
   quorum: '201 means that a quorum of distinct nodes holds the value',
-  retention: 'what was stored is kept until it expires',
+  retention: 'a stored value is kept until it expires',
   enclaves: 'data stays in its enclave',
-  authenticity: 'a value is what a client wrote under its key',
-  versions: 'a version names one write, and is the same everywhere',
-  bounds: 'every bound holds',
+  authenticity: 'every value was written by a client under its key',
+  versions: 'a version identifies the same write on every node',
+  bounds: 'no limit is exceeded',
   singleFlight: 'one recovery cycle runs at a time',
-  seeds: 'seeds where a member lives are left alone',
-  replicas: 'at rest all replicas are equal',
-  incarnations: 'the incarnation known of a member never goes down',
+  seeds: 'seeds that are live members are not asked again',
+  replicas: 'all replicas are equal at rest',
+  incarnations: 'a member’s known incarnation never decreases',
   selfListing: 'no node lists itself',
-  goodbyes: 'who has said goodbye is believed, and stays away',
-  revival: 'the dead live again only when they speak and answer',
-  removals: 'who was removed stays away',
+  goodbyes: 'a member that left is not listed again',
+  revival: 'a dead member revives only after it sends and answers',
+  removals: 'a removed member is not listed again',
   convergence: 'member tables converge',
-  stability: 'member tables that have converged stay so',
-  idle: 'the rate of messages returns to idle',
-  evidence: 'eviction takes evidence of one’s own',
-  repetition: 'a message is applied once, and passed on once',
-  syncs: 'the same peer is answered once an interval',
-  probes: 'nobody is probed without end',
-  retries: 'a busy peer is given time',
+  stability: 'converged member tables stay converged',
+  idle: 'the message rate returns to idle',
+  evidence: 'a node evicts a member only after its own probe failed',
+  repetition: 'a message is applied and forwarded only once',
+  syncs: 'a peer gets at most one sync reply per interval',
+  probes: 'no node is probed forever',
+  retries: 'retries to a busy peer back off',
   answers: 'every write is answered in time',
   attachment: 'a transient is attached to one parent at a time, and never to itself',
   reattachment: 'every transient finds a parent',
-  carriedQuorum: '201 of a transient means that a quorum of substrates holds the value',
-  downlink: 'a parent sends a child each write once, and none of its own',
-  carried: 'at rest transients hold what their enclave holds',
-  rootLists: 'only root lists that were signed, and have not expired, are used',
-  noRollback: 'no root list is older than one seen before',
-  history: 'what clients saw fits the order of versions',
-  registers: 'conditional writes of a key have one order',
+  carriedQuorum: '201 from a transient means that a quorum of substrates holds the value',
+  downlink: 'a parent sends each write to a child once, and never echoes one back',
+  carried: 'transients have all their enclave’s values at rest',
+  rootLists: 'only signed, unexpired root lists are used',
+  noRollback: 'a node never goes back to an older root list',
+  history: 'client results match the order of versions',
+  registers: 'conditional writes to a key have a single order',
 } as const;
 
 export type InvariantName = (typeof INVARIANTS)[keyof typeof INVARIANTS];
 
-/** A node of ours was given an entry to store, with what the ledger knew of the key there before. */
+/** An entry that was offered to a repram-node store, along with the ledger's previous copy of that key. */
 export interface Sighting {
   readonly node: SimNode;
   readonly entry: Entry;
   readonly outcome: PutOutcome;
-  /** The client's write the entry came from; undefined for bytes that no client wrote. */
+  /** The client write that produced the entry. Undefined if no client wrote these bytes. */
   readonly write: WriteOperation | undefined;
   readonly before: Copy | undefined;
-  /** What the node holds from now on; undefined unless the outcome is `stored`. */
+  /** The node's new copy. Undefined unless the outcome is `stored`. */
   readonly copy: Copy | undefined;
 }
 
-/** What must hold in a world, whatever happens. It observes, and says so where it does not: see `World.violated`. */
+/** A property that must always hold. It observes the world and reports failures through `World.violated`. */
 export interface Invariant extends WorldObserver {
-  /** Told of every entry a node of ours was given to store, after the ledger has taken note of it. */
+  /** Called for every entry offered to a repram-node store, after the ledger has recorded it. */
   offered?(sighting: Sighting): void;
-  /** Looks at every process, once a virtual second. */
+  /** Called once per virtual second to inspect all processes. */
   scan?(): void;
-  /** Looks at a world at rest: faults are over, member tables have converged, no write is under way. */
+  /**
+   * Called when the world is at rest: faults have stopped, member tables have converged, and no writes are in flight.
+   */
   rest?(): void;
 }
 
 export function writeText(write: WriteOperation): string {
-  const version = write.version === undefined ? '' : `, version ${versionText(write.version)}`;
-  return `write ${write.id} of ${write.key} at ${write.host.id} at ${momentText(write.invokedMs)} s${version}`;
+  const version = write.version === undefined ? '' : ` (version ${versionText(write.version)})`;
+  return `write ${write.id} of ${write.key} on ${write.host.id} at ${momentText(write.invokedMs)} s${version}`;
 }

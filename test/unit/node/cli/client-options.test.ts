@@ -11,22 +11,22 @@ describe('every client command', () => {
     [{ REPRAM_URL: 'h:1, g:2' }, [], 'http://h:1', '/v1/status'],
     [{}, ['--url', 'https://h/repram/'], 'https://h', '/repram/v1/status'],
     [{}, ['--url', 'h:2', '--timeout=10s'], 'http://h:2', '/v1/status'],
-  ] as const)('with environment %j and flags %j asks %s%s', async (env, flags, origin, path) => {
+  ] as const)('with environment %j and flags %j requests %s%s', async (env, flags, origin, path) => {
     const { calls } = await run({ env, answer: () => answer(500) }, 'status', ...flags);
     expect(calls).toMatchObject([{ origin, path, method: 'GET', timeoutMs: 10_000 }]);
   });
 
   test.each([
     [failing('ECONNREFUSED'), 'cannot reach http://localhost:8080: connection refused; is a node running there?'],
-    [failing('ENOTFOUND'), 'there is no such host'],
-    [() => Promise.reject(new DOMException('x', 'TimeoutError')), 'no answer within 0.25 s'],
-    [() => answer(429, 'Rate limit exceeded'), 'http://localhost:8080 answered 429: Rate limit exceeded'],
-    [() => answer(500, '\u001b[2Jboom'), 'answered 500: \\x1b[2Jboom'],
-    [() => answer(502, '<html>gateway</html>'), 'answered 502\n'],
-    [() => answer(200, 'hello'), 'does not answer /v1/status as a REPRAM node does'],
-    [() => jsonAnswer({ status: 1 }), 'does not answer /v1/status as a REPRAM node does'],
-    [() => jsonAnswer(null), 'does not answer /v1/status as a REPRAM node does'],
-  ])('ends with 5 and a message where the node fails it: %#', async (world, message) => {
+    [failing('ENOTFOUND'), 'no such host'],
+    [() => Promise.reject(new DOMException('x', 'TimeoutError')), 'no response within 0.25 s'],
+    [() => answer(429, 'Rate limit exceeded'), 'http://localhost:8080 returned 429: Rate limit exceeded'],
+    [() => answer(500, '\u001b[2Jboom'), 'returned 500: \\x1b[2Jboom'],
+    [() => answer(502, '<html>gateway</html>'), 'returned 502\n'],
+    [() => answer(200, 'hello'), 'is not a REPRAM node: unexpected response to /v1/status'],
+    [() => jsonAnswer({ status: 1 }), 'is not a REPRAM node: unexpected response to /v1/status'],
+    [() => jsonAnswer(null), 'is not a REPRAM node: unexpected response to /v1/status'],
+  ])('exits with 5 and a message if the request fails: %#', async (world, message) => {
     const ran = await run({ answer: world }, 'status', '--timeout', '250ms');
     expect(ran).toMatchObject({ code: 5, stdout: '' });
     expect(ran.stderr).toContain(message);
@@ -37,7 +37,7 @@ describe('every client command', () => {
     [['--url', 'h', 'get', 'k'], 'http://h:8080'],
     [['--url=h:1', '--json', 'nodes', 'ls'], 'http://h:1'],
     [['--url', 'h', 'get', 'k', '--url', 'behind'], 'http://behind:8080'],
-  ])('takes its flags before the command too: %j', async (args, origin) => {
+  ])('also accepts its flags before the command name: %j', async (args, origin) => {
     expect((await run({ answer: () => answer(500) }, ...args)).calls).toMatchObject([{ origin }]);
   });
 
@@ -45,25 +45,25 @@ describe('every client command', () => {
     [['get', 'k'], answer(200, 'v'), 'v'],
     [['put', 'k', 'v'], answer(201), 'stored\n'],
     [['ls'], jsonAnswer({ keys: ['k'] }), 'k\n'],
-  ])('%j goes on at the next node where one does not answer', async (args, given, stdout) => {
+  ])('%j fails over to the next node after a 503', async (args, given, stdout) => {
     const world = { answer: ({ origin }: HttpCall) => (origin === 'http://h:1' ? answer(503) : given) };
     expect(await run(world, ...args, '--url', 'h:1,g:2')).toMatchObject({ code: 0, stdout });
   });
 
-  /** What a web server says to most calls. */
+  /** A typical web server's 404 page. */
   const page = { status: 404, headers: {}, body: Buffer.from('<h1>Not found</h1>') };
 
   test.each([['get', 'k'], ['put', 'k', 'v'], ['ls'], ['status'], ['watch']])(
-    'tells a web server from a node without the key: %j',
+    "does not mistake a web server's 404 for a missing key: %j",
     async (...args) => {
       const stream = () => ({ ...page, body: (async function* () {})() });
       const ran = await run({ answer: () => page, stream }, ...args);
       expect(ran).toMatchObject({ code: 5, stdout: '' });
-      expect(ran.stderr).toContain('what answers at http://localhost:8080 is no REPRAM node');
+      expect(ran.stderr).toContain('http://localhost:8080 is not a REPRAM node: it returned 404');
     },
   );
 
-  test('takes an older node, which names its version only where it knows the path, for one', async () => {
+  test('recognizes an older node, although its 404 has no version header', async () => {
     const health = jsonAnswer({ status: 'healthy', node_id: 'old' });
     const world = { answer: ({ path }: HttpCall) => (path === '/v1/health' ? health : page) };
     expect((await run(world, 'get', 'k')).code).toBe(1);

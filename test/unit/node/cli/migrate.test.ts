@@ -25,7 +25,7 @@ const taskOf = ({ id, source, target, state, steps }) => ({
   ...{ id, kind: 'move', target: source, by: target, state, steps, ...TIMES },
 });
 
-/** A node that knows these migrations. The first one ends with the second answer about its task. */
+/** A fake node with these migrations. The first migration finishes on the second poll of its task. */
 function nodeWith(migrations, answers = {}) {
   const known = migrations.flatMap((one, index) => [
     [`GET ${PATH}/${one.id}`, [jsonAnswer(one)]],
@@ -47,7 +47,7 @@ function nodeWith(migrations, answers = {}) {
 
 const taken = (id) => ({ [`POST ${PATH}`]: [accepted(migration(id))] });
 
-test('status has a row for each migration, and the steps of one', async () => {
+test('status lists all migrations, or shows the steps of one', async () => {
   const failed = { state: 'failed', phase: 'AddLearner', progress: null, steps: [] };
   const world = nodeWith([migration('move-1'), migration('move-2', failed)]);
   expect((await run({ ...world, tty: true }, 'migrate', 'status')).stdout.split('\n')).toEqual([
@@ -62,17 +62,17 @@ test('status has a row for each migration, and the steps of one', async () => {
   expect(JSON.parse((await run(world, 'migrate', 'status', 'move-1', '--json')).stdout)).toEqual(migration('move-1'));
   expect(JSON.parse((await run(world, 'migrate', 'status', '--json')).stdout).migrations).toHaveLength(2);
   const none = await run(nodeWith([]), 'migrate', 'status');
-  expect(none).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: there are no migrations\n' });
+  expect(none).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: no migrations found\n' });
   expect(await run(world, 'migrate', 'status', 'x')).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('knows no migration "x"'),
+    stderr: expect.stringContaining('migration "x" not found'),
   });
 });
 
-test('start follows the migration to its end', async () => {
+test('start follows the migration until it finishes', async () => {
   const world = nodeWith([migration('move-1')], taken('move-1'));
   const ran = await run({ ...world, tty: true, typed: 'y\n' }, 'migrate', 'start', 'c', 'd');
-  expect(ran).toMatchObject({ code: 0, stderr: 'Have "d" take the place of "c", which stops then? [y/N] ' });
+  expect(ran).toMatchObject({ code: 0, stderr: 'Stop "c" and replace it with "d"? [y/N] ' });
   expect(ran.stdout).toContain(`  … catch-up: ${COPYING}`);
   expect(ran.stdout).toContain('  ✓ catch-up: equal with a\n');
   expect(JSON.parse(Buffer.from(ran.calls[0].body).toString())).toEqual({ source: 'c', target: 'd', dry_run: false });
@@ -88,7 +88,7 @@ test('start follows the migration to its end', async () => {
   expect(JSON.parse(json.stdout)).toMatchObject({ id: 'move-1', source: 'c', target: 'd', state: 'done' });
 });
 
-test('start without waiting prints the id', async () => {
+test('start --no-wait prints the id', async () => {
   const world = nodeWith([], taken('move-1'));
   const ran = await run(world, 'migrate', 'start', 'c', 'd', '--yes', '--no-wait');
   expect(ran).toMatchObject({ code: 0, stdout: 'move-1\n' });
@@ -96,7 +96,7 @@ test('start without waiting prints the id', async () => {
   expect(JSON.parse(json.stdout)).toEqual(migration('move-1'));
 });
 
-test('start needs a yes, and a dry run does not', async () => {
+test('start requires confirmation, except with --dry-run', async () => {
   const dry = nodeWith([], { [`POST ${PATH}`]: [jsonAnswer({ status: 'possible', source: 'c', target: 'd' })] });
   expect(await run(dry, 'migrate', 'start', 'c', 'd')).toMatchObject({ code: 2, calls: [] });
   expect(await run({ ...dry, tty: true, typed: 'n\n' }, 'migrate', 'start', 'c', 'd')).toMatchObject({
@@ -106,11 +106,11 @@ test('start needs a yes, and a dry run does not', async () => {
   expect(await run(dry, 'migrate', 'start', 'c', 'd', '--dry-run')).toMatchObject({
     code: 0,
     stdout: '',
-    stderr: 'repram-node: "d" can take the place of "c"\n',
+    stderr: 'repram-node: "d" can replace "c"\n',
   });
 });
 
-test('watch takes the only migration that is under way', async () => {
+test('watch defaults to the only running migration', async () => {
   const over = migration('move-0', { state: 'done' });
   const ran = await run(nodeWith([migration('move-1'), over]), 'migrate', 'watch', '--json');
   expect(ran.code).toBe(0);
@@ -125,25 +125,25 @@ test('watch takes the only migration that is under way', async () => {
   const two = nodeWith([migration('move-1'), migration('move-2')]);
   expect(await run(two, 'migrate', 'watch')).toMatchObject({
     code: 2,
-    stderr: 'repram-node: there are several migrations under way, name one of "move-1", "move-2"\n',
+    stderr: 'repram-node: several migrations are running; specify one of "move-1", "move-2"\n',
   });
   expect(await run(nodeWith([over]), 'migrate', 'watch')).toMatchObject({ code: 1 });
 });
 
-test('watch ends with the node that is replaced, if no other can be asked', async () => {
+test('watch exits when the replaced node stops and no other node is available', async () => {
   const status = jsonAnswer({ status: 'healthy', node_id: 'c', network: 'private', enclave: 'x' });
   const tasks = [jsonAnswer(taskOf(migration('move-1'))), failing('ECONNREFUSED')];
   const answers = { 'GET /v1/status': [status], 'GET /v1/cluster/tasks/move-1': tasks };
   const ran = await run(nodeWith([migration('move-1')], answers), 'migrate', 'watch', 'move-1');
   expect(ran).toMatchObject({
     code: 0,
-    stderr: expect.stringContaining('"c" has stopped; other nodes know how it went'),
+    stderr: expect.stringContaining('"c" has stopped; get the result from another node'),
   });
 });
 
-test('cancel says who keeps its place', async () => {
+test('cancel reports which node stays', async () => {
   const world = nodeWith([], { [`POST ${PATH}/move-1/cancel`]: [accepted(migration('move-1'))] });
   const ran = await run(world, 'migrate', 'cancel', 'move-1');
-  expect(ran).toMatchObject({ code: 0, stderr: 'repram-node: "move-1" is given up: "c" keeps its place\n' });
+  expect(ran).toMatchObject({ code: 0, stderr: 'repram-node: cancelled "move-1"; "c" stays in the cluster\n' });
   expect(JSON.parse((await run(world, 'migrate', 'cancel', 'move-1', '--json')).stdout)).toEqual(migration('move-1'));
 });

@@ -18,14 +18,14 @@ beforeEach(() => {
   clock.advance(10_000);
 });
 
-test('a process that runs, late at times, is measured, and has nothing to tell', () => {
+test('measures a short event loop delay without logging it', () => {
   clock.standStill(2000);
   clock.advance(10_000);
   expect([standstill.isRecent, log.lines]).toEqual([false, []]);
   expect(Math.max(...metrics.observations('repram_event_loop_lag_seconds'))).toBeCloseTo(2, 1);
 });
 
-test('after a standstill it is named, and no clock is blamed for what waited meanwhile', () => {
+test('logs a stall, and does not blame clock skew for the messages it delayed', () => {
   const bound = new AgeBound({ clock: new ClusterClock(clock), log, metrics, standstill }, { maxAgeMs: 0 });
   const sentMs = clock.nowMs();
   const read = () => {
@@ -38,17 +38,17 @@ test('after a standstill it is named, and no clock is blamed for what waited mea
   clock.advance(1000);
   read();
   expect(log.lines).toEqual([
-    { level: 'warn', message: expect.stringContaining('this process stood still'), fields: { seconds: 40 } },
+    { level: 'warn', message: expect.stringContaining('this process was paused'), fields: { seconds: 40 } },
   ]);
   clock.advance(10_000);
   read();
   expect(log.messages('warn')).toHaveLength(3);
 });
 
-test.each([3600, -3600])('a clock that jumps by %i s is told of once', (aheadS) => {
+test.each([3600, -3600])('logs a clock jump of %i s once', (aheadS) => {
   clock.jump(aheadS * 1000);
   clock.advance(10_000);
   expect(log.lines).toEqual([
-    { level: 'warn', message: expect.stringContaining('the clock of this machine jumped'), fields: { aheadS } },
+    { level: 'warn', message: expect.stringContaining('the system clock jumped'), fields: { aheadS } },
   ]);
 });
