@@ -44,6 +44,14 @@ export class TreeManager {
   }
 
   /**
+   * True if this node can't reach a majority of its enclave, directly or through its parent. It may be missing writes,
+   * so clients should prefer another node.
+   */
+  get isCutOff(): boolean {
+    return this.role === 'substrate' ? this.#gossip.members.isMinority : this.transient.isCutOff;
+  }
+
+  /**
    * Switches to the transient role because this node is unreachable. Asks any children to leave, and announces its
    * departure to the members it has met. Only the first call has an effect.
    */

@@ -78,6 +78,7 @@ export class MemberTable {
   #live: readonly Member[] | undefined;
   #dead: readonly Member[] | undefined;
   #enclavePeers: readonly Member[] | undefined;
+  #liveOthers: number | undefined;
   #verified: ReadonlyMap<string, number> | undefined;
   /**
    * Set when the table had no room for a node reported by a peer. Avoids searching for room again until the table
@@ -142,6 +143,17 @@ export class MemberTable {
   replicaCount(enclave: string = this.#self.enclave): number {
     this.#verified ??= verifiedByEnclave(this.#members.values());
     return (this.#verified.get(enclave) ?? 0) + Number(enclave === this.#self.enclave);
+  }
+
+  /** The number of live replicas in this node's enclave that count towards a quorum, including this node. */
+  get liveReplicas(): number {
+    this.#liveOthers ??= this.enclavePeers().filter(countsForQuorum).length;
+    return this.#liveOthers + this.ownCopies;
+  }
+
+  /** True if at most half of the enclave's replicas are live. The others may be running behind a partition. */
+  get isMinority(): boolean {
+    return this.replicaCount() > 1 && 2 * this.liveReplicas <= this.replicaCount();
   }
 
   /** 1 if this node's own copy counts towards a quorum, or 0 while the node is a learner (see `countsForQuorum`). */
@@ -413,6 +425,7 @@ export class MemberTable {
     this.#live = undefined;
     this.#dead = undefined;
     this.#enclavePeers = undefined;
+    this.#liveOthers = undefined;
     this.#verified = undefined;
     this.#isCrowded = false;
   }

@@ -1,6 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Gossip } from '../../gossip/gossip.js';
-import { countsForQuorum } from '../../gossip/membership/member.js';
 import type { Clock } from '../../gossip/ports/ports.js';
 import { quorumSize } from '../../gossip/replication/quorum.js';
 import type { Self } from '../../gossip/self.js';
@@ -139,7 +138,7 @@ export function storageOf({ held, maxBytes }: Core['store']): Overview['storage'
 function clusterStatus({ members }: Gossip, replication: number): object {
   const quorum = {
     needed: quorumSize(members.replicaCount(), replication),
-    live: members.enclavePeers().filter(countsForQuorum).length + members.ownCopies,
+    live: members.liveReplicas,
   };
   return {
     members: { up: members.live().length, down: members.dead().length },

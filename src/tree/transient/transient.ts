@@ -106,6 +106,11 @@ export class Transient implements Uplink, AttachmentListener {
     return this.#isUsed;
   }
 
+  /** True while this node has no parent. */
+  get isCutOff(): boolean {
+    return this.#attachment.parent === undefined;
+  }
+
   get hasCapacity(): boolean {
     return this.#outbox.hasCapacity;
   }
