@@ -37,3 +37,24 @@ export function isTreeLeft({ pid }: ChildProcess): boolean {
     return platformCode(error) === 'EPERM';
   }
 }
+
+/** Waits for a line. If its input ends without one, stops the process group `$1`, and kills it after `$2` seconds. */
+const GUARD = 'read -r line || { kill -s TERM -- "-$1" && sleep "$2" && kill -s KILL -- "-$1"; }';
+
+/**
+ * Stops the command's process group if this process dies without a chance to do so, as from SIGKILL or a crash. A shell
+ * holds a pipe to this process, which the system closes on any kind of death. Does nothing on Windows, or without
+ * `/bin/sh`.
+ *
+ * @param graceMs time between SIGTERM and SIGKILL
+ * @returns a function that dismisses the guard
+ */
+export function guardTree({ pid }: ChildProcess, graceMs: number): () => void {
+  if (!HAS_SIGNALS || pid === undefined) return () => undefined;
+  const args = ['-c', GUARD, 'repram-guard', String(pid), String(Math.ceil(graceMs / 1000))];
+  // Detached, so that a signal to our own process group doesn't kill the guard too.
+  const guard = spawn('/bin/sh', args, { stdio: ['pipe', 'ignore', 'ignore'], detached: true });
+  guard.on('error', () => undefined).unref();
+  guard.stdin?.on('error', () => undefined);
+  return () => void guard.stdin?.end('\n');
+}

@@ -5,7 +5,7 @@ import spawn from 'cross-spawn';
 import type { Claim } from '../../client/types.js';
 import { RepramError } from '../../gossip/error.js';
 import { platformCode } from '../platform-code.js';
-import { HAS_SIGNALS, isTreeLeft, signalTree } from '../process-tree.js';
+import { guardTree, HAS_SIGNALS, isTreeLeft, signalTree } from '../process-tree.js';
 import { printable, quoted, reasonOf } from '../text.js';
 import { type ClientFlags, clusterClient } from './client-options.js';
 import { EXIT } from './errors.js';
@@ -20,6 +20,27 @@ export interface ClaimFlags extends Omit<ClientFlags, 'json'> {
 
 /** Time between SIGTERM and SIGKILL after the claim is lost, in milliseconds. */
 const GRACE_MS = 5000;
+
+/**
+ * Signals that are forwarded to the command, besides the stop signals. By default they would kill only this process, or
+ * start its debugger. Node.js can't safely handle real-time signals or those that report a fault, such as SIGSEGV.
+ * `guardTree` covers them.
+ */
+const FORWARDED: readonly NodeJS.Signals[] = HAS_SIGNALS
+  ? [
+      'SIGQUIT',
+      'SIGUSR1',
+      'SIGUSR2',
+      'SIGALRM',
+      'SIGVTALRM',
+      'SIGPROF',
+      'SIGXCPU',
+      'SIGABRT',
+      'SIGIO',
+      'SIGPWR',
+      'SIGSTKFLT',
+    ]
+  : [];
 
 /** The exit codes that shells use for "command not found" and "not executable". */
 const NO_PROGRAM = 127;
@@ -82,11 +103,8 @@ async function run(
     return platformCode(error) === 'ENOENT' ? NO_PROGRAM : NOT_RUNNABLE;
   }
   onRunning(command);
-  // Ignore Ctrl-Z and forward Ctrl-\. By default they would stop only this process, and the command would keep running
-  // while its claim expires.
-  const ignore = (): void => undefined;
-  const quit = (): void => pressOn(io, command, 'SIGQUIT');
-  process.on('SIGTSTP', ignore).on('SIGQUIT', quit);
+  const stopForwarding = forwardSignals(io, command);
+  const dismissGuard = guardTree(command, GRACE_MS);
   let killing: NodeJS.Timeout | undefined;
   let killed: Promise<void> | undefined;
   const end = (): void => {
@@ -103,10 +121,22 @@ async function run(
   if (isTreeLeft(command)) await killed;
   clearTimeout(killing);
   lost.removeEventListener('abort', end);
-  process.off('SIGTSTP', ignore).off('SIGQUIT', quit);
+  dismissGuard();
+  stopForwarding();
   const code = exitCode ?? 128 + constants.signals[signal ?? 'SIGKILL'];
   // Losing the claim is a failure, even if the command exits with 0.
   return lost.aborted ? code || EXIT.failure : code;
+}
+
+/** Forwards the `FORWARDED` signals to the command. Returns a function that stops forwarding. */
+function forwardSignals(io: CliIo, command: ChildProcess): () => void {
+  const handlers = new Map(FORWARDED.map((signal) => [signal, (): void => pressOn(io, command, signal)]));
+  // Ctrl-Z would stop only this process, and the command would keep running while its claim expires.
+  handlers.set('SIGTSTP', () => undefined);
+  for (const [signal, handler] of handlers) process.on(signal, handler);
+  return () => {
+    for (const [signal, handler] of handlers) process.off(signal, handler);
+  };
 }
 
 function pressOn(io: CliIo, command: ChildProcess, signal: NodeJS.Signals): void {

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
+import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Claim, ClaimOptions, Repram } from '../../../../src/client/types.js';
@@ -91,6 +91,12 @@ describe('claim', () => {
     const handler = `process.on('SIGTERM', () => process.exit(3))`;
     expect(await running(client, handler, (world) => world.signal('SIGTERM'))).toMatchObject({ code: 3 });
     expect(await running(client, '', () => process.emit('SIGQUIT'))).toMatchObject({ code: 131 });
+  });
+
+  test.each(['SIGUSR2', 'SIGALRM', 'SIGVTALRM'] as const)('forwards %s instead of dying from it', async (signal) => {
+    const listeners = process.listenerCount(signal);
+    const ran = await running(giving().client, '', () => process.emit(signal));
+    expect([ran.code, process.listenerCount(signal)]).toEqual([128 + constants.signals[signal], listeners]);
   });
 
   test('forwards a signal only once if npm sends a duplicate', async () => {
