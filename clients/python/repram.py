@@ -33,13 +33,16 @@ import time
 import urllib.parse
 import urllib.request
 import weakref
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from itertools import islice
 from math import ceil, inf
 from typing import (
     Any,
     Callable,
     Dict,
+    Generator,
     Iterable,
     Iterator,
     List,
@@ -372,6 +375,11 @@ class _Answer:
         """Older nodes send no ETag, so the write time serves as the version."""
         return self.headers.get("ETag") or self.headers.get("X-Created-At", "")
 
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether the node said that it can't reach a majority of its cluster. It may be missing writes."""
+        return "X-REPRAM-Cut-Off" in self.headers
+
     def entry(self, key: str) -> Entry:
         created = self.headers.get("X-Created-At", "")
         ttl, expires_in = self.whole("X-Original-TTL"), self.whole("X-Remaining-TTL")
@@ -392,6 +400,9 @@ _KEPT_LESS = 2
 
 # Maximum number of idle connections per node.
 _MAX_IDLE = 16
+
+# The query string of a quorum read.
+_QUORUM = "?consistency=quorum"
 
 
 @dataclass(frozen=True)
@@ -430,6 +441,13 @@ class _Call:
     The key, if this is a conditional write or a delete. These calls must not be applied twice, so they fail over to
     another node only if the first attempt certainly had no effect.
     """
+
+    def is_worth_repeating(self, answer: _Answer) -> bool:
+        """
+        Whether another node may give a better answer than one that is cut off. An answer that a quorum gave is final. A
+        long poll isn't repeated here, because only its caller knows how much longer to wait.
+        """
+        return answer.status != 201 and not (self.changes or self.waits or self.path.endswith(_QUORUM))
 
     def is_expected(self, answer: _Answer) -> bool:
         """Whether the response is returned to the caller instead of being treated as an error."""
@@ -659,11 +677,50 @@ _SURE = 5
 # Maximum number of redirects to follow. A node's replacement may itself have been replaced.
 _MAX_MOVES = 3
 
+# Timeout in seconds for opening a stream if there are other nodes to try, and for asking whether a node is ready. It
+# allows time to set up a new connection.
+_OPENING = 2
+
+# After a search that found no node, the next one starts no sooner than `_REST` seconds later. For `_DOUBT` seconds,
+# calls don't wait for it. If the other nodes are unreachable, waiting would slow down a busy client for as long as the
+# partition lasts.
+_REST = 2
+_DOUBT = 10
+
+
+class _Search:
+    """One search for a node that passes `check`. It asks all nodes at once, each in its own thread."""
+
+    def __init__(self, urls: List[str], check: Callable[[str], bool], on_end: Callable[[Optional[str]], None]):
+        self.found: Optional[str] = None
+        self.ended = threading.Event()
+        # A check can be stuck in a DNS lookup, and a forked child has none of the threads.
+        self.until = _now() + _OPENING + _TICK
+        self._left = len(urls)
+        self._lock = threading.Lock()
+        self._on_end = on_end
+        for url in urls:
+            threading.Thread(target=self._ask, args=(url, check), name=f"check {url}", daemon=True).start()
+
+    @property
+    def is_running(self) -> bool:
+        return not self.ended.is_set() and _now() < self.until
+
+    def _ask(self, url: str, check: Callable[[str], bool]) -> None:
+        is_good = check(url)
+        with self._lock:
+            self._left -= 1
+            if not self.ended.is_set() and (is_good or self._left == 0):
+                self.found = url if is_good else None
+                self._on_end(self.found)
+                self.ended.set()
+
 
 class _Nodes:
     """
     Sends calls to the nodes of a cluster. Each call goes to the node that last responded and fails over to the others.
-    A node that goes quiet gets a health check, so that failover doesn't have to wait for the timeout.
+    A node that goes quiet gets a health check, so that failover doesn't have to wait for the timeout. If a node says
+    that it is cut off from its cluster, calls move to a node that isn't.
     """
 
     def __init__(self, urls: Iterable[str], timeout: float, token: Optional[str], ca_file: Optional[str]):
@@ -675,12 +732,59 @@ class _Nodes:
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
         # When each node last responded. Has at most one entry per configured node.
         self._heard: Dict[str, float] = {}
+        self.can_fail_over = len(self.urls) > 1
+        # Ends the query string of a wait or a watch. It asks the node to tell us early if it is cut off.
+        self.failover_query = "&failover=true" if self.can_fail_over else ""
+        # The latest search for a node that isn't cut off, and when a search last found none.
+        self._search: Optional[_Search] = None
+        self._search_failed = -inf
+
+    def better_than(self, url: str, limits: _Limits) -> Optional[str]:
+        """Returns a node to use instead of `url`, which is cut off, or `None` if none is better for now."""
+        ago = _now() - self._search_failed
+        if not self.can_fail_over or ago < _REST:
+            return None
+        search = self._search
+        if search is None or not search.is_running:
+            others = [other for other in self.urls if other != url]
+            search = self._search = _Search(others, self._is_with_majority, self._searched)
+        if ago < _DOUBT:
+            return None
+        search.ended.wait(max(0, min(search.until, limits.until) - _now()))
+        if search.found is None:
+            self.was_no_better()
+        # A shared search may have been started because of another node.
+        return None if search.found == url else search.found
+
+    def was_no_better(self) -> None:
+        """Reports that the node from `better_than` failed, so that callers stay with their node for a while."""
+        self._search_failed = _now()
+
+    def _searched(self, found: Optional[str]) -> None:
+        self._search_failed = _now() if found is None else -inf
+
+    def _is_with_majority(self, url: str) -> bool:
+        """Asks for readiness rather than health: a node that has just restarted isn't cut off, but has no data yet."""
+        call = _Call("GET", "/readyz", _Limits())
+        try:
+            answer = self._request(url, call, _Attempt(call, _now() + min(self.timeout, _OPENING)))
+        except ClientError:
+            return False
+        return answer.status == 200 and not answer.is_cut_off
+
+    def avoid(self, url: str) -> None:
+        """Makes later calls try this node last."""
+        self.urls = (*(other for other in self.urls if other != url), url)
+
+    def _prefer(self, url: str) -> None:
+        self.urls = (url, *(other for other in self.urls if other != url))
 
     def ask(self, call: _Call, urls: Optional[Iterable[str]] = None) -> _Answer:
         """
         Tries each node in turn. A node that sends `Retry-After` is retried after that delay if the timeout allows.
         Repeating a plain PUT is harmless, since it writes the same value again.
         """
+        preferred = self.urls[0]
         faults: Dict[str, ClientError] = {}
         queue = [(0.0, place, url) for place, url in enumerate(self.urls if urls is None else urls)]
         end = _now() + self.timeout
@@ -696,9 +800,10 @@ class _Nodes:
             patience = (_HANGS if queue else _LAST_HANGS) + call.waits
             try:
                 answer = self._ask_one(url, call, asked + share, patience)
-                if url != self.urls[0]:
-                    self.urls = (url, *(other for other in self.urls if other != url))
-                return answer
+                # A late answer from the node that we preferred at the start must not undo a move that happened since.
+                if url != preferred:
+                    self._prefer(url)
+                return self._leave(url, call, answer, end) if answer.is_cut_off and urls is None else answer
             except ClientError as error:
                 if isinstance(error, OutcomeUnknown) or not _is_passing(error):
                     raise
@@ -719,6 +824,22 @@ class _Nodes:
             said[0].args = (f"{said[0]}; cannot retry within the {self.timeout:g} s timeout",)
         raise said[0]
 
+    def _leave(self, url: str, call: _Call, answer: _Answer, end: float) -> _Answer:
+        """
+        Moves to a node that can reach a majority, and repeats the call there if `answer` may be stale or unconfirmed.
+        Returns `answer` if no node does better.
+        """
+        better = self.better_than(url, call.limits)
+        if better is None:
+            return answer
+        try:
+            if call.is_worth_repeating(answer) and _now() < end:
+                answer = self._ask_one(better, call, end, _HANGS)
+            self._prefer(better)
+        except ClientError:
+            self.was_no_better()
+        return answer
+
     def _ask_one(self, url: str, call: _Call, end: float, patience: float) -> _Answer:
         def is_well(since: float) -> bool:
             """
@@ -736,7 +857,9 @@ class _Nodes:
         if not call.changes:
             return self._request(url, call, _Attempt(call, end, patience, is_well))
         if self._heard.get(url, -inf) < _now() - _SURE:
-            self._request(url, health, _Attempt(health, min(end, _now() + patience)))
+            answer = self._request(url, health, _Attempt(health, min(end, _now() + patience)))
+            if answer.is_cut_off and self.better_than(url, call.limits) is not None:
+                raise NotReachable(f"{url} is cut off from its cluster")
         try:
             return self._request(url, call, _Attempt(call, end, patience, is_well))
         except ClientError as error:
@@ -801,13 +924,17 @@ _ROUNDING = 2
 # Nodes send a heartbeat every 15 s. A stream that is idle for this many seconds is considered dead.
 _MAX_SILENCE = 45
 
-# Timeout in seconds for opening a stream if there are other nodes to try. It allows time to set up a new connection.
-_OPENING = 2
-
 # Maximum event size in bytes.
 _MAX_EVENT = 16 * 1024 * 1024
 
 _KEYS_A_PAGE = 1000
+
+# Maximum number of existing keys that a watch without `existing` lists at the start. Changes have to wait for this
+# listing.
+_MAX_FIRST_KEYS = 10_000
+
+# Timeout in seconds for the quorum read that confirms a deletion.
+_CONFIRM = 5
 
 
 def _query(path: str, **parameters: object) -> str:
@@ -838,7 +965,8 @@ def _list_keys(
 class _Watch:
     """
     Reports each change under a prefix at least once, across reconnects. On the same node it resumes from the last event
-    id. After a gap or a switch to another node, it lists the keys and compares them with the versions it has seen.
+    id. After a gap or a switch to another node, it lists the keys and compares them with the versions it has seen. It
+    leaves a node that is cut off from its cluster if there is a better one.
     """
 
     def __init__(self, nodes: _Nodes, prefix: str, existing: bool, limits: _Limits):
@@ -848,7 +976,7 @@ class _Watch:
         # Values written before this time are not reported.
         self._since = -inf if existing else _now()
         # The version and expiry time of each key seen so far. Limited by the number of keys under the prefix.
-        self._known: Dict[str, Tuple[str, float]] = {}
+        self._known: Dict[str, Tuple[Optional[str], float]] = {}
         # The node that sent the last reported event, and that event's id.
         self._last: Optional[Tuple[str, int]] = None
         # Whether we may have missed changes that a new connection won't replay.
@@ -859,16 +987,24 @@ class _Watch:
         """Raises if no node responds at the start, or on an error that is not retryable."""
         # The earliest time to retry each node.
         ready: Dict[str, float] = {}
+        # The node to move to, because the previous node is cut off.
+        better: Optional[str] = None
         while True:
             # Pick the node that can be retried soonest. On a tie, prefer the previous node, which can replay missed
             # events.
             urls = ([self._last[0]] if self._last else []) + list(self._nodes.urls)
-            url = min(urls, key=lambda one: max(0, ready.get(one, 0) - _now()))
+            url = better or min(urls, key=lambda one: max(0, ready.get(one, 0) - _now()))
             self._limits.pause(ready.get(url, 0) - _now())
             ready[url] = _now() + _ROUND
             try:
-                yield from self._follow(url)
+                better = yield from self._follow(url, ready)
+                if better is not None:
+                    # The node didn't fail, so we may return to it at once if the better node does.
+                    del ready[url]
             except ClientError as error:
+                if url == better and not (self._last and self._last[0] == url):
+                    self._nodes.was_no_better()
+                better = None
                 # Older nodes have no `/v1/watch` and return 404, so try the next node.
                 may_go_on = _is_passing(error) or (isinstance(error, Refused) and error.status == 404)
                 if not may_go_on or (not self._has_answer and all(one in ready for one in urls)):
@@ -876,12 +1012,20 @@ class _Watch:
                 if isinstance(error, Busy) and error.retry_after < inf:
                     ready[url] = max(ready[url], _now() + error.retry_after)
 
-    def _follow(self, url: str) -> Iterator[Change]:
+    def _follow(self, url: str, ready: Mapping[str, float]) -> Generator[Change, None, Optional[str]]:
+        """Reports the changes from one connection. If the node is cut off, returns a better node."""
         last = self._last[1] if self._last and self._last[0] == url else None
         is_behind, self._is_behind = self._is_behind and last is None, True
         for event in self._events(url, last):
-            self._has_answer = True
             kind = event["kind"]
+            if kind == "cut-off":
+                better = self._nodes.better_than(url, self._limits)
+                if better is not None and ready.get(better, 0) <= _now():
+                    return better
+                continue
+            if not self._has_answer and not is_behind:
+                self._note_existing(url)
+            self._has_answer = True
             if kind == "gap" or (kind == "hello" and is_behind):
                 yield from self._catch_up(url)
             elif kind == "written":
@@ -890,12 +1034,27 @@ class _Watch:
                 self._known.pop(event["key"], None)
                 yield Change(kind, event["key"])
             self._last = (url, event["id"])
+        return None
+
+    def _note_existing(self, url: str) -> None:
+        """
+        Notes the keys that predate the watch, so that `_catch_up` can tell if one is gone. It notes no versions,
+        because the listing may include writes that the stream has yet to report.
+        """
+        items = _list_keys(self._nodes, self._prefix, self._limits, [url], details="true")
+        try:
+            for item in islice(items, _MAX_FIRST_KEYS):
+                self._known[item["key"]] = (None, _now() + item["remaining_ttl"])
+        except ClientError:
+            # The stream works without the listing.
+            self._limits.check()
 
     def _events(self, url: str, last: Optional[int]) -> Iterator[Any]:
         """Yields the events from one connection until the node closes it."""
         headers = {} if last is None else {"Last-Event-ID": str(last)}
-        call = _Call("GET", _query("/v1/watch", prefix=self._prefix), self._limits, headers)
-        opening = min(self._nodes.timeout, _OPENING if len(self._nodes.urls) > 1 else _LAST_HANGS)
+        path = _query("/v1/watch", prefix=self._prefix) + self._nodes.failover_query
+        call = _Call("GET", path, self._limits, headers)
+        opening = min(self._nodes.timeout, _OPENING if self._nodes.can_fail_over else _LAST_HANGS)
         attempt = _Attempt(call, _now() + opening)
         connection, response = self._nodes.open(url, call, attempt)
         try:
@@ -928,17 +1087,30 @@ class _Watch:
         for item in _list_keys(self._nodes, self._prefix, self._limits, [url], details="true"):
             listed.add(item["key"])
             yield from self._written(item)
-        for key, (_, end) in list(self._known.items()):
-            if key not in listed and end <= _now():
+        # Sorted by expiry, because expired keys need no quorum.
+        for end, key in sorted((end, key) for key, (_, end) in self._known.items() if key not in listed):
+            if end <= _now() or self._is_gone(url, key):
                 del self._known[key]
-                yield Change("expired", key)
+                yield Change("expired" if end - _ROUNDING <= _now() else "deleted", key)
+
+    def _is_gone(self, url: str, key: str) -> bool:
+        """
+        Asks a quorum, because a node that lacks a key may only be behind. Raises if there is no quorum, and the watch
+        then reconnects and compares again.
+        """
+        call = _Call("HEAD", _path_of(key) + _QUORUM, self._limits.before(_now() + _CONFIRM))
+        try:
+            return self._nodes.ask(call, [url]).status == 404
+        except _Ended:
+            self._limits.check()
+            raise NotReachable(f"{url} found no quorum in time") from None
 
     def _written(self, event: Mapping[str, Any]) -> Iterator[Change]:
         key, ttl, expires_in, version = (event[name] for name in ("key", "original_ttl", "remaining_ttl", "etag"))
-        known = self._known.get(key)
+        known, _ = self._known.get(key, (None, 0))
         self._known[key] = (version, _now() + expires_in)
         is_recent = _now() - (ttl - expires_in) > self._since - _ROUNDING
-        if is_recent if known is None else known[0] != version:
+        if is_recent if known is None else known != version:
             yield Change("written", key, event["size"], ttl, expires_in, version)
 
 
@@ -951,6 +1123,10 @@ _ATTEMPTS = 4
 
 # Delay before retrying a write whose outcome is unknown, in seconds.
 _AGAIN = 0.2
+
+# If there are other nodes to try, a request may use only this share of the time that the claim has left. A node that
+# has just been cut off from its cluster still answers health checks, and takes seconds to reject a write.
+_REQUEST_SHARE = 1 / 3
 
 # How many times to try releasing a claim before leaving it to expire.
 _RELEASES = 3
@@ -1056,10 +1232,23 @@ class Claim:
                 began = _now()
                 at = began + self._period if self._is_renewed(began) else _now() + self._period / _ATTEMPTS
 
-    def _is_renewed(self, began: float) -> bool:
-        limits = _Limits(self._over, began + self._period)
+    @contextmanager
+    def _request(self, limits: _Limits) -> Iterator[_Limits]:
+        """Gives a request a timeout that leaves time for other nodes. If it fails, the next starts on another node."""
+        nodes = self._client._nodes
+        url = nodes.urls[0]
+        share = max((self._end - _now()) * _REQUEST_SHARE, self._period / _ATTEMPTS)
         try:
-            written = self._client._write(self.key, self._text, self._ttl, {"If-Match": self._version}, limits)
+            yield limits.before(_now() + (share if nodes.can_fail_over else self._period))
+        except ClientError:
+            if not limits.stop.is_set():
+                nodes.avoid(url)
+            raise
+
+    def _is_renewed(self, began: float) -> bool:
+        try:
+            with self._request(_Limits(self._over)) as limits:
+                written = self._client._write(self.key, self._text, self._ttl, {"If-Match": self._version}, limits)
         except ClientError:
             written = None
         if written is not None:
@@ -1067,20 +1256,22 @@ class Claim:
             self._end = began + written.ttl
             return True
         # An earlier attempt may have changed the version even though its response was lost.
-        if not self._may_be_there(_Limits(self._over, _now() + self._period)):
+        if not self._may_be_there(_Limits(self._over)):
             self._lose("it was overwritten or deleted")
         return False
 
     def _is_deleted(self, limits: _Limits) -> bool:
         try:
-            return self._client._delete(self.key, self._version, limits)
+            with self._request(limits) as shorter:
+                return self._client._delete(self.key, self._version, shorter)
         except ClientError:
             return False
 
     def _may_be_there(self, limits: _Limits) -> bool:
         """Checks with a quorum read that we still hold the claim, and updates the version. True if the read fails."""
         try:
-            there = self._client._read(self.key, True, limits)
+            with self._request(limits) as shorter:
+                there = self._client._read(self.key, True, shorter)
         except ClientError:
             return True
         if there is None or there.value != self._text:
@@ -1227,7 +1418,8 @@ class Repram:
             # Drop the ETag once the value is deleted, or the node would return 404 immediately instead of waiting.
             told = {} if answer.status == 404 else headers
             seconds = ceil(min(_WAIT, end - began))
-            call = _Call("GET", f"{path}?wait={seconds}s", self._open.before(end), told, waits=seconds)
+            query = f"?wait={seconds}s{self._nodes.failover_query}"
+            call = _Call("GET", path + query, self._open.before(end), told, waits=seconds)
             try:
                 fault = None
                 answer = self._nodes.ask(call)
@@ -1353,7 +1545,7 @@ class Repram:
         """Waits for the claim to be renewed, taken or released. Returns whether it changed, and the current holder."""
         headers = {} if known is None else {"If-None-Match": known.version}
         limits = self._open.before(until)
-        call = _Call("GET", f"{_path_of(key)}?wait={_WAIT}s", limits, headers, waits=_WAIT)
+        call = _Call("GET", f"{_path_of(key)}?wait={_WAIT}s{self._nodes.failover_query}", limits, headers, waits=_WAIT)
         try:
             while True:
                 began = _now()
@@ -1368,7 +1560,7 @@ class Repram:
             return False, known
 
     def _read(self, key: str, quorum: bool, limits: Optional[_Limits] = None) -> Optional[Entry]:
-        path = _path_of(key) + ("?consistency=quorum" if quorum else "")
+        path = _path_of(key) + (_QUORUM if quorum else "")
         answer = self._nodes.ask(_Call("GET", path, limits or self._open))
         return None if answer.status == 404 else answer.entry(key)
 
@@ -1418,7 +1610,7 @@ class Repram:
 
     def _again(self, call: _Call, version: str) -> Optional[_Answer]:
         """Retries while the key still has `version`. Returns `None` if it changes."""
-        there = _Call("HEAD", call.path.split("?")[0] + "?consistency=quorum", call.limits)
+        there = _Call("HEAD", call.path.split("?")[0] + _QUORUM, call.limits)
         while self._nodes.ask(there).version == version:
             try:
                 return self._nodes.ask(call)

@@ -2,7 +2,8 @@ import { dataPath, jsonOf, lifetime, waitingMs } from './arguments.js';
 import { AGAIN_MS } from './conditional.js';
 import { ClaimLost, OutcomeUnknown } from './errors.js';
 import { ATTEMPTS, RENEWALS } from './lasting-calls.js';
-import { later, onAbort, pause, within } from './time.js';
+import type { Nodes } from './nodes.js';
+import { later, laterOn, onAbort, pause, type Stopwatch, stopwatch, within } from './time.js';
 import { knownOf, type Turn, type Turns } from './turns.js';
 import type { Claim, ClaimOptions, Decided, Entry, Repram } from './types.js';
 
@@ -11,6 +12,12 @@ import type { Claim, ClaimOptions, Decided, Entry, Repram } from './types.js';
  * long waiters are blocked if the holder dies.
  */
 const CLAIM_TTL = '15s';
+
+/**
+ * If there are other nodes to try, a request may use only this share of the time that the claim has left. A node that
+ * has just been cut off from its cluster still answers health checks, and takes seconds to reject a write.
+ */
+const REQUEST_SHARE = 1 / 3;
 
 /** How many times to try releasing a claim before leaving it to expire. */
 const RELEASES = 3;
@@ -21,6 +28,7 @@ const LEAVING_MS = 1000;
 /** A caller that is trying to acquire a claim. */
 interface Claimant {
   readonly repram: Repram;
+  readonly nodes: Nodes;
   readonly key: string;
   /** The TTL in seconds. */
   readonly ttl: number;
@@ -30,12 +38,13 @@ interface Claimant {
 
 export async function claim(
   repram: Repram,
+  nodes: Nodes,
   turns: Turns,
   key: string,
   { ttl = CLAIM_TTL, wait, value, signal }: ClaimOptions,
 ): Promise<Claim | undefined> {
   dataPath(key);
-  const claimant = { repram, key, ttl: lifetime(ttl), text: textOf(value) };
+  const claimant = { repram, nodes, key, ttl: lifetime(ttl), text: textOf(value) };
   const endMs = performance.now() + waitingMs(wait);
   signal?.throwIfAborted();
   return unlessAborted(
@@ -94,13 +103,13 @@ async function take(claimant: Claimant): Promise<Turn<Claim>> {
 /** Makes one attempt to write the claim. Returns `OutcomeUnknown` instead of throwing it. */
 async function write(claimant: Claimant, own: Entry | undefined): Promise<HeldName | OutcomeUnknown | undefined> {
   const { repram, key, ttl, text } = claimant;
-  const startMs = performance.now();
+  const age = stopwatch();
   try {
     const written = await (own === undefined
       ? repram.create(key, text, { ttl })
       : repram.replace(key, text, { ttl, etag: own }));
-    const isInTime = written !== undefined && performance.now() < endOf(written, startMs);
-    return isInTime ? new HeldName(claimant, written, startMs) : undefined;
+    const isInTime = written !== undefined && age() < written.ttl * 1000;
+    return isInTime ? new HeldName(claimant, written, age) : undefined;
   } catch (error) {
     if (error instanceof OutcomeUnknown) return error;
     throw error;
@@ -111,14 +120,6 @@ function isOf({ text }: Claimant, entry: Entry | undefined): entry is Entry {
   return entry !== undefined && new TextDecoder().decode(entry.bytes()) === text;
 }
 
-/**
- * Returns the earliest time the claim can expire. The node's TTL cannot start before `startMs`, when we sent the
- * request.
- */
-function endOf({ ttl }: Decided, startMs: number): number {
-  return startMs + ttl * 1000;
-}
-
 class HeldName implements Claim {
   readonly key: string;
   readonly fence: number;
@@ -126,43 +127,49 @@ class HeldName implements Claim {
   readonly #lost = new AbortController();
   readonly #over = new AbortController();
   #version = '';
-  #endMs = 0;
-  /** Interval between renewals. */
-  #periodMs = 0;
+  /** Started when the last successful write was sent. The TTL on the nodes cannot have started earlier. */
+  #age: Stopwatch = () => 0;
+  #ttlMs = 0;
   #cancelEnd = () => {};
   #cancelRenewal = () => {};
   #renewal: Promise<void> = Promise.resolve();
   #release: Promise<void> | undefined;
 
-  constructor(claimant: Claimant, written: Decided, startMs: number) {
+  constructor(claimant: Claimant, written: Decided, age: Stopwatch) {
     this.key = claimant.key;
     this.fence = written.fence;
     this.#claimant = claimant;
-    this.#hold(written, startMs);
+    this.#hold(written, age);
   }
 
   get signal(): AbortSignal {
-    // Check the clock too: the expiry timer is late if the event loop was blocked.
-    if (performance.now() >= this.#endMs) this.#lose('it was not renewed in time');
+    // Check the clock too: the expiry timer is late if the event loop was blocked or the machine slept.
+    if (this.#leftMs <= 0) this.#expire();
     return this.#lost.signal;
   }
 
-  /** Reschedules expiry and renewal after every write, since each node may grant a different TTL. */
-  #hold(written: Decided, startMs: number): void {
-    this.#version = written.version;
-    this.#periodMs = (written.ttl * 1000) / RENEWALS;
-    this.#holdUntil(endOf(written, startMs));
-    this.#renewIn(startMs + this.#periodMs - performance.now());
+  get #leftMs(): number {
+    return this.#ttlMs - this.#age();
   }
 
-  #holdUntil(endMs: number): void {
-    this.#endMs = endMs;
+  /** Interval between renewals. */
+  get #periodMs(): number {
+    return this.#ttlMs / RENEWALS;
+  }
+
+  /** Reschedules expiry and renewal after every write, since each node may grant a different TTL. */
+  #hold(written: Decided, age: Stopwatch): void {
+    this.#version = written.version;
+    this.#age = age;
+    this.#ttlMs = written.ttl * 1000;
     this.#cancelEnd();
     if (this.#over.signal.aborted) return;
-    // Timers can fire slightly early.
-    this.#cancelEnd = later(endMs - performance.now(), () => {
-      if (!this.signal.aborted) this.#holdUntil(this.#endMs);
-    });
+    this.#cancelEnd = laterOn(age, this.#ttlMs, () => this.#expire());
+    this.#renewAt(this.#periodMs);
+  }
+
+  #expire(): void {
+    this.#lose('it was not renewed in time');
   }
 
   #lose(why: string): void {
@@ -177,18 +184,33 @@ class HeldName implements Claim {
     this.#over.abort();
   }
 
-  #renewIn(ms: number): void {
+  /** @param ageMs counted from the last successful write */
+  #renewAt(ageMs: number): void {
     if (this.#over.signal.aborted) return;
-    this.#cancelRenewal = later(Math.max(0, ms), () => {
-      this.#renewal = this.#renew().catch(() => this.#renewIn(this.#periodMs / ATTEMPTS));
+    this.#cancelRenewal = laterOn(this.#age, ageMs, () => {
+      if (this.#leftMs <= 0) return this.#expire();
+      this.#renewal = this.#renew().catch(() => this.#renewAt(this.#age() + this.#periodMs / ATTEMPTS));
     });
+  }
+
+  /** Runs a request with a timeout that leaves time for other nodes. If it fails, the next starts on another node. */
+  async #ask<T>(signal: AbortSignal | undefined, request: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { nodes } = this.#claimant;
+    const [url = ''] = nodes.urls;
+    const ms = nodes.canFailOver ? Math.max(this.#leftMs * REQUEST_SHARE, this.#periodMs / ATTEMPTS) : this.#periodMs;
+    try {
+      return await within(ms, signal, request);
+    } catch (error) {
+      if (!signal?.aborted) nodes.avoid(url);
+      throw error;
+    }
   }
 
   /** Rejects if the renewal should be retried. */
   async #renew(): Promise<void> {
     const { repram, key, text, ttl } = this.#claimant;
-    const startMs = performance.now();
-    const written = await within(this.#periodMs, this.#over.signal, (signal) =>
+    const age = stopwatch();
+    const written = await this.#ask(this.#over.signal, (signal) =>
       repram.replace(key, text, { ttl, etag: this.#version, signal }),
     ).catch(() => undefined);
     if (written === undefined) {
@@ -196,12 +218,12 @@ class HeldName implements Claim {
       if (!(await this.#isThere())) return this.#lose('it was overwritten or deleted');
       throw new Error('not renewed yet');
     }
-    this.#hold(written, startMs);
+    this.#hold(written, age);
   }
 
   /** Checks with a quorum read that we still hold the claim, and updates the stored version. */
   async #isThere(): Promise<boolean> {
-    const there = await within(this.#periodMs, undefined, (signal) =>
+    const there = await this.#ask(undefined, (signal) =>
       this.#claimant.repram.getEntry(this.key, { quorum: true, signal }),
     );
     if (!isOf(this.#claimant, there)) return false;
@@ -223,8 +245,8 @@ class HeldName implements Claim {
     // An aborted renewal may still have written a new version.
     await this.#renewal;
     // Stop trying once the claim has expired.
-    for (let attempts = 0; attempts < RELEASES && performance.now() < this.#endMs; attempts++) {
-      const isDeleted = await within(this.#endMs - performance.now(), undefined, (signal) =>
+    for (let attempts = 0; attempts < RELEASES && this.#leftMs > 0; attempts++) {
+      const isDeleted = await this.#ask(undefined, (signal) =>
         this.#claimant.repram.delete(this.key, { etag: this.#version, signal }),
       ).catch(() => false);
       if (isDeleted || !(await this.#isThere().catch(() => true))) return;

@@ -123,7 +123,7 @@ export class Client implements Repram {
   claim(key: string, options: ClaimOptions): Promise<Claim | undefined>;
   async claim(key: string, options: ClaimOptions = {}): Promise<Claim | undefined> {
     checkOptions('claim', options, ['ttl', 'wait', 'value', 'signal']);
-    return claim(this, this.#turns, key, options);
+    return claim(this, this.#nodes, this.#turns, key, options);
   }
 
   async get(key: string, options?: ReadOptions): Promise<string | undefined> {

@@ -4,6 +4,8 @@ import type { Entry } from './types.js';
 /** A node's response, received over HTTP or a session. */
 export interface ClientAnswer {
   readonly status: number;
+  /** Whether the node said that it can't reach a majority of its cluster. */
+  readonly isCutOff: boolean;
   /** Metadata of the value. */
   readonly facts: Facts;
   readonly bytes: Uint8Array<ArrayBuffer>;

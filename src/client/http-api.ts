@@ -4,6 +4,15 @@
  */
 export const NODE_HEADER = 'x-repram-node';
 
+/**
+ * A node sends this header while it can't reach a majority of its cluster. It still answers, but it may be missing
+ * writes.
+ */
+export const CUT_OFF_HEADER = 'x-repram-cut-off';
+
+/** Returns 200 if the node is ready for clients. It needs no token and isn't rate limited. */
+export const READY_PATH = '/readyz';
+
 /** Syntax of a bearer token (RFC 6750 section 2.1). */
 export const BEARER_TOKEN: RegExp = /^[\w.~+/-]+=*$/;
 

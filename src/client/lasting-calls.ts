@@ -1,7 +1,7 @@
 import { type ClientAnswer, ReadEntry } from './entry.js';
 import { isPassing } from './errors.js';
 import type { Nodes } from './nodes.js';
-import { later, onAbort, pause } from './time.js';
+import { laterOn, onAbort, pause, stopwatch } from './time.js';
 import type { Entry, Presence, Written } from './types.js';
 
 /**
@@ -29,7 +29,7 @@ export async function keep(
     forget();
   };
   const renewIn = (ms: number, periodMs: number) => {
-    if (!stopped.signal.aborted) cancel = later(ms, () => void renew(periodMs));
+    if (!stopped.signal.aborted) cancel = laterOn(stopwatch(), ms, () => void renew(periodMs));
   };
   const renew = async (periodMs: number) => {
     try {
@@ -88,7 +88,8 @@ export async function waitFor(nodes: Nodes, { key, path, after, forMs, signal }:
     const seconds = Math.min(WAIT_S, Math.ceil((endMs - startMs) / 1000));
     const value = { key, known: told['if-none-match'], waitS: seconds };
     const waitsMs = seconds * 1000;
-    const call = { method: 'GET', path: `${path}?wait=${seconds}s`, headers: told, value, signal, waitsMs } as const;
+    const query = `?wait=${seconds}s${nodes.failoverQuery}`;
+    const call = { method: 'GET', path: path + query, headers: told, value, signal, waitsMs } as const;
     answer = await nodes.ask(call).catch(passingError);
     if (answer instanceof Error || !isNews(answer)) {
       await pause(Math.min(startMs + ROUND_MS, endMs) - performance.now(), signal);

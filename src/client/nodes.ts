@@ -13,7 +13,8 @@ import {
   stillBusy,
   unreachable,
 } from './errors.js';
-import { MAX_MOVES, mayMove, parseNodeUrl } from './http-api.js';
+import { CUT_OFF_HEADER, MAX_MOVES, mayMove, parseNodeUrl, READY_PATH } from './http-api.js';
+import { MajoritySearch } from './majority.js';
 import { Pulse } from './pulse.js';
 import { OPERATIONS } from './session-format.js';
 import type { SessionAnswer } from './session-frames.js';
@@ -86,7 +87,8 @@ const OPENING_MS = 2000;
 /**
  * Sends the client's calls to the nodes of a cluster. Each call goes to the node that last responded and fails over to
  * the others. It uses a WebSocket session if `Sessions` has one open, and HTTP otherwise. `Pulse` detects hung nodes so
- * that failover doesn't have to wait for the timeout.
+ * that failover doesn't have to wait for the timeout. If a node says that it is cut off from its cluster,
+ * `MajoritySearch` looks for a better one.
  */
 export class Nodes {
   readonly timeoutMs: number;
@@ -94,6 +96,7 @@ export class Nodes {
   readonly #fetch: typeof fetch;
   readonly #sessions: Sessions | undefined;
   readonly #pulse: Pulse;
+  readonly #majority = new MajoritySearch((url) => this.#isWithMajority(url));
   /** Base URLs, starting with the node that last responded. */
   #urls: readonly string[];
 
@@ -119,9 +122,18 @@ export class Nodes {
     return this.#urls;
   }
 
+  get canFailOver(): boolean {
+    return this.#urls.length > 1;
+  }
+
+  /** Ends the query string of a wait or a watch. It asks the node to tell us early if it is cut off. */
+  get failoverQuery(): string {
+    return this.canFailOver ? '&failover=true' : '';
+  }
+
   /** Timeout for a stream's response headers, which nodes send immediately. */
   get openingMs(): number {
-    return Math.min(this.timeoutMs, this.#urls.length > 1 ? OPENING_MS : LAST_HANGS_MS);
+    return Math.min(this.timeoutMs, this.canFailOver ? OPENING_MS : LAST_HANGS_MS);
   }
 
   /**
@@ -129,7 +141,8 @@ export class Nodes {
    * available.
    */
   askChanges(url: string, body: string, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
-    return this.#sessions?.hold(url, { operation: OPERATIONS.WATCH, key: '', body, ttl: WATCH_S }, signal) ?? NONE;
+    const call = { operation: OPERATIONS.WATCH, key: '', body, ttl: WATCH_S, canFailOver: this.canFailOver };
+    return this.#sessions?.hold(url, call, signal) ?? NONE;
   }
 
   /** Sends a single request to one node, without failover. */
@@ -137,13 +150,55 @@ export class Nodes {
     return fetchWithToken(this.#fetch, this.#token, url, path, { ...init, ...UNCACHED });
   }
 
+  /** Returns a node to use instead of `url`, which is cut off, or `undefined` if none is better for now. */
+  async betterThan(url: string, signal: AbortSignal | undefined): Promise<string | undefined> {
+    if (!this.canFailOver) return undefined;
+    const others = this.#urls.filter((other) => other !== url);
+    const found = await this.#majority.find(others, signal);
+    // A shared search may have been started because of another node.
+    return found === url ? undefined : found;
+  }
+
+  /** Reports that the node from `betterThan` failed, so that callers stay with their node for a while. */
+  wasNoBetter(): void {
+    this.#majority.failed();
+  }
+
+  /** Makes later calls try this node last. */
+  avoid(url: string): void {
+    this.#urls = [...this.#urls.filter((other) => other !== url), url];
+  }
+
+  #prefer(url: string): void {
+    this.#urls = [url, ...this.#urls.filter((other) => other !== url)];
+  }
+
+  /** Asks for readiness rather than health: a node that has just restarted isn't cut off, but has no data yet. */
+  #isWithMajority(url: string): Promise<boolean> {
+    return within(this.openingMs, undefined, async (signal) => {
+      const response = await this.fetch(url, READY_PATH, { signal });
+      await response.arrayBuffer();
+      return response.status === 200 && isFromNode(response) && !response.headers.has(CUT_OFF_HEADER);
+    });
+  }
+
   /**
-   * Tries each of `urls` in turn. A node that sends `Retry-After` is retried after that delay if the timeout allows.
+   * Tries each node in turn, or only those in `urls`. A node that sends `Retry-After` is retried after that delay if
+   * the timeout allows.
    *
    * Repeating a plain PUT is harmless, since it writes the same value again. A conditional write or a delete that may
    * have been applied rejects with `OutcomeUnknown` instead.
    */
-  async ask(call: Call, urls: readonly string[] = this.#urls): Promise<ClientAnswer> {
+  async ask(call: Call, urls?: readonly string[]): Promise<ClientAnswer> {
+    const [preferred] = this.#urls;
+    const { url, answer, endMs } = await this.#askInTurn(call, urls ?? this.#urls);
+    // A late answer from the node that we preferred at the start must not undo a move that happened since.
+    if (url !== preferred) this.#prefer(url);
+    return answer.isCutOff && urls === undefined ? this.#leave(url, call, answer, endMs) : answer;
+  }
+
+  /** Returns the first answer, the node that sent it, and the call's deadline. */
+  async #askInTurn(call: Call, urls: readonly string[]): Promise<{ url: string; answer: ClientAnswer; endMs: number }> {
     const { signal, timeoutMs = this.timeoutMs, waitsMs = 0 } = call;
     const faults = new Map<string, Error>();
     const queue: Queue = urls.map((url) => ({ url, atMs: 0 }));
@@ -162,7 +217,7 @@ export class Nodes {
       // Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing immediately would be
       // retried forever.
       endMs += Math.min(waitsMs, performance.now() - askedMs);
-      if (!(outcome instanceof Error)) return outcome;
+      if (!(outcome instanceof Error)) return { url, answer: outcome, endMs };
       if (!isPassing(outcome)) throw outcome;
       const former = faults.get(url);
       faults.set(url, moreTelling(former, outcome));
@@ -171,14 +226,32 @@ export class Nodes {
     throw failure([...faults.values()], timeoutMs);
   }
 
+  /**
+   * Moves to a node that can reach a majority, and repeats the call there if `answer` may be stale or unconfirmed.
+   * Returns `answer` if no node does better.
+   */
+  async #leave(url: string, call: Call, answer: ClientAnswer, endMs: number): Promise<ClientAnswer> {
+    const better = await this.betterThan(url, call.signal);
+    if (better === undefined) return answer;
+    const leftMs = endMs - performance.now();
+    const second =
+      leftMs > 0 && isWorthRepeating(call, answer) ? await this.#askOne(better, call, leftMs, HANGS_MS) : answer;
+    if (second instanceof Error) {
+      this.wasNoBetter();
+      return answer;
+    }
+    this.#prefer(better);
+    return second;
+  }
+
   /** Returns errors instead of throwing them. Throws only if the caller aborted. */
   async #askOne(url: string, call: Call, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
     const startMs = performance.now();
     const request = () => this.#askByHttp(url, call, startMs, ms, hangsMs);
     try {
-      const answer =
-        (await this.#askSession(url, call, ms)) ?? (await request().catch((error) => this.#again(url, error, request)));
-      return this.#preferred(url, answer);
+      return (
+        (await this.#askSession(url, call, ms)) ?? (await request().catch((error) => this.#again(url, error, request)))
+      );
     } catch (error) {
       call.signal?.throwIfAborted();
       return unreachable(url, error);
@@ -194,13 +267,16 @@ export class Nodes {
     if (!this.#pulse.hasHeard(url, performance.now() - SURE_MS)) {
       const health = await this.#askOne(url, { method: 'GET', path: HEALTH_PATH, signal: call.signal }, ms, hangsMs);
       if (health instanceof Error) return health;
+      if (health.isCutOff && (await this.betterThan(url, call.signal)) !== undefined) {
+        return new NotReachable(`${url} is cut off from its cluster`);
+      }
     }
     let fault: unknown;
     try {
       const answer =
         (await this.#askSession(url, call, Math.max(1, startMs + ms - performance.now()))) ??
         (await this.#askByHttp(url, call, startMs, ms, hangsMs));
-      if (!(answer instanceof Error && mayHaveHappened(answer))) return this.#preferred(url, answer);
+      if (!(answer instanceof Error && mayHaveHappened(answer))) return answer;
       fault = answer;
     } catch (error) {
       call.signal?.throwIfAborted();
@@ -210,14 +286,6 @@ export class Nodes {
     const what = call.method === 'PUT' ? 'written' : 'deleted';
     const message = `'${call.value?.key}' may or may not have been ${what}: ${(fault as Error).message}`;
     throw new OutcomeUnknown(message, { cause: fault });
-  }
-
-  /** Moves the node to the front of the list if it responded successfully. */
-  #preferred(url: string, answer: ClientAnswer | Error): ClientAnswer | Error {
-    if (!(answer instanceof Error) && url !== this.#urls[0]) {
-      this.#urls = [url, ...this.#urls.filter((other) => other !== url)];
-    }
-    return answer;
   }
 
   /**
@@ -230,7 +298,7 @@ export class Nodes {
 
   /** Returns `undefined` if the call should use HTTP instead, including when the session closed before the response. */
   async #askSession(url: string, call: Call, ms: number): Promise<ClientAnswer | Error | undefined> {
-    const answer = await this.#sessions?.ask(url, call, ms);
+    const answer = await this.#sessions?.ask(url, call, ms, this.canFailOver);
     if (answer === undefined) return undefined;
     this.#pulse.heard(url);
     return isExpected(call, answer.status)
@@ -275,7 +343,8 @@ export class Nodes {
           isFromNode(response) &&
           isExpected(call, response.status) &&
           !(response.status === 404 && call.method !== 'DELETE' && facts.size + bytes.length > 0);
-        return isAnswer ? { status: response.status, facts, bytes } : refusal(url, response, bytes);
+        const isCutOff = response.headers.has(CUT_OFF_HEADER);
+        return isAnswer ? { status: response.status, isCutOff, facts, bytes } : refusal(url, response, bytes);
       } finally {
         endWatch();
       }
@@ -299,6 +368,14 @@ function askAgain(queue: Queue, url: string, fault: Error, isFirst: boolean): vo
 /** Picks the more useful error. A node's `Busy` response explains more than a later timeout. */
 function moreTelling(former: Error | undefined, latter: Error): Error {
   return former instanceof Busy && latter.cause instanceof TimeUp ? former : latter;
+}
+
+/**
+ * Whether another node may give a better answer than one that is cut off. An answer that a quorum gave is final. A long
+ * poll isn't repeated here, because only its caller knows how much longer to wait.
+ */
+function isWorthRepeating({ value, waitsMs }: Call, { status }: ClientAnswer): boolean {
+  return status !== 201 && value?.condition === undefined && !value?.isQuorum && waitsMs === undefined;
 }
 
 function isExpected({ method, value }: Call, status: number): boolean {

@@ -11,8 +11,8 @@ export const CALL = {
   id: 0,
   /** One of `OPERATIONS` (u8). */
   operation: 4,
-  /** 1 for a quorum read, otherwise 0 (u8). */
-  quorum: 5,
+  /** One of `MODES` (u8). */
+  mode: 5,
   /** Length of the key in bytes (u16). */
   keyBytes: 6,
   /**
@@ -39,6 +39,16 @@ export const CALL = {
  * return 400 for both operations.
  */
 export const OPERATIONS = { TOKEN: 0, GET: 1, HEAD: 2, PUT: 3, WAIT: 4, WATCH: 5, CHANGE: 6, DELETE: 7 } as const;
+
+/**
+ * `FAILOVER` says that the client has other nodes to go to. From that call on, a node that is cut off from its cluster
+ * sets `CUT_OFF_BIT` in the session's answers and ends its long polls early. Earlier releases treat it as `PLAIN`. The
+ * modes can't be combined, because earlier releases would then ignore `QUORUM`.
+ */
+export const MODES = { PLAIN: 0, QUORUM: 1, FAILOVER: 2 } as const;
+
+/** Added to an answer's status. See `MODES`. */
+export const CUT_OFF_BIT = 0x8000;
 
 /** The condition that the key must not exist. */
 export const IF_ABSENT = '-';

@@ -1,11 +1,13 @@
 import type { Body } from './arguments.js';
-import { ANSWER, CALL } from './session-format.js';
+import { ANSWER, CALL, CUT_OFF_BIT, MODES } from './session-format.js';
 
 export interface SessionCall {
   /** One of `OPERATIONS`. */
   readonly operation: number;
   readonly key: string;
   readonly isQuorum?: boolean;
+  /** Whether the client has other nodes to go to. */
+  readonly canFailOver?: boolean;
   /** In seconds. 0 uses the node's default. */
   readonly ttl?: number;
   readonly body?: Body;
@@ -24,7 +26,7 @@ export class CallBatch {
     return this.#size;
   }
 
-  add(id: number, { operation, key, isQuorum = false, ttl = 0, body = '' }: SessionCall): void {
+  add(id: number, { operation, key, isQuorum = false, canFailOver = false, ttl = 0, body = '' }: SessionCall): void {
     // A UTF-16 code unit needs at most three bytes in UTF-8.
     this.#makeRoom(CALL.headBytes + 3 * key.length + (typeof body === 'string' ? 3 : 1) * body.length);
     const at = this.#size;
@@ -34,7 +36,7 @@ export class CallBatch {
     const view = this.#view;
     view.setUint32(at + CALL.id, id, true);
     view.setUint8(at + CALL.operation, operation);
-    view.setUint8(at + CALL.quorum, isQuorum ? 1 : 0);
+    view.setUint8(at + CALL.mode, isQuorum ? MODES.QUORUM : canFailOver ? MODES.FAILOVER : MODES.PLAIN);
     view.setUint16(at + CALL.keyBytes, bodyAt - keyAt, true);
     view.setUint32(at + CALL.ttl, ttl, true);
     view.setUint32(at + CALL.bodyBytes, end - bodyAt, true);
@@ -72,6 +74,7 @@ export class CallBatch {
 /** A decoded answer. The metadata fields are 0 or empty if there is no value. */
 export interface SessionAnswer {
   readonly status: number;
+  readonly isCutOff: boolean;
   /** The TTL in seconds. In an error, the retry delay. */
   readonly ttl: number;
   readonly remaining: number;
@@ -95,8 +98,10 @@ export function readAnswers(message: ArrayBuffer, take: (id: number, answer: Ses
     const bodyAt = tagAt + view.getUint16(at + ANSWER.tagBytes, true);
     const end = bodyAt + view.getUint32(at + ANSWER.bodyBytes, true);
     if (end > message.byteLength) return false;
+    const status = view.getUint16(at + ANSWER.status, true);
     take(view.getUint32(at + ANSWER.id, true), {
-      status: view.getUint16(at + ANSWER.status, true),
+      status: status & ~CUT_OFF_BIT,
+      isCutOff: status >= CUT_OFF_BIT,
       ttl: view.getUint32(at + ANSWER.ttl, true),
       remaining: view.getUint32(at + ANSWER.remaining, true),
       size: view.getUint32(at + ANSWER.size, true),

@@ -219,8 +219,8 @@ export class Sessions {
    * Sends a call over a session. Returns `undefined` if the call should use HTTP instead. Rejects like `Session.ask`.
    * Also rejects if the session closes after a conditional write was sent, since the write may have been applied.
    */
-  async ask(url: string, call: Call, ms: number): Promise<SessionAnswer | undefined> {
-    const told = toldOf(call);
+  async ask(url: string, call: Call, ms: number, canFailOver: boolean): Promise<SessionAnswer | undefined> {
+    const told = toldOf(call, canFailOver);
     if (told === undefined) return undefined;
     if (told.operation === OPERATIONS.WAIT) return this.hold(url, told, call.signal);
     const session = this.#sessionWith(url);
@@ -329,25 +329,27 @@ const NEW_LINE: Line = {
 };
 
 /** Converts a call to session format. Returns `undefined` if the call needs HTTP. */
-function toldOf({ method, value, body = '' }: Call): SessionCall | undefined {
+function toldOf({ method, value, body = '' }: Call, canFailOver: boolean): SessionCall | undefined {
   if (value === undefined) return undefined;
   const { key, ttl = 0, isQuorum = false, known = '', waitS, condition } = value;
-  if (method === 'DELETE') return { operation: OPERATIONS.DELETE, key, body: condition ?? '' };
-  if (condition !== undefined) return changeOf(key, ttl, condition, body);
-  if (waitS !== undefined) return { operation: OPERATIONS.WAIT, key, ttl: waitS, body: known };
+  if (method === 'DELETE') return { operation: OPERATIONS.DELETE, key, canFailOver, body: condition ?? '' };
+  if (condition !== undefined) return changeOf({ key, ttl, canFailOver }, condition, body);
+  if (waitS !== undefined) return { operation: OPERATIONS.WAIT, key, canFailOver, ttl: waitS, body: known };
   const told = method === 'PUT' ? shortBody(body) : known;
-  return told === undefined ? undefined : { operation: OPERATIONS[method], key, ttl, isQuorum, body: told };
+  return told === undefined
+    ? undefined
+    : { operation: OPERATIONS[method], key, ttl, isQuorum, canFailOver, body: told };
 }
 
-function changeOf(key: string, ttl: number, condition: string, value: Body): SessionCall | undefined {
+function changeOf(call: Omit<SessionCall, 'operation'>, condition: string, value: Body): SessionCall | undefined {
   const head = `${condition}\n`;
   const short = shortBody(value);
   if (short === undefined || head.length + short.length > MAX_BODY_BYTES) return undefined;
-  if (typeof short === 'string') return { operation: OPERATIONS.CHANGE, key, ttl, body: head + short };
+  if (typeof short === 'string') return { operation: OPERATIONS.CHANGE, ...call, body: head + short };
   const body = new Uint8Array(head.length + short.length);
   new TextEncoder().encodeInto(head, body);
   body.set(short, head.length);
-  return { operation: OPERATIONS.CHANGE, key, ttl, body };
+  return { operation: OPERATIONS.CHANGE, ...call, body };
 }
 
 function shortBody(body: Body): SessionCall['body'] | undefined {
@@ -361,8 +363,8 @@ function shortBody(body: Body): SessionCall['body'] | undefined {
 /** Converts a session answer to the form that HTTP calls return. */
 export function answerOf(
   { value }: Call,
-  { status, size, ttl, remaining, createdMs, tag, body }: SessionAnswer,
+  { status, isCutOff, size, ttl, remaining, createdMs, tag, body }: SessionAnswer,
 ): ClientAnswer {
   const fence = value?.condition === undefined ? undefined : whole(new TextDecoder().decode(body));
-  return { status, facts: { size, ttl, expiresIn: remaining, createdMs, version: tag, fence }, bytes: body };
+  return { status, isCutOff, facts: { size, ttl, expiresIn: remaining, createdMs, version: tag, fence }, bytes: body };
 }

@@ -8,7 +8,7 @@ const MAX_SILENCE_MS = 45_000;
 /** An event from `GET /v1/watch`, in wire format. */
 export interface WatchEvent extends Details {
   readonly id: number;
-  /** `hello`, `written`, `expired`, `deleted` or `gap`. Later releases may add more kinds. */
+  /** `hello`, `written`, `expired`, `deleted`, `gap` or `cut-off`. Later releases may add more kinds. */
   readonly kind: string;
 }
 

@@ -84,3 +84,29 @@ export function later(ms: number, task: () => void): () => void {
   else Deno?.unrefTimer(timer);
   return () => clearTimeout(timer as number);
 }
+
+/** Returns the milliseconds since it was started. */
+export type Stopwatch = () => number;
+
+/**
+ * Starts a stopwatch that keeps running while the machine sleeps. The monotonic clock stops during sleep, and the wall
+ * clock can be set back, so it reads whichever has advanced more.
+ */
+export function stopwatch(): Stopwatch {
+  const [startMs, wallMs] = [performance.now(), Date.now()];
+  return () => Math.max(performance.now() - startMs, Date.now() - wallMs);
+}
+
+/** Timers stop during sleep too, so `laterOn` checks its stopwatch at this interval, in milliseconds. */
+const WAKE_MS = 250;
+
+/** Like `later`, but calls `task` once `elapsed` has reached `ms`, and never earlier. */
+export function laterOn(elapsed: Stopwatch, ms: number, task: () => void): () => void {
+  const wait = () => later(Math.max(0, Math.min(ms - elapsed(), WAKE_MS)), look);
+  const look = () => {
+    if (elapsed() >= ms) task();
+    else cancel = wait();
+  };
+  let cancel = wait();
+  return () => cancel();
+}

@@ -169,7 +169,7 @@ async function listen(
 function ask(nodes: Nodes, key: string, known: string | undefined, signal: AbortSignal): Promise<ClientAnswer> {
   return nodes.ask({
     method: 'GET',
-    path: `${dataPath(key)}?wait=${WAIT_S}s`,
+    path: `${dataPath(key)}?wait=${WAIT_S}s${nodes.failoverQuery}`,
     headers: known === undefined ? {} : { 'if-none-match': known },
     value: { key, known, waitS: WAIT_S },
     signal,

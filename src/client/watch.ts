@@ -1,4 +1,5 @@
-import { Busy, isPassing, Refused, refusalOf } from './errors.js';
+import { dataPath, isSendable } from './arguments.js';
+import { Busy, ClientError, isPassing, Refused, refusalOf } from './errors.js';
 import { askInfo, infoOf, listKeys } from './keys.js';
 import type { Nodes } from './nodes.js';
 import { eventIn, streamEvents, type WatchEvent } from './stream.js';
@@ -15,9 +16,19 @@ const ROUNDING_MS = 2000;
 const LOOKS_A_ROUND = 20;
 
 /**
+ * Maximum number of existing keys that a watch without `existing` lists at the start. Changes have to wait for this
+ * listing.
+ */
+const MAX_FIRST_KEYS = 10_000;
+
+/** Timeout for the quorum read that confirms a deletion. */
+const CONFIRM_MS = 5000;
+
+/**
  * Reports each change under a prefix at least once, across reconnects. On the same node it resumes from the last event
  * id. After a gap or a switch to another node, it lists the keys and compares them with the versions it has seen. Older
- * nodes have no event stream, so it polls them with the same comparison.
+ * nodes have no event stream, so it polls them with the same comparison. It leaves a node that is cut off from its
+ * cluster if there is a better one.
  */
 export class Watch {
   readonly #nodes: Nodes;
@@ -30,6 +41,8 @@ export class Watch {
    * under the prefix.
    */
   readonly #known = new Map<string, { readonly version?: string; readonly endMs: number }>();
+  /** The earliest time to retry each node. Has at most one entry per configured node. */
+  readonly #readyMs = new Map<string, number>();
   /** The last event that was reported, and the node that sent it. */
   #last: { readonly url: string; readonly id: number } | undefined;
   /** Whether we may have missed changes that a new connection won't replay. */
@@ -46,19 +59,18 @@ export class Watch {
 
   /** Returns when the signal aborts. Throws if no node responds at the start, or on an error that is not retryable. */
   async *changes(): AsyncGenerator<Change, void, undefined> {
-    /** The earliest time to retry each node. */
-    const readyMs = new Map<string, number>();
+    let better: string | undefined;
     try {
       for (;;) {
-        const url = this.#nextNode(readyMs);
-        await pause((readyMs.get(url) ?? 0) - performance.now(), this.#signal);
-        readyMs.set(url, performance.now() + ROUND_MS);
+        const url = better ?? this.#nextNode();
+        await pause(this.#waitMs(url), this.#signal);
+        this.#readyMs.set(url, performance.now() + ROUND_MS);
         try {
-          yield* this.#follow(url);
+          better = yield* this.#follow(url);
         } catch (error) {
-          const isTried = this.#nodes.urls.every((other) => readyMs.has(other));
-          if (!isPassing(error) || (isTried && !this.#hasAnswer)) throw error;
-          readyMs.set(url, Math.max(readyMs.get(url) ?? 0, performance.now() + restMs(error)));
+          if (url === better && url !== this.#last?.url) this.#nodes.wasNoBetter();
+          better = undefined;
+          this.#backOff(url, error);
         }
       }
     } catch (error) {
@@ -66,35 +78,85 @@ export class Watch {
     }
   }
 
+  /** Delays the next attempt on a node that failed. Throws the error if the watch can't continue. */
+  #backOff(url: string, error: unknown): void {
+    const isTried = this.#nodes.urls.every((other) => this.#readyMs.has(other));
+    if (!isPassing(error) || (isTried && !this.#hasAnswer)) throw error;
+    this.#readyMs.set(url, performance.now() + Math.max(this.#waitMs(url), restMs(error)));
+  }
+
+  #waitMs(url: string): number {
+    return Math.max(0, (this.#readyMs.get(url) ?? 0) - performance.now());
+  }
+
   /**
    * Picks the node that can be retried soonest. On a tie, prefers the previous node, which can replay missed events.
    */
-  #nextNode(readyMs: ReadonlyMap<string, number>): string {
+  #nextNode(): string {
     const nowMs = performance.now();
     const { urls } = this.#nodes;
     const inOrder = this.#last === undefined ? urls : [this.#last.url, ...urls];
-    const waitMs = (url: string) => Math.max(0, (readyMs.get(url) ?? 0) - nowMs);
-    return inOrder.reduce((best, url) => (waitMs(url) < waitMs(best) ? url : best));
+    const startMs = (url: string) => Math.max(nowMs, this.#readyMs.get(url) ?? 0);
+    return inOrder.reduce((best, url) => (startMs(url) < startMs(best) ? url : best));
   }
 
-  async *#follow(url: string): AsyncGenerator<Change, void, undefined> {
+  /** Reports the changes from one connection. If the node is cut off and there is a better one, returns its URL. */
+  async *#follow(url: string): AsyncGenerator<Change, string | undefined, undefined> {
     const lastId = this.#last?.url === url ? this.#last.id : undefined;
     const isBehind = this.#isBehind && lastId === undefined;
     this.#isBehind = true;
     try {
       const query = { prefix: this.#prefix, since: lastId, signal: this.#signal };
       for await (const event of changesAt(this.#nodes, url, query)) {
-        this.#hasAnswer = true;
-        if (event.kind === 'gap' || (event.kind === 'hello' && isBehind)) yield* this.#catchUp(url);
-        if (event.kind === 'written') yield* this.#written(infoOf(event));
-        if (event.kind === 'expired' || event.kind === 'deleted') yield this.#gone(event.kind, event.key);
-        this.#last = { url, id: event.id };
+        const better = event.kind === 'cut-off' ? await this.#leave(url) : yield* this.#report(url, event, isBehind);
+        if (better) return better;
       }
     } catch (error) {
       if (!isMissing(error)) throw error;
       // Older nodes have no `/v1/watch`, so poll their keys instead.
       yield* this.#catchUp(url);
       this.#hasAnswer = true;
+    }
+    return undefined;
+  }
+
+  /** Returns the node to move to from one that is cut off, or `undefined` to stay for now. */
+  async #leave(url: string): Promise<string | undefined> {
+    const better = await this.#nodes.betterThan(url, this.#signal);
+    if (better === undefined || this.#waitMs(better) > 0) return undefined;
+    // The node didn't fail, so we may return to it at once if the better node does.
+    this.#readyMs.delete(url);
+    return better;
+  }
+
+  /** @param isBehind whether the connection doesn't replay what we missed before it */
+  async *#report(url: string, event: WatchEvent, isBehind: boolean): AsyncGenerator<Change, undefined, undefined> {
+    if (!this.#hasAnswer && !isBehind) await this.#noteExisting(url);
+    this.#hasAnswer = true;
+    if (event.kind === 'gap' || (event.kind === 'hello' && isBehind)) yield* this.#catchUp(url);
+    if (event.kind === 'written') yield* this.#written(infoOf(event));
+    if (event.kind === 'expired' || event.kind === 'deleted') yield this.#gone(event.kind, event.key);
+    this.#last = { url, id: event.id };
+  }
+
+  /**
+   * Notes the keys that predate the watch, so that `#catchUp` can tell if one is gone. It notes no versions, because
+   * the listing may include writes that the stream has yet to report.
+   */
+  async #noteExisting(url: string): Promise<void> {
+    try {
+      for await (const item of listKeys(
+        this.#nodes,
+        { prefix: this.#prefix, signal: this.#signal, urls: [url] },
+        true,
+      )) {
+        if (typeof item === 'string') return;
+        this.#known.set(item.key, { endMs: performance.now() + item.remaining_ttl * 1000 });
+        if (this.#known.size >= MAX_FIRST_KEYS) return;
+      }
+    } catch (error) {
+      // The stream works without the listing.
+      if (!(error instanceof ClientError)) throw error;
     }
   }
 
@@ -109,9 +171,28 @@ export class Watch {
       if (typeof item === 'string' && this.#canBeLater(key, looks)) continue;
       yield* this.#written(await askInfo(this.#nodes, item, query));
     }
-    for (const [key, { endMs }] of this.#known) {
-      if (!listed.has(key) && endMs <= performance.now()) yield this.#gone('expired', key);
+    const missing = [...this.#known].filter(([key]) => !listed.has(key));
+    // Report expired keys first, because they need no quorum.
+    for (const [key, { endMs }] of missing) if (endMs <= performance.now()) yield this.#gone('expired', key);
+    for (const [key, { endMs }] of missing) {
+      if (!this.#known.has(key) || !(await this.#isGone(url, key))) continue;
+      yield this.#gone(endMs - ROUNDING_MS <= performance.now() ? 'expired' : 'deleted', key);
     }
+  }
+
+  /**
+   * Asks a quorum, because a node that lacks a key may only be behind. Throws if there is no quorum, and the watch then
+   * reconnects and compares again.
+   */
+  async #isGone(url: string, key: string): Promise<boolean> {
+    // `fetch` can't ask for the keys `.` and `..`, so the listing has to do.
+    if (!isSendable(key)) return true;
+    const path = `${dataPath(key)}?consistency=quorum`;
+    const limits = { signal: this.#signal, timeoutMs: CONFIRM_MS };
+    const { status } = await this.#nodes.ask({ method: 'HEAD', path, value: { key, isQuorum: true }, ...limits }, [
+      url,
+    ]);
+    return status === 404;
   }
 
   /**
@@ -155,6 +236,9 @@ function restMs(error: unknown): number {
   return (error as Error).cause instanceof TimeUp ? ROUND_MS : 0;
 }
 
+/** Sessions mark their answers instead of sending this event. */
+const CUT_OFF = { kind: 'cut-off' } as WatchEvent;
+
 interface Query {
   readonly prefix: string;
   /** Resume after the event with this id. */
@@ -170,7 +254,7 @@ async function* changesAt(nodes: Nodes, url: string, query: Query): AsyncGenerat
   const hasSession = yield* changesBySession(nodes, url, query);
   if (hasSession) return;
   const { prefix, since, signal } = query;
-  const path = `/v1/watch?${new URLSearchParams({ prefix })}`;
+  const path = `/v1/watch?${new URLSearchParams({ prefix })}${nodes.failoverQuery}`;
   const headers: Record<string, string> = since === undefined ? {} : { 'last-event-id': String(since) };
   const open = (limited: AbortSignal) => nodes.fetch(url, path, { headers, signal: limited });
   yield* streamEvents<WatchEvent>(url, open, signal, nodes.openingMs);
@@ -188,6 +272,7 @@ async function* changesBySession(
     if (answer === undefined) return !isFirst;
     const { status, body, ttl } = answer;
     if (status !== 200) throw refusalOf(url, status, body, 1000 * ttl || Number.POSITIVE_INFINITY);
+    if (answer.isCutOff) yield CUT_OFF;
     for (const event of new TextDecoder()
       .decode(body)
       .split('\n\n')

@@ -84,6 +84,71 @@ def way_to_node(loses):
     return Way
 
 
+def stand_in(respond):
+    """Returns a handler that looks like a node. `respond(method, path)` returns the status, headers and body."""
+
+    class StandIn(Silent):
+        def answer(self):
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            status, headers, body = respond(self.command, self.path)
+            with suppress(OSError):
+                self.send_response(status)
+                for name, value in {"X-REPRAM-Node": "1", "Content-Length": len(body), **headers}.items():
+                    self.send_header(name, value)
+                self.end_headers()
+                self.wfile.write(body.encode())
+
+        do_GET = do_HEAD = do_PUT = do_DELETE = answer
+
+    return StandIn
+
+
+class CutOff(unittest.TestCase):
+    """The first node says that it is cut off, and shares no values with the second."""
+
+    def test_every_call_moves_to_the_majority(self):
+        majority = connect(URLS[1])
+        majority.put("py/there", "x")
+        self.assertEqual(connect(URLS).get("py/there"), "x")
+        self.assertEqual(list(connect(URLS).keys("py/")), ["py/there"])
+        self.assertEqual(connect(URLS).wait("py/there", 10).text(), "x")
+        self.assertEqual(next(connect(URLS).watch("py/", existing=True, timeout=10)).key, "py/there")
+        connect(URLS).create("py-created", "x")
+        self.assertEqual([connect(url).get("py-created") for url in URLS], [None, "x"])
+
+    def test_stays_and_rests_if_no_node_is_better(self):
+        asked = []
+        with served(stand_in(lambda _, path: asked.append(path) or (200, {"X-REPRAM-Cut-Off": "true"}, ""))) as other:
+            client = connect([URLS[0], other])
+            self.assertEqual([client.get("py-nothing") for _ in range(5)], [None] * 5)
+        self.assertEqual(asked, ["/readyz"])
+
+    def test_renews_a_claim_on_another_node_if_its_node_gets_no_majority(self):
+        majority, over = connect(URLS[1]), threading.Event()
+
+        def respond(method, path):
+            if path == "/v1/health":
+                return 200, {}, ""
+            over.wait()
+            return 503, {}, ""
+
+        with served(stand_in(respond)) as stuck:
+            self.addCleanup(over.set)
+            client = connect([URLS[1], stuck])
+            with client.claim("py-claim", 3) as claim:
+                client._nodes.avoid(client._nodes.urls[0])
+                self.assertIsNotNone(majority.wait("py-claim", 3, after=majority.get_entry("py-claim")))
+                self.assertTrue(claim.held)
+            over.set()
+
+    def test_watch_reports_a_key_that_was_deleted_during_a_failover(self):
+        listed = {"key": "py-gone/k", "size": 1, "original_ttl": 600, "remaining_ttl": 500, "etag": '"1"'}
+        page, hello = json.dumps({"keys": [listed]}), 'data: {"id": 1, "kind": "hello"}\n\n'
+        with served(stand_in(lambda _, path: (200, {}, page if path.startswith("/v1/keys") else hello))) as first:
+            change = next(connect([first, URLS[1]]).watch("py-gone/", timeout=10))
+        self.assertEqual((change.kind, change.key), ("deleted", "py-gone/k"))
+
+
 class Values(unittest.TestCase):
     def setUp(self):
         self.repram = connect(URLS)

@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { startDivided } from '../contract/support/divided-nodes.js';
 import { startTestNode } from '../contract/support/test-node.js';
 import { Certificates } from '../support/certificates.js';
 import { ProcessCluster } from '../support/process-cluster.js';
@@ -56,6 +57,12 @@ test.concurrent('the Python client sends a token and trusts a custom CA', async 
     await Promise.all(nodes.map((node) => node.stop()));
     certificates.remove();
   }
+});
+
+test.concurrent('the Python client leaves a node that is cut off', async ({ skip }) => {
+  skip(!hasPython, 'Python is not installed');
+  const { nodes, stop } = await startDivided();
+  await runTests('CutOff', nodes).finally(stop);
 });
 
 // KilledNode must run last because it kills a node.

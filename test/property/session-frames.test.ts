@@ -47,7 +47,14 @@ describe('session calls', () => {
   test.prop([calls])('survive a round trip', (made) => {
     const expected = made.map(([id, { key, ttl: ttlSeconds, body = '', ...call }]) => {
       const text = Buffer.from(key).toString();
-      return { id, ...call, ttlSeconds, key: text === '' ? undefined : text, body: hex(Buffer.from(body)) };
+      return {
+        id,
+        ...call,
+        canFailOver: false,
+        ttlSeconds,
+        key: text === '' ? undefined : text,
+        body: hex(Buffer.from(body)),
+      };
     });
     expect(plain(callsIn(encodeCalls(made)))).toEqual(expected);
   });

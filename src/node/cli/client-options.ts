@@ -233,3 +233,24 @@ export function askAny<T>(
 export function askInTurn<T>(clients: Clients, order: (client: ApiClient) => Promise<T>): Promise<T> {
   return askAny(clients, order, { isPatient: true });
 }
+
+/** How long to look for a node that can reach a majority, in milliseconds. */
+const SEARCH_MS = 2000;
+
+/**
+ * Asks a node through `ask`. If that node is cut off from its cluster, repeats the request on a node that can reach a
+ * majority. Returns the first answer if no node does better.
+ */
+export async function askMajority<T>(
+  clients: Clients,
+  question: (client: ApiClient) => Promise<T>,
+  ask: typeof askInTurn = askAny,
+): Promise<T> {
+  const { asked, answer } = await ask(clients, async (client) => ({ asked: client, answer: await question(client) }));
+  if (!asked.isCutOff) return answer;
+  const others = clients.filter((client) => client !== asked);
+  const checks = others.map(async (client) => ((await client.isWithMajority(SEARCH_MS)) ? client : Promise.reject()));
+  return Promise.any(checks)
+    .then(question)
+    .catch(() => answer);
+}

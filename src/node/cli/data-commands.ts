@@ -3,12 +3,13 @@ import { writeFile } from 'node:fs/promises';
 import { RepramError } from '../../gossip/error.js';
 import type { KeyPage } from '../../gossip/ports/store.js';
 import { MAX_VALUE_BYTES } from '../../gossip/wire/limits.js';
+import type { ApiClient } from '../client/api-client.js';
 import type { Consistency, KeyQuery, StoredValue } from '../client/calls.js';
 import { headerSeconds } from '../client/exchange.js';
 import { printable, quoted } from '../text.js';
 import {
-  askAny,
   askInTurn,
+  askMajority,
   type ClientFlags,
   type Clients,
   clientsOf,
@@ -65,7 +66,7 @@ async function show(io: CliIo, key: string, value: StoredValue, flags: ShowFlags
 /** `get`: prints a value. */
 export async function runGet(io: CliIo, key: string, flags: GetFlags): Promise<number> {
   const { consistency } = flags;
-  const { url, value } = await askAny(clientsOf(io, flags), async (client) => ({
+  const { url, value } = await askMajority(clientsOf(io, flags), async (client) => ({
     url: client.url,
     value: await client.get(key, { consistency }),
   }));
@@ -147,13 +148,14 @@ export async function runPut(io: CliIo, key: string, value: string | undefined, 
   if (flags.ifAbsent || flags.ifMatch !== undefined) return putIf(io, key, value, flags);
   let ttl: number | undefined;
   const clients = clientsOf(io, flags, undefined, (answer) => {
-    ttl = headerSeconds(answer, 'x-original-ttl');
+    ttl = headerSeconds(answer, 'x-original-ttl') ?? ttl;
   });
   const bytes = await readValue(io, value, flags.file);
-  const { url, outcome } = await askInTurn(clients, async (client) => ({
+  const put = async (client: ApiClient) => ({
     url: client.url,
     outcome: await client.put(key, bytes, { ttlSeconds: flags.ttl }),
-  }));
+  });
+  const { url, outcome } = await askMajority(clients, put, askInTurn);
   if (outcome === 'pending') {
     await say(io, `${url} stored the value, but timed out waiting for a quorum to confirm it (202)`);
   }
@@ -217,7 +219,7 @@ export interface LsFlags extends ClientFlags {
 
 /** Fetches a page from the first node that responds. A cursor is just a key, so any node can continue a listing. */
 function pageOf(clients: Clients, query: KeyQuery): Promise<KeyPage> {
-  return askAny(clients, async (client) => {
+  return askMajority(clients, async (client) => {
     const page = await client.keys(query);
     if (page.nextCursor === undefined || page.nextCursor !== query.cursor) return page;
     throw new RepramError('REQUEST_FAILED', `${client.url} returned the same page of keys twice`);

@@ -1,6 +1,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { z } from 'zod';
-import { dataIn, eventsIn, type NodeUrl, parseNodeUrl, retryAfterMs } from '../../client/http-api.js';
+import {
+  CUT_OFF_HEADER,
+  dataIn,
+  eventsIn,
+  NODE_HEADER,
+  type NodeUrl,
+  parseNodeUrl,
+  READY_PATH,
+  retryAfterMs,
+} from '../../client/http-api.js';
 import { RepramError } from '../../gossip/error.js';
 import type { KeyPage } from '../../gossip/ports/store.js';
 import { MAX_VALUE_BYTES } from '../../gossip/wire/limits.js';
@@ -83,6 +92,7 @@ export class ApiClient {
   readonly #authorization: Readonly<Record<string, string>>;
   /** The header that carries the client token, if one is set. */
   readonly #shown: Pick<HttpCall, 'headers'>;
+  #isCutOff = false;
 
   constructor(ports: ApiClientPorts, options: ApiClientOptions) {
     const node = parseNodeUrl(options.url);
@@ -94,6 +104,22 @@ export class ApiClient {
     this.#authorization = authorization(options.adminToken, 'admin token');
     this.#shown = options.token === undefined ? {} : { headers: authorization(options.token) };
     this.url = node.origin + node.prefix;
+  }
+
+  /** Whether the node said in its latest response that it can't reach a majority of its cluster. */
+  get isCutOff(): boolean {
+    return this.#isCutOff;
+  }
+
+  /** Whether the node is ready and can reach a majority of its cluster. False if it doesn't respond in time. */
+  isWithMajority(timeoutMs: number): Promise<boolean> {
+    const { origin, prefix } = this.#node;
+    const call = { method: 'GET', origin, path: prefix + READY_PATH, timeoutMs, maxBytes: MAX_JSON_BYTES } as const;
+    const has = (answer: HttpAnswer, name: string): boolean => headerText(answer, name) !== undefined;
+    return this.#ports.request(call).then(
+      (answer) => answer.status === 200 && has(answer, NODE_HEADER) && !has(answer, CUT_OFF_HEADER),
+      () => false,
+    );
   }
 
   /** Fetches the node's status from `GET /v1/status`. */
@@ -369,6 +395,7 @@ export class ApiClient {
         const pauseMs = retryAfterMs(answer.status, headerText(answer, 'retry-after')) || 1000;
         if (answer.status !== 429 || pauseMs >= leftMs) {
           await expectNode(request, this.#node, this.#timeoutMs, answer);
+          this.#isCutOff = headerText(answer, CUT_OFF_HEADER) !== undefined;
           return answer;
         }
         await pause(pauseMs, signal);

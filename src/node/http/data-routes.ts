@@ -17,6 +17,7 @@ import {
   BASE_HEADERS,
   corsHeaders,
   type HttpReply,
+  markCutOff,
   type RawHeaders,
   RETRY,
   redirect,
@@ -26,7 +27,7 @@ import {
   replyText,
 } from './replies.js';
 import { clientAddress } from './request-admission.js';
-import { countMalformed, parameterIn, percentDecode, type Target } from './request-target.js';
+import { countMalformed, flagIn, parameterIn, percentDecode, type Target } from './request-target.js';
 import { Waits } from './waits.js';
 
 export const DATA_PREFIX = '/v1/data/';
@@ -48,7 +49,7 @@ const VALUE_TYPE = 'application/octet-stream';
 
 const ABSENT: HttpReply = { status: 404, headers: [], body: EMPTY };
 
-type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'serving'>;
+type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'serving' | 'tree'>;
 
 /**
  * Handles `GET`, `HEAD`, `PUT` and `DELETE /v1/data/{key}`. This is the hot path, so it uses node:http directly. The
@@ -71,7 +72,12 @@ export class DataRoutes {
     bodies: BodyReader,
     writer: AnswerWriter,
   ) {
-    this.waits = new Waits({ clock: core.clock, metrics }, core.store, () => core.serving.refusal !== undefined);
+    this.waits = new Waits(
+      { clock: core.clock, metrics },
+      core.store,
+      () => core.serving.refusal !== undefined,
+      () => core.tree.isCutOff,
+    );
     this.#trustProxy = options.trustProxy;
     this.#malformed = countMalformed(metrics);
     this.#core = core;
@@ -193,17 +199,20 @@ export class DataRoutes {
     seconds: number,
     target: Target,
   ): Promise<void> {
-    const { store, serving } = this.#core;
+    const { store, serving, tree } = this.#core;
+    const failover = flagIn(target.query, 'failover');
+    if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
     const isReady = (): boolean => isNews(req, store.entry(key));
     if (!isReady()) {
       const address = clientAddress(req, this.#trustProxy);
       const refusal = this.waits.refusalOf(address);
       if (refusal !== undefined) return replyText(req, res, 503, refusal, RETRY);
-      await this.waits.hold({ key, address, isReady }, seconds * 1000, (end) => {
+      await this.waits.hold({ key, address, isReady, canFailOver: failover.value }, seconds * 1000, (end) => {
         // A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails.
         onceHalfClosed(res, end);
         onceClosed(res, end);
       });
+      markCutOff(res, tree.isCutOff);
     }
     const entry = store.get(key);
     if (!isNews(req, entry)) {
@@ -249,6 +258,8 @@ export class DataRoutes {
     const answer = await new Promise<HttpReply>((resolve) => {
       this.write(key, body.bytes, ttlSeconds, condition, resolve);
     });
+    // A write may have waited for its quorum until the node found that it is cut off.
+    markCutOff(res, this.#core.tree.isCutOff);
     reply(req, res, answer.status, answer.body, answer.headers);
   }
 

@@ -7,7 +7,7 @@ import type { ClientAccess } from './client-access.js';
 import { DATA_PREFIX, type DataRoutes, ttlOf } from './data-routes.js';
 import type { OnAnswer, PlainHandler } from './fast-lane.js';
 import type { PlainFields, PlainRequest } from './plain-requests.js';
-import { type HttpReply, logFailure } from './replies.js';
+import { CUT_OFF, type HttpReply, logFailure } from './replies.js';
 import type { RequestAdmission } from './request-admission.js';
 import { parseTarget, percentDecode } from './request-target.js';
 
@@ -19,7 +19,7 @@ const MAX_COPIED_BYTES = 16 * 1024;
 
 interface Parts {
   readonly log: Log;
-  readonly core: Pick<Core, 'store' | 'serving' | 'gossip'>;
+  readonly core: Pick<Core, 'store' | 'serving' | 'gossip' | 'tree'>;
   readonly admission: RequestAdmission;
   readonly access: ClientAccess;
   readonly data: DataRoutes;
@@ -67,8 +67,12 @@ export class PlainRoutes implements PlainHandler {
     const { core, admission, data } = this.#parts;
     const answer = data.answerTo(core.store.get(key));
     if (answer.body.byteLength > MAX_COPIED_BYTES || !admission.admitsPlain(socket)) return false;
-    onAnswer(answer);
+    onAnswer(this.#marked(answer));
     return true;
+  }
+
+  #marked(answer: HttpReply): HttpReply {
+    return this.#parts.core.tree.isCutOff ? { ...answer, headers: [...answer.headers, ...CUT_OFF] } : answer;
   }
 
   #write(
@@ -86,7 +90,7 @@ export class PlainRoutes implements PlainHandler {
     try {
       data.write(key, body, ttl.value, condition, (answer) => {
         data.writes.end();
-        onAnswer(answer);
+        onAnswer(this.#marked(answer));
       });
     } catch (error) {
       data.writes.end();

@@ -55,11 +55,22 @@ export const BASE_HEADERS: RawHeaders = [
   VERSION,
 ];
 
+/** Marks the responses of a node that can't reach a majority, so that clients can prefer another node. */
+export const CUT_OFF = ['X-REPRAM-Cut-Off', 'true'] as const;
+
+/** Adds or removes the `CUT_OFF` header of a response that hasn't been sent yet. */
+export function markCutOff(res: ServerResponse, isCutOff: boolean): void {
+  if (res.headersSent) return;
+  if (isCutOff) res.setHeader(...CUT_OFF);
+  else if (res.hasHeader(CUT_OFF[0])) res.removeHeader(CUT_OFF[0]);
+}
+
 /** Headers for a 426 response, which must name the protocol to upgrade to (RFC 9110 section 15.5.22). */
 export const TO_WEBSOCKET: RawHeaders = ['Connection', 'Upgrade', 'Upgrade', 'websocket'];
 
 /** Response headers that cross-origin pages may read. As in wire v1, every origin is allowed. */
-const EXPOSED = 'ETag, Retry-After, X-Created-At, X-Fencing-Number, X-Original-TTL, X-Remaining-TTL, X-REPRAM-Node';
+const EXPOSED =
+  'ETag, Retry-After, X-Created-At, X-Fencing-Number, X-Original-TTL, X-Remaining-TTL, X-REPRAM-Cut-Off, X-REPRAM-Node';
 
 /** Request headers that cross-origin pages may always send. */
 const ALLOWED = 'Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID, X-TTL, X-Repram-Signature';

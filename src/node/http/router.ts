@@ -40,6 +40,7 @@ import { PlainRoutes } from './plain-routes.js';
 import {
   BASE_HEADERS,
   logFailure,
+  markCutOff,
   preflightHeaders,
   type RawHeaders,
   redirect,
@@ -108,6 +109,7 @@ export class Router {
   /** Client routes other than `/v1/data`, by path. */
   readonly #routes: ReadonlyMap<string, Handler>;
   readonly #serving: Core['serving'];
+  readonly #tree: Core['tree'];
   readonly #access: ClientAccess;
   readonly #cluster: ClusterRoutes;
   readonly #page: PageRoutes;
@@ -127,6 +129,7 @@ export class Router {
     this.data = new DataRoutes(ports.metrics, core, config, this.#bodies, answers);
     const keys = new KeyRoutes(ports.metrics, core, answers);
     this.#serving = core.serving;
+    this.#tree = core.tree;
     this.#access = new ClientAccess(ports.clientTokens, config);
     const { admission, data } = this;
     this.plain = new PlainRoutes({ log: ports.log, core, admission, access: this.#access, data, unread: this.#unread });
@@ -216,6 +219,7 @@ export class Router {
       await this.#cluster.handle(req, res, target);
       return this.#unread.count(res, 'clients');
     }
+    markCutOff(res, this.#tree.isCutOff);
     return PROBES.has(path) ? this.#toControl(req, res, target) : this.#toClient(req, res, target);
   }
 

@@ -11,6 +11,12 @@ const ADDRESS_SHARE = 1 / 4;
 /** How often to check for timeouts and for the node leaving, in milliseconds. */
 const PERIOD_MS = 100;
 
+/**
+ * While the node is cut off, a waiting or watching client that has other nodes is told so at this interval, in
+ * milliseconds. It is told repeatedly because it may find no better node at first.
+ */
+export const CUT_OFF_NOTICE_MS = 2000;
+
 /** Number of waiters to check before yielding to the event loop. This is a few milliseconds of work. */
 const SLICE = 50;
 
@@ -21,10 +27,14 @@ export interface Waiter {
   readonly address: string;
   /** Returns true once there is something to respond with. */
   readonly isReady: () => boolean;
+  /** Whether the client has other nodes, and wants the wait to end early if this node is cut off. */
+  readonly canFailOver?: boolean;
 }
 
 interface Wait extends Waiter {
   readonly untilMs: number;
+  /** The deadline that applies while the node is cut off. */
+  readonly cutOffUntilMs: number;
   readonly resolve: () => void;
 }
 
@@ -36,6 +46,7 @@ export class Waits {
   readonly #clock: Clock;
   readonly #store: Pick<MemoryStore, 'observe'>;
   readonly #isNodeLeaving: () => boolean;
+  readonly #isCutOff: () => boolean;
   readonly #refused: Counter;
   readonly #ticker: Ticker;
   /** This and the next two collections are bounded by `MAX_WAITS`. */
@@ -53,10 +64,12 @@ export class Waits {
     { clock, metrics }: Pick<Ports, 'clock' | 'metrics'>,
     store: Pick<MemoryStore, 'observe'>,
     isNodeLeaving: () => boolean,
+    isCutOff: () => boolean,
   ) {
     this.#clock = clock;
     this.#store = store;
     this.#isNodeLeaving = isNodeLeaving;
+    this.#isCutOff = isCutOff;
     this.#ticker = new Ticker(clock, PERIOD_MS, () => this.#wakeOverdue());
     this.#refused = metrics.counter(
       'repram_waits_refused_total',
@@ -90,7 +103,9 @@ export class Waits {
    */
   hold(waiter: Waiter, ms: number, onGone: (end: () => void) => void): Promise<void> {
     return new Promise((resolve) => {
-      const wait: Wait = { ...waiter, untilMs: this.#clock.monotonicMs() + ms, resolve };
+      const nowMs = this.#clock.monotonicMs();
+      const cutOffMs = waiter.canFailOver ? Math.min(ms, CUT_OFF_NOTICE_MS) : ms;
+      const wait: Wait = { ...waiter, untilMs: nowMs + ms, cutOffUntilMs: nowMs + cutOffMs, resolve };
       this.#add(wait);
       onGone(() => this.#end(wait));
     });
@@ -146,7 +161,7 @@ export class Waits {
   }
 
   #answerWoken(): void {
-    const nowMs = this.#nowMs();
+    const isOverdue = this.#overdueTest();
     let looks = 0;
     for (const wait of this.#woken) {
       if (looks++ === SLICE) {
@@ -154,22 +169,24 @@ export class Waits {
         return;
       }
       this.#woken.delete(wait);
-      if (nowMs >= wait.untilMs || wait.isReady()) this.#end(wait);
+      if (isOverdue(wait) || wait.isReady()) this.#end(wait);
     }
     this.#isTurnComing = false;
   }
 
   /** Wakes the waiters that have timed out. If the node is leaving, that is all of them. */
   #wakeOverdue(): void {
-    const nowMs = this.#nowMs();
+    const isOverdue = this.#overdueTest();
     for (const ofKey of this.#byKey.values()) {
-      for (const wait of ofKey) if (nowMs >= wait.untilMs) this.#woken.add(wait);
+      for (const wait of ofKey) if (isOverdue(wait)) this.#woken.add(wait);
     }
     if (this.#woken.size > 0) this.#beginTurns();
   }
 
-  /** Returns infinity if the node is leaving, which makes every wait time out. */
-  #nowMs(): number {
-    return this.#isNodeLeaving() ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs();
+  /** Returns a function that tells whether a wait has timed out by now. If the node is leaving, every wait has. */
+  #overdueTest(): (wait: Wait) => boolean {
+    if (this.#isNodeLeaving()) return () => true;
+    const nowMs = this.#clock.monotonicMs();
+    return this.#isCutOff() ? (wait) => nowMs >= wait.cutOffUntilMs : (wait) => nowMs >= wait.untilMs;
   }
 }

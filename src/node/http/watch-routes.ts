@@ -1,12 +1,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Counter, Ports, Timer } from '../../gossip/ports/ports.js';
+import { Ticker } from '../../gossip/timers.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
 import type { Core } from '../core.js';
 import type { GapEvent } from '../events/node-event.js';
 import { KeyChanges } from '../store/key-changes.js';
 import { EventStreams, MAX_BACKLOG_BYTES, positionOf, RETRY_MS } from './event-routes.js';
 import { formatEvent, formatRetry, isRead, READ_METHODS, replyMethodNotAllowed, replyText } from './replies.js';
-import { countMalformed } from './request-target.js';
+import { countMalformed, flagIn } from './request-target.js';
+import { CUT_OFF_NOTICE_MS } from './waits.js';
 
 export const WATCH_PATH = '/v1/watch';
 
@@ -24,8 +26,13 @@ const MAX_REPLAY_BYTES = 1024 * 1024;
 /** Maximum number of concurrent long polls. */
 const MAX_POLLS = 1024;
 
-interface Reader {
+interface Subscription {
   readonly prefix: string;
+  /** Whether the client has other nodes, and wants to be told while this node is cut off. */
+  readonly canFailOver: boolean;
+}
+
+interface Reader extends Subscription {
   /** The subscriber has been sent all matching changes up to this id. */
   since: number;
 }
@@ -41,6 +48,9 @@ interface Poll extends Reader {
 export class WatchRoutes {
   readonly #nodeId: string;
   readonly #clock: Core['clock'];
+  readonly #tree: Pick<Core['tree'], 'isCutOff'>;
+  /** Runs while clients are watching. */
+  readonly #notices: Ticker;
   readonly #malformed: Counter;
   readonly #changes: KeyChanges;
   readonly #formatted = new EncodedOnce(formatEvent);
@@ -52,11 +62,13 @@ export class WatchRoutes {
   constructor(
     ports: Pick<Ports, 'clock' | 'metrics'>,
     nodeId: string,
-    { clock, store, serving }: Pick<Core, 'clock' | 'store' | 'serving'>,
+    { clock, store, serving, tree }: Pick<Core, 'clock' | 'store' | 'serving' | 'tree'>,
     options: { readonly trustProxy: boolean },
   ) {
     this.#nodeId = nodeId;
     this.#clock = clock;
+    this.#tree = tree;
+    this.#notices = new Ticker(clock, CUT_OFF_NOTICE_MS, () => this.#tellIfCutOff());
     this.#malformed = countMalformed(ports.metrics);
     this.#changes = new KeyChanges(clock, store, () => {
       if (this.#isRead) this.#gather();
@@ -73,11 +85,15 @@ export class WatchRoutes {
     if (others.length > 0) return this.#refuse(req, res, 'Invalid prefix: only one prefix can be watched per request');
     const since = positionOf(req, search);
     if (!since.ok) return this.#refuse(req, res, since.detail ?? 'Invalid since');
-    const reader = { prefix, since: 0 };
+    const failover = flagIn(query, 'failover');
+    if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
+    const reader = { prefix, canFailOver: failover.value, since: 0 };
     this.#streams.serve(req, res, reader, () => {
       const events = this.#missed(prefix, since.value);
       reader.since = this.#changes.lastId;
-      return Buffer.concat([formatRetry(RETRY_MS), ...events]);
+      // The notice comes first, so that the client can leave before it relies on this node's keys.
+      const notice = reader.canFailOver && this.#tree.isCutOff ? [this.#cutOff(since.value ?? reader.since)] : [];
+      return Buffer.concat([formatRetry(RETRY_MS), ...notice, ...events]);
     });
   }
 
@@ -89,7 +105,7 @@ export class WatchRoutes {
    * @param onGone registers a callback to run when the client disconnects
    */
   poll(
-    prefix: string,
+    { prefix, canFailOver }: Subscription,
     since: number | undefined,
     ms: number,
     onGone: (end: () => void) => void,
@@ -101,7 +117,12 @@ export class WatchRoutes {
       return Promise.resolve(Buffer.concat(events));
     }
     return new Promise((resolve) => {
-      const poll: Poll = { prefix, since: this.#changes.lastId, end: () => this.#endPoll(poll, timer, resolve) };
+      const poll: Poll = {
+        prefix,
+        canFailOver,
+        since: this.#changes.lastId,
+        end: () => this.#endPoll(poll, timer, resolve),
+      };
       const timer = this.#clock.setTimer(ms, poll.end);
       this.#polls.add(poll);
       onGone(poll.end);
@@ -117,6 +138,7 @@ export class WatchRoutes {
 
   /** Closes all streams and polls so that clients reconnect to another node. */
   close(): void {
+    this.#notices.stop();
     this.#streams.close();
     for (const { end } of this.#polls) end();
   }
@@ -129,6 +151,20 @@ export class WatchRoutes {
     if (!this.#isRead) this.#changes.end();
   }
 
+  /** Sends a `cut-off` event to streams, and ends polls, whose answers carry the mark. */
+  #tellIfCutOff(): void {
+    if (!this.#isRead) return this.#notices.stop();
+    if (!this.#tree.isCutOff) return;
+    this.#streams.broadcast(({ canFailOver, since }) => (canFailOver ? this.#cutOff(since) : undefined));
+    for (const { canFailOver, end } of this.#polls) if (canFailOver) end();
+  }
+
+  /** @param id the position that the subscriber would resume from */
+  #cutOff(id: number): Buffer {
+    const event = { id, at: this.#now(), kind: 'cut-off' };
+    return formatEvent(event);
+  }
+
   #refuse(req: IncomingMessage, res: ServerResponse, fault: string): void {
     this.#malformed.inc();
     replyText(req, res, 400, fault);
@@ -136,6 +172,7 @@ export class WatchRoutes {
 
   #missed(prefix: string, since: number | undefined): readonly Buffer[] {
     this.#changes.begin();
+    this.#notices.start();
     return this.#eventsAfter(prefix, since);
   }
 

@@ -26,7 +26,7 @@ const MAX_TOKEN_BYTES = 4096;
 const WATCH_QUERY = /^(\d{0,15})\n(.*)$/s;
 
 export interface CallParts {
-  readonly core: Pick<Core, 'store' | 'gossip' | 'serving'>;
+  readonly core: Pick<Core, 'store' | 'gossip' | 'serving' | 'tree'>;
   readonly admission: Pick<RequestAdmission, 'admitCall' | 'retryAfterSeconds'>;
   readonly access: Pick<ClientAccess, 'refusalOf' | 'revision'>;
   /** Client writes in progress, over both HTTP and sessions. */
@@ -53,6 +53,7 @@ export class SessionCalls {
   make(session: Session, call: Call): void {
     if (call.operation === OPERATIONS.TOKEN) return this.#takeToken(session, call.body);
     this.#made.inc();
+    session.canFailOver ||= call.canFailOver;
     try {
       const refusal = this.#refusalOf(session, call);
       if (refusal !== undefined) session.answer(refusal);
@@ -174,14 +175,16 @@ export class SessionCalls {
   /** The session equivalent of `?wait=`. */
   #wait(session: Session, call: Call): void {
     const { core, waits } = this.#parts;
-    const { address } = session;
+    const { address, canFailOver } = session;
     const key = call.key as string;
     const answer = (): CallAnswer => readAnswer(call, core.store.get(key));
     const isReady = (): boolean => hasNews(knownBy(call), core.store.entry(key));
     const refusal = isReady() ? undefined : waits.refusalOf(address);
     if (refusal !== undefined) return session.answer(refuse(call, 503, refusal, 1));
     if (isReady()) return session.answer(answer());
-    this.#hold(session, call, (ms, onGone) => waits.hold({ key, address, isReady }, ms, onGone).then(answer));
+    this.#hold(session, call, (ms, onGone) =>
+      waits.hold({ key, address, isReady, canFailOver }, ms, onGone).then(answer),
+    );
   }
 
   /** The session equivalent of `/v1/watch`. It responds once, and then the client polls again. */
@@ -191,7 +194,7 @@ export class SessionCalls {
     if (since === undefined || prefix === undefined) return session.answer(refuse(call, 400, 'Invalid query'));
     const position = since === '' ? undefined : Number(since);
     this.#hold(session, call, async (ms, onGone) => {
-      const events = await this.#parts.watch.poll(prefix, position, ms, onGone);
+      const events = await this.#parts.watch.poll({ prefix, canFailOver: session.canFailOver }, position, ms, onGone);
       return events === undefined
         ? refuse(call, 503, 'Too many subscribers to key changes', 10)
         : { id, status: 200, body: events };

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { ANSWER, CALL } from '../../client/session-format.js';
+import { ANSWER, CALL, CUT_OFF_BIT, MODES } from '../../client/session-format.js';
 import type { Entry } from '../../gossip/ports/store.js';
 import type { PresentValue } from '../../gossip/voting/outcomes.js';
 import { isKey } from '../../gossip/wire/fields.js';
@@ -12,6 +12,7 @@ export interface Call {
   /** One of `OPERATIONS`, or an unknown code. */
   readonly operation: number;
   readonly isQuorum: boolean;
+  readonly canFailOver: boolean;
   /** `undefined` if the key is invalid. */
   readonly key: string | undefined;
   readonly ttlSeconds: number;
@@ -44,7 +45,8 @@ export class CallReader {
     return {
       id: message.readUInt32LE(at + CALL.id),
       operation: message[at + CALL.operation] as number,
-      isQuorum: message[at + CALL.quorum] === 1,
+      isQuorum: message[at + CALL.mode] === MODES.QUORUM,
+      canFailOver: message[at + CALL.mode] === MODES.FAILOVER,
       key: keyIn(message, keyAt, bodyAt),
       ttlSeconds: message.readUInt32LE(at + CALL.ttl),
       body: message.subarray(bodyAt, end),
@@ -81,7 +83,7 @@ export interface EncodingClock {
 }
 
 /** Encodes responses as one WebSocket message, including the frame header, so that a single write sends it. */
-export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClock): Buffer {
+export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClock, isCutOff = false): Buffer {
   const nowMs = clock.nowMs();
   const setMs = clock.wallAt(nowMs) - nowMs;
   const tags: string[] = [];
@@ -99,7 +101,7 @@ export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClo
     const tag = tags[i] as string;
     const bodyBytes = body === undefined ? 0 : body.byteLength;
     frame.writeUInt32LE(id, at + ANSWER.id);
-    frame.writeUInt16LE(status, at + ANSWER.status);
+    frame.writeUInt16LE(isCutOff ? status | CUT_OFF_BIT : status, at + ANSWER.status);
     frame.writeUInt16LE(tag.length, at + ANSWER.tagBytes);
     frame.writeUInt32LE(bodyBytes, at + ANSWER.bodyBytes);
     writeFacts(frame, at, answer, nowMs, setMs);

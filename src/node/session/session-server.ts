@@ -40,6 +40,8 @@ export class Session {
   token: string | undefined;
   /** What the token allows. Looked up lazily. */
   rights: Rights | undefined;
+  /** Whether the client has said that it has other nodes. Earlier clients wouldn't understand `CUT_OFF_BIT`. */
+  canFailOver = false;
   /** When the last message arrived, in monotonic milliseconds. */
   usedMs: number = performance.now();
   /** Callbacks that cancel pending calls when the client disconnects. Bounded by `MAX_CALLS`. */
@@ -93,12 +95,13 @@ export class Session {
   }
 
   /** Sends the queued responses. */
-  flush(clock: EncodingClock): void {
+  flush(clock: EncodingClock, isCutOff: boolean): void {
     const answers = this.#answers;
     this.#answers = [];
     this.#answerBytes = 0;
     // Write to the socket directly, because `ws` would write the frame header separately.
-    if (this.#ws.readyState === this.#ws.OPEN) this.#socket.write(encodeAnswers(answers, clock));
+    if (this.#ws.readyState === this.#ws.OPEN)
+      this.#socket.write(encodeAnswers(answers, clock, isCutOff && this.canFailOver));
     this.#read();
   }
 
@@ -240,8 +243,9 @@ export class SessionServer extends WebSocketEndpoint {
   readonly #flush = (): void => {
     const answered = this.#answered;
     this.#answered = [];
+    const { isCutOff } = this.#parts.core.tree;
     for (const session of answered) {
-      session.flush(this.#clock);
+      session.flush(this.#clock, isCutOff);
       if (session.unreadBytes > MAX_UNREAD_BYTES) this.#limitUnread();
       if (this.#isLeaving) session.leave();
     }

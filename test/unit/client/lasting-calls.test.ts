@@ -21,7 +21,7 @@ test('wait fails over to another node when the connection drops', async () => {
   });
   await vi.advanceTimersByTimeAsync(20_000);
   expect((await waiting).text()).toBe('late');
-  const [first, wait] = ['/v1/data/k', '/v1/data/k?wait=20s'];
+  const [first, wait] = ['/v1/data/k', '/v1/data/k?wait=20s&failover=true'];
   expect(paths().filter((path) => !path.endsWith('/v1/health'))).toEqual([
     `a ${first}`,
     `a ${wait}`,
@@ -149,6 +149,69 @@ test('watch fails over from an unresponsive node, and exits quietly on abort', a
   abort.abort();
   await done;
   expect(seen).toEqual(['written there']);
+});
+
+test.each([true, false])('watch reports keys that vanished during a failover (existing: %s)', async (existing) => {
+  const [seen, abort] = [[] as string[], new AbortController()];
+  const done = collect(connect(['a', 'b']).watch('', { existing, signal: abort.signal }), seen);
+  const keys = [value('brief', '"1"', 97), value('gone', '"2"', 50), value('lagging', '"3"', 50)];
+  const first = (call: Asked) => {
+    if (call.ms > 0) return unreached();
+    return call.path.startsWith('/v1/watch') ? stream(call, [hello(1)], 'breaks') : Response.json({ keys });
+  };
+  answerWith((call) => {
+    const { host, path, ms } = call;
+    if (host === 'a:8080') return first(call);
+    if (path.startsWith('/v1/watch')) return stream(call, [hello(1)], 'stays');
+    if (path.startsWith('/v1/keys')) return Response.json({ keys: [] });
+    // At first there is no quorum, which must neither count as a deletion nor hide one.
+    if (ms < 4000) return new Response('Quorum not reached', { status: 503 });
+    return path === '/v1/data/lagging?consistency=quorum' ? found('"3"') : notFound();
+  });
+  const gone = () => seen.filter((change) => !change.startsWith('written'));
+  await vi.advanceTimersByTimeAsync(3900);
+  expect(gone()).toEqual(['expired brief']);
+  await vi.advanceTimersByTimeAsync(5000);
+  abort.abort();
+  await done;
+  expect(gone()).toEqual(['expired brief', 'deleted gone']);
+  expect(seen).toHaveLength(existing ? 5 : 2);
+});
+
+test('watch lists a limited number of existing keys, and still reports a write that the listing includes', async () => {
+  const [seen, abort] = [[] as string[], new AbortController()];
+  const done = collect(connect('a').watch('', abort), seen);
+  let pages = 0;
+  answerWith((call) => {
+    if (call.path.startsWith('/v1/watch')) return stream(call, [hello(1), written(2, '1/0', '"1"')], 'stays');
+    pages++;
+    const keys = Array.from({ length: 1000 }, (_, i) => value(`${pages}/${i}`, '"1"'));
+    return Response.json({ keys, next_cursor: `${pages}` });
+  });
+  await vi.advanceTimersByTimeAsync(1000);
+  abort.abort();
+  await done;
+  expect([seen, pages]).toEqual([['written 1/0'], 10]);
+});
+
+test('watch stays with a node that is cut off while the better node refuses it', async () => {
+  const [seen, abort] = [[] as string[], new AbortController()];
+  const done = collect(connect(['a', 'b']).watch('', abort), seen);
+  answerWith((call) => {
+    if (call.path === '/readyz') return new Response('ready');
+    if (call.host === 'b:8080') return new Response('Too many subscribers', { status: 503 });
+    if (call.path.startsWith('/v1/keys')) return Response.json({ keys: [] });
+    return stream(call, [{ id: 1, kind: 'cut-off' }, hello(1), written(2, 'k', '"1"')], 'stays');
+  });
+  await vi.advanceTimersByTimeAsync(30_000);
+  abort.abort();
+  await done;
+  expect(seen).toEqual(['written k']);
+  expect(
+    paths()
+      .filter((path) => path.includes('/v1/watch'))
+      .map((path) => path[0]),
+  ).toEqual(['a', 'b', 'a']);
 });
 
 test('watch polls older nodes every two seconds, and detects rewritten keys', async () => {

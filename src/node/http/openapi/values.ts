@@ -60,6 +60,12 @@ const READ = [
     },
   ),
   optional('query', 'wait', `How long to wait for a value that you do not have yet: ${WAIT_FORM}.`),
+  optional(
+    'query',
+    'failover',
+    'With `wait`: wait at most 2 s while the node is cut off from its cluster. The response then has the header `X-REPRAM-Cut-Off`.',
+    FLAG,
+  ),
   KNOWN,
 ];
 
@@ -191,7 +197,16 @@ export function valuePaths(config: NodeConfig): Paths {
       get: {
         operationId: 'watchKeys',
         summary: 'Stream changes to keys',
-        parameters: [optional('query', 'prefix', 'Only watch keys that start with this prefix.'), ...POSITION],
+        parameters: [
+          optional('query', 'prefix', 'Only watch keys that start with this prefix.'),
+          optional(
+            'query',
+            'failover',
+            'Send a `cut-off` event every 2 s while the node is cut off from its cluster.',
+            FLAG,
+          ),
+          ...POSITION,
+        ],
         responses: {
           200: stream('An open-ended stream of events.', 'KeyEvent', WATCHED),
           400: text('Invalid parameter.'),

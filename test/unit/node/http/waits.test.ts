@@ -5,10 +5,10 @@ import { entry } from '../../../support/entries.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
-function setUp() {
+function setUp(isCutOff = () => false) {
   const ports = { clock: new VirtualClock(), log: new RecordingLog(), metrics: new ReadableMetrics() };
   const store = new MemoryStore(ports, { maxBytes: 0 });
-  const waits = new Waits(ports, store, () => false);
+  const waits = new Waits(ports, store, () => false, isCutOff);
   const hold = (address: string, key: string, ms: number) =>
     waits.hold({ key, address, isReady: () => store.get(key) !== undefined }, ms, () => undefined);
   return { ...ports, store, waits, hold };
@@ -52,4 +52,24 @@ test('limits waiting requests in total and per address', () => {
   for (const address of ['4', '5', '6', '7']) void hold(`192.0.2.${address}`, 'k', 1000);
   expect(waits.refusalOf('192.0.2.8')).toBe('Too many requests are waiting for values: the limit is 8');
   expect(metrics.value('repram_waits_refused_total')).toBe(2);
+});
+
+test('ends waits early while the node is cut off, but only for clients that have other nodes', async () => {
+  let isCutOff = false;
+  const { clock, metrics, waits } = setUp(() => isCutOff);
+  const hold = (canFailOver: boolean) =>
+    void waits.hold({ key: 'k', address: '192.0.2.1', isReady: () => false, canFailOver }, 60_000, () => undefined);
+  const waitingAfter = async (ms: number) => {
+    clock.advance(ms);
+    await Promise.resolve();
+    return metrics.value('repram_waits');
+  };
+  hold(true);
+  hold(false);
+  expect(await waitingAfter(10_000)).toBe(2);
+  isCutOff = true;
+  expect(await waitingAfter(200)).toBe(1);
+  // A client that found no better node must not spin.
+  hold(true);
+  expect([await waitingAfter(1900), await waitingAfter(200)]).toEqual([2, 1]);
 });

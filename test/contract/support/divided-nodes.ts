@@ -1,0 +1,24 @@
+import { vi } from 'vitest';
+import { TreeManager } from '../../../src/tree/tree-manager.js';
+import { startTestNode } from './test-node.js';
+
+/**
+ * Starts two nodes that share no values, as on two sides of a partition. The first says that it is cut off while
+ * `state.isCutOff` is true. A real partition would take ten seconds to detect.
+ */
+export async function startDivided() {
+  const state = { isCutOff: true };
+  const nodes = [await startTestNode(), await startTestNode()] as const;
+  const isCutOff = vi.spyOn(TreeManager.prototype, 'isCutOff', 'get');
+  // A node's `TreeManager` isn't exposed, so see which one a request to the first node consults.
+  await (await fetch(`${nodes[0].url}/v1/health`)).text();
+  const tree = isCutOff.mock.contexts.at(-1);
+  isCutOff.mockImplementation(function (this: TreeManager) {
+    return this === tree && state.isCutOff;
+  });
+  const stop = async (): Promise<void> => {
+    isCutOff.mockRestore();
+    await Promise.all(nodes.map((node) => node.stop()));
+  };
+  return { nodes, state, stop };
+}
