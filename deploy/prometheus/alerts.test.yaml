@@ -164,3 +164,15 @@ tests:
             value: 1
           - labels: ALERTS{alertname="RepramSignatureFailures", alertstate="firing", job="repram", instance="a", severity="warning"}
             value: 1
+
+  - name: alerts on stalled transfers
+    interval: 30s
+    input_series:
+      - { series: 'repram_peers_stalled{job="repram", instance="a"}', values: 1x10 }
+      - { series: 'repram_peers_stalled{job="repram", instance="b"}', values: 0x10 }
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 3m
+        exp_samples:
+          - labels: ALERTS{alertname="RepramTransfersStalled", alertstate="firing", job="repram", instance="a", severity="warning"}
+            value: 1

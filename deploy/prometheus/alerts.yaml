@@ -118,6 +118,16 @@ groups:
             If stalls approach the ping timeout (500 ms by default), the node looks dead to its peers. Check for a CPU
             limit, swapping, a noisy neighbour, or memory usage near the limit.
 
+      - alert: RepramTransfersStalled
+        expr: repram_peers_stalled{job="repram"} > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reaches a peer, but values do not get through"
+          description: >-
+            Small messages pass while repair or forwarding keeps timing out, so replicas may differ. The network may be
+            dropping large packets: check the MTU of the path, such as a VPN or tunnel. /v1/status names the peers.
+
       - alert: RepramSignatureFailures
         expr: rate(repram_signature_failures_total{job="repram"}[5m]) > 0
         for: 10m

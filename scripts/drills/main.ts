@@ -8,6 +8,7 @@ import { halves } from './drills/halves.js';
 import { heal, healDisturbed } from './drills/heal.js';
 import { history } from './drills/history.js';
 import { join } from './drills/join.js';
+import { mtu, slowLine } from './drills/lines.js';
 import { moveCrashes, moveLoad } from './drills/moves.js';
 import { OMEGA_ISOLATION_DRILLS } from './drills/omega-isolation.js';
 import { omegaStart } from './drills/omega-start.js';
@@ -26,6 +27,8 @@ const ALL: readonly Drill[] = [
   stop,
   drop,
   halves,
+  slowLine,
+  mtu,
   crowd,
   join,
   restart,

@@ -80,7 +80,7 @@ function filter(place: Place, rules: string): void {
   run([...place.enter, 'nft', '-f', '-'], rules);
 }
 
-function run([command = '', ...args]: readonly string[], input = ''): void {
+export function run([command = '', ...args]: readonly string[], input = ''): void {
   const { status, stderr, error } = spawnSync(command, args, { input, encoding: 'utf8' });
   if (status !== 0) throw new Error(`${command} ${args.join(' ')}: ${error?.message ?? stderr.trim()}`);
 }

@@ -102,6 +102,8 @@ const DEFAULTS = {
   stop: { nodes: '3', runs: '30' },
   drop: { nodes: '3', runs: '30', loss: '0' },
   halves: { nodes: '6', runs: '1', cut: '5m', rate: '2' },
+  'slow-line': {},
+  mtu: {},
   crowd: { nodes: '60', runs: '5' },
   join: { nodes: '3', runs: '1', keys: '100000', rate: '500' },
   restart: { nodes: '3', runs: '10', keys: '1000' },
@@ -266,6 +268,13 @@ Drills, with their options and defaults
       Split the cluster in half for the time given by --cut, and write --rate rounds per second. Each round writes
       one key on each side and one on both sides, and overwrites an existing key.
       Targets: one cluster within 15 s of healing; all keys converge 10 s later; the newer write wins each conflict.
+  slow-line
+      Send a 2 MB value over a line of 256 kbit/s with 300 ms of delay each way: as catch-up, as a write sent down
+      and as an upload, for an attached node and for a member. Needs python3.
+      Targets: at most 1.3 times its size in traffic; not ready before it has arrived; no stall reported.
+  mtu
+      Drop packets above 1300 bytes on the path to an attached node and to a member, then fix the path. Needs python3.
+      Targets: the metric and "next" report it within 60 s; repaired and cleared within 60 s of the fix.
   crowd [--nodes ${DEFAULTS.crowd.nodes}] [--runs ${DEFAULTS.crowd.runs}]
       Start all nodes at once, then kill a third of them.
       Targets: all nodes list each other within 30 s; no false evictions; killed nodes evicted within 5 s.

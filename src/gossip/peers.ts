@@ -10,6 +10,7 @@ import type { UpdateSender } from './membership/update-sender.js';
 import type { GossipPorts } from './ports/gossip-ports.js';
 import { type Counter, type Metrics, type Rng, sample } from './ports/ports.js';
 import type { SendOutcome } from './ports/transport.js';
+import { Stalls } from './replication/stalls.js';
 import type { Self } from './self.js';
 import { Serving } from './serving.js';
 import { backoffMs } from './timers.js';
@@ -26,6 +27,7 @@ export class Peers {
   readonly members: MemberTable;
   readonly composer: Composer;
   readonly sender: Sender;
+  readonly stalls: Stalls;
 
   constructor(ports: Omit<GossipPorts, 'store'>, self: Self, gate?: JoinGate) {
     this.self = self;
@@ -33,7 +35,8 @@ export class Peers {
     this.serving = new Serving(ports.log);
     this.members = new MemberTable(ports, self, gate, this.identity);
     this.composer = new Composer(ports.clock, self);
-    this.sender = new Sender(ports, this.members);
+    this.stalls = new Stalls(ports);
+    this.sender = new Sender(ports, this.members, this.stalls);
   }
 }
 
@@ -123,14 +126,16 @@ export class Sender {
   readonly replies: EventQueue<Message>;
   readonly #ports: Omit<GossipPorts, 'store'>;
   readonly #members: MemberTable;
+  readonly #stalls: Stalls;
   readonly #sent: MessageCounters;
   readonly #retries = new RetryBudget();
   readonly #busy: Counter;
   readonly #failed: Counter;
   readonly #overflows: Counter;
 
-  constructor(ports: Omit<GossipPorts, 'store'>, members: MemberTable) {
+  constructor(ports: Omit<GossipPorts, 'store'>, members: MemberTable, stalls: Stalls) {
     this.#ports = ports;
+    this.#stalls = stalls;
     this.replies = new EventQueue(ports.log, 'replies');
     this.#sent = countMessages(ports.metrics, 'repram_messages_sent_total', 'Gossip messages sent, by type.');
     this.#members = members;
@@ -192,7 +197,9 @@ export class Sender {
     // messages don't name their receiver, so the response could come from any process at that address.
     const isThere = outcome.kind === 'stale' && message.type === 'PING';
     if (isThere && member.address === address) this.#members.answered(member.id);
+    if (outcome.kind === 'timeout') this.#stalls.timedOut(member, sizeOf(message));
     if (outcome.kind !== 'ok') return outcome;
+    this.#stalls.succeeded(member.id, sizeOf(message));
     const author = outcome.reply?.type === 'PONG' ? outcome.reply.nodeInfo : undefined;
     const isForeign = author !== undefined && this.#members.hasOtherIdentity(author);
     if (!isForeign && member.address === address && vouchesFor(member, message, outcome))

@@ -38,12 +38,17 @@ export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: 
         ...(typeof version === 'string' && { version }),
         ...(data.storage && { storage: storageOf(data.storage) }),
         ...(data.waiting !== undefined && { waiting: data.waiting }),
+        ...stalledIn(data),
         ...(data.voters && { voters: { ...data.voters, canVote: data.voters.can_vote } }),
       };
     } catch {
       return undefined;
     }
   };
+}
+
+function stalledIn({ stalled }: Readonly<Record<string, unknown>>): { readonly stalled?: string } {
+  return typeof stalled === 'string' ? { stalled } : {};
 }
 
 function infoOf({ id, address, http_port: httpPort, enclave = DEFAULT_ENCLAVE, x = {} }: TopologyPeer): NodeInfo {

@@ -26,6 +26,7 @@ import { createFrameCodec } from '../tree/wire/codecs.js';
 import { HEAL_AFTER_MS, HEAL_TIMEOUT_MS } from './config/group-options.js';
 import type { NodeConfig } from './config/node-config.js';
 import { OPTIONS } from './config/options.js';
+import { stalledOf } from './http/control-routes.js';
 import { waitingOf } from './http/readiness.js';
 import { entityTag } from './store/entry-facts.js';
 import { MemoryStore } from './store/memory-store.js';
@@ -149,6 +150,7 @@ export function createCore(
     version: VERSION,
     storage: { ...store.held, maxBytes: store.maxBytes },
     ...waitingOf(core),
+    ...stalledOf(core),
     voters: gossip.voters.report,
   });
   const operations = new ClusterOperations({

@@ -37,6 +37,8 @@ export interface NodeAnswer {
   readonly storage?: Storage;
   /** Human-readable reason why the node isn't ready yet. */
   readonly waiting?: string;
+  /** Set while the node's transfers to or from a peer keep timing out. Human-readable. */
+  readonly stalled?: string;
   /** The node's report on the voters. Earlier releases don't send it. */
   readonly voters?: VotersReport;
 }

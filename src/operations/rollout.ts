@@ -14,12 +14,15 @@ export interface NextAnswer {
 
 /**
  * Decides whether a rolling update may stop the next node. That is safe if every node is up, knows all the others and
- * has its data, every voter can vote, and no task is running.
+ * has its data, no transfers are stalled, every voter can vote, and no task is running.
  *
  * @param nodes all nodes known to the reporting node, including itself
  */
 export function nextNode(nodes: readonly NodeReport[], tasks: readonly Task[]): NextAnswer {
   const here = nodes.filter(({ state }) => state === 'alive' || state === 'suspect');
+  // Checked first, because a path that drops large packets also makes nodes look as if they weren't answering.
+  const stalled = firstOf(here, stall);
+  if (stalled !== undefined) return { ok: false, detail: stalled };
   const attached = here.find(({ isSelf, answer }) => isSelf && answer?.role === 'transient');
   if (attached !== undefined) {
     return { ok: false, detail: `${attached.id} is an attached node and knows only itself; ask another node` };
@@ -70,6 +73,11 @@ function fault(node: NodeReport, here: readonly NodeReport[]): string | undefine
   if (answer.waiting !== undefined) return `${id} is not ready: ${answer.waiting}`;
   const unknown = here.find((other) => other.id !== id && !answer.peers.includes(other.id));
   return unknown ? `${id} does not know ${unknown.id} yet` : shortage(node, here);
+}
+
+/** Blocks the update while values can't pass between two nodes. Either node may have the only copy of some. */
+function stall({ id, answer }: NodeReport): string | undefined {
+  return answer?.stalled === undefined ? undefined : `${id} cannot replicate: ${answer.stalled}`;
 }
 
 /**

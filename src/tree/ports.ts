@@ -33,8 +33,11 @@ export interface Link {
   readonly bytesReceived: number;
   /** Bytes still in the send buffer. */
   readonly bytesQueued: number;
-  /** Called for each message: text on a JSON link, bytes on a CBOR link. */
-  onMessage: ((data: string | Uint8Array) => void) | undefined;
+  /**
+   * Called for each message: text on a JSON link, bytes on a CBOR link. `arrivingMs` is the time between its first and
+   * last byte.
+   */
+  onMessage: ((data: string | Uint8Array, arrivingMs?: number) => void) | undefined;
   onPong: (() => void) | undefined;
   /** Called once, when the link has closed. `code` is 1006 if no close frame arrived. */
   onClose: ((code: number) => void) | undefined;
@@ -80,8 +83,11 @@ export interface Signer {
 export interface FrameAge {
   /** Returns true if the frame is recent enough. */
   admitsFrom(sender: string, sentMs: number): boolean;
-  /** Returns true if a write of this size is recent enough. The limit is stricter than for other frames. */
-  admitsData(sender: string, sentMs: number, bytes: number): boolean;
+  /**
+   * Returns true if a write of this size was recent enough when it started to arrive, `arrivingMs` ago. The limit is
+   * stricter than for other frames.
+   */
+  admitsData(sender: string, sentMs: number, bytes: number, arrivingMs?: number): boolean;
   /** Compares a peer's wall clock with the local one, and logs a warning if they differ. */
   met(peer: string, wallMs: number | undefined): void;
 }

@@ -41,7 +41,12 @@ export class FakeLink implements Link {
   ping(): void {
     if (!this.isOpen) return;
     this.pings++;
-    if (this.answersPings) queueMicrotask(() => this.deliverBytes(2));
+    if (this.answersPings) queueMicrotask(() => this.deliverPong());
+  }
+
+  deliverPong(): void {
+    this.deliverBytes(2);
+    if (!this.hasEnded) this.onPong?.();
   }
 
   close(code: CloseCode, _reason: string): void {

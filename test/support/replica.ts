@@ -5,6 +5,7 @@ import {
   type Ask,
   type SessionOptions,
 } from '../../src/gossip/replication/anti-entropy-session.js';
+import type { Arrivals } from '../../src/gossip/replication/arrivals.js';
 import { LocalReplica, WARM_UP_MS } from '../../src/gossip/replication/local-replica.js';
 import { RepairAnswers } from '../../src/gossip/replication/replica-handler.js';
 import type { QuestionOf, ReplicaOp, ReplicaQuestion, ReplicaReply } from '../../src/gossip/replication/requests.js';
@@ -41,6 +42,10 @@ export class Replica {
     });
     this.#answers = new RepairAnswers(own, this.#local);
     if (repairBandwidth !== UNLIMITED) clock.advance(WARM_UP_MS);
+  }
+
+  get arrivals(): Arrivals {
+    return this.#local.arrivals;
   }
 
   /** Stores a value backdated by `agoMs`, so that repair doesn't assume it is still being replicated. */

@@ -6,6 +6,7 @@ import type { Gossip } from '../../src/gossip/gossip.js';
 import type { UplinkWrite } from '../../src/gossip/ports/ports.js';
 import type { Entry } from '../../src/gossip/ports/store.js';
 import type { ExpiredKey, ReplicaOp, ReplicaRequest } from '../../src/gossip/replication/requests.js';
+import { Stalls } from '../../src/gossip/replication/stalls.js';
 import type { Self } from '../../src/gossip/self.js';
 import type { NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../src/gossip/wire/replica-codec.js';
@@ -239,7 +240,8 @@ export class TransientBench {
       age: { admitsFrom: () => this.isTimely, admitsData: () => true, met: () => undefined },
     };
     const belonging: Pick<Belonging, 'remembered' | 'attached'> = { remembered: [], attached: () => undefined };
-    const gossip: Pick<Gossip, 'receive' | 'applier' | 'belonging'> = {
+    const gossip: Pick<Gossip, 'receive' | 'applier' | 'belonging' | 'repair'> = {
+      repair: { stalls: new Stalls(ports) } as Gossip['repair'],
       belonging: belonging as Belonging,
       receive: (message) => {
         if (message.type === 'PUT') this.received.push(message);

@@ -75,7 +75,10 @@ export interface Patience {
   readonly onTaken: () => void;
 }
 
-/** Sends messages to peers. The methods never throw or reject. */
+/**
+ * Sends messages to peers. The methods never throw or reject. Writes and repair requests may outlast their `timeoutMs`
+ * for as long as their bytes keep arriving.
+ */
 export interface Transport {
   send(to: HostPort, message: Message, timeoutMs: number): Promise<SendOutcome>;
   /** Sends one request on the replica channel. */

@@ -4,6 +4,7 @@ import { type Rng, randomInt } from '../ports/ports.js';
 import type { Entry, Store } from '../ports/store.js';
 import { compareVersions, type Version } from '../version.js';
 import { MAX_VALUE_BYTES } from '../wire/limits.js';
+import { LARGE_VALUE_BYTES } from './arrivals.js';
 import {
   BRANCHES,
   DIGEST_BYTES,
@@ -15,7 +16,7 @@ import {
   walkLeaves,
 } from './key-space.js';
 import { batches, costOf, entryCost, type LocalReplica, livesUnder } from './local-replica.js';
-import type { ExpiredKey, HeldKey, QuestionOf, ReplicaOp, ReplicaReply, Terms } from './requests.js';
+import type { ExpiredKey, HeldKey, KeyVersion, QuestionOf, ReplicaOp, ReplicaReply, Terms } from './requests.js';
 
 /**
  * - `equal`: nothing differs, except perhaps recent writes that are still in flight.
@@ -46,6 +47,8 @@ export interface SessionOptions {
    */
   readonly settlingMs?: number;
   readonly only?: OneWay | undefined;
+  /** While this returns true, no entries are sent, because they may already be queued for the peer as writes. */
+  readonly isUploading?: (() => boolean) | undefined;
 }
 
 /** The result of comparing individual keys. */
@@ -64,7 +67,7 @@ const BRANCHES_AT_A_TIME = 32;
 const KEYS_AT_A_TIME = 4096;
 /** Writes newer than this may still be in flight, so a replica doesn't count as having missed them yet. */
 export const SETTLING_MS = 1000;
-/** A session that takes longer than this is aborted, so that another replica can be tried. */
+/** After this long, a session ends with its current request, so that another replica can be tried. */
 export const MAX_SESSION_MS = 120_000;
 /**
  * The largest value transferred by `pull`. The size of the reply isn't known in advance, so the timeout assumes this
@@ -93,6 +96,7 @@ export class AntiEntropySession {
   #branches: readonly number[] | undefined;
   #moved = 0;
   #movedMs = Number.NEGATIVE_INFINITY;
+  #isReceiving = false;
   #stuck = 0;
   /** Entries that the peer rejected, plus those left unsent after a rejection. */
   #refused = 0;
@@ -151,6 +155,11 @@ export class AntiEntropySession {
     return this.#movedMs;
   }
 
+  /** Like `movedMs`, but a transfer that is under way counts as progress, because it times out if it stalls. */
+  get progressedMs(): number {
+    return this.#isReceiving ? this.#clock.monotonicMs() : this.#movedMs;
+  }
+
   /** Call only once. Never rejects. */
   async run(): Promise<SessionOutcome> {
     const { inventory } = this.#store;
@@ -178,6 +187,7 @@ export class AntiEntropySession {
   async #compare(branches: readonly number[]): Promise<boolean> {
     const answer = await this.#ask({ op: 'leaves', branches });
     if (answer?.leaves.length !== branches.length * LEAVES_PER_BRANCH * DIGEST_BYTES) return false;
+    await this.#awaitArrivals((key) => branches.includes(Math.floor(leafOf(key) / LEAVES_PER_BRANCH)));
     const { inventory } = this.#store;
     this.#selection.there = answer;
     const diff = diffLeaves(branches, answer.leaves, inventory.leaves(branches));
@@ -196,7 +206,7 @@ export class AntiEntropySession {
       const from = cursor === undefined ? {} : { cursor };
       const { capacity = MAX_PULLED_BYTES, ...others } = this.#local.terms;
       const terms = { ...others, capacity: Math.min(capacity, MAX_PULLED_BYTES) };
-      const answer = await this.#ask({ op: 'pull', leaves, ...from, ...terms }, MAX_PULLED_BYTES);
+      const answer = await this.#receiving(this.#ask({ op: 'pull', leaves, ...from, ...terms }, MAX_PULLED_BYTES));
       if (answer === undefined) return false;
       const { entries } = answer;
       const isPutOff = entries.length === 0 && answer.cursor !== undefined && answer.cursor === cursor;
@@ -267,12 +277,36 @@ export class AntiEntropySession {
 
   async #fetch(wanted: readonly HeldKey[]): Promise<boolean> {
     for (const batch of batches(wanted, ({ key, bytes }) => entryCost(key, bytes))) {
-      const expected = batch.reduce((sum, item) => sum + item.bytes, 0);
-      const answer = await this.#ask({ op: 'fetch', keys: batch.map(keyOf) }, expected);
-      if (answer === undefined) return false;
-      await this.#receive(answer.entries);
+      await this.#awaitArrivals((key) => batch.some((item) => item.key === key));
+      // On a slow line, the listing may be minutes old by now.
+      const missing = batch.filter((item) => this.#selection.isNewer(item));
+      if (missing.length > 0 && !(await this.#fetchBatch(missing))) return false;
     }
     return true;
+  }
+
+  async #fetchBatch(batch: readonly HeldKey[]): Promise<boolean> {
+    const expected = batch.reduce((sum, item) => sum + item.bytes, 0);
+    const large = batch.filter(({ bytes }) => bytes > LARGE_VALUE_BYTES);
+    const ends = large.map(({ key }) => this.#local.arrivals.begin(key));
+    const answer = await this.#receiving(this.#ask({ op: 'fetch', keys: batch.map(keyOf) }, expected));
+    if (answer !== undefined) await this.#receive(answer.entries);
+    for (const end of ends) end();
+    return answer !== undefined;
+  }
+
+  /** Waits for the matching values that are already on their way to this node. */
+  async #awaitArrivals(matches: (key: string) => boolean): Promise<void> {
+    if (this.#options.only === 'give') return;
+    const ended = this.#local.arrivals.ended(matches, this.#options.signal);
+    if (ended !== undefined) await this.#receiving(ended);
+  }
+
+  async #receiving<T>(transfer: Promise<T>): Promise<T> {
+    this.#isReceiving = true;
+    const result = await transfer;
+    this.#isReceiving = false;
+    return result;
   }
 
   async #give(keys: readonly string[]): Promise<boolean> {
@@ -339,12 +373,14 @@ class Selection {
   readonly #store: Store;
   readonly #settlingMs: number;
   readonly #only: OneWay | undefined;
+  readonly #isUploading: SessionOptions['isUploading'];
 
-  constructor(clock: ClusterClock, store: Store, { settlingMs = SETTLING_MS, only }: SessionOptions) {
+  constructor(clock: ClusterClock, store: Store, { settlingMs = SETTLING_MS, only, isUploading }: SessionOptions) {
     this.#clock = clock;
     this.#store = store;
     this.#settlingMs = settlingMs;
     this.#only = only;
+    this.#isUploading = isUploading;
   }
 
   /** Whether to fetch this key from the peer. */
@@ -352,17 +388,21 @@ class Selection {
     if (this.#only === 'give') return false;
     const held = this.#store.entryOrMarker(key);
     if (gone && held === undefined) return false;
-    const known = this.#store.lastVersion(key);
-    const isNewer = known === undefined || compareVersions(version, known) > 0;
-    if (!isNewer || !this.isSettled(version)) return false;
+    if (!this.isNewer({ key, version }) || !this.isSettled(version)) return false;
     const fits = this.#fits(bytes, this.#store.capacity + (held?.bytes.byteLength ?? 0));
     if (!fits) this.unheld++;
     return fits;
   }
 
+  /** Whether the peer's version is newer than any that this node knows. */
+  isNewer({ key, version }: KeyVersion): boolean {
+    const known = this.#store.lastVersion(key);
+    return known === undefined || compareVersions(version, known) > 0;
+  }
+
   /** Whether to send this entry to the peer. `theirs` is the peer's version of the key, if any. */
   gives(entry: Entry, theirs?: HeldKey): boolean {
-    if (this.#only === 'take') return false;
+    if (this.#only === 'take' || this.#isUploading?.()) return false;
     const { version, bytes } = entry;
     const isNewer = theirs === undefined || compareVersions(version, theirs.version) > 0;
     if (!isNewer || !this.isSettled(version)) return false;

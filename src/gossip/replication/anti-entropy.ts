@@ -38,6 +38,8 @@ export interface Partner {
   /** Identifies the partner's current process. */
   readonly instance: string;
   readonly ask: Ask;
+  /** See `SessionOptions.isUploading`. */
+  readonly isUploading?: () => boolean;
   /**
    * Set while this node may have missed very recent writes. The session then also transfers writes that may still be in
    * flight, and the next session starts after `periodMs`.
@@ -165,7 +167,7 @@ export class AntiEntropy {
 
   /** Catch-up progress since this node started. Once the state is `over`, only `catchUpAgain` can change it. */
   get catchUp(): CatchUpState {
-    return this.#catchUp.check(this.#session?.movedMs);
+    return this.#catchUp.check(this.#session?.progressedMs);
   }
 
   /** Resolves when this node has all of its enclave's data, as far as it can tell. */
@@ -258,8 +260,8 @@ export class AntiEntropy {
     this.#wasDrawn = again === undefined;
     const partner = this.#partners.choose(phase, again);
     if (partner === undefined) return this.compareWithin(phase === 'catching-up' ? LOOK_MS : this.#periodMs());
-    const { ask, rush } = partner;
-    const options = { signal, ...(rush && { settlingMs: 0, only: rush.only }) };
+    const { ask, rush, isUploading } = partner;
+    const options = { signal, isUploading, ...(rush && { settlingMs: 0, only: rush.only }) };
     const session = new AntiEntropySession(this.#ports, this.#local, ask, options);
     this.#session = session;
     const outcome = await session.run();
@@ -356,6 +358,8 @@ class CatchUp {
   /** Suspends catch-up. Otherwise a stopped node would see no partners and wrongly conclude that it has caught up. */
   stop(): void {
     this.#isActive = false;
+    // A transient that loses its parent gets the full time to find the next one.
+    if (this.#partners.mustTell) this.#progressedMs = this.#clock.monotonicMs();
   }
 
   /** Restarts catch-up. Returns false if it is still in progress. */
@@ -375,14 +379,14 @@ class CatchUp {
   /**
    * Returns the current state, and finishes catch-up if there is nothing left to wait for.
    *
-   * @param movedMs when the current session last transferred an entry
+   * @param progressedMs when the current session last made progress
    */
-  check(movedMs = Number.NEGATIVE_INFINITY): CatchUpState {
+  check(progressedMs = Number.NEGATIVE_INFINITY): CatchUpState {
     if (this.#isOver) return { kind: 'over' };
     const left = this.#partners.awaited();
     const members = left.length;
     if (members > 0 && !this.#hasCompared && this.#partners.mustTell) return { kind: 'comparing', members };
-    const givesUpMs = Math.max(this.#progressedMs, movedMs) + GIVE_UP_MS - this.#clock.monotonicMs();
+    const givesUpMs = Math.max(this.#progressedMs, progressedMs) + GIVE_UP_MS - this.#clock.monotonicMs();
     if (members > 0 && givesUpMs > 0) return { kind: 'comparing', members, givesUpMs };
     if (this.#belonging?.isSettled === false || (left.length === 0 && !this.#isActive)) return { kind: 'looking' };
     this.#isOver = true;

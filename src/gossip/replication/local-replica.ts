@@ -3,6 +3,7 @@ import type { Clock, Counter, Metrics } from '../ports/ports.js';
 import { type Entry, endOf, type PutOutcome, type Store } from '../ports/store.js';
 import { compareVersions } from '../version.js';
 import { MAX_VALUE_BYTES } from '../wire/limits.js';
+import { Arrivals } from './arrivals.js';
 import { Bandwidth } from './bandwidth.js';
 import type { TtlRange } from './receiver.js';
 import type { ExpiredKey, HeldKey, KeyVersion, Terms } from './requests.js';
@@ -38,6 +39,7 @@ export interface LocalReplicaOptions {
  */
 export class LocalReplica {
   readonly store: Store;
+  readonly arrivals: Arrivals = new Arrivals();
   readonly #clock: Clock;
   readonly #merge: MergeEntry;
   readonly #ttl: TtlRange;

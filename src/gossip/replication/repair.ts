@@ -3,6 +3,7 @@ import {
   incarnationOf,
   isCapable,
   isGone,
+  isLive,
   type Member,
   type MemberEvent,
   type MemberEventKind,
@@ -12,6 +13,7 @@ import type { MemberTable } from '../membership/member-table.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { type Clock, type Ports, type Rng, randomInt } from '../ports/ports.js';
+import type { Version } from '../version.js';
 import {
   AntiEntropy,
   type CatchUpState,
@@ -22,11 +24,13 @@ import {
   type RepairStatus,
 } from './anti-entropy.js';
 import type { SessionOutcome } from './anti-entropy-session.js';
+import type { Arrivals } from './arrivals.js';
 import { HandOver, LastDuty } from './hand-over.js';
 import { HintedHandoff } from './hinted-handoff.js';
 import type { LocalReplica } from './local-replica.js';
 import { FULL_FAN_OUT } from './quorum.js';
 import type { ReplicaClient } from './replica-client.js';
+import type { Stalls } from './stalls.js';
 
 /** Member events after which a member may have missed writes. */
 const ALARMING: ReadonlySet<MemberEventKind> = new Set(['suspected', 'cleared', 'evicted', 'returned', 'restarted']);
@@ -53,6 +57,8 @@ const MERGING_MS = 30_000;
 export class Repair {
   /** Writes that older nodes missed. */
   readonly hints: HintedHandoff;
+  readonly arrivals: Arrivals;
+  readonly stalls: Stalls;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #local: LocalReplica;
@@ -76,9 +82,11 @@ export class Repair {
     this.#ports = ports;
     this.#peers = peers;
     this.#local = local;
+    this.arrivals = local.arrivals;
+    this.stalls = peers.stalls;
     this.#client = client;
     this.#replication = replication;
-    this.#partners = new MemberPartners(ports, peers.members, client);
+    this.#partners = new MemberPartners(ports, peers, client);
     this.#antiEntropy = new AntiEntropy(ports, local, this.#partners, belonging);
     this.hints = new HintedHandoff(ports, peers);
     ports.metrics.gauge(
@@ -138,6 +146,11 @@ export class Repair {
     this.#antiEntropy.hurry();
   }
 
+  /** The version of the value that this node stores for a key. */
+  versionOf(key: string): Version | undefined {
+    return this.#local.store.entry(key)?.version;
+  }
+
   /** Runs sessions more often for a while. */
   hurry(): void {
     this.#antiEntropy.hurry();
@@ -189,6 +202,7 @@ export class Repair {
 
   #memberChanged(event: MemberEvent): void {
     const { kind, member } = event;
+    if (!isLive(member)) this.stalls.forget(member.id);
     if (member.enclave !== this.#peers.self.enclave) return;
     const ageMs = Math.min(this.#antiEntropy.ageMs, this.#ports.clock.monotonicMs() - this.#mergedMs);
     this.#partners.memberChanged(event, ageMs < YOUNG_MS);
@@ -220,6 +234,7 @@ class MemberPartners implements Partners {
   readonly #clock: Clock;
   readonly #rng: Rng;
   readonly #members: MemberTable;
+  readonly #stalls: Stalls;
   readonly #client: ReplicaClient;
   /** When each new member may first be picked as a partner, keyed by member id. Bounded by the size of the enclave. */
   readonly #newcomers = new Map<string, number>();
@@ -231,10 +246,11 @@ class MemberPartners implements Partners {
   readonly #unheld = new Map<string, number>();
   #hasHeldAll = false;
 
-  constructor(ports: Pick<Ports, 'clock' | 'rng'>, members: MemberTable, client: ReplicaClient) {
+  constructor(ports: Pick<Ports, 'clock' | 'rng'>, { members, stalls }: Peers, client: ReplicaClient) {
     this.#clock = ports.clock;
     this.#rng = ports.rng;
     this.#members = members;
+    this.#stalls = stalls;
     this.#client = client;
   }
 
@@ -282,6 +298,7 @@ class MemberPartners implements Partners {
 
   compared({ id, instance }: Partner, outcome: SessionOutcome, unheld: number): void {
     if (outcome === 'failed') return;
+    this.#stalls.succeeded(id);
     if (this.#through.size < FULL_FAN_OUT) this.#through.add(instance);
     this.#unheld.set(id, unheld);
     this.#hasHeldAll ||= this.unheld === 0 && this.awaited().length === 0;

@@ -10,10 +10,13 @@ import type { QuestionOf, ReplicaOp, ReplicaReply, ReplicaRequest } from './requ
 /** Maximum number of attempts for a repair request that times out. Only members that are still `alive` are retried. */
 const MAX_ATTEMPTS = 3;
 
-/** The lowest throughput that repair timeouts allow for. */
+/** The throughput assumed until a peer shows progress. Earlier releases never report the progress of an upload. */
 const SLOWEST_BYTES_PER_MS = 250;
 
-/** Returns the timeout for a request that transfers `bytes` of entries in either direction. */
+/**
+ * Returns how long a request that transfers `bytes` of entries may go without any sign of progress. After the first
+ * sign, the transport waits for as long as the progress continues.
+ */
 export function askTimeoutMs(answerTimeoutMs: number, bytes: number): number {
   return answerTimeoutMs + bytes / SLOWEST_BYTES_PER_MS;
 }
@@ -76,8 +79,8 @@ export class ReplicaClient {
 
   /**
    * Sends a repair request that transfers `bytes` of entries in either direction. Retries after a timeout, so that one
-   * lost message doesn't abort a long session. On failure, it resolves with `undefined` and passes the reason to
-   * `tellWhy`. Never rejects.
+   * lost message doesn't abort a long session. Each attempt waits longer, because the line may be busy. On failure, it
+   * resolves with `undefined` and passes the reason to `tellWhy`. Never rejects.
    */
   async askForRepair<Op extends ReplicaOp>(
     member: Member,
@@ -86,8 +89,9 @@ export class ReplicaClient {
     tellWhy: (reason: string) => void = () => undefined,
   ): Promise<ReplicaReply<Op> | undefined> {
     for (let attempt = 1; ; attempt++) {
-      const outcome = await this.ask(member, question, askTimeoutMs(this.#answerTimeoutMs, bytes));
+      const outcome = await this.ask(member, question, askTimeoutMs(attempt * this.#answerTimeoutMs, bytes));
       if (outcome.kind === 'ok') return outcome.answer;
+      if (outcome.kind === 'timeout') this.#peers.stalls.timedOut(member);
       if (outcome.kind !== 'timeout' || attempt === MAX_ATTEMPTS || member.state !== 'alive') {
         tellWhy(reasonOf(outcome));
         return undefined;

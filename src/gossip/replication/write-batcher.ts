@@ -224,7 +224,10 @@ export class WriteBatcher {
     const onLate = (): void => this.#listener.late(batch);
     // Resending is safe, because receivers detect duplicates by id.
     const patience = { ms: patienceMs, onLate };
+    // A large write doesn't time out while it makes progress, but its client shouldn't wait for a slow member.
+    const slow = bytes > MAX_BATCH_BYTES ? this.#ports.clock.setTimer(patienceMs, onLate) : undefined;
     const outcome = await this.#peers.sender.send(member, this.#messageOf(batch), withinMs, patience);
+    slow?.cancel();
     const ack = ackOf(member, outcome);
     const lacking = new Set(ack === undefined ? writes.keys() : ack.lacking);
     if (outcome.kind === 'ok' && lacking.size > 0) onLate();

@@ -41,12 +41,13 @@ function readableRows({ status, members, quorum, storage, memory, ...others }: N
 }
 
 /**
- * Replaces `healthy` with `not ready` or `no quorum` if either applies. A node reports `healthy` whenever it is
+ * Replaces `healthy` with `stalled`, `not ready` or `no quorum` if one applies. A node reports `healthy` whenever it is
  * serving, even if writes can't succeed.
  */
 function judged(status: NodeStatus): NodeStatus {
   const { quorum, waiting } = status;
   if (status.status !== 'healthy') return status;
+  if ('stalled' in status) return { ...status, status: 'stalled' };
   if (waiting !== undefined) return { ...status, status: 'not ready' };
   return quorum !== undefined && quorum.live < quorum.needed ? { ...status, status: 'no quorum' } : status;
 }

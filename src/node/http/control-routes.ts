@@ -66,14 +66,25 @@ export function controlRoutes(
     const cluster = tree.role === 'substrate' ? clusterStatus(gossip, replication) : {};
     const storage = storageOf(core.store);
     const place = { cluster_id: core.self.identity.id || null, belonging: belonging.state, ...waitingOf(core) };
-    return { ...health(), uptime, memory, storage, ...place, ...cluster, ...why, ...treeStatus(tree), ...list };
+    return {
+      ...health(),
+      uptime,
+      memory,
+      storage,
+      ...place,
+      ...cluster,
+      ...why,
+      ...stalledOf(core),
+      ...treeStatus(tree),
+      ...list,
+    };
   };
   const topologyOf = ({ query }: Target): object => {
     const known =
       tree.role === 'substrate'
         ? { peers: topology(gossip, isVerbose(query)), dead: deadOf(gossip), voters: votersOf(gossip) }
         : { peers: parentCandidates(tree) };
-    const own = { storage: storageOf(core.store), ...waitingOf(core) };
+    const own = { storage: storageOf(core.store), ...waitingOf(core), ...stalledOf(core) };
     return { node_id: nodeId, enclave, ...known, ...treeTopology(tree), ...own };
   };
   const json =
@@ -127,6 +138,12 @@ function decodedPath(path: string): string {
 
 function isVerbose(query: string): boolean {
   return new URLSearchParams(query).has('verbose');
+}
+
+/** Returns the `stalled` field, which is present while transfers to or from a peer keep timing out. */
+export function stalledOf({ gossip }: Pick<Core, 'gossip'>): { readonly stalled?: string } {
+  const { report } = gossip.repair.stalls;
+  return report === undefined ? {} : { stalled: report };
 }
 
 /** Returns the node's storage usage and limit as JSON. */

@@ -12,6 +12,14 @@ import type { Core } from '../core.js';
 import type { AgeBound } from '../wire/age-bound.js';
 import { BOOTSTRAP_PATH, MESSAGE_PATH, MUX_HEADER, REPLICA_PATH } from '../wire/paths.js';
 import { NO_SECRET, SIGNATURE_HEADER } from '../wire/signature.js';
+import {
+  decodeValueHeader,
+  FIRST_REPORT_MS,
+  PROGRESS_HEADER,
+  REPORT_PERIOD_MS,
+  VALUE_HEADER,
+  versionName,
+} from '../wire/transfers.js';
 import type { UnreadAnswers } from './answers.js';
 import type { BodyReader } from './bodies.js';
 import { replyToBadBody } from './data-routes.js';
@@ -35,6 +43,10 @@ const NOT_ADMITTED = textAnswer(
   'Not admitted: the address belongs to this node, the joining node was removed, or the member table is full',
 );
 const BUSY = textAnswer(503, 'Too many joining nodes are being checked for reachability', { 'retry-after': '1' });
+const NOT_NEEDED = textAnswer(503, 'This value has just arrived from elsewhere: compare again', {
+  'retry-after': '1',
+  connection: 'close',
+});
 const FOREIGN = textAnswer(403, 'Wrong enclave or cluster: this node does not replicate your data');
 const NOT_A_MEMBER = textAnswer(403, 'Not a member: join the cluster first');
 const PARENT_REQUEST = textAnswer(421, 'Misdirected: this node is attached to you');
@@ -87,27 +99,51 @@ export class PeerHandler {
     return MISSING_SIGNATURE;
   }
 
-  /** Handles a request body and returns the reply. Never throws. */
-  answer(path: PeerPath, body: Uint8Array, signature: string | undefined): PeerReply | Promise<PeerReply> {
-    if (path === MESSAGE_PATH) return this.message(body, signature);
-    if (path === REPLICA_PATH) return this.question(body, signature);
+  /**
+   * Registers the large value that a request announces, before its body is read. If repair offers the value, this
+   * first waits for other transfers of the key, and declines if the value has arrived by then.
+   *
+   * @returns a function to call once the request has been handled, or a reply that declines the body
+   */
+  async expect(header: unknown): Promise<(() => void) | PeerReply | undefined> {
+    const value = decodeValueHeader(this.#core.keys, header);
+    if (value === undefined) return undefined;
+    const { key, version } = value;
+    const { repair } = this.#core.gossip;
+    if (version !== '') {
+      await repair.arrivals.ended((other) => other === key);
+      const held = repair.versionOf(key);
+      if (held !== undefined && versionName(held) === version) return NOT_NEEDED;
+    }
+    return repair.arrivals.begin(key);
+  }
+
+  /** Handles a request body that took `arrivingMs` to arrive, and returns the reply. Never throws. */
+  answer(
+    path: PeerPath,
+    body: Uint8Array,
+    signature: string | undefined,
+    arrivingMs = 0,
+  ): PeerReply | Promise<PeerReply> {
+    if (path === MESSAGE_PATH) return this.message(body, signature, arrivingMs);
+    if (path === REPLICA_PATH) return this.question(body, signature, arrivingMs);
     const refusal = this.#checkSignature(body, signature);
     if (refusal !== undefined) return refusal;
     return this.#isMember ? this.#bootstrap(body, signature) : this.#referElsewhere(body);
   }
 
   /** Handles a request from another replica and returns the reply. Never throws. */
-  question(body: Uint8Array, signature: string | undefined): PeerReply {
+  question(body: Uint8Array, signature: string | undefined, arrivingMs = 0): PeerReply {
     const refusal = this.#checkSignature(body, signature);
     if (refusal !== undefined) return refusal;
-    return this.#isMember ? this.#replica(body) : ATTACHED_ONLY;
+    return this.#isMember ? this.#replica(body, arrivingMs) : ATTACHED_ONLY;
   }
 
   /** Handles a gossip message and returns the reply. Never throws. */
-  message(body: Uint8Array, signature: string | undefined): PeerReply {
+  message(body: Uint8Array, signature: string | undefined, arrivingMs = 0): PeerReply {
     const refusal = this.#checkSignature(body, signature);
     if (refusal !== undefined) return refusal;
-    return this.#isMember ? this.#message(body) : MISDIRECTED;
+    return this.#isMember ? this.#message(body, arrivingMs) : MISDIRECTED;
   }
 
   /** Only nodes that accept inbound connections are members and handle peer requests. */
@@ -122,18 +158,18 @@ export class PeerHandler {
     return check === 'missing' ? MISSING_SIGNATURE : INVALID_SIGNATURE;
   }
 
-  #message(body: Uint8Array): PeerReply {
+  #message(body: Uint8Array, arrivingMs: number): PeerReply {
     if (isPutsCbor(body)) {
       const puts = decodePutsCbor(body);
-      return puts === undefined ? this.#refuse('Invalid CBOR') : this.#take(puts, true);
+      return puts === undefined ? this.#refuse('Invalid CBOR') : this.#take(puts, arrivingMs, true);
     }
     const decoded = decodeMessage(body);
     if (!decoded.ok) return this.#refuse(decoded.error);
-    return this.#take(decoded.message);
+    return this.#take(decoded.message, arrivingMs);
   }
 
   /** @param isCbor true for a batch of writes in CBOR, which is acknowledged in CBOR too */
-  #take(message: DecodedMessage, isCbor = false): PeerReply {
+  #take(message: DecodedMessage, arrivingMs: number, isCbor = false): PeerReply {
     if (message.type === 'UNKNOWN') {
       this.#unknown.inc();
       return ACCEPTED;
@@ -141,7 +177,8 @@ export class PeerHandler {
     const { gossip, ageBound } = this.#core;
     // If a PING was meant for another node, say so even if the PING is stale. Otherwise the sender would think that it
     // reached the intended node. The reply reveals nothing secret.
-    if (!ageBound.admits(message)) return gossip.isMisdirected(message) ? MISDIRECTED : staleAnswer(ageBound);
+    if (!ageBound.admits(message, arrivingMs))
+      return gossip.isMisdirected(message) ? MISDIRECTED : staleAnswer(ageBound);
     if (gossip.serving.isDraining && (message.type === 'PUT' || message.type === 'PUTS')) return DRAINING;
     const receipt = gossip.receive(message);
     switch (receipt.kind) {
@@ -196,12 +233,12 @@ export class PeerHandler {
   }
 
   /** A draining or removed node still serves reads from other replicas, but accepts no new entries. */
-  #replica(body: Uint8Array): PeerReply {
+  #replica(body: Uint8Array, arrivingMs: number): PeerReply {
     const { gossip, ageBound } = this.#core;
     const decoded = decodeReplicaRequest(body, ageBound.clock);
     if (!decoded.ok) return this.#refuse(decoded.error);
     const { request } = decoded;
-    if (!ageBound.admitsReplica(request.from, request, body.byteLength)) return staleAnswer(ageBound);
+    if (!ageBound.admitsReplica(request.from, request, body.byteLength, arrivingMs)) return staleAnswer(ageBound);
     if (request.op === 'give') {
       if (gossip.serving.isDraining) return DRAINING;
       if (gossip.serving.removal !== undefined) return PARTING;
@@ -304,11 +341,22 @@ export class PeerRoutes {
     const refusal = this.#handler.refusalOf(signature);
     if (refusal !== undefined) return this.#answer(req, res, refusal);
     if (!this.#admission.admitPeer(req, res)) return;
-    const maxBytes = MAX_BYTES[path];
-    const body = await this.#bodies.read(req, maxBytes, 'peers');
-    if (!body.ok) return replyToBadBody(req, res, body.reason, maxBytes);
-    const answer = await this.#handler.answer(path, body.bytes, signature);
-    this.#answer(req, res, answer, path === MESSAGE_PATH && answer.status === 200 ? MUX_OFFER : undefined);
+    const sinceMs = performance.now();
+    const stopReports = reportProgress(req, res);
+    const expected = VALUE_HEADER in req.headers ? await this.#handler.expect(req.headers[VALUE_HEADER]) : undefined;
+    try {
+      if (typeof expected === 'object') return this.#answer(req, res, expected);
+      // The peer may have disconnected during the wait. Reading would then never end.
+      if (req.socket.destroyed) return;
+      const maxBytes = MAX_BYTES[path];
+      const body = await this.#bodies.read(req, maxBytes, 'peers');
+      if (!body.ok) return replyToBadBody(req, res, body.reason, maxBytes);
+      const answer = await this.#handler.answer(path, body.bytes, signature, performance.now() - sinceMs);
+      this.#answer(req, res, answer, path === MESSAGE_PATH && answer.status === 200 ? MUX_OFFER : undefined);
+    } finally {
+      stopReports?.();
+      if (typeof expected === 'function') expected();
+    }
   }
 
   /** Sends the reply. A sender without a valid signature isn't a peer, so the client rate limit applies to it. */
@@ -317,6 +365,22 @@ export class PeerRoutes {
     reply(req, res, answer.status, answer.body, [...rawHeaders(answer.headers), ...extraHeaders]);
     this.#unread.count(res, 'peers');
   }
+}
+
+/**
+ * Tells the sender that its request is still being received, if it asked for that. `BodyReader` rejects a body that
+ * stalls, which ends the reports. Returns a function that stops them.
+ */
+function reportProgress(req: IncomingMessage, res: ServerResponse): (() => void) | undefined {
+  // HTTP/1.0, which some proxies use, has no interim responses.
+  if (!(PROGRESS_HEADER in req.headers) || req.httpVersion !== '1.1') return undefined;
+  const report = (): void => {
+    if (res.headersSent || req.socket.destroyed) return;
+    res.writeProcessing();
+    timer = setTimeout(report, REPORT_PERIOD_MS).unref();
+  };
+  let timer = setTimeout(report, FIRST_REPORT_MS).unref();
+  return () => clearTimeout(timer);
 }
 
 function signatureOf(req: IncomingMessage): string | undefined {

@@ -8,7 +8,8 @@ import type {
   SendOutcome,
   Transport,
 } from '../../gossip/ports/transport.js';
-import type { ReplicaOp, ReplicaRequest } from '../../gossip/replication/requests.js';
+import { LARGE_VALUE_BYTES } from '../../gossip/replication/arrivals.js';
+import type { ReplicaOp, ReplicaQuestion, ReplicaRequest } from '../../gossip/replication/requests.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
 import { MAX_BOOTSTRAP_ANSWER_BYTES, MAX_REPLICA_BYTES } from '../../gossip/wire/limits.js';
 import type { BootstrapRequest, Message, PutsMessage } from '../../gossip/wire/message.js';
@@ -22,6 +23,7 @@ import { type AgeBound, TIME_HEADER } from '../wire/age-bound.js';
 import type { ClusterKeys } from '../wire/cluster-keys.js';
 import { BOOTSTRAP_PATH, MESSAGE_PATH, REPLICA_PATH, TLS_HEADER } from '../wire/paths.js';
 import { NO_SECRET, SIGNATURE_HEADER } from '../wire/signature.js';
+import { encodeValueHeader, type NamedValue, VALUE_HEADER, versionName } from '../wire/transfers.js';
 import {
   type DialPeer,
   outcomeOfStatus,
@@ -83,10 +85,12 @@ export class HttpTransport implements Transport {
   readonly #peers: LRUCache<string, PeerLink>;
   readonly #skippedPeers: Counter;
   readonly #skippedNodes: Counter;
-  readonly #encoded = new EncodedOnce((message: Message) => this.#sign(encodeMessage(message)));
+  readonly #encoded = new EncodedOnce((message: Message) =>
+    this.#named(this.#sign(encodeMessage(message)), largeWriteIn(message)),
+  );
   readonly #encodedCbor = new EncodedOnce((message: PutsMessage) => {
     const body = encodePutsCbor(message);
-    return body && this.#sign(body, 'application/cbor');
+    return body && this.#named(this.#sign(body, 'application/cbor'), largeWriteIn(message));
   });
   #closed = false;
 
@@ -126,7 +130,12 @@ export class HttpTransport implements Transport {
     const lane = BULK.has(message.type) ? 'bulk' : 'control';
     const replyKind = replyWantedBy(message);
     const keepBytes = MAX_REPLY_BYTES[replyKind];
-    const result = await this.#post(to, { path: MESSAGE_PATH, body, headers, timeoutMs, lane }, keepBytes);
+    const followsProgress = message.type === 'PUTS';
+    const result = await this.#post(
+      to,
+      { path: MESSAGE_PATH, body, headers, timeoutMs, lane, followsProgress },
+      keepBytes,
+    );
     if ('answer' in result) return this.#outcomeOf(to, result.answer, replyKind);
     return result.failure;
   }
@@ -139,7 +148,7 @@ export class HttpTransport implements Transport {
     const link = this.#peers.get(formatHostPort(to));
     const signed = link?.takesCbor ? this.#encodedCbor.of(message) : undefined;
     if (link === undefined || signed === undefined) return undefined;
-    const request: PeerRequest = { path: MESSAGE_PATH, ...signed, timeoutMs, lane: 'bulk' };
+    const request: PeerRequest = { path: MESSAGE_PATH, ...signed, timeoutMs, lane: 'bulk', followsProgress: true };
     const result = await link.post(request, MAX_REPLY_BYTES.message);
     if ('failure' in result) return result.failure;
     const { answer } = result;
@@ -159,9 +168,19 @@ export class HttpTransport implements Transport {
     timeoutMs: number,
   ): Promise<ReplicaOutcome<Op>> {
     const op: Op = request.op;
-    const { body, headers } = this.#sign(encodeReplicaRequest(request), 'application/cbor');
+    const value = largeEntryIn(request);
+    const { body, headers } = this.#named(this.#sign(encodeReplicaRequest(request), 'application/cbor'), value);
     const lane = AWAITED.has(op) ? 'bulk' : 'replica';
-    const question: PeerRequest = { path: REPLICA_PATH, body, headers, timeoutMs, lane, isQuestion: SHORT.has(op) };
+    const question: PeerRequest = {
+      path: REPLICA_PATH,
+      body,
+      headers,
+      timeoutMs,
+      lane,
+      isQuestion: SHORT.has(op),
+      followsProgress: lane === 'replica',
+      asksFirst: value !== undefined,
+    };
     const result = await this.#post(to, question, MAX_REPLICA_BYTES);
     const outcome = 'answer' in result ? this.#statusOf(to, result.answer) : result.failure;
     if (outcome.kind !== 'ok') return outcome;
@@ -170,7 +189,7 @@ export class HttpTransport implements Transport {
       this.#isGenuine(result.answer) &&
       decodeReplicaAnswer(result.answer.body, op, this.#ageBound.clock);
     if (!answer) return { kind: 'unreadable' };
-    return this.#ageBound.admitsReplica(answer.from, answer, result.answer.body.byteLength)
+    return this.#ageBound.admitsReplica(answer.from, answer, result.answer.body.byteLength, result.answer.arrivingMs)
       ? { kind: 'ok', answer }
       : { kind: 'stale' };
   }
@@ -296,6 +315,23 @@ export class HttpTransport implements Transport {
     if (signature !== undefined) headers[SIGNATURE_HEADER] = signature;
     return { body, headers };
   }
+
+  #named(signed: SignedBody, value: NamedValue | undefined): SignedBody {
+    if (value === undefined) return signed;
+    return { ...signed, headers: { ...signed.headers, [VALUE_HEADER]: encodeValueHeader(this.#keys, value) } };
+  }
+}
+
+function largeWriteIn(message: Message): NamedValue | undefined {
+  const put =
+    message.type === 'PUTS' ? message.puts.find(({ data }) => data.byteLength > LARGE_VALUE_BYTES) : undefined;
+  return put && { key: put.key, version: '' };
+}
+
+function largeEntryIn(request: ReplicaQuestion): NamedValue | undefined {
+  const entry =
+    request.op === 'give' ? request.entries.find(({ bytes }) => bytes.byteLength > LARGE_VALUE_BYTES) : undefined;
+  return entry && { key: entry.key, version: versionName(entry.version) };
 }
 
 function replyWantedBy(message: Message): ReplyKind {

@@ -7,6 +7,7 @@ import { formatHostPort, type HostPort } from '../../gossip/address.js';
 import { MAX_WAITING_MESSAGES } from '../../gossip/peers.js';
 import type { SendOutcome } from '../../gossip/ports/transport.js';
 import { MUX_HEADER, MUX_PATH, MUX_WITH_CBOR } from '../wire/paths.js';
+import { NO_PROGRESS_MS } from '../wire/transfers.js';
 import { connectOptions, type DialTls, isPrivate } from './dialing.js';
 import { decodeFrames, type Frame, FrameBatch, MAX_BATCH_BYTES, QUESTION, READ_LIMITS } from './mux-frames.js';
 import { ATTEMPT_MS, MAX_QUEUED_BYTES, MAX_QUEUED_REQUESTS, type PeerRequest, type PeerResult } from './peer-link.js';
@@ -29,7 +30,8 @@ interface Posted {
   readonly sinceMs: number;
   readonly bytes: number;
   readonly keepBytes: number;
-  readonly timer: NodeJS.Timeout;
+  readonly followsProgress: boolean;
+  timer: NodeJS.Timeout;
   readonly settle: (result: PeerResult) => void;
 }
 
@@ -70,6 +72,7 @@ export class Mux {
     this.takesCbor = takesCbor;
     this.#onLost = onLost;
     ws.on('message', (data) => this.#receive(data));
+    ws.on('pong', (data) => data.length > 0 && this.#progressed());
     ws.on('error', () => this.#lose());
     ws.on('close', () => this.#lose());
   }
@@ -93,8 +96,11 @@ export class Mux {
     return this.#posted.size === 0;
   }
 
-  /** Like `PeerLink.post`, but uses only the request's body, headers, timeout and `isQuestion`. */
-  post({ isQuestion, body, headers, timeoutMs }: PeerRequest, keepBytes: number): Promise<PeerResult> {
+  /** Like `PeerLink.post`, but uses only the request's body, headers, timeout, `isQuestion` and `followsProgress`. */
+  post(
+    { isQuestion, body, headers, timeoutMs, followsProgress = false }: PeerRequest,
+    keepBytes: number,
+  ): Promise<PeerResult> {
     if (this.#isOver) return Promise.resolve(failed('aborted'));
     const bytes = body.byteLength;
     if (this.#posted.size >= MAX_QUEUED_REQUESTS || this.#bytes + bytes > MAX_QUEUED_BYTES) {
@@ -106,7 +112,7 @@ export class Mux {
       const timer = setTimeout(() => this.#settle(id, failed('timeout')), timeoutMs);
       timer.unref();
       this.#usedMs = performance.now();
-      this.#posted.set(id, { sinceMs: this.#usedMs, bytes, keepBytes, timer, settle });
+      this.#posted.set(id, { sinceMs: this.#usedMs, bytes, keepBytes, followsProgress, timer, settle });
       this.#bytes += bytes;
       if (this.#silence === undefined) this.#expectAnswer();
       if (this.#batch.bytes === 0) queueMicrotask(this.#flush);
@@ -146,6 +152,16 @@ export class Mux {
     this.#silence = undefined;
     this.#silentSinceMs = Number.POSITIVE_INFINITY;
     if (this.#posted.size > 0) this.#expectAnswer();
+  }
+
+  /** The peer reports that a message is still arriving. Its pong has a payload, unlike the pong that answers a ping. */
+  #progressed(): void {
+    this.#silence?.refresh();
+    for (const [id, posted] of this.#posted) {
+      if (!posted.followsProgress) continue;
+      clearTimeout(posted.timer);
+      posted.timer = setTimeout(() => this.#settle(id, failed('timeout')), NO_PROGRESS_MS).unref();
+    }
   }
 
   #expectAnswer(): void {

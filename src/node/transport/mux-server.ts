@@ -7,6 +7,7 @@ import type { PeerReply } from '../http/replies.js';
 import { clientAddress, type RequestAdmission } from '../http/request-admission.js';
 import { MUX_HEADER, MUX_PATH, MUX_WITH_CBOR } from '../wire/paths.js';
 import { SIGNATURE_HEADER } from '../wire/signature.js';
+import { FIRST_REPORT_MS } from '../wire/transfers.js';
 import { decodeFrames, type Frame, FrameBatch, MAX_MUXES, QUESTION, READ_LIMITS } from './mux-frames.js';
 import { type Opened, WebSocketEndpoint } from './websocket-endpoint.js';
 
@@ -30,6 +31,26 @@ const GOING_AWAY = 1001;
 const POLICY = 1008;
 
 const FAILED: PeerReply = { status: 500, headers: {}, body: Buffer.from('Internal error') };
+
+/**
+ * Sends unsolicited pongs (RFC 6455 section 5.5.3) while a message is incomplete. On a slow line, the peer would
+ * otherwise give up on its posts and send them again.
+ */
+function reportProgress(ws: WebSocket, socket: Socket): void {
+  let isComplete = false;
+  let reportedMs = Number.NEGATIVE_INFINITY;
+  ws.on('message', () => {
+    isComplete = true;
+  });
+  // Added after the WebSocket's own listener, so that complete messages are delivered before this one runs.
+  socket.on('data', () => {
+    if (!isComplete && ws.readyState === ws.OPEN && performance.now() - reportedMs >= FIRST_REPORT_MS) {
+      reportedMs = performance.now();
+      ws.pong('more');
+    }
+    isComplete = false;
+  });
+}
 
 /**
  * The server side of `Mux`. It accepts multiplexed WebSockets from peers on the node's port, passes each post to the
@@ -87,6 +108,7 @@ export class MuxServer extends WebSocketEndpoint {
     ws.on('error', () => this.#faults.inc());
     ws.on('close', () => this.#open.delete(ws));
     ws.on('message', (data) => this.#receive(ws, socket, data, address));
+    reportProgress(ws, socket);
   }
 
   #receive(ws: WebSocket, socket: Socket, data: RawData, address: string): void {

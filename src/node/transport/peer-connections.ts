@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream';
 import { formatHostPort, type Seed } from '../../gossip/address.js';
 import type { Patience, SendOutcome } from '../../gossip/ports/transport.js';
 import { certificateFault, isTlsFault } from '../tls/certificate-faults.js';
+import { NO_PROGRESS_MS, PROGRESS_HEADER } from '../wire/transfers.js';
 import { connectOptions, type DialTls, mayDial } from './dialing.js';
 import {
   LANE_CONNECTIONS,
@@ -95,9 +96,15 @@ export class PeerConnections implements PeerLink {
     return [...this.#agents.values()].find(({ freeSockets }) => Object.keys(freeSockets).length > 0);
   }
 
-  #open({ method = 'POST', path, headers, lane }: PeerRequest): ClientRequest {
+  #open({ method = 'POST', path, headers: own, lane, body, followsProgress, asksFirst }: PeerRequest): ClientRequest {
+    const headers = {
+      host: this.#host,
+      ...own,
+      ...(followsProgress && { [PROGRESS_HEADER]: '1' }),
+      ...(asksFirst && { expect: '100-continue', 'content-length': body.byteLength }),
+    };
     const { host, port } = this.#address;
-    const options = { agent: this.#agentOf(lane), host, port, method, path, headers: { host: this.#host, ...headers } };
+    const options = { agent: this.#agentOf(lane), host, port, method, path, headers };
     const opened = this.#tls === undefined ? request(options) : tlsRequest(options);
     opened.on('response', () => {
       if (!opened.shouldKeepAlive && opened.socket !== null) this.#states.set(opened.socket, 'ending');
@@ -180,13 +187,14 @@ class Exchange {
   #timer: NodeJS.Timeout;
   readonly #signal: AbortSignal | undefined;
   readonly #abort = (): void => this.giveUp({ kind: 'aborted' });
+  readonly #followsProgress: boolean;
   #done = false;
   #chunks: Buffer[] = [];
   #received = 0;
 
   constructor(
     opened: ClientRequest,
-    { body, timeoutMs, signal, patience }: PeerRequest,
+    { body, timeoutMs, signal, patience, followsProgress = false, asksFirst }: PeerRequest,
     keepBytes: number,
     owner: ExchangeOwner,
   ) {
@@ -197,6 +205,8 @@ class Exchange {
     this.#timer.unref();
     if (patience !== undefined)
       opened.once('socket', (socket) => socket.once('connect', () => this.#wasTaken(patience)));
+    this.#followsProgress = followsProgress;
+    if (followsProgress) this.#follow(timeoutMs);
     this.#signal = signal;
     signal?.addEventListener('abort', this.#abort);
     opened.on('response', (response) => this.#read(response));
@@ -205,7 +215,8 @@ class Exchange {
       owner.release();
       this.#finish({ failure: { kind: 'reset' } });
     });
-    opened.end(body);
+    if (asksFirst) opened.once('continue', () => opened.end(body));
+    else opened.end(body);
   }
 
   giveUp(failure: SendOutcome): void {
@@ -215,9 +226,25 @@ class Exchange {
 
   #wasTaken({ answerMs, onTaken }: Patience): void {
     if (this.#done) return;
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.giveUp({ kind: 'timeout' }), answerMs).unref();
+    this.#waitFor(answerMs);
     onTaken();
+  }
+
+  /**
+   * Extends the timeout whenever the peer reports progress. A new connection or a `100 Continue` only restarts it. The
+   * kernel accepts connections for a paused process, and earlier releases report nothing after `100 Continue`.
+   */
+  #follow(timeoutMs: number): void {
+    this.#request.once('socket', (socket) => {
+      if (socket.connecting) socket.once('connect', () => this.#done || this.#timer.refresh());
+    });
+    this.#request.on('information', ({ statusCode }) => this.#waitFor(statusCode === 100 ? timeoutMs : NO_PROGRESS_MS));
+  }
+
+  #waitFor(ms: number): void {
+    if (this.#done) return;
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.giveUp({ kind: 'timeout' }), ms).unref();
   }
 
   /**
@@ -236,13 +263,16 @@ class Exchange {
 
   #read(response: IncomingMessage): void {
     const { statusCode: status = 0, headers } = response;
+    const sinceMs = performance.now();
     response.on('data', (chunk: Buffer) => {
+      if (this.#followsProgress) this.#waitFor(NO_PROGRESS_MS);
       this.#received += chunk.length;
       if (this.#received <= this.#keepBytes) this.#chunks.push(chunk);
       else if (this.#received > this.#keepBytes + MAX_DISCARDED_BYTES) this.giveUp({ kind: 'reset' });
     });
     response.on('end', () => {
-      this.#finish({ answer: { status, headers, body: Buffer.concat(this.#chunks) } });
+      const arrival = this.#followsProgress && { arrivingMs: performance.now() - sinceMs };
+      this.#finish({ answer: { status, headers, body: Buffer.concat(this.#chunks), ...arrival } });
       // The peer may never read the rest of the request, which would tie up the connection.
       if (!this.#request.writableFinished) this.#request.destroy();
     });

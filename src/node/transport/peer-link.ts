@@ -42,6 +42,10 @@ export interface PeerRequest {
    * connection.
    */
   readonly patience?: Patience | undefined;
+  /** If set, `timeoutMs` applies only until the first sign of progress, and `NO_PROGRESS_MS` from then on. */
+  readonly followsProgress?: boolean;
+  /** If set, the body is sent only after the peer has answered `100 Continue`. Not for WebSockets. */
+  readonly asksFirst?: boolean;
   /** Marks a replica request with a small response. */
   readonly isQuestion?: boolean;
   /** Cancels the request, which then fails as `aborted`. */
@@ -54,6 +58,8 @@ export interface PeerAnswer {
   readonly status: number;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
   readonly body: Uint8Array;
+  /** The time between the first and last byte, in milliseconds. */
+  readonly arrivingMs?: number;
 }
 
 export type PeerResult =

@@ -52,7 +52,7 @@ export interface WsLinkOptions {
 class WsLink implements ChildLink {
   readonly codec: LinkCodec;
   readonly remote: string;
-  onMessage: ((data: string | Uint8Array) => void) | undefined;
+  onMessage: ((data: string | Uint8Array, arrivingMs?: number) => void) | undefined;
   onPong: (() => void) | undefined;
   onClose: ((code: number) => void) | undefined;
   readonly #observer: LinkObserver;
@@ -64,6 +64,10 @@ class WsLink implements ChildLink {
   #isMessageComplete = false;
   #ignoresMessages = false;
   #incompleteBytes = 0;
+  /** When the incomplete message started to arrive, if there is one. */
+  #arrivingSinceMs: number | undefined;
+  /** Whether the latest chunk completed a message, a ping or a pong. */
+  #hasFrameEnded = false;
 
   /** @param socket the socket underlying `ws` */
   constructor(observer: LinkObserver, ws: WebSocket, socket: Socket, remote: string, options: WsLinkOptions) {
@@ -78,7 +82,11 @@ class WsLink implements ChildLink {
     setImmediate(() => ws.resume());
     ws.on('error', () => observer.fault());
     ws.on('message', (data: Buffer, isBinary) => this.#receive(data, isBinary));
-    ws.on('pong', () => this.#notify(() => this.onPong?.()));
+    ws.on('ping', () => this.#frameEnded());
+    ws.on('pong', () => {
+      this.#frameEnded();
+      this.#notify(() => this.onPong?.());
+    });
     ws.on('close', (code) => this.#ended(code));
     // Added after the WebSocket's own listener, so that complete messages are delivered before this one runs.
     socket.on('data', this.#read);
@@ -119,6 +127,8 @@ class WsLink implements ChildLink {
   readonly #read = (chunk: Buffer): void => {
     this.#incompleteBytes = this.#isMessageComplete ? 0 : this.#incompleteBytes + chunk.length;
     this.#isMessageComplete = false;
+    if (!this.#hasFrameEnded) this.#arrivingSinceMs ??= performance.now();
+    this.#hasFrameEnded = false;
     this.#observer.read(this, this.#incompleteBytes);
     if (this.#ignoresMessages || this.#hasReceived || this.bytesReceived <= this.#maxFirstBytes) return;
     this.#refuse(CLOSE.tooBig, 'first message too long');
@@ -128,9 +138,16 @@ class WsLink implements ChildLink {
   #receive(data: Buffer, isBinary: boolean): void {
     this.#hasReceived = true;
     this.#isMessageComplete = true;
+    const arrivingMs = this.#arrivingSinceMs === undefined ? 0 : performance.now() - this.#arrivingSinceMs;
+    this.#frameEnded();
     if (this.#ignoresMessages) return;
     if (isBinary !== (this.codec === 'cbor')) return this.#refuse(CLOSE.policy, 'wrong kind of message');
-    this.#notify(() => this.onMessage?.(isBinary ? ownedBytes(data) : data.toString()));
+    this.#notify(() => this.onMessage?.(isBinary ? ownedBytes(data) : data.toString(), arrivingMs));
+  }
+
+  #frameEnded(): void {
+    this.#arrivingSinceMs = undefined;
+    this.#hasFrameEnded = true;
   }
 
   /** Closes the link with a reason and ignores further messages. */

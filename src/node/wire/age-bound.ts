@@ -56,13 +56,16 @@ export class AgeBound {
   }
 
   /** Whether a message or reply is recent enough. Stale ones are counted and logged with their sender. */
-  admits(message: Message): boolean {
+  admits(message: Message, arrivingMs = 0): boolean {
     if (message.type === 'PUT') {
-      return message.sentMs === undefined || this.admitsData(message.from, message.sentMs, message.data.byteLength);
+      return (
+        message.sentMs === undefined ||
+        this.admitsData(message.from, message.sentMs, message.data.byteLength, arrivingMs)
+      );
     }
     if (message.type === 'PUTS') {
       const bytes = message.puts.reduce((sum, { data }) => sum + data.byteLength, 0);
-      return this.admitsData(message.from, message.sentMs, bytes);
+      return this.admitsData(message.from, message.sentMs, bytes, arrivingMs);
     }
     return !isDated(message) || this.admitsFrom(message.from, message.timestampS * 1000);
   }
@@ -75,17 +78,21 @@ export class AgeBound {
   /**
    * Like `admits`, for messages that carry entries. They are checked even if unsigned, because the send time determines
    * when the entries expire.
+   *
+   * @param arrivingMs how long this node saw the message arriving. That time doesn't count, however slow the line is
    */
-  admitsData(sender: string, sentMs: number, bytes: number): boolean {
-    return this.#admits(sender, sentMs, mostOnItsWayMs(bytes));
+  admitsData(sender: string, sentMs: number, bytes: number, arrivingMs = 0): boolean {
+    return this.#admits(sender, sentMs, mostOnItsWayMs(bytes) + arrivingMs);
   }
 
   /**
    * Like `admits`, for replica requests and responses. Earlier releases send only their local time, not the cluster
    * time.
    */
-  admitsReplica(sender: string, { sentMs, clusterMs }: Sent, bytes: number): boolean {
-    return clusterMs === undefined ? this.admitsFrom(sender, sentMs) : this.admitsData(sender, clusterMs, bytes);
+  admitsReplica(sender: string, { sentMs, clusterMs }: Sent, bytes: number, arrivingMs = 0): boolean {
+    return clusterMs === undefined
+      ? this.admitsFrom(sender, sentMs)
+      : this.admitsData(sender, clusterMs, bytes, arrivingMs);
   }
 
   /** Returns the headers that tell a rejected sender our cluster time. */

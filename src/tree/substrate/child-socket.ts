@@ -90,6 +90,7 @@ export class ChildSocket {
   #timer: Timer | undefined;
   /** The number of this child's requests in flight. Maintained by `QuestionHandler`. */
   questionsUnderWay = 0;
+  #arrivingMs = 0;
 
   constructor(clock: Clock, link: ChildLink, codec: FrameCodec, listener: ChildListener) {
     this.#clock = clock;
@@ -100,7 +101,7 @@ export class ChildSocket {
     this.#frameBucket = fullBucket(FRAME_LIMIT, this.#sinceMs);
     this.#heartbeat = new Heartbeat(clock, link, () => this.feed('silent'));
     this.#timer = clock.setTimer(HELLO_TIMEOUT_MS, () => this.feed('no-hello'));
-    link.onMessage = (data) => this.#receive(data);
+    link.onMessage = (data, arrivingMs = 0) => this.#receive(data, arrivingMs);
     link.onPong = () => this.#ponged();
     link.onClose = () => this.#end();
   }
@@ -139,6 +140,11 @@ export class ChildSocket {
 
   get bytesReceived(): number {
     return this.#link.bytesReceived;
+  }
+
+  /** How long the frame that is being handled took to arrive, in milliseconds. */
+  get arrivingMs(): number {
+    return this.#arrivingMs;
   }
 
   ping(): void {
@@ -186,8 +192,9 @@ export class ChildSocket {
     this.#link.close(CLOSE.goingAway, '');
   }
 
-  #receive(data: string | Uint8Array): void {
+  #receive(data: string | Uint8Array, arrivingMs: number): void {
     if (this.#state === 'closed') return;
+    this.#arrivingMs = arrivingMs;
     if (!takeToken(this.#frameBucket, FRAME_LIMIT, this.#clock.monotonicMs())) return this.feed('flooded');
     if (this.#state === 'waiting' && data.length > MAX_HELLO_LENGTH) return this.feed('unreadable');
     const result = this.#codec.decode(data);

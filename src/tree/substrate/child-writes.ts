@@ -84,7 +84,8 @@ export class ChildWrites {
   #proxy(child: ChildSocket, put: PutMessage): Outcome {
     const { id, enclave } = child;
     if (put.enclave !== undefined && put.enclave !== enclave) return 'misplaced';
-    if (put.sentMs !== undefined && !this.#age.admitsData(id, put.sentMs, MAX_QUEUED_UP_BYTES + put.data.byteLength)) {
+    const bytes = MAX_QUEUED_UP_BYTES + put.data.byteLength;
+    if (put.sentMs !== undefined && !this.#age.admitsData(id, put.sentMs, bytes, child.arrivingMs)) {
       // The pong carries the cluster time, so the child can correct its clock before it resends the write.
       child.send({ type: 'pong', message: this.#composer.pong(id) });
       return 'dropped';

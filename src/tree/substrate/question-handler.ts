@@ -77,7 +77,7 @@ export class QuestionHandler {
     if (!result.ok) return undefined;
     const { request } = result;
     const isItsOwn = request.from === child.id && request.enclave === child.enclave;
-    return isItsOwn && this.#isRecent(request, body) ? request : undefined;
+    return isItsOwn && this.#isRecent(request, body, child.arrivingMs) ? request : undefined;
   }
 
   /**
@@ -85,8 +85,10 @@ export class QuestionHandler {
    * would make the entries expire too early. Other requests are allowed, because their responses correct the child's
    * clock.
    */
-  #isRecent({ op, from, clusterMs }: ReplicaRequest, body: Uint8Array): boolean {
-    return op !== 'give' || clusterMs === undefined || this.#age.admitsData(from, clusterMs, body.byteLength);
+  #isRecent({ op, from, clusterMs }: ReplicaRequest, body: Uint8Array, arrivingMs: number): boolean {
+    return (
+      op !== 'give' || clusterMs === undefined || this.#age.admitsData(from, clusterMs, body.byteLength, arrivingMs)
+    );
   }
 
   /** A response can take several milliseconds to compute, so each gets its own turn of the event loop. */

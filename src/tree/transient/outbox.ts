@@ -209,9 +209,16 @@ export class Outbox {
     for (const [id, { acked }] of this.#writes) if (acked.delete(by) && acked.size === 0) this.#held.delete(id);
   }
 
-  /** Restarts sending, so that `next()` returns the oldest write again. */
-  rewind(): void {
-    this.#queue = [...this.#writes.keys()];
+  /**
+   * Restarts sending, so that `next()` returns the oldest write again.
+   *
+   * @param untilMs writes added after this monotonic time aren't sent a second time
+   */
+  rewind(untilMs: number = Number.POSITIVE_INFINITY): void {
+    const unsent = new Set(this.#queue.slice(this.#sent));
+    this.#queue = [...this.#writes]
+      .filter(([id, { addedMs }]) => addedMs <= untilMs || unsent.has(id))
+      .map(([id]) => id);
     this.#sent = 0;
   }
 
@@ -334,13 +341,22 @@ export class OutboxSender {
 
   /**
    * Resends all writes if one has been unacknowledged for too long. The parent's store may have been full and have room
-   * again.
+   * again. On a slow line, the write or its ACK may still be under way, so this waits for a round trip first.
    */
   resend(): void {
-    if (this.#parent === undefined || this.#clock.monotonicMs() < this.#resendMs) return;
-    if (this.#outbox.oldestUnacknowledgedMs < RESEND.firstMs) return;
-    this.#backoffMs = Math.min(2 * this.#backoffMs, RESEND.capMs);
-    this.#sendAll();
+    const parent = this.#parent;
+    const sinceMs = this.#clock.monotonicMs();
+    const isOverdue = (): boolean =>
+      this.#outbox.oldestUnacknowledgedMs >= RESEND.firstMs + (this.#clock.monotonicMs() - sinceMs);
+    if (parent === undefined || this.#timer !== undefined || sinceMs < this.#resendMs || !isOverdue()) return;
+    this.#resendMs = Number.POSITIVE_INFINITY;
+    parent.roundTrip(() => {
+      if (parent !== this.#parent) return;
+      this.#resendMs = sinceMs;
+      if (!isOverdue()) return;
+      this.#backoffMs = Math.min(2 * this.#backoffMs, RESEND.capMs);
+      this.#sendAll(sinceMs);
+    });
   }
 
   /** Sends as many writes as the limits allow, and schedules the rest. */
@@ -363,9 +379,9 @@ export class OutboxSender {
     this.setParent(undefined);
   }
 
-  #sendAll(): void {
+  #sendAll(untilMs?: number): void {
     this.#resendMs = this.#clock.monotonicMs() + this.#backoffMs;
-    this.#outbox.rewind();
+    this.#outbox.rewind(untilMs);
     this.send();
   }
 

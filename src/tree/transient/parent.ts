@@ -1,5 +1,6 @@
 import type { HostPort, Seed } from '../../gossip/address.js';
 import type { Clock, Counter, Ports, Timer } from '../../gossip/ports/ports.js';
+import { LARGE_VALUE_BYTES } from '../../gossip/replication/arrivals.js';
 import type { Self } from '../../gossip/self.js';
 import type { PingMessage } from '../../gossip/wire/message.js';
 import type { AnswerFrame, AskFrame, AskKind, Frame, WelcomeFrame } from '../frame.js';
@@ -30,12 +31,20 @@ export class UpstreamLink {
   readonly #link: Link;
   readonly #codec: FrameCodec;
   #listener: UpstreamListener = NO_LISTENER;
+  #pings = 0;
+  #pongs = 0;
+  /**
+   * The callbacks of `afterRoundTrip`, oldest first, with the number of the ping that each waits for. Bounded by
+   * `MAX_QUESTIONS`, the large writes that fit in the send buffers, and one for the outbox.
+   */
+  readonly #roundTrips: { readonly ping: number; readonly onDone: () => void }[] = [];
 
   constructor(link: Link, codec: FrameCodec, target: Target) {
     this.target = target;
     this.#link = link;
     this.#codec = codec;
     link.onMessage = (data) => this.#decode(data);
+    link.onPong = () => this.#ponged();
     link.onClose = (code) => this.#listener.closed(code);
   }
 
@@ -57,7 +66,17 @@ export class UpstreamLink {
   }
 
   ping(): void {
+    this.#pings++;
     this.#link.ping();
+  }
+
+  /**
+   * Calls `onDone` when the next ping is answered. A ping and its pong queue behind the data. So the other end has then
+   * read everything sent so far, and everything that it sent until then has arrived. If the data stops moving, the
+   * heartbeat closes the link and `onDone` is never called.
+   */
+  afterRoundTrip(onDone: () => void): void {
+    this.#roundTrips.push({ ping: this.#pings + 1, onDone });
   }
 
   /** Closes the link. The listener still receives frames until the link has closed. */
@@ -77,6 +96,11 @@ export class UpstreamLink {
     this.#link.terminate();
   }
 
+  #ponged(): void {
+    this.#pongs = Math.min(this.#pongs + 1, this.#pings);
+    while (this.#roundTrips[0]?.ping === this.#pongs) this.#roundTrips.shift()?.onDone();
+  }
+
   #decode(data: string | Uint8Array): void {
     const result = this.#codec.decode(data);
     if (!result.ok) this.#listener.fault(result.fault);
@@ -90,7 +114,7 @@ export const MAX_QUESTIONS = 64;
 export type ParentAnswer = Pick<AnswerFrame, 'status' | 'body'>;
 
 interface Waiting {
-  readonly timer: Timer;
+  timer: Timer;
   readonly settle: (answer: ParentAnswer) => void;
 }
 
@@ -117,7 +141,10 @@ export class Questions {
     );
   }
 
-  /** Resolves with `unreached` on timeout, and with `overloaded` if too many requests are in flight. */
+  /**
+   * Resolves with `unreached` on timeout, and with `overloaded` if too many requests are in flight. A client waits for
+   * a `read`, so its timeout is fixed. A `replica` request doesn't time out while it or its response may be under way.
+   */
   ask(kind: AskKind, body: Uint8Array, timeoutMs: number): Promise<ParentAnswer> {
     if (this.#isOver) return Promise.resolve(UNREACHED);
     if (this.#waiting.size >= MAX_QUESTIONS) {
@@ -126,7 +153,9 @@ export class Questions {
     }
     const id = ++this.#lastId;
     return new Promise((resolve) => {
-      const timer = this.#clock.setTimer(timeoutMs, () => this.#settle(id, UNREACHED));
+      const timer = this.#clock.setTimer(timeoutMs, () =>
+        kind === 'replica' ? this.#late(id, timeoutMs) : this.#settle(id, UNREACHED),
+      );
       this.#waiting.set(id, { timer, settle: resolve });
       const ask: AskFrame = { type: 'ask', id, kind, body };
       this.#link.send(ask);
@@ -141,6 +170,20 @@ export class Questions {
   end(): void {
     this.#isOver = true;
     for (const id of [...this.#waiting.keys()]) this.#settle(id, UNREACHED);
+  }
+
+  /**
+   * The first round trip proves that the parent has the request. The parent then gets `timeoutMs` to respond, and the
+   * second round trip proves that no response is on its way.
+   */
+  #late(id: number, timeoutMs: number): void {
+    this.#link.afterRoundTrip(() => {
+      const waiting = this.#waiting.get(id);
+      if (waiting === undefined) return;
+      waiting.timer = this.#clock.setTimer(timeoutMs, () =>
+        this.#link.afterRoundTrip(() => this.#settle(id, UNREACHED)),
+      );
+    });
   }
 
   #settle(id: number, answer: ParentAnswer): void {
@@ -191,6 +234,9 @@ export class Parent {
   readonly #questions: Questions;
   #resolveClosed: () => void = () => undefined;
   #isLeft = false;
+  #isLost = false;
+  /** The number of large writes that the parent hasn't read yet. */
+  #uploads = 0;
 
   constructor(
     ports: Pick<Ports, 'clock' | 'metrics'>,
@@ -226,11 +272,30 @@ export class Parent {
     return this.#link.bytesQueued;
   }
 
-  send(frame: Frame): void {
-    this.#link.send(frame);
+  /** Whether writes are still on their way to the parent, so that more may be waiting in the outbox. */
+  get isUploading(): boolean {
+    return this.#uploads > 0 || this.bytesQueued > 0;
   }
 
-  /** Resolves with `unreached` if no response arrives within `timeoutMs`. Never rejects. */
+  /** True if the link ended without `leave`. */
+  get isLost(): boolean {
+    return this.#isLost;
+  }
+
+  send(frame: Frame): void {
+    this.#link.send(frame);
+    if (frame.type !== 'put' || frame.message.data.byteLength <= LARGE_VALUE_BYTES) return;
+    this.#uploads++;
+    this.roundTrip(() => this.#uploads--);
+  }
+
+  /** Like `UpstreamLink.afterRoundTrip`, but doesn't wait for the heartbeat's next ping. */
+  roundTrip(onDone: () => void): void {
+    this.#link.afterRoundTrip(onDone);
+    this.#link.ping();
+  }
+
+  /** See `Questions.ask`. Never rejects. */
   ask(kind: AskKind, body: Uint8Array, timeoutMs: number): Promise<ParentAnswer> {
     return this.#questions.ask(kind, body, timeoutMs);
   }
@@ -260,6 +325,7 @@ export class Parent {
     this.#resolveClosed();
     if (this.#isLeft) return;
     this.#isLeft = true;
+    this.#isLost = true;
     if (cause === 'silent') this.#link.terminate();
     if (cause === 'unreadable') this.#link.drop(CLOSE.policy, 'unreadable frame');
     this.#listener.lost(this, cause);

@@ -3,8 +3,8 @@ import type { Clock } from '../../gossip/ports/ports.js';
 import { AntiEntropy, type Partner, type Partners, type RepairStatus } from '../../gossip/replication/anti-entropy.js';
 import type { SessionOutcome } from '../../gossip/replication/anti-entropy-session.js';
 import { LocalReplica, type LocalReplicaOptions } from '../../gossip/replication/local-replica.js';
-import { askTimeoutMs } from '../../gossip/replication/replica-client.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../gossip/replication/requests.js';
+import type { Stalls } from '../../gossip/replication/stalls.js';
 import type { Self } from '../../gossip/self.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import type { TreePorts } from '../ports.js';
@@ -16,9 +16,11 @@ import type { Parent } from './parent.js';
  */
 export const CATCHING_UP_MS = 5000;
 const CATCH_UP = { periodMs: 250 } as const;
+/** All parents share one record in `Stalls`, because a node whose transfers stall keeps changing its parent. */
+const ANY_PARENT = 'the parent';
 
 export interface UpstreamRepairOptions extends LocalReplicaOptions {
-  /** The timeout for requests to the parent, in milliseconds. It is extended for requests that carry entries. */
+  /** How long the parent has to respond to a request, in milliseconds. Time in transit doesn't count. */
   readonly answerTimeoutMs: number;
 }
 
@@ -36,7 +38,7 @@ export class UpstreamRepair {
     this.#self = self;
     this.#answerTimeoutMs = options.answerTimeoutMs;
     this.#gossip = gossip;
-    this.#partner = new ParentPartner(ports.clock);
+    this.#partner = new ParentPartner(ports.clock, gossip.repair.stalls);
     this.#antiEntropy = new AntiEntropy(
       ports,
       new LocalReplica(ports, (entry) => gossip.applier.merge(entry), options),
@@ -60,7 +62,8 @@ export class UpstreamRepair {
       parent && {
         id: parent.info.id,
         instance: parent.info.id,
-        ask: (question, bytes, tellWhy) => this.#ask(parent, question, bytes, tellWhy),
+        ask: (question, _bytes, tellWhy) => this.#ask(parent, question, tellWhy),
+        isUploading: () => parent.isUploading,
       },
     );
     if (parent !== undefined) this.#antiEntropy.start();
@@ -74,14 +77,14 @@ export class UpstreamRepair {
   async #ask<Op extends ReplicaOp>(
     parent: Parent,
     question: QuestionOf<Op>,
-    bytes = 0,
     tellWhy: (reason: string) => void = () => undefined,
   ): Promise<ReplicaReply<Op> | undefined> {
     const { id: from, enclave } = this.#self;
     const request = { ...question, from, enclave, ...this.#ports.clock.sent() };
-    const timeoutMs = askTimeoutMs(this.#answerTimeoutMs, bytes);
-    const { status, body } = await parent.ask('replica', encodeReplicaRequest<Op>(request), timeoutMs);
+    const { status, body } = await parent.ask('replica', encodeReplicaRequest<Op>(request), this.#answerTimeoutMs);
     if (status !== 'ok') {
+      // A lost packet blocks the link until a heartbeat closes it. The small handshake then succeeds again.
+      if (parent.isLost) this.#gossip.repair.stalls.failed(ANY_PARENT);
       tellWhy(`the request to the parent failed: ${status}`);
       return undefined;
     }
@@ -96,12 +99,14 @@ export class UpstreamRepair {
 /** Offers the parent as the only partner for anti-entropy. */
 class ParentPartner implements Partners {
   readonly #clock: Clock;
+  readonly #stalls: Stalls;
   #parent: Partner | undefined;
   #attachedMs = Number.NEGATIVE_INFINITY;
   #hasCompared = false;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, stalls: Stalls) {
     this.#clock = clock;
+    this.#stalls = stalls;
   }
 
   get exist(): boolean {
@@ -113,8 +118,10 @@ class ParentPartner implements Partners {
     this.#attachedMs = this.#clock.monotonicMs();
   }
 
-  /** False, so that catch-up can time out. An older parent can't report what it stores. */
-  readonly mustTell = false;
+  /** Catch-up times out only without a parent, so that a node that is offline can serve its own data. */
+  get mustTell(): boolean {
+    return this.exist;
+  }
 
   /** Until the first session completes, this node waits for a parent, even if it doesn't have one yet. */
   awaited(): readonly string[] {
@@ -127,6 +134,8 @@ class ParentPartner implements Partners {
   }
 
   compared(_parent: Partner, outcome: SessionOutcome): void {
-    this.#hasCompared ||= outcome !== 'failed';
+    if (outcome === 'failed') return;
+    this.#hasCompared = true;
+    this.#stalls.succeeded(ANY_PARENT);
   }
 }

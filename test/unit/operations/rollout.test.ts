@@ -27,10 +27,16 @@ test.each([
   ['does not answer', { answer: undefined }, 'c is not answering'],
   ['is suspected', { state: 'suspect' }, 'c is not answering'],
   ['is not ready', answering({ waiting: 'draining' }), 'c is not ready: draining'],
+  ['has stalled transfers', answering({ stalled: 'check the MTU' }), 'c cannot replicate: check the MTU'],
   ['does not know all others', answering({ peers: ['a'] }), 'c does not know b yet'],
   ['has just stopped', { state: 'left', silentMs: 1000 }, 'c at c.test:8080 has just stopped and is not back yet'],
 ])('no if a node %s', (_, parts, detail) => {
   expect(nextNode(three(parts), [])).toEqual({ ok: false, detail });
+});
+
+test('an attached node with stalled transfers gives that as the reason', () => {
+  const attached = node('a', answering({ role: 'transient', stalled: 'check the MTU' }));
+  expect(nextNode([attached], [])).toEqual({ ok: false, detail: 'a cannot replicate: check the MTU' });
 });
 
 test("no if a node's storage cap is below what another node in its enclave stores", () => {

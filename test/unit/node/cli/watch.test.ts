@@ -23,6 +23,11 @@ describe('status', () => {
     );
   });
 
+  test('shows a node whose transfers keep timing out as "stalled", with the reason', async () => {
+    const { stdout } = await run({ answer: () => jsonAnswer({ ...status, stalled: 'check the MTU' }) }, 'status');
+    expect(stdout.split('\n')).toEqual(expect.arrayContaining(['status\tstalled', 'stalled\tcheck the MTU']));
+  });
+
   test.each([
     ['healthy', 'not ready'],
     ['draining', 'draining'],

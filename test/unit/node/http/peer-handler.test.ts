@@ -327,3 +327,10 @@ describe('an old message', () => {
     expect(ask(handler(SECRET), MESSAGE_PATH, body, signBody(SECRET, body)).status).toBe(200);
   });
 });
+
+test('the time that a body took to arrive does not count towards its age', async () => {
+  await bench.verify(infoOf('peer'));
+  const peers = handler();
+  expect(ask(peers, REPLICA_PATH, giveOf(200_000), undefined, 195_000).status).toBe(200);
+  expect(textOf(ask(peers, REPLICA_PATH, giveOf(200_000), undefined, 100_000))).toEqual([403, 'Stale message']);
+});

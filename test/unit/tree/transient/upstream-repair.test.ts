@@ -99,12 +99,14 @@ describe('UpstreamRepair', () => {
     expect(rate).toBeLessThan(25);
   });
 
-  it('retries about a second after a failure, and slows down after many failures', async () => {
-    a.replica = undefined;
+  it('retries a request that the parent has read but never answers, and slows down after many failures', async () => {
     await bench.start();
-    await bench.clock.run(10_000);
-    // A request takes a second to time out, and the backoff is about another second.
-    expect(a.got('ask').length).toBeGreaterThanOrEqual(4);
+    await settle();
+    a.replica = undefined;
+    const before = a.got('ask').length;
+    await bench.clock.run(30_000);
+    // A request takes two heartbeat pings to time out.
+    expect(a.got('ask').length - before).toBeGreaterThanOrEqual(3);
     await bench.clock.run(200_000);
     const { length } = a.got('ask');
     await bench.clock.run(100_000);
