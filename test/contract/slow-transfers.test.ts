@@ -158,7 +158,9 @@ describe('a node that receives a large value', () => {
     const ws = new WebSocket(`ws://127.0.0.1:${node.port}${MUX_PATH}`);
     await once(ws, 'open');
     let reports = 0;
-    ws.on('pong', (data) => void (reports += Math.sign(data.length)));
+    ws.on('pong', (data) => {
+      if (data.length > 0) reports++;
+    });
     ws.send(Buffer.alloc(100), { fin: false });
     await waitUntil(() => reports === 1);
     ws.terminate();
