@@ -22,6 +22,7 @@ import { type Inputs, readInputs } from './inputs.js';
 import { JoinTokenSource } from './join-token-source.js';
 import { NodeStop } from './node-stop.js';
 import { type Omega, refusalOf } from './omega/create-omega.js';
+import { createHttpGet } from './omega/list-sources.js';
 import { createProvisioner } from './provisioner/create-provisioner.js';
 import { createLog } from './runtime/log.js';
 import { PrometheusMetrics } from './runtime/metrics.js';
@@ -32,8 +33,11 @@ import { SeedDomains } from './seed-domains.js';
 import { drainAndStop } from './shutdown.js';
 import { PeerTls } from './tls/peer-tls.js';
 import { resolveName } from './transport/dialing.js';
+import { ForwardProxy } from './transport/forward-proxy.js';
 import { dialPeer } from './transport/muxed-link.js';
 import { ATTEMPT_MS, type DialPeer } from './transport/peer-link.js';
+import { ProxyCheck } from './transport/proxy-check.js';
+import type { Environment } from './transport/proxy-variables.js';
 import { WsLinks } from './transport/tree-links.js';
 import { WsAcceptor, WsDialer } from './transport/tree-sockets.js';
 
@@ -101,6 +105,8 @@ export interface Replaced {
   readonly log?: Log | undefined;
   readonly clock?: Clock;
   readonly reached?: CorePorts['reached'];
+  /** The proxy variables. Defaults to the process's environment. */
+  readonly env?: Environment;
   /** Whether simple requests bypass node:http. Defaults to true. */
   readonly hasFastLane?: boolean;
 }
@@ -146,7 +152,7 @@ function assemble(
   dataDir: DataDir | undefined,
   replaced: Replaced,
 ) {
-  const { clock = systemClock, reached, hasFastLane = true } = replaced;
+  const { clock = systemClock, reached, hasFastLane = true, env = process.env } = replaced;
   const [rng, metrics] = [systemRng, new PrometheusMetrics()];
   const self = createSelf({ ...config, nodeId: dataDir?.nodeId ?? config.nodeId }, port, { clock, rng });
   const log = replaced.log ?? createLog({ level: config.logLevel, format: config.logFormat }, self.id, metrics);
@@ -154,10 +160,13 @@ function assemble(
   const ports = { clock, rng, log, metrics, peerCertificates: peerTls };
   const links = new WsLinks(ports);
   const attemptMs = ATTEMPT_MS[config.profile];
-  const omega: Omega | undefined = createOmega?.(config, self.address, ports);
+  const isSeed = (host: string): boolean => core.seeds.current().some((seed) => seed.host === host);
+  const proxy = new ForwardProxy(ports, env, isSeed);
+  const omega: Omega | undefined = createOmega?.(config, self.address, ports, { http: createHttpGet(proxy) });
   const dialTls = tls?.mode === 'allow' ? undefined : peerTls;
-  const dialer = new WsDialer(links, attemptMs, dialTls);
-  const dial: DialPeer = (address, onLost) => dialPeer(address, onLost, attemptMs, dialTls);
+  const dialer = new WsDialer(links, attemptMs, dialTls, proxy);
+  const proxyCheck: ProxyCheck = new ProxyCheck(ports, dialer, () => core.belonging.reachability);
+  const dial: DialPeer = (address, onLost) => proxyCheck.watch(address, dialPeer(address, onLost, attemptMs, dialTls));
   const { seedDomains = [] } = config;
   const domains = seedDomains.length > 0 ? new SeedDomains(ports, seedDomains) : undefined;
   const tokenSource = joinToken && new JoinTokenSource(log, joinToken.place);
@@ -194,6 +203,7 @@ function assemble(
   const stop: NodeStop = new NodeStop((onStep) => {
     parts.openFiles.stop();
     clientTokens.stop();
+    proxyCheck.stop();
     tls?.stop();
     return drainAndStop(parts, config.drainTimeoutMs, onStep).finally(() => dataDir?.close());
   });
@@ -210,7 +220,16 @@ function assemble(
     return ownClient;
   };
   const router = new Router({ ...ports, clientTokens, askNode, notes: client }, config, self, core, events, omega);
-  const acceptor = new WsAcceptor(ports, links, router.admission, core.tree);
+  const acceptor = new WsAcceptor(ports, links, router.admission, {
+    get mayAccept() {
+      return core.tree.mayAccept;
+    },
+    accept: (link) => {
+      // The link may be the check's own, if a seed's address leads back here through the proxy.
+      proxyCheck.stop();
+      core.tree.accept(link);
+    },
+  });
   const openFiles = new OpenFiles(ports);
   server.limitConnections(openFiles.maxIncoming);
   router.data.waits.limitConnections(openFiles.maxIncoming);

@@ -9,8 +9,8 @@ import {
   type Rng,
   shuffledByWeight,
 } from '../gossip/ports/ports.js';
-import { askServers, NOTHING_THERE } from './omega/list-sources.js';
-import { platformCode } from './platform-code.js';
+import { TRUNCATED } from '../omega/ports.js';
+import { answerOf, type DnsAnswer, lookUp, SRV, type SrvRecord } from './omega/dns-lookup.js';
 import { RefreshedSeeds } from './refreshed-seeds.js';
 
 /** Maximum number of seeds used per domain. */
@@ -25,16 +25,8 @@ export const FRESH_MS = 10_000;
 /** Timeout per DNS server, in milliseconds. */
 const TRY_MS = 1000;
 
-/**
- * An SRV record (RFC 2782). The lowest priority comes first. Among equal priorities, a higher weight is more likely to
- * be picked.
- */
-interface SrvRecord {
-  readonly name: string;
-  readonly port: number;
-  readonly priority: number;
-  readonly weight: number;
-}
+const TOO_LONG =
+  "the seed domain's SRV records are too long for UDP, and DNS over TCP failed; allow TCP to the resolver or list fewer nodes";
 
 /** The system's DNS resolver. Both methods reject with an error that has a system error `code`. */
 export interface SeedResolver {
@@ -43,7 +35,11 @@ export interface SeedResolver {
 }
 
 const systemResolver: SeedResolver = {
-  srv: (name) => askServers({ tryMs: TRY_MS }, (resolver) => resolver.resolveSrv(name)),
+  srv: async (name) => {
+    const answer = await lookUp(SRV, name, { tryMs: TRY_MS });
+    if (answer.kind === 'failed') throw Object.assign(new Error('the SRV lookup failed'), { code: answer.reason });
+    return answer.kind === 'found' ? answer.items : [];
+  },
   addresses: async (name) => (await lookup(name, { all: true })).map(({ address }) => address),
 };
 
@@ -54,12 +50,6 @@ interface Domain extends HostPort {
   /** The last log entry about this domain. */
   lastLogged: string;
 }
-
-/** `none`: DNS answered that there are no records. `failed`: the lookup failed. */
-type DnsAnswer<T> =
-  | { readonly kind: 'found'; readonly items: readonly T[] }
-  | { readonly kind: 'none' }
-  | { readonly kind: 'failed'; readonly reason: string };
 
 /**
  * Finds seeds in DNS. It uses the SRV records at `_gossip._tcp.NAME`, as older nodes do, and falls back to the
@@ -110,19 +100,22 @@ export class SeedDomains extends RefreshedSeeds {
 
   async #resolve(domain: Domain): Promise<void> {
     const records = await answerOf(this.#resolver.srv(`_gossip._tcp.${domain.host}`));
+    const isTooLong = records.kind === 'failed' && records.reason === TRUNCATED;
     // Fall back to address records if there are no SRV records, but not if the SRV lookup only failed temporarily.
-    const isOutOfReach = records.kind === 'failed' && (domain.hasRecords || records.reason === 'ETIMEOUT');
+    const isOutOfReach = records.kind === 'failed' && (domain.hasRecords || isTooLong || records.reason === 'ETIMEOUT');
     const mayStay = isOutOfReach && domain.seeds.length > 0;
     const answer = records.kind === 'found' || mayStay ? records : await this.#addresses(domain);
     if (this.isStopped) return;
     if (answer.kind === 'failed') {
+      if (isTooLong) return this.#logChange(domain, 'warn', TOO_LONG);
       return this.#logChange(domain, 'warn', 'cannot resolve seed domain', { reason: answer.reason });
     }
     const former = namesOf(domain.seeds);
     domain.seeds = answer.kind === 'found' ? this.#orderSeeds(answer.items) : [];
     domain.hasRecords = records.kind === 'found';
     const { length } = domain.seeds;
-    if (length === 0) this.#logChange(domain, 'warn', 'seed domain lists no nodes');
+    if (isTooLong) this.#logChange(domain, 'warn', TOO_LONG);
+    else if (length === 0) this.#logChange(domain, 'warn', 'seed domain lists no nodes');
     else this.#logChange(domain, 'info', 'resolved seed domain', { seeds: length });
     if (namesOf(domain.seeds) !== former) this.changed();
   }
@@ -155,16 +148,6 @@ export class SeedDomains extends RefreshedSeeds {
     if (domain.lastLogged === entry) return;
     domain.lastLogged = entry;
     this.#log[level](outcome, { domain: domain.host, ...fields });
-  }
-}
-
-async function answerOf<T>(pending: Promise<readonly T[]>): Promise<DnsAnswer<T>> {
-  try {
-    const items = await pending;
-    return items.length === 0 ? { kind: 'none' } : { kind: 'found', items };
-  } catch (error) {
-    const reason = platformCode(error);
-    return NOTHING_THERE.includes(reason) ? { kind: 'none' } : { kind: 'failed', reason };
   }
 }
 

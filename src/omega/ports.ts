@@ -28,6 +28,9 @@ export interface HttpGet {
   get(url: string, maxBytes: number): Promise<HttpGetAnswer>;
 }
 
+/** The reason for a failed DNS lookup if the answer doesn't fit in a datagram and TCP failed too. */
+export const TRUNCATED = 'ETRUNCATED';
+
 /** `records` holds one string for each TXT record, with its segments joined. */
 export type TxtAnswer =
   | { readonly kind: 'found'; readonly records: readonly string[] }

@@ -138,6 +138,7 @@ const SOURCE_FAULTS = [
   'BAD_POINTER',
   'NO_RECORD',
   'DNS_FAILED',
+  'DNS_TRUNCATED',
   'HTTP_STATUS',
   'HTTP_FAILED',
   'ANSWER_TOO_LONG',
@@ -170,6 +171,8 @@ export const FAULT_TEXT: Readonly<Record<OmegaFault, string>> = {
   BAD_POINTER: 'the omega=<name> TXT record at _bootstrap has an invalid host name',
   NO_RECORD: 'the name that _bootstrap points to has no TXT record; publish the signed line there',
   DNS_FAILED: 'the DNS lookup failed; check the network and the resolver address',
+  DNS_TRUNCATED:
+    'the DNS answer is too long for UDP, and DNS over TCP failed; allow TCP to the resolver, list fewer nodes or use --omega-url',
   HTTP_STATUS: 'the server did not respond with status 200',
   HTTP_FAILED: 'cannot reach the server',
   ANSWER_TOO_LONG: 'the source returned more than 65536 bytes or more than 16 lists',

@@ -1,7 +1,7 @@
 import { normaliseHost } from '../gossip/address.js';
 import type { Counter, Ports } from '../gossip/ports/ports.js';
 import { within } from '../gossip/timers.js';
-import type { Files, HttpGet, Resolver } from './ports.js';
+import { type Files, type HttpGet, type Resolver, TRUNCATED } from './ports.js';
 import {
   asSigned,
   FAULT_TEXT,
@@ -77,7 +77,7 @@ export class DnsSource implements RootListSource {
 
   async fetch(): Promise<SourceAnswer> {
     const first = await this.#resolver.txt(pointerName(this.#domain));
-    if (first.kind === 'failed') return failed('DNS_FAILED', first.reason);
+    if (first.kind === 'failed') return dnsFailed(first.reason);
     const pointers = new Set(
       first.kind === 'found' ? first.records.map(asSigned).filter((text) => text.startsWith(POINTER)) : [],
     );
@@ -89,9 +89,13 @@ export class DnsSource implements RootListSource {
     const name = normaliseHost(pointer.slice(POINTER.length));
     if (name === undefined || name.includes(':')) return failed('BAD_POINTER');
     const second = await this.#resolver.txt(name);
-    if (second.kind === 'failed') return failed('DNS_FAILED', second.reason);
+    if (second.kind === 'failed') return dnsFailed(second.reason);
     return second.kind === 'none' ? failed('NO_RECORD') : answerOf(second.records.map(asSigned));
   }
+}
+
+function dnsFailed(reason: string): SourceAnswer {
+  return reason === TRUNCATED ? failed('DNS_TRUNCATED') : failed('DNS_FAILED', reason);
 }
 
 /** A document at a URL. */

@@ -17,6 +17,7 @@ import {
 } from 'dns-packet';
 import type { HostPort } from '../../gossip/address.js';
 import { pointerName } from '../../omega/sources.js';
+import { EDNS, MAX_UDP_BYTES } from './dns-lookup.js';
 
 /** Maximum length of a string in a TXT record, in bytes (RFC 1035 section 3.3). */
 export const SEGMENT_BYTES = 255;
@@ -24,9 +25,8 @@ export const SEGMENT_BYTES = 255;
 const RCODE = { noError: 0, formatError: 1, notImplemented: 4, refused: 5, nameError: 3 } as const;
 const OPCODE_BITS = 0x7800;
 const HEADER_BYTES = 12;
-/** Maximum UDP response sizes in bytes: without EDNS (RFC 1035) and with it (DNS flag day 2020). */
+/** Maximum size of a UDP response without EDNS, in bytes (RFC 1035). */
 const PLAIN_UDP_BYTES = 512;
-const MAX_UDP_BYTES = 1232;
 /** How long resolvers may cache a record, in seconds. */
 const TTL_S = 60;
 
@@ -84,20 +84,7 @@ export class Zone {
       questions: query.questions ?? [],
       ...parts,
       flags: kept | (parts.flags ?? 0) | rcode,
-      ...(edns && {
-        additionals: [
-          {
-            type: 'OPT',
-            name: '.',
-            udpPayloadSize: MAX_UDP_BYTES,
-            extendedRcode: 0,
-            ednsVersion: 0,
-            flags: 0,
-            flag_do: false,
-            options: [],
-          },
-        ],
-      }),
+      ...(edns && { additionals: [EDNS] }),
     });
     if (((query.flags ?? 0) & OPCODE_BITS) !== 0) return respond(RCODE.notImplemented);
     const [question, ...others] = query.questions ?? [];

@@ -1,43 +1,15 @@
-import { Resolver as PlatformResolver } from 'node:dns/promises';
+import type { Dispatcher } from 'undici';
 import { formatHostPort, type HostPort } from '../../gossip/address.js';
 import type { HttpGet, HttpGetAnswer, Resolver, TxtAnswer } from '../../omega/ports.js';
 import { BodyTooLong, readBody } from '../client/http.js';
 import { platformCode } from '../platform-code.js';
 import { decodeText } from '../text.js';
 import { connectOptions, mayDial } from '../transport/dialing.js';
+import { withFallback } from '../transport/fallback.js';
+import { DIRECT_FIRST_MS, type ForwardProxy } from '../transport/forward-proxy.js';
 import { ATTEMPT_MS } from '../transport/peer-link.js';
-
-/** DNS error codes meaning that the name or the record doesn't exist. */
-export const NOTHING_THERE: readonly string[] = ['ENOTFOUND', 'ENODATA'];
-
-/**
- * Queries DNS servers in turn until one answers. Makes two rounds, since a datagram may be lost. "No such record"
- * counts as an answer. Node's resolver isn't enough, because it tries the next server only after a timeout and treats
- * SERVFAIL and REFUSED as final.
- *
- * Without `servers`, the system's DNS servers are used. They are looked up on every call, since they may change during
- * a network outage.
- *
- * @throws the error from the last server
- */
-export async function askServers<T>(
-  { servers = [], tryMs }: { readonly servers?: readonly string[]; readonly tryMs: number },
-  ask: (resolver: PlatformResolver) => Promise<T>,
-): Promise<T> {
-  const all = servers.length > 0 ? servers : new PlatformResolver().getServers();
-  let failure: unknown;
-  for (const server of [...all, ...all]) {
-    try {
-      const resolver = new PlatformResolver({ timeout: tryMs, tries: 1 });
-      resolver.setServers([server]);
-      return await ask(resolver);
-    } catch (error) {
-      failure = error;
-      if (NOTHING_THERE.includes(platformCode(error))) break;
-    }
-  }
-  throw failure;
-}
+import type { ProxySetting } from '../transport/proxy-variables.js';
+import { lookUp, TXT } from './dns-lookup.js';
 
 /**
  * Timeout per DNS server, in milliseconds. It is short enough to get past two unresponsive servers before the root list
@@ -45,7 +17,7 @@ export async function askServers<T>(
  */
 const TRY_MS = 2000;
 
-/** Looks up TXT records with Node's resolver, which retries over TCP if the answer doesn't fit in a datagram. */
+/** Looks up TXT records in DNS. */
 export class DnsResolver implements Resolver {
   readonly #servers: readonly string[];
   readonly #tryMs: number;
@@ -60,14 +32,8 @@ export class DnsResolver implements Resolver {
   }
 
   async txt(name: string): Promise<TxtAnswer> {
-    try {
-      const options = { servers: this.#servers, tryMs: this.#tryMs };
-      const records = await askServers(options, (resolver) => resolver.resolveTxt(name));
-      return { kind: 'found', records: records.map((segments) => segments.join('')) };
-    } catch (error) {
-      const reason = platformCode(error);
-      return NOTHING_THERE.includes(reason) ? { kind: 'none' } : { kind: 'failed', reason };
-    }
+    const answer = await lookUp(TXT, name, { servers: this.#servers, tryMs: this.#tryMs });
+    return answer.kind === 'found' ? { kind: 'found', records: answer.items } : answer;
   }
 }
 
@@ -76,31 +42,95 @@ const CALL_MS = 8000;
 
 /**
  * Fetches a document and closes the connection, since the next request won't come for days. Never dials forbidden
- * addresses or follows redirects, so only the configured URL is contacted.
+ * addresses or follows redirects, so only the configured URL is contacted. Uses `proxy` if the direct request fails.
  */
-export const httpGet: HttpGet = {
-  async get(url: string, maxBytes: number): Promise<HttpGetAnswer> {
-    if (!URL.canParse(url)) return { kind: 'failed', reason: 'ERR_INVALID_URL' };
-    const { origin, pathname, search, hostname } = new URL(url);
-    if (!mayDial(hostname.replace(/^\[|\]$/g, ''))) return { kind: 'failed', reason: 'EACCES' };
-    const { Agent } = await import('undici');
-    const agent = new Agent({ connect: { timeout: CALL_MS, ...connectOptions(ATTEMPT_MS.wan) } });
-    try {
-      const signal = AbortSignal.timeout(CALL_MS);
-      const answer = await agent.request({ method: 'GET', origin, path: pathname + search, signal });
-      if (answer.statusCode !== 200) {
-        // Destroying the agent below makes the unread body emit an error.
-        answer.body.on('error', () => undefined);
-        return { kind: 'status', status: answer.statusCode };
-      }
-      const bytes = await readBody(answer.body, maxBytes);
-      const text = decodeText(bytes);
-      // Pass undecodable bytes on as well, so that the parser reports an invalid list.
-      return { kind: 'ok', text: text.ok ? text.value : Buffer.from(bytes).toString('latin1') };
-    } catch (error) {
-      return error instanceof BodyTooLong ? { kind: 'too-long' } : { kind: 'failed', reason: platformCode(error) };
-    } finally {
-      void agent.destroy();
+export function createHttpGet(proxy?: ForwardProxy): HttpGet {
+  return {
+    async get(text: string, maxBytes: number): Promise<HttpGetAnswer> {
+      if (!URL.canParse(text)) return { kind: 'failed', reason: 'ERR_INVALID_URL' };
+      const url = new URL(text);
+      const isTls = url.protocol === 'https:';
+      const to = { host: url.hostname.replace(/^\[|\]$/g, ''), port: Number(url.port || (isTls ? 443 : 80)) };
+      if (!mayDial(to.host)) return { kind: 'failed', reason: 'EACCES' };
+      const call = { url, to, maxBytes, timeout: AbortSignal.timeout(CALL_MS) };
+      const setting = proxy?.settingFor(to, isTls);
+      if (proxy === undefined || setting === undefined) return getDirectly(call);
+      return withFallback(
+        (lost) => getDirectly(call, lost),
+        (lost) => getThrough(proxy, setting, call, lost),
+        {
+          headStartMs: DIRECT_FIRST_MS,
+          isFinal: ({ kind }) => kind === 'ok' || kind === 'too-long',
+          pickFailure: (direct, proxied) => (direct.kind === 'failed' && proxied.kind === 'status' ? proxied : direct),
+        },
+      );
+    },
+  };
+}
+
+export const httpGet: HttpGet = createHttpGet();
+
+interface Call {
+  readonly url: URL;
+  readonly to: HostPort;
+  readonly maxBytes: number;
+  readonly timeout: AbortSignal;
+}
+
+async function getDirectly(call: Call, lost?: AbortSignal): Promise<HttpGetAnswer> {
+  const { Agent } = await import('undici');
+  const agent = new Agent({ connect: { timeout: CALL_MS, ...connectOptions(ATTEMPT_MS.wan) } });
+  return getWith(agent, call, lost).catch((error) => ({ kind: 'failed', reason: platformCode(error) }));
+}
+
+async function getThrough(
+  proxy: ForwardProxy,
+  setting: ProxySetting,
+  call: Call,
+  lost: AbortSignal,
+): Promise<HttpGetAnswer> {
+  const route = await proxy.route(setting, call.to, true);
+  if (route === undefined || 'fault' in route) return { kind: 'failed', reason: 'EACCES' };
+  const { ProxyAgent } = await import('undici');
+  // Proxies rarely allow a tunnel to port 80, so an http: URL is fetched with an ordinary request.
+  const agent = new ProxyAgent({ uri: route.origin, headers: { ...route.headers }, proxyTunnel: false });
+  return getWith(agent, call, lost).catch((error) => {
+    const reason = call.timeout.aborted ? 'ETIMEDOUT' : platformCode(error);
+    // undici reports the proxy's status only in its message.
+    const [, status] = /Proxy .*\((\d{3})\)/.exec(String(error)) ?? [];
+    if (!lost.aborted) proxy.failed(setting, call.to, status === undefined ? reason : Number(status));
+    return { kind: 'failed', reason };
+  });
+}
+
+/** Sends the request and destroys the agent. */
+async function getWith(
+  agent: Dispatcher,
+  { url, maxBytes, timeout }: Call,
+  lost?: AbortSignal,
+): Promise<HttpGetAnswer> {
+  // While it is still connecting, undici ignores the request's signal.
+  const stop = (): void => void agent.destroy(timeout.reason ?? null);
+  timeout.addEventListener('abort', stop);
+  lost?.addEventListener('abort', stop);
+  try {
+    timeout.throwIfAborted();
+    lost?.throwIfAborted();
+    const answer = await agent.request({ method: 'GET', origin: url.origin, path: url.pathname + url.search });
+    if (answer.statusCode !== 200) {
+      // Destroying the agent below makes the unread body emit an error.
+      answer.body.on('error', () => undefined);
+      return { kind: 'status', status: answer.statusCode };
     }
-  },
-};
+    const bytes = await readBody(answer.body, maxBytes);
+    const text = decodeText(bytes);
+    // Pass undecodable bytes on as well, so that the parser reports an invalid list.
+    return { kind: 'ok', text: text.ok ? text.value : Buffer.from(bytes).toString('latin1') };
+  } catch (error) {
+    if (error instanceof BodyTooLong) return { kind: 'too-long' };
+    throw error;
+  } finally {
+    timeout.removeEventListener('abort', stop);
+    void agent.destroy();
+  }
+}

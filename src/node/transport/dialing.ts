@@ -119,6 +119,12 @@ export async function resolveName(name: string): Promise<readonly string[] | und
   }
 }
 
+/** Resolves a name to all its addresses, including forbidden ones. Returns none if the lookup fails. */
+export async function addressesOf(name: string): Promise<readonly string[]> {
+  const addresses = await names.resolve(name, {}).catch(() => []);
+  return addresses.map(({ address }) => address);
+}
+
 /**
  * Returns the `net.connect` options shared by all dialers.
  *

@@ -1,12 +1,15 @@
 import type { IncomingMessage } from 'node:http';
-import type { Socket } from 'node:net';
+import { isIP, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 import { type ClientOptions, WebSocket } from 'ws';
 import { formatHostPort, type Seed } from '../../gossip/address.js';
 import type { Ports } from '../../gossip/ports/ports.js';
-import { CBOR_SUBPROTOCOL, type ChildLink, type DialOutcome, type LinkDialer } from '../../tree/ports.js';
+import { CBOR_SUBPROTOCOL, type ChildLink, CLOSE, type DialOutcome, type LinkDialer } from '../../tree/ports.js';
 import { isTlsFault } from '../tls/certificate-faults.js';
 import { TREE_PATH } from '../wire/paths.js';
 import { connectOptions, type DialTls, mayDial } from './dialing.js';
+import { withFallback } from './fallback.js';
+import { DIRECT_FIRST_MS, type ForwardProxy } from './forward-proxy.js';
 import { ATTEMPT_MS, outcomeOfError } from './peer-link.js';
 import { WS_OPTIONS, type WsLinks } from './tree-links.js';
 import { type Opened, type UpgradeLimit, WebSocketEndpoint } from './websocket-endpoint.js';
@@ -66,37 +69,108 @@ const JSON_SUBPROTOCOL = 'repram.tree.0';
 
 const OFFERED = [JSON_SUBPROTOCOL, CBOR_SUBPROTOCOL];
 
-/** Opens tree links over WebSocket. */
+/** The result of one attempt, with what is needed to choose between the direct and the proxied attempt. */
+interface Dialled {
+  readonly outcome: DialOutcome;
+  /** Whether a repram-node rejected the request itself. No other route would change that. */
+  readonly isNodesAnswer?: boolean;
+  readonly isProxied?: boolean;
+}
+
+/** Opens tree links over WebSocket: directly if possible, otherwise through the forward proxy. */
 export class WsDialer implements LinkDialer {
   readonly #links: WsLinks;
   readonly #attemptMs: number;
   readonly #tls: DialTls | undefined;
+  readonly #proxy: ForwardProxy | undefined;
 
-  constructor(links: WsLinks, attemptMs: number = ATTEMPT_MS.lan, tls?: DialTls) {
+  constructor(links: WsLinks, attemptMs: number = ATTEMPT_MS.lan, tls?: DialTls, proxy?: ForwardProxy) {
     this.#links = links;
     this.#tls = tls;
     this.#attemptMs = attemptMs;
+    this.#proxy = proxy;
   }
 
   async dial(address: Seed, timeoutMs: number, signal: AbortSignal): Promise<DialOutcome> {
-    const authority = formatHostPort(address);
-    if (signal.aborted) return { kind: 'aborted' };
-    const url = `${this.#tls === undefined ? 'ws' : 'wss'}://${authority}${TREE_PATH}`;
-    if (!mayDial(address.host) || !URL.canParse(url)) return { kind: 'refused' };
+    return (await this.#dial(address, timeoutMs, signal)).outcome;
+  }
+
+  hasProxyFor(address: Seed): boolean {
+    return this.#proxy?.settingFor(address, this.#tls !== undefined) !== undefined;
+  }
+
+  /** Dials and hangs up. Returns true if the link opened through the proxy. */
+  async needsProxy(address: Seed, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+    const { outcome, isProxied = false } = await this.#dial(address, timeoutMs, signal);
+    if (outcome.kind !== 'open') return false;
+    outcome.link.close(CLOSE.normal, '');
+    return isProxied;
+  }
+
+  async #dial(address: Seed, timeoutMs: number, signal: AbortSignal): Promise<Dialled> {
+    if (signal.aborted) return { outcome: { kind: 'aborted' } };
+    if (!mayDial(address.host) || !URL.canParse(this.#urlOf(address))) return { outcome: { kind: 'refused' } };
+    const proxy = this.#proxy;
+    const setting = proxy?.settingFor(address, this.#tls !== undefined);
+    if (proxy === undefined || setting === undefined) return this.#handshake(address, timeoutMs, signal);
+    const endMs = performance.now() + timeoutMs;
+    const leftMs = (): number => Math.max(1, endMs - performance.now());
+    const throughProxy = async (stop: AbortSignal): Promise<Dialled> => {
+      const tunnel = await proxy.tunnel(setting, address, leftMs(), stop);
+      if (tunnel === undefined) return { outcome: { kind: stop.aborted ? 'aborted' : 'refused' } };
+      if ('fault' in tunnel) return { outcome: { kind: 'refused', proxyFault: tunnel.fault } };
+      return { ...(await this.#handshake(address, leftMs(), stop, tunnel.socket)), isProxied: true };
+    };
+    return withFallback(
+      (lost) => this.#handshake(address, timeoutMs, AbortSignal.any([signal, lost])),
+      (lost) => throughProxy(AbortSignal.any([signal, lost])),
+      {
+        headStartMs: DIRECT_FIRST_MS,
+        isFinal: ({ outcome: { kind }, isNodesAnswer = false }) =>
+          kind === 'open' || kind === 'aborted' || isNodesAnswer,
+        // A response says more than a failure to connect.
+        pickFailure: (direct, proxied) => (['rejected', 'tls'].includes(direct.outcome.kind) ? direct : proxied),
+      },
+    );
+  }
+
+  #handshake(address: Seed, timeoutMs: number, signal: AbortSignal, tunnel?: Socket): Promise<Dialled> {
     const options: ClientOptions = {
       ...WS_OPTIONS,
       ...connectOptions(this.#attemptMs, address),
+      ...(tunnel && { createConnection: () => this.#secured(tunnel, address) }),
       followRedirects: false,
     };
-    const ws = new WebSocket(url, OFFERED, { ...options, ...this.#tls?.dialOptions });
+    const ws = new WebSocket(this.#urlOf(address), OFFERED, { ...options, ...this.#tls?.dialOptions });
     ws.on('error', (error) => this.#tls?.dialFailed(address, error));
+    const authority = formatHostPort(address);
     return new Promise((resolve) => new Dialling(this.#links, ws, authority, resolve).begin(timeoutMs, signal));
+  }
+
+  /** Starts TLS inside a tunnel if this node uses TLS. The certificate must match the target, as without a proxy. */
+  #secured(socket: Socket, { host }: Seed): Socket {
+    if (this.#tls === undefined) return socket;
+    return connectTls({ socket, host, servername: isIP(host) === 0 ? host : '', ...this.#tls.dialOptions });
+  }
+
+  #urlOf(address: Seed): string {
+    return `${this.#tls === undefined ? 'ws' : 'wss'}://${formatHostPort(address)}${TREE_PATH}`;
   }
 }
 
-/** Whether the response says that the node requires TLS (RFC 2817 section 4.2). */
-function wantsTls({ statusCode, headers }: IncomingMessage): boolean {
-  return statusCode === 426 && headers.upgrade?.startsWith('TLS') === true;
+/** What other servers, including older nodes, answer to an ordinary GET of the WebSocket's path. */
+const PLAIN_STATUSES: readonly number[] = [200, 400, 404];
+
+/** Classifies an HTTP response that isn't a WebSocket handshake. */
+function rejectionIn({ statusCode = 0, headers }: IncomingMessage): Dialled {
+  // The node requires TLS (RFC 2817 section 4.2).
+  if (statusCode === 426 && headers.upgrade?.startsWith('TLS')) return { outcome: { kind: 'tls' } };
+  const isNodesAnswer = headers['x-repram-node'] !== undefined;
+  const isUpgradeLost = statusCode === 426 || (!isNodesAnswer && PLAIN_STATUSES.includes(statusCode));
+  // A tunnel may get past a transparent proxy that strips the header.
+  return isUpgradeLost
+    ? { outcome: { kind: 'rejected', isUpgradeLost } }
+    : { outcome: { kind: 'rejected' }, isNodesAnswer };
 }
 
 /** One attempt to open a link. */
@@ -104,12 +178,12 @@ class Dialling {
   readonly #links: WsLinks;
   readonly #ws: WebSocket;
   readonly #authority: string;
-  readonly #resolve: (outcome: DialOutcome) => void;
+  readonly #resolve: (dialled: Dialled) => void;
   #answer: IncomingMessage | undefined;
   #stopWaiting: () => void = () => undefined;
   #isOver = false;
 
-  constructor(links: WsLinks, ws: WebSocket, authority: string, resolve: (outcome: DialOutcome) => void) {
+  constructor(links: WsLinks, ws: WebSocket, authority: string, resolve: (dialled: Dialled) => void) {
     this.#links = links;
     this.#ws = ws;
     this.#authority = authority;
@@ -126,9 +200,10 @@ class Dialling {
       signal.removeEventListener('abort', abort);
     };
     this.#ws.on('upgrade', (answer) => this.#upgraded(answer));
-    this.#ws.on('unexpected-response', (_request, answer) => this.#fail(wantsTls(answer) ? 'tls' : 'rejected'));
+    this.#ws.on('unexpected-response', (_request, answer) => this.#failWith(rejectionIn(answer)));
     this.#ws.on('error', (error) => this.#fail(this.#kindOf(error)));
     this.#ws.on('open', () => this.#opened());
+    if (signal.aborted) abort();
   }
 
   /**
@@ -143,7 +218,7 @@ class Dialling {
   #opened(): void {
     const socket = this.#answer?.socket;
     if (this.#isOver || socket === undefined) return this.#ws.terminate();
-    this.#end({ kind: 'open', link: this.#links.open(this.#ws, socket, this.#authority) });
+    this.#end({ outcome: { kind: 'open', link: this.#links.open(this.#ws, socket, this.#authority) } });
   }
 
   /**
@@ -158,14 +233,18 @@ class Dialling {
   }
 
   #fail(kind: Exclude<DialOutcome['kind'], 'open'>): void {
+    this.#failWith({ outcome: { kind } });
+  }
+
+  #failWith(dialled: Dialled): void {
     if (this.#isOver) return;
-    this.#end({ kind });
+    this.#end(dialled);
     this.#ws.terminate();
   }
 
-  #end(outcome: DialOutcome): void {
+  #end(dialled: Dialled): void {
     this.#isOver = true;
     this.#stopWaiting();
-    this.#resolve(outcome);
+    this.#resolve(dialled);
   }
 }
