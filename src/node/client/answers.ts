@@ -34,6 +34,8 @@ export interface Topology {
   readonly storage?: Storage | undefined;
   /** Human-readable reason why the node is not ready. */
   readonly waiting?: string | undefined;
+  /** Present while transfers to or from a peer keep timing out. Human-readable. */
+  readonly stalled?: string | undefined;
   /** This node's view of the voters for conditional writes. Attached nodes and older nodes omit this field. */
   readonly voters?:
     | { readonly list: string; readonly seats: number; readonly running: readonly string[]; readonly can_vote: boolean }
@@ -84,6 +86,8 @@ export interface NodeStatus {
   readonly belonging?: string | undefined;
   /** Why the node is not ready. Omitted once it is ready. */
   readonly waiting?: string | undefined;
+  /** Present while transfers to or from a peer keep timing out. Human-readable. */
+  readonly stalled?: string | undefined;
   /** The state of the signed root list. Omitted if no list is configured. Older nodes never send this field. */
   readonly omega?: RootListStatus | undefined;
   /** `substrate` or `transient`. Each field below is sent for only one of these roles. */
@@ -272,6 +276,7 @@ export const topology: z.ZodType<Topology> = z.looseObject({
   children: z.array(z.looseObject({ id: z.string(), enclave: z.string().optional() })).optional(),
   storage: storage.optional(),
   waiting: z.string().optional().describe('Why the node is not ready yet.'),
+  stalled: z.string().optional().describe('Present while transfers to or from a peer keep timing out.'),
   voters: z
     .looseObject({ list: z.string(), seats: whole, running: z.array(z.string()), can_vote: z.boolean() })
     .optional()
@@ -310,6 +315,7 @@ export const nodeStatus: z.ZodType<NodeStatus> = z.looseObject({
   cluster_id: z.string().nullish().describe('The identity of the cluster that the node belongs to.'),
   belonging: z.string().optional().describe('Whether the node has found its cluster and can reach a majority of it.'),
   waiting: z.string().optional().describe('Why the node is not ready.'),
+  stalled: z.string().optional().describe('Present while transfers to or from a peer keep timing out.'),
   omega: rootListStatus.optional().describe('The signed root list that the node uses.'),
   role: z.string().optional().describe('`substrate` or `transient`.'),
   children: whole.optional().describe('Number of nodes attached to this node.'),

@@ -52,8 +52,11 @@ const OPTIONS = {
   IncomingMessage: Request,
   ServerResponse: Response,
   headersTimeout: 20_000,
-  /** This timeout covers the whole request. It is long enough to upload a maximum-size value over a slow link. */
-  requestTimeout: 120_000,
+  /**
+   * This timeout covers the whole request. It is long enough to upload a maximum-size value at 150 kbit/s. `BodyWatch`
+   * rejects a body that stalls much sooner.
+   */
+  requestTimeout: 600_000,
   connectionsCheckingInterval: 5000,
   maxHeaderSize: 16 * 1024,
   /** The router checks the Host header itself, so that this error looks like all the others. */

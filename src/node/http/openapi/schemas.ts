@@ -30,6 +30,7 @@ const keyChange: z.ZodType<KeyChange> = z.union([
 const keyEvent = z.union([
   z.object({ ...change, kind: z.literal('hello'), node_id: z.string() }),
   z.object({ ...change, kind: z.literal('gap'), after: whole }),
+  z.object({ ...change, kind: z.literal('cut-off') }),
   keyChange,
 ]);
 
