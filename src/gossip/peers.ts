@@ -10,7 +10,7 @@ import type { UpdateSender } from './membership/update-sender.js';
 import type { GossipPorts } from './ports/gossip-ports.js';
 import { type Counter, type Metrics, type Rng, sample } from './ports/ports.js';
 import type { SendOutcome } from './ports/transport.js';
-import { Stalls } from './replication/stalls.js';
+import { hasStalled, Stalls } from './replication/stalls.js';
 import type { Self } from './self.js';
 import { Serving } from './serving.js';
 import { backoffMs } from './timers.js';
@@ -197,7 +197,7 @@ export class Sender {
     // messages don't name their receiver, so the response could come from any process at that address.
     const isThere = outcome.kind === 'stale' && message.type === 'PING';
     if (isThere && member.address === address) this.#members.answered(member.id);
-    if (outcome.kind === 'timeout') this.#stalls.timedOut(member, sizeOf(message));
+    if (hasStalled(outcome)) this.#stalls.timedOut(member, sizeOf(message));
     if (outcome.kind !== 'ok') return outcome;
     this.#stalls.succeeded(member.id, sizeOf(message));
     const author = outcome.reply?.type === 'PONG' ? outcome.reply.nodeInfo : undefined;

@@ -97,6 +97,8 @@ export class AntiEntropySession {
   #moved = 0;
   #movedMs = Number.NEGATIVE_INFINITY;
   #isReceiving = false;
+  /** When the session last finished waiting for values from elsewhere. */
+  #awaitedMs = Number.NEGATIVE_INFINITY;
   #stuck = 0;
   /** Entries that the peer rejected, plus those left unsent after a rejection. */
   #refused = 0;
@@ -157,7 +159,7 @@ export class AntiEntropySession {
 
   /** Like `movedMs`, but a transfer that is under way counts as progress, because it times out if it stalls. */
   get progressedMs(): number {
-    return this.#isReceiving ? this.#clock.monotonicMs() : this.#movedMs;
+    return this.#isReceiving ? this.#clock.monotonicMs() : Math.max(this.#movedMs, this.#awaitedMs);
   }
 
   /** Call only once. Never rejects. */
@@ -299,7 +301,9 @@ export class AntiEntropySession {
   async #awaitArrivals(matches: (key: string) => boolean): Promise<void> {
     if (this.#options.only === 'give') return;
     const ended = this.#local.arrivals.ended(matches, this.#options.signal);
-    if (ended !== undefined) await this.#receiving(ended);
+    if (ended === undefined) return;
+    await this.#receiving(ended);
+    this.#awaitedMs = this.#clock.monotonicMs();
   }
 
   async #receiving<T>(transfer: Promise<T>): Promise<T> {

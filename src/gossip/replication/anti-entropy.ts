@@ -370,9 +370,9 @@ class CatchUp {
     return true;
   }
 
-  compared({ moved, movedMs }: AntiEntropySession, outcome: SessionOutcome): void {
+  compared({ moved, progressedMs }: AntiEntropySession, outcome: SessionOutcome): void {
     this.#keys += moved;
-    this.#progressedMs = Math.max(this.#progressedMs, outcome === 'failed' ? movedMs : this.#clock.monotonicMs());
+    this.#progressedMs = Math.max(this.#progressedMs, outcome === 'failed' ? progressedMs : this.#clock.monotonicMs());
     this.#hasCompared ||= outcome !== 'failed';
   }
 

@@ -6,6 +6,7 @@ import type { Counter } from '../ports/ports.js';
 import type { ReplicaOutcome } from '../ports/transport.js';
 import type { Applier } from './receiver.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply, ReplicaRequest } from './requests.js';
+import { hasStalled } from './stalls.js';
 
 /** Maximum number of attempts for a repair request that times out. Only members that are still `alive` are retried. */
 const MAX_ATTEMPTS = 3;
@@ -91,7 +92,7 @@ export class ReplicaClient {
     for (let attempt = 1; ; attempt++) {
       const outcome = await this.ask(member, question, askTimeoutMs(attempt * this.#answerTimeoutMs, bytes));
       if (outcome.kind === 'ok') return outcome.answer;
-      if (outcome.kind === 'timeout') this.#peers.stalls.timedOut(member);
+      if (hasStalled(outcome)) this.#peers.stalls.timedOut(member);
       if (outcome.kind !== 'timeout' || attempt === MAX_ATTEMPTS || member.state !== 'alive') {
         tellWhy(reasonOf(outcome));
         return undefined;

@@ -1,5 +1,6 @@
 import type { Member } from '../membership/member.js';
 import type { Clock, Log, Ports } from '../ports/ports.js';
+import type { ReplicaOutcome, SendOutcome } from '../ports/transport.js';
 
 /** A path is stalled once this many transfers have failed, over at least `STALLED_AFTER_MS`. */
 const MIN_FAILURES = 3;
@@ -12,6 +13,11 @@ const MIN_WRITE_BYTES = 1024;
 const MAX_NAMED = 3;
 
 const ADVICE = 'the network may be dropping large packets: check the MTU of the path, such as a VPN or tunnel';
+
+/** Whether a transfer stopped moving. The receiver answers 408 if it is the first to notice. */
+export function hasStalled(outcome: SendOutcome | ReplicaOutcome): boolean {
+  return outcome.kind === 'timeout' || (outcome.kind === 'rejected' && outcome.status === 408);
+}
 
 interface Failures {
   readonly firstMs: number;

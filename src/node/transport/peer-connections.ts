@@ -253,6 +253,8 @@ class Exchange {
    */
   #late(timeoutMs: number): void {
     const opened = this.#request;
+    // A transfer that never left the queue says nothing about the path. Earlier transfers are using the connections.
+    if (this.#followsProgress && opened.socket === null) return this.giveUp({ kind: 'overflow' });
     const leftMs = HANDSHAKE_TIMEOUT_MS - timeoutMs;
     if (!opened.shouldKeepAlive || leftMs <= 0 || !this.#owner.isShakingHands())
       return this.giveUp({ kind: 'timeout' });

@@ -2,6 +2,7 @@ import type { Gossip } from '../../gossip/gossip.js';
 import type { Clock } from '../../gossip/ports/ports.js';
 import { AntiEntropy, type Partner, type Partners, type RepairStatus } from '../../gossip/replication/anti-entropy.js';
 import type { SessionOutcome } from '../../gossip/replication/anti-entropy-session.js';
+import { LARGE_VALUE_BYTES } from '../../gossip/replication/arrivals.js';
 import { LocalReplica, type LocalReplicaOptions } from '../../gossip/replication/local-replica.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../gossip/replication/requests.js';
 import type { Stalls } from '../../gossip/replication/stalls.js';
@@ -90,6 +91,8 @@ export class UpstreamRepair {
     }
     const answer = decodeReplicaAnswer<Op>(body, question.op, this.#ports.clock);
     if (answer === undefined || answer.from !== parent.info.id) return undefined;
+    // A long catch-up may lose its link several times. Large values arriving in between show that the path works.
+    if ('entries' in answer && body.byteLength > LARGE_VALUE_BYTES) this.#gossip.repair.stalls.succeeded(ANY_PARENT);
     if (answer.clusterMs !== undefined) this.#ports.clock.follow({ ms: answer.clusterMs, logical: 0 });
     if ('expired' in answer) for (const expired of answer.expired ?? []) this.#gossip.applier.mergeExpired(expired);
     return answer;

@@ -3,11 +3,12 @@ import { MAX_PULLED_BYTES } from '../../../../src/gossip/replication/anti-entrop
 import { Replica } from '../../../support/replica.js';
 import { settle, VirtualClock } from '../../../support/virtual-clock.js';
 
+let clock: VirtualClock;
 let here: Replica;
 let there: Replica;
 
 beforeEach(() => {
-  const clock = new VirtualClock();
+  clock = new VirtualClock();
   here = new Replica(clock);
   there = new Replica(clock);
 });
@@ -34,6 +35,17 @@ describe.each([100_000, MAX_PULLED_BYTES + 1])('a session that finds a value of 
     expect(transfers()).toBe(0);
     end();
     expect([await outcome, here.text('large') === text]).toEqual(['repaired', true]);
+  });
+
+  it('counts the wait as progress, so that catch-up does not give up right after it', async () => {
+    const end = here.arrivals.begin('large');
+    const session = here.compareWith(there);
+    const outcome = session.run();
+    await clock.run(60_000);
+    here.put('large', { text });
+    end();
+    await outcome;
+    expect(session.progressedMs).toBe(clock.monotonicMs());
   });
 
   it('stops waiting when this node stops', async () => {

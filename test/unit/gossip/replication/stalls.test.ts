@@ -69,6 +69,12 @@ describe('a member that answers probes', () => {
     expect(stalled()).toEqual([]);
   });
 
+  it('is reported if it keeps rejecting uploads whose body never arrives', async () => {
+    fate = { kind: 'rejected', status: 408 };
+    await run(20, 4000);
+    expect(stalled()).toEqual(['a']);
+  });
+
   it('is no longer reported if nothing has failed for a while', async () => {
     fate = { kind: 'timeout' };
     await run(20, 4000);

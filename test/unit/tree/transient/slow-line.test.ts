@@ -88,6 +88,23 @@ describe('an attached node whose path drops large packets', () => {
     expect([bench.metrics.value('repram_peers_stalled'), bench.transient.hasCaughtUp]).toEqual([0, true]);
   });
 
+  it('does not warn if large values arrive between the losses', async () => {
+    const replica = new Replica(bench.clock);
+    for (let i = 0; i < 20; i++) replica.put(`large-${i}`, { text: 'x'.repeat(200_000) });
+    const answer = replica.answer.bind(replica);
+    replica.answer = (question) => {
+      // Each link fails right after it has delivered one value.
+      if (question.op === 'fetch') a.replica = undefined;
+      return answer(question);
+    };
+    await bench.start();
+    for (let round = 0; round < 6; round++) {
+      a.replica = replica;
+      await loseLinks(12);
+    }
+    expect([a.links.length > 4, bench.transient.hasCaughtUp, warnings()]).toEqual([true, false, []]);
+  });
+
   it('does not warn if its parent is simply dead', async () => {
     await bench.start();
     a.reach = 'silent';
