@@ -55,7 +55,11 @@ function allAnswer({ substrates, transients }: Cluster): string {
 }
 
 /** A transient doesn't track the quorum; it only knows its parent. */
-function attachment({ parent, writes: { waiting } }: Overview): Finding {
+function attachment({ parent, parent_cut_off: isCutOff, writes: { waiting } }: Overview): Finding {
+  if (isCutOff) {
+    const text = `This node's parent, ${parent}, is cut off from the majority, so values may be out of date.`;
+    return { tone: 'bad', text, advice: 'adrift' };
+  }
   if (parent !== null) return { tone: 'good', text: `Writes to this node go through ${parent}.` };
   const time = waiting === 0 ? '.' : `: ${count(waiting)} so far.`;
   const text = 'This node has no parent and is queuing writes until it finds one';

@@ -20,6 +20,12 @@ export const MAX_QUEUED_UP_BYTES: number = 1024 * 1024;
  */
 export const MORE_ROOM_ELSEWHERE = 'more room elsewhere';
 
+/**
+ * The goodbye reason for a child that asked for a majority which the substrate doesn't have. The alternatives are
+ * replicas that the substrate can't reach. Children match this text, so don't change it.
+ */
+export const NO_MAJORITY = 'no majority';
+
 /** Maximum length of a goodbye reason, in UTF-16 code units. */
 export const MAX_REASON_CHARACTERS = 128;
 
@@ -39,6 +45,8 @@ export interface FrameExtension {
   readonly clockMs?: number;
   /** Set in a hello if another substrate redirected the child to balance load. The child won't be redirected again. */
   readonly isRedirected?: true;
+  /** Set in a hello if the child only wants a parent that reaches a majority of the child's enclave. */
+  readonly needsMajority?: true;
 }
 
 /** A potential parent. */
@@ -125,6 +133,11 @@ export interface ViewFrame {
   readonly replicas: number;
   /** The parent first, then members of the child's enclave, then other members. At most `MAX_VIEW_MEMBERS`. */
   readonly members: readonly Candidate[];
+  /**
+   * Present only while the parent is cut off from the majority of the child's enclave. Lists up to `MAX_ALTERNATIVES`
+   * of the replicas that it can't reach. Earlier releases never send it.
+   */
+  readonly cutOffFrom?: readonly Candidate[];
 }
 
 export const ASK_KINDS = ['replica', 'read'] as const;

@@ -30,6 +30,7 @@ export class TreeManager {
     this.transient = new Transient(ports, self, options, gossip, seeds);
     gossip.writes.subscribe((put) => this.substrate.sendDown(put));
     gossip.members.subscribe((event) => this.substrate.memberChanged(event));
+    void gossip.belonging.settled.then(() => this.substrate.settled());
     gossip.belonging.attachment = () => {
       if (this.role === 'substrate') return undefined;
       const { parent, objection } = this.transient.status;
@@ -41,6 +42,14 @@ export class TreeManager {
 
   get role(): Role {
     return this.transient.isUsed ? 'transient' : 'substrate';
+  }
+
+  /**
+   * True if this node can't reach a majority of its enclave, directly or through its parent. It may be missing writes,
+   * so clients should prefer another node.
+   */
+  get isCutOff(): boolean {
+    return this.role === 'substrate' ? this.#gossip.members.isMinority : this.transient.isCutOff;
   }
 
   /**

@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest';
+import { readinessOf } from '../../src/node/http/readiness.js';
 import { watch } from './oracle/oracle.js';
+import { Cluster, running } from './scenarios/cluster.js';
 import type { SimNode } from './world/node.js';
 import { World } from './world/world.js';
 
@@ -37,4 +39,22 @@ it('a new node accepts no children while it waits for its seeds, for at most a s
   expect([node.core.tree.mayAccept, lone.core.tree.mayAccept]).toEqual([false, true]);
   await world.run(200);
   expect(node.core.tree.mayAccept).toBe(true);
+});
+
+it('a transient reports that its parent is cut off, and moves as soon as it can reach the majority', async () => {
+  const world = new World(3);
+  const [parent, ...others] = (await running(new Cluster(world), 3)).nodes;
+  if (parent === undefined) throw new Error('no parent');
+  const child = world.startNode({ seeds: [parent.address], config: { inbound: 'false' } });
+  await world.run(5000);
+  const majority = others.map(({ machine }) => machine);
+  world.network.partition([[parent.machine, child.machine], majority]);
+  expect(await world.runUntil(() => child.core.tree.isCutOff, 10_000)).toBe(true);
+  await world.run(20_000);
+  expect(readinessOf(child.core).text).toContain(`[+] tree: attached to ${parent.id}, which is cut off`);
+  const write = world.clients.put(child, 'k', 600);
+  world.network.heal();
+  world.network.partition([[parent.machine], majority]);
+  expect(await world.runUntil(() => others.every((node) => node.get(write.key) !== undefined), 15_000)).toBe(true);
+  expect([child.core.tree.isCutOff, parent.core.tree.isCutOff]).toEqual([false, true]);
 });

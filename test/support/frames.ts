@@ -66,11 +66,15 @@ const ownFrames: fc.Arbitrary<Frame> = fc.oneof(
     reason: fc.stringMatching(/^[ -~]{0,128}$/),
     alternatives: fc.array(candidates, { maxLength: 5 }),
   }),
-  fc.record({
-    type: fc.constant('view' as const),
-    replicas: fc.nat(),
-    members: fc.array(candidates, { maxLength: 8 }),
-  }),
+  fc.record(
+    {
+      type: fc.constant('view' as const),
+      replicas: fc.nat(),
+      members: fc.array(candidates, { maxLength: 8 }),
+      cutOffFrom: fc.array(candidates, { maxLength: 5 }),
+    },
+    { requiredKeys: ['type', 'replicas', 'members'] },
+  ),
   fc.record({
     type: fc.constant('ask' as const),
     id: fc.maxSafeNat(),

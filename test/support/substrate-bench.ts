@@ -45,7 +45,9 @@ export class FakeCluster {
       live: () => this.#live(),
       replicaCount: (enclave = SELF.enclave) =>
         Number(enclave === SELF.enclave) + this.members.filter((member) => member.enclave === enclave).length,
-    } satisfies Calls<'members', 'get' | 'live' | 'replicaCount'>,
+      majorityIn: () => 'held',
+    } satisfies Calls<'members', 'get' | 'live' | 'replicaCount' | 'majorityIn'>,
+    belonging: { isSettled: true } satisfies Calls<'belonging', 'isSettled'>,
     capacities: {
       of: (id) => (this.members.some((member) => member.id === id) ? this.capacities.get(id) : undefined),
     } satisfies Calls<'capacities', 'of'>,

@@ -9,7 +9,14 @@ import type { ExpiredKey, ReplicaOp, ReplicaRequest } from '../../src/gossip/rep
 import type { Self } from '../../src/gossip/self.js';
 import type { NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../src/gossip/wire/replica-codec.js';
-import type { Candidate, Frame, FrameType, WelcomeFrame } from '../../src/tree/frame.js';
+import {
+  type Candidate,
+  type Frame,
+  type FrameType,
+  type HelloFrame,
+  NO_MAJORITY,
+  type WelcomeFrame,
+} from '../../src/tree/frame.js';
 import { CLOSE, type DialOutcome, type LinkCodec, type SeedList } from '../../src/tree/ports.js';
 import { Transient, type TransientChange, type TransientOptions } from '../../src/tree/transient/transient.js';
 import { entry } from './entries.js';
@@ -63,6 +70,8 @@ export class FakeSubstrate {
   /** The alternative parents listed in a goodbye. */
   alternatives: readonly Candidate[] = [];
   reason = 'at capacity';
+  /** If set, this substrate has no majority, and can't reach these nodes. */
+  cutOffFrom: readonly Candidate[] | undefined;
   /** The id reported in the welcome. */
   parentId: string;
   instance: string;
@@ -125,8 +134,9 @@ export class FakeSubstrate {
     this.say({ type: 'goodbye', reason, alternatives: this.alternatives });
   }
 
-  view(replicas: number, members: readonly Candidate[] = this.members): void {
-    this.say({ type: 'view', replicas, members: [this.#own(), ...members] });
+  view(replicas: number, members: readonly Candidate[] = this.members, link: FakeLink = this.link): void {
+    const { cutOffFrom } = this;
+    this.say({ type: 'view', replicas, members: [this.#own(), ...members], ...(cutOffFrom && { cutOffFrom }) }, link);
   }
 
   ack(messageId: string, from = this.id, link: FakeLink = this.link): void {
@@ -139,12 +149,15 @@ export class FakeSubstrate {
   }
 
   #heard(link: FakeLink, frame: Frame): void {
-    if (frame.type === 'hello') this.#greeted(link);
+    if (frame.type === 'hello') this.#greeted(link, frame);
     if (frame.type === 'put' && this.acknowledges) this.ack(frame.message.messageId, this.id, link);
     if (frame.type === 'ask' && this.replica !== undefined) this.#asked(link, frame, this.replica);
   }
 
-  #greeted(link: FakeLink): void {
+  #greeted(link: FakeLink, { extension }: HelloFrame): void {
+    if (this.cutOffFrom !== undefined && extension?.needsMajority) {
+      return this.say({ type: 'goodbye', reason: NO_MAJORITY, alternatives: this.cutOffFrom }, link);
+    }
     if (this.onHello === 'close') link.end();
     if (this.onHello === 'refuse') link.end(CLOSE.policy);
     if (this.onHello === 'malformed') link.deliver('?');
@@ -154,9 +167,7 @@ export class FakeSubstrate {
     }
     if (this.onHello !== 'welcome') return;
     this.say(this.welcome(), link);
-    if (this.isOurs && this.replicas !== undefined) {
-      this.say({ type: 'view', replicas: this.replicas, members: [this.#own(), ...this.members] }, link);
-    }
+    if (this.isOurs && this.replicas !== undefined) this.view(this.replicas, this.members, link);
   }
 
   /** Builds the welcome frame. An older node doesn't list itself in it. */

@@ -118,6 +118,7 @@ describe("the page's findings", () => {
       overview([node('a'), node('b')], { role: 'transient', parent, enclaves: [] });
     expect(said(transient('b'))).toContain('Writes to this node go through b.');
     expect(said(transient(null))[0]).toMatch(/^This node has no parent/);
+    expect(said({ ...transient('b'), parent_cut_off: true })[0]).toMatch(/parent, b, is cut off from the majority/);
   });
 });
 

@@ -90,6 +90,19 @@ const silent: Loss = {
   end: (_victim, { network }) => network?.heal(),
 };
 
+const cutOff: Loss = {
+  ...silent,
+  name: 'reattach-cut-off',
+  title: "A transient's parent is cut off from the other substrates",
+  verb: 'parent cut off',
+  target: { of: 'max', most: 15_000 },
+  begin: (victim, { network, standing }) => {
+    const others = [...standing].map(({ place }) => place);
+    network?.cut([victim.place], others);
+    network?.cut(others, [victim.place]);
+  },
+};
+
 const all: Loss = {
   ...kill,
   name: 'reattach-all',
@@ -100,7 +113,7 @@ const all: Loss = {
 };
 
 /** In each of these drills, a transient under load repeatedly loses its parent. */
-export const REATTACH_DRILLS: readonly Drill[] = [terminate, kill, silent, all].map((loss) => ({
+export const REATTACH_DRILLS: readonly Drill[] = [terminate, kill, silent, cutOff, all].map((loss) => ({
   name: loss.name,
   title: loss.title,
   isolated: loss.isolated,

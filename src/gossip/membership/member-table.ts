@@ -6,6 +6,7 @@ import { isForeign, type Self } from '../self.js';
 import type { NodeInfo, Tombstone } from '../wire/message.js';
 import { isDialable } from '../wire/node-info.js';
 import { FlapDamping, type JoinGate, OtherClusters } from './kept-out.js';
+import { type Headcount, headcounts, type Majority, majorityOf } from './majority.js';
 import {
   countsForQuorum,
   isGone,
@@ -72,12 +73,16 @@ export class MemberTable {
   readonly #self: Self;
   readonly #identity: Identity;
   readonly #members = new Map<string, MutableMember>();
+  /** Ids of the suspects that are overdue. An id is deleted when its member stops being a suspect. */
+  readonly #overdue = new Set<string>();
   readonly #events: EventQueue<MemberEvent>;
   readonly #metrics: MemberMetrics;
   readonly #damping: FlapDamping;
   #live: readonly Member[] | undefined;
   #dead: readonly Member[] | undefined;
   #enclavePeers: readonly Member[] | undefined;
+  #liveOthers: number | undefined;
+  #headcounts: ReadonlyMap<string, Headcount> | undefined;
   #verified: ReadonlyMap<string, number> | undefined;
   /**
    * Set when the table had no room for a node reported by a peer. Avoids searching for room again until the table
@@ -142,6 +147,22 @@ export class MemberTable {
   replicaCount(enclave: string = this.#self.enclave): number {
     this.#verified ??= verifiedByEnclave(this.#members.values());
     return (this.#verified.get(enclave) ?? 0) + Number(enclave === this.#self.enclave);
+  }
+
+  /** The number of live replicas in this node's enclave that count towards a quorum, including this node. */
+  get liveReplicas(): number {
+    this.#liveOthers ??= this.enclavePeers().filter(countsForQuorum).length;
+    return this.#liveOthers + this.ownCopies;
+  }
+
+  majorityIn(enclave: string): Majority {
+    this.#headcounts ??= headcounts(this.#members.values(), this.#overdue);
+    return majorityOf(enclave === this.#self.enclave ? this.ownCopies : 0, this.#headcounts.get(enclave));
+  }
+
+  /** True if this node reaches at most half of its enclave's replicas, counting itself. */
+  get isMinority(): boolean {
+    return this.majorityIn(this.#self.enclave) === 'lost';
   }
 
   /** 1 if this node's own copy counts towards a quorum, or 0 while the node is a learner (see `countsForQuorum`). */
@@ -265,6 +286,15 @@ export class MemberTable {
   accuse(id: string): MemberEventKind | undefined {
     const member = this.#members.get(id);
     return member && this.#apply(member, accused(member));
+  }
+
+  /** Stops counting a suspect towards a majority until the suspicion is cleared. */
+  markOverdue(id: string): void {
+    const member = this.#members.get(id);
+    if (member?.state !== 'suspect' || !member.verified || this.#overdue.has(id)) return;
+    this.#overdue.add(id);
+    this.#headcounts = undefined;
+    this.#emit({ kind: 'overdue', member });
   }
 
   /** Marks a suspect as dead. The evidence must include a failed probe by this node. */
@@ -399,6 +429,7 @@ export class MemberTable {
     const [wasVoter, hasSpread] = [countsForQuorum(member), spreads(member)];
     Object.assign(member, fields);
     if (entersState) member.sinceMs = this.#clock.monotonicMs();
+    if (entersState) this.#overdue.delete(member.id);
     if (wasGone && !isGone(member)) member.memberSinceMs = member.sinceMs;
     // Every message updates a member, so invalidate the cached lists only if a field they depend on has changed.
     const isOfOtherKind = countsForQuorum(member) !== wasVoter || spreads(member) !== hasSpread;
@@ -413,6 +444,8 @@ export class MemberTable {
     this.#live = undefined;
     this.#dead = undefined;
     this.#enclavePeers = undefined;
+    this.#liveOthers = undefined;
+    this.#headcounts = undefined;
     this.#verified = undefined;
     this.#isCrowded = false;
   }

@@ -160,6 +160,7 @@ export function memberInfo(member: Member): NodeInfo {
  * - `restarted`: a live member has a later incarnation.
  * - `moved`: the member's address changed; `previous` has the old address.
  * - `suspected`: a first probe failed, or another member reports that it is unresponsive.
+ * - `overdue`: a suspect has had time to answer, and hasn't. No state change, but it stops counting towards a majority.
  * - `cleared`: a suspect answered.
  * - `refuted`: a suspect raised its incarnation to show that it is alive.
  * - `evicted`: the member was marked dead.
@@ -176,6 +177,7 @@ export type MemberEventKind =
   | 'restarted'
   | 'moved'
   | 'suspected'
+  | 'overdue'
   | 'cleared'
   | 'refuted'
   | 'evicted'
@@ -189,6 +191,7 @@ export type MemberEventKind =
 /** Events that are too frequent or too tentative for the default log level. */
 const QUIET: ReadonlySet<MemberEventKind> = new Set([
   'suspected',
+  'overdue',
   'cleared',
   'refuted',
   'verified',

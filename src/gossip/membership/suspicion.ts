@@ -184,6 +184,18 @@ export class Suspicions {
     for (const suspicion of this.#open.values()) suspicion.pausedMs += ms;
   }
 
+  /**
+   * Whether the suspect has had time to refute, or has been silent for the minimum suspicion timeout. An eviction can
+   * take several times as long on the small side of a partition, where many failed probes look like packet loss.
+   */
+  isOverdue(id: string, own: OwnEvidence): boolean {
+    const suspicion = this.#open.get(id);
+    if (suspicion === undefined) return false;
+    const unrefutedMs = suspicion.sinceMs + MIN_PERIODS * this.#timing.periodMs;
+    const silentMs = Math.max(suspicion.heardMs, own.heardMs, own.signOfLifeMs) + silenceMs(this.#timing, 0, 0);
+    return this.#clock.monotonicMs() >= Math.min(unrefutedMs, silentMs) + suspicion.pausedMs;
+  }
+
   /** Whether there is enough evidence to evict. This always requires a failed probe by this node. */
   isDue(id: string, own: OwnEvidence, circumstances: Circumstances): boolean {
     const suspicion = this.#open.get(id);
@@ -404,6 +416,7 @@ export class SuspicionWatch {
       const member = this.#members.get(id);
       if (member?.state !== 'suspect') this.suspicions.close(id);
       else this.judge(member);
+      if (member !== undefined && this.suspicions.isOverdue(id, member)) this.#members.markOverdue(id);
     }
     if (this.suspicions.size > 0 && !this.#stopped) this.#timer = this.#schedule();
   }

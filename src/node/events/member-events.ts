@@ -34,6 +34,7 @@ const TRANSLATIONS: Readonly<Record<MemberEventKind, Translation>> = {
   left: translated('left', ({ member }) => (member.saidGoodbye ? 'said goodbye' : 'its address is another node’s')),
   removed: translated('removed'),
   // These changes are not visible to clients.
+  overdue: () => [],
   verified: () => [],
   spoke: () => [],
   mentioned: () => [],
@@ -92,6 +93,7 @@ export function observeCore({ clock, gossip, search, tree }: Core, events: Event
     events.emit({ kind: `child-${kind}`, child: { id, enclave }, cause });
   });
   tree.transient.subscribe((change) => {
+    if (change.kind === 'majority') return;
     const { kind, cause } = change;
     const { id, address } = change.parent;
     const parent = { id, address: address.host, http_port: address.port };

@@ -100,8 +100,8 @@ function peersCheck({ gossip, belonging, tree, self }: Core): ReadinessCheck {
 }
 
 /**
- * Checks the node's place in the tree. A transient passes even without a parent, because it serves its own data and
- * queues writes until it attaches.
+ * Checks the node's place in the tree. A transient passes even if its parent is missing or cut off, because it serves
+ * its own data and queues writes until they reach a quorum.
  *
  * The check fails if the node became a transient only because its configured address is unreachable. Copies on a
  * transient don't count towards a quorum, so a cluster of such nodes would have no replicas.
@@ -109,13 +109,15 @@ function peersCheck({ gossip, belonging, tree, self }: Core): ReadinessCheck {
 function treeCheck({ self, hasOwnAddress, tree: { role, substrate, transient } }: Core): ReadinessCheck {
   if (role === 'substrate')
     return { name: 'tree', ok: true, detail: `substrate, ${substrate.children.length} attached` };
-  const { parent, state } = transient.status;
+  const { parent, state, isParentCutOff } = transient.status;
   if (hasOwnAddress) {
     const address = formatHostPort(self.address);
     const detail = `no other node can reach this node at ${address}: restart it with the correct --address, or with --inbound false`;
     return { name: 'tree', ok: false, detail };
   }
-  return { name: 'tree', ok: true, detail: parent === undefined ? `transient, ${state}` : `attached to ${parent.id}` };
+  if (parent === undefined) return { name: 'tree', ok: true, detail: `transient, ${state}` };
+  const trouble = isParentCutOff ? ', which is cut off from the majority; looking for another parent' : '';
+  return { name: 'tree', ok: true, detail: `attached to ${parent.id}${trouble}` };
 }
 
 /**

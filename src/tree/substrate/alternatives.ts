@@ -1,6 +1,7 @@
 import type { Gossip } from '../../gossip/gossip.js';
+import type { Majority } from '../../gossip/membership/majority.js';
 import { type Member, memberInfo } from '../../gossip/membership/member.js';
-import { type Rng, shuffledByWeight } from '../../gossip/ports/ports.js';
+import { type Rng, sample, shuffledByWeight } from '../../gossip/ports/ports.js';
 import { type Candidate, candidateOf, MAX_ALTERNATIVES } from '../frame.js';
 
 /** The capacity assumed for a member that hasn't announced its own. */
@@ -9,6 +10,19 @@ const UNKNOWN_CAPACITY = 10;
 /** Returns the live members as candidate parents. */
 export function memberCandidates({ members, capacities }: Gossip): readonly Candidate[] {
   return members.live().map((member) => candidateOf(memberInfo(member), capacities.of(member.id)));
+}
+
+/** A node that is still looking for its cluster, such as after a restart behind a partition, has no majority. */
+export function majorityFor({ members, belonging }: Gossip, enclave: string): Majority {
+  return belonging.isSettled ? members.majorityIn(enclave) : 'lost';
+}
+
+/** Picks replicas that this node can't reach. If it is cut off, that is where a child may find the majority. */
+export function chooseUnreached(rng: Rng, { members }: Gossip, enclave: string): readonly Candidate[] {
+  const unreached = [...members.all()].filter(
+    (member) => member.enclave === enclave && member.verified && member.state !== 'alive',
+  );
+  return sample(rng, unreached, MAX_ALTERNATIVES).map((member) => candidateOf(memberInfo(member)));
 }
 
 /**

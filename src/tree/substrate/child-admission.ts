@@ -3,7 +3,7 @@ import type { Clock, Rng, Timer } from '../../gossip/ports/ports.js';
 import { isForeign, type Self } from '../../gossip/self.js';
 import type { Candidate, HelloFrame } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
-import { chooseAlternatives, LoadBalancer, memberCandidates } from './alternatives.js';
+import { chooseAlternatives, chooseUnreached, LoadBalancer, majorityFor, memberCandidates } from './alternatives.js';
 import type { ChildSocket } from './child-socket.js';
 import type { Verdict } from './child-state.js';
 import type { Children } from './children.js';
@@ -131,6 +131,7 @@ export class ChildAdmission {
     if (verdict === 'at-capacity' || verdict === 'draining') {
       return { verdict, alternatives: this.alternatives({ id, enclave }) };
     }
+    if (verdict === 'no-majority') return { verdict, alternatives: chooseUnreached(this.#rng, this.#gossip, enclave) };
     const chosen = verdict === 'elsewhere' ? this.#balancer.choose(enclave) : undefined;
     return { verdict, alternatives: chosen === undefined ? [] : [chosen] };
   }
@@ -140,13 +141,7 @@ export class ChildAdmission {
     return chooseAlternatives(this.#rng, memberCandidates(this.#gossip), child);
   }
 
-  /**
-   * Decides whether to admit a child. A reconnecting child replaces its old socket, so it needs no free capacity. A
-   * child is redirected at most once to balance load. Older nodes are never redirected, because they treat a goodbye as
-   * final.
-   */
   #verdictOn({ nodeId: id, address, httpPort, enclave, extension }: HelloFrame): Verdict {
-    const children = this.#children;
     if (isForeign(this.#self, extension)) {
       this.#gossip.otherClusters.keptOut({ id, address, httpPort, ...(extension && { extension }) });
       return 'foreign';
@@ -154,7 +149,18 @@ export class ChildAdmission {
     if (extension !== undefined && !this.#age.admitsFrom(id, extension.sentMs)) return 'outdated';
     this.#age.met(id, extension?.clockMs);
     if (id === this.#self.id || isAliveMember(this.#gossip, id)) return 'id-taken';
-    if (children.isClosed) return 'draining';
+    if (this.#children.isClosed) return 'draining';
+    // Doubt is enough to refuse. Otherwise children would move to a node that is about to notice the same partition.
+    if (extension?.needsMajority && majorityFor(this.#gossip, enclave) !== 'held') return 'no-majority';
+    return this.#placeFor(id, enclave, extension);
+  }
+
+  /**
+   * A reconnecting child replaces its old socket, so it needs no free capacity. A child is redirected at most once to
+   * balance load. Older nodes are never redirected, because they treat a goodbye as final.
+   */
+  #placeFor(id: string, enclave: string, extension: HelloFrame['extension']): Verdict {
+    const children = this.#children;
     if (children.get(id) !== undefined) return this.#contests.isFree(id) ? 'contested' : 'id-taken';
     if (children.capacity === 0) return 'at-capacity';
     const mayBeRedirected = extension !== undefined && extension.isRedirected === undefined;

@@ -6,7 +6,7 @@ import { type Self, selfInfo } from '../../gossip/self.js';
 import { Ticker, Turns } from '../../gossip/timers.js';
 import type { NodeInfo } from '../../gossip/wire/message.js';
 import { type Candidate, candidateOf, MAX_VIEW_MEMBERS, type TopologySyncFrame, type ViewFrame } from '../frame.js';
-import { memberCandidates } from './alternatives.js';
+import { chooseUnreached, majorityFor, memberCandidates } from './alternatives.js';
 import type { ChildSocket } from './child-socket.js';
 import type { Children } from './children.js';
 
@@ -25,8 +25,8 @@ const ARRIVALS: ReadonlySet<MemberEventKind> = new Set(['joined', 'returned', 'r
 const DEPARTURES: ReadonlySet<MemberEventKind> = new Set(['evicted', 'left', 'removed']);
 
 /**
- * Keeps children informed of the cluster's members. A repram-node child gets the whole list in a `view` frame. An older
- * node gets one frame per new member.
+ * Keeps children informed of the cluster's members. A repram-node child gets the whole list in a `view` frame, which
+ * also says whether this node is cut off. An older node gets one frame per new member.
  */
 export class ClusterView {
   readonly #clock: Clock;
@@ -39,8 +39,8 @@ export class ClusterView {
   readonly #turns: Turns;
   /** New members that haven't been announced to the children yet, by id. Bounded by the number of members. */
   readonly #arrived = new Map<string, NodeInfo>();
-  /** The replica count last sent to each child. */
-  readonly #toldReplicas = new WeakMap<ChildSocket, number>();
+  /** The view last sent to each child. */
+  readonly #told = new WeakMap<ChildSocket, ViewFrame>();
   #timer: Timer | undefined;
 
   constructor(
@@ -80,14 +80,29 @@ export class ClusterView {
    * membership event. The child needs the new replica count before it counts that member's ACK.
    */
   updateReplicas(child: ChildSocket): void {
-    if (this.#toldReplicas.get(child) !== this.#gossip.members.replicaCount(child.enclave)) this.sendTo(child);
+    if (this.#told.get(child)?.replicas !== this.#gossip.members.replicaCount(child.enclave)) this.sendTo(child);
   }
 
   memberChanged({ kind, member }: MemberEvent): void {
     if (this.#children.size === 0) return;
     if (ARRIVALS.has(kind)) this.#arrived.set(member.id, memberInfo(member));
     else if (DEPARTURES.has(kind)) this.#arrived.delete(member.id);
-    else return;
+    else return this.checkMajority();
+    this.#sendSoon();
+  }
+
+  /** Sends new views if this node has lost or regained a majority since the last ones. */
+  checkMajority(): void {
+    const isOutdated = (child: ChildSocket): boolean =>
+      child.isOurs && this.#isCutOff(child.enclave) !== (this.#told.get(child)?.cutOffFrom !== undefined);
+    if (this.#timer === undefined && this.#children.attached().some(isOutdated)) this.#sendSoon();
+  }
+
+  #isCutOff(enclave: string): boolean {
+    return majorityFor(this.#gossip, enclave) === 'lost';
+  }
+
+  #sendSoon(): void {
     this.#timer ??= this.#clock.setTimer(BATCH_MS, () => this.#sendUpdates());
   }
 
@@ -122,14 +137,19 @@ export class ClusterView {
   }
 
   #send(child: ChildSocket, view: ViewFrame): void {
-    this.#toldReplicas.set(child, view.replicas);
+    this.#told.set(child, view);
     child.send(view);
   }
 
   #viewOf(enclave: string): ViewFrame {
     const self = candidateOf(selfInfo(this.#self), this.#children.capacity);
     const members = chooseMembers(this.#rng, memberCandidates(this.#gossip), enclave);
-    return { type: 'view', replicas: this.#gossip.members.replicaCount(enclave), members: [self, ...members] };
+    return {
+      type: 'view',
+      replicas: this.#gossip.members.replicaCount(enclave),
+      members: [self, ...members],
+      ...(this.#isCutOff(enclave) && { cutOffFrom: chooseUnreached(this.#rng, this.#gossip, enclave) }),
+    };
   }
 }
 

@@ -118,6 +118,11 @@ export class Substrate implements ChildListener {
     this.#view.memberChanged(event);
   }
 
+  /** Called when this node has found its cluster. Until then, its children consider it cut off. */
+  settled(): void {
+    this.#view.checkMajority();
+  }
+
   /**
    * Asks all children to leave and stops accepting new ones. Resolves when they have all left. Any that remain after
    * `timeoutMs` are disconnected.

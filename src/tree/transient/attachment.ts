@@ -2,10 +2,17 @@ import type { RosterEntry } from '../../gossip/belonging/roster.js';
 import type { Timer } from '../../gossip/ports/ports.js';
 import type { Self } from '../../gossip/self.js';
 import { fullJitterMs } from '../../gossip/timers.js';
-import { type Candidate, candidateOf, type Frame, type GoodbyeFrame, type WelcomeFrame } from '../frame.js';
+import {
+  type Candidate,
+  candidateOf,
+  type Frame,
+  type GoodbyeFrame,
+  type ViewFrame,
+  type WelcomeFrame,
+} from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
 import { Candidates, type Scope } from './candidates.js';
-import { type LossCause, Parent, type ParentListener, type UpstreamLink } from './parent.js';
+import { type LossCause, Parent, type ParentListener, type Target, type UpstreamLink } from './parent.js';
 import { ParentSearch, type SearchListener } from './parent-search.js';
 
 /** Full-jitter backoff, used after a failed search and after repeatedly losing a parent right after attaching. */
@@ -14,6 +21,13 @@ export const BACKOFF = { baseMs: 250, capMs: 60_000 } as const;
 const DIALS_PER_SECOND = 4;
 /** The maximum backoff depends on the number of candidates, but is never less than this many milliseconds. */
 export const LEAST_CAP_MS = 1000;
+/**
+ * The maximum backoff while the parent is cut off is at least this many milliseconds. All its children search, possibly
+ * for hours, and the nodes that refuse them are already in trouble.
+ */
+export const MINORITY_CAP_MS = 8000;
+/** The children of a parent that is cut off spread their first search over this many milliseconds. */
+export const SPREAD_MS = 500;
 /** An attachment that lasts less than this many milliseconds counts as failed. */
 export const BRIEF_MS = 1000;
 /** The next search is delayed after more than this many brief attachments in a row. */
@@ -25,14 +39,22 @@ export const MAX_BRIEF = 2;
  * - `start`: it had no parent yet.
  * - `goodbye`: the parent asked it to leave.
  * - `homeward`: the parent is in another enclave, and a node in this node's enclave was found.
+ * - `minority`: the parent is cut off from the majority of this node's enclave.
  */
-export type Departure = LossCause | 'start' | 'goodbye' | 'homeward' | 'stopped';
+export type Departure = LossCause | 'start' | 'goodbye' | 'homeward' | 'minority' | 'stopped';
+
+/** Whether the node can keep its parent if it finds no better one. */
+function isOptional(cause: Departure): boolean {
+  return cause === 'homeward' || cause === 'minority';
+}
 
 /** Receives attachment events synchronously. */
 export interface AttachmentListener {
   /** @param durationMs the time since the previous parent was lost or sent a goodbye */
   attached(parent: Parent, welcome: WelcomeFrame, cause: Departure, durationMs: number): void;
   detached(parent: Parent, cause: Departure): void;
+  /** The current parent has lost or regained its majority. */
+  majorityChanged(): void;
   /** Called for frames from the current parent, and for writes and ACKs from a previous one. */
   heard(parent: Parent, frame: Frame): void;
 }
@@ -54,6 +76,9 @@ export class Attachment implements ParentListener, SearchListener {
   #parent: Parent | undefined;
   #attachedMs = Number.NEGATIVE_INFINITY;
   #hasSaidGoodbye = false;
+  #isParentCutOff = false;
+  /** True if this node has warned that its current parent is cut off. */
+  #hasWarned = false;
   /** Previous parents whose links are still closing, which takes at most a second. */
   readonly #former = new Set<Parent>();
   /** Why a new parent is needed, and since when (in monotonic time). `undefined` if none is needed. */
@@ -88,6 +113,20 @@ export class Attachment implements ParentListener, SearchListener {
 
   get parent(): Parent | undefined {
     return this.#parent;
+  }
+
+  /** True if there is a parent, and it reports that it can't reach a majority of this node's enclave. */
+  get isParentCutOff(): boolean {
+    return this.#parent !== undefined && this.#isParentCutOff;
+  }
+
+  get mayStay(): boolean {
+    return this.#departure !== undefined && isOptional(this.#departure.cause);
+  }
+
+  /** Moving between two nodes that are both cut off gains nothing, unless the move leads into this node's enclave. */
+  settlesFor({ enclave }: Target): boolean {
+    return !this.mayStay || (this.#isParentCutOff && this.#isAbroad && enclave === this.#self.enclave);
   }
 
   /** The members that the parent has reported. */
@@ -141,6 +180,8 @@ export class Attachment implements ParentListener, SearchListener {
     this.#attachedMs = nowMs;
     this.#departure = undefined;
     this.#hasSaidGoodbye = false;
+    this.#isParentCutOff = false;
+    this.#hasWarned = false;
     this.#failedSearches = 0;
     this.#candidates.attached();
     this.#candidates.setMembers(welcome.topology.map((info) => candidateOf(info)));
@@ -153,9 +194,11 @@ export class Attachment implements ParentListener, SearchListener {
   /** Schedules the next search after a failed one. */
   exhausted(): void {
     const { clock, rng, log } = this.#ports;
-    if (this.#failedSearches === 0) log.info('no node to attach to yet; retrying');
+    const isStuck = this.#departure?.cause === 'minority';
+    if (isStuck) this.#warnOnce();
+    else if (this.#failedSearches === 0) log.info('no node to attach to yet; retrying');
     this.#seeds.refresh();
-    const capMs = longestPauseMs(this.#candidates.count);
+    const capMs = Math.max(longestPauseMs(this.#candidates.count), isStuck ? MINORITY_CAP_MS : 0);
     const pauseMs = Math.round(fullJitterMs(rng, this.#failedSearches++, { ...BACKOFF, capMs }));
     this.#pause = clock.setTimer(pauseMs, () => this.#startSearch());
   }
@@ -178,7 +221,41 @@ export class Attachment implements ParentListener, SearchListener {
     if (frame.type === 'view' && parent.info.isOurs) this.#candidates.setMembers(frame.members);
     if (frame.type === 'topology_sync') this.#candidates.addMember(candidateOf(frame.message.nodeInfo));
     this.#listener.heard(parent, frame);
+    if (frame.type === 'view' && parent.info.isOurs) this.#followMajority(frame);
     if (frame.type === 'view' || frame.type === 'topology_sync') this.#moveHome();
+  }
+
+  /** Searches for a parent with a majority for as long as the current parent has none. */
+  #followMajority({ cutOffFrom }: ViewFrame): void {
+    const isCutOff = cutOffFrom !== undefined;
+    this.#candidates.setUnreached(cutOffFrom ?? []);
+    if (isCutOff === this.#isParentCutOff) return;
+    this.#isParentCutOff = isCutOff;
+    this.#listener.majorityChanged();
+    if (this.#departure !== undefined && !this.mayStay) return;
+    if (!isCutOff) return this.#stay();
+    this.#depart('minority');
+    this.#failedSearches = 0;
+    this.#startSearch(Math.round(this.#ports.rng.next() * SPREAD_MS));
+  }
+
+  /** Ends the search because the parent has regained its majority. */
+  #stay(): void {
+    if (this.#hasWarned) this.#ports.log.info('the parent reaches a majority again', { parent: this.#parent?.info.id });
+    this.#hasWarned = false;
+    this.#departure = undefined;
+    this.#failedSearches = 0;
+    this.#pause?.cancel();
+    this.#search.stop();
+  }
+
+  #warnOnce(): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    this.#ports.log.warn(
+      'the parent is cut off from the majority, and no node with a majority accepts this node; staying and retrying, so values may be out of date',
+      { parent: this.#parent?.info.id },
+    );
   }
 
   /** Handles a goodbye from the parent. The link stays in use until another parent is found. */
@@ -192,11 +269,15 @@ export class Attachment implements ParentListener, SearchListener {
 
   /** Leaves a parent in another enclave as soon as a node in this node's enclave is known. */
   #moveHome(): void {
-    const info = this.#parent?.info;
-    if (info?.enclave === undefined || info.enclave === this.#self.enclave) return;
-    if (this.#departure !== undefined || !this.#candidates.knowsHome(info.address)) return;
+    if (this.#parent === undefined || !this.#isAbroad) return;
+    if (this.#departure !== undefined || !this.#candidates.knowsHome(this.#parent.info.address)) return;
     this.#depart('homeward');
     this.#startSearch();
+  }
+
+  get #isAbroad(): boolean {
+    const enclave = this.#parent?.info.enclave;
+    return enclave !== undefined && enclave !== this.#self.enclave;
   }
 
   /** Searches immediately, or after a backoff if several parents in a row were lost soon after attaching. */
@@ -216,14 +297,14 @@ export class Attachment implements ParentListener, SearchListener {
   }
 
   /**
-   * Records why a new parent is needed. The first cause is kept until a parent is found. The exception is `homeward`,
-   * which any other cause overrides.
+   * Records why a new parent is needed. The first cause is kept until a parent is found. The exceptions are `homeward`
+   * and `minority`, which any other cause overrides.
    */
   #depart(cause: Departure): void {
     const { clock } = this.#ports;
-    if (this.#departure !== undefined && this.#departure.cause !== 'homeward') return;
+    if (this.#departure !== undefined && !this.mayStay) return;
     this.#departure = { cause, sinceMs: clock.monotonicMs() };
-    if (cause === 'homeward') return;
+    if (isOptional(cause)) return;
     this.#briefAttachments = clock.monotonicMs() - this.#attachedMs < BRIEF_MS ? this.#briefAttachments + 1 : 0;
   }
 

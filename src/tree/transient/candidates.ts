@@ -21,6 +21,8 @@ export class Candidates {
   readonly #seeds: SeedList;
   /** The alternatives from the last goodbye. Bounded by `MAX_ALTERNATIVES`. */
   #alternatives: readonly Target[] = [];
+  /** Replicas that the parent can't reach while it is cut off. Bounded by `MAX_ALTERNATIVES`. */
+  #unreached: readonly Target[] = [];
   /** The members that the parent has reported, starting with this node's enclave. Bounded by `MAX_VIEW_MEMBERS`. */
   #members: readonly Target[] = [];
   /** Addresses that lead to this node itself. Bounded by `MAX_OWN_ADDRESSES`. */
@@ -59,6 +61,11 @@ export class Candidates {
     return this.#select(scope, this.#shuffled(this.#alternatives), undefined);
   }
 
+  /** A parent lists only live members, so these may be the only addresses of the majority that this node knows. */
+  setUnreached(replicas: readonly Candidate[]): void {
+    this.#unreached = replicas.slice(0, MAX_ALTERNATIVES).map(targetOf);
+  }
+
   /** Replaces the known members with those that the parent has reported. */
   setMembers(members: readonly Candidate[]): void {
     const [own, others] = this.#byEnclave(members.map(targetOf).filter((target) => this.#isUsable(target)));
@@ -76,6 +83,7 @@ export class Candidates {
   /** Called when this node attaches to a parent. */
   attached(): void {
     this.#alternatives = [];
+    this.#unreached = [];
     this.#lost = undefined;
   }
 
@@ -98,9 +106,9 @@ export class Candidates {
   }
 
   /**
-   * Returns the candidates for one search, without duplicates, in this order: alternatives from the last goodbye,
-   * members of this node's enclave, other members, seeds, and the lost parent. Each group is shuffled, weighted by
-   * capacity, so that the children of one parent spread out.
+   * Returns the candidates for one search, without duplicates, in this order: replicas that the parent is cut off from,
+   * alternatives from the last goodbye, members of this node's enclave, other members, seeds, and the lost parent. Each
+   * group is shuffled, weighted by capacity, so that the children of one parent spread out.
    *
    * @param except the address of the current parent
    */
@@ -114,7 +122,8 @@ export class Candidates {
 
   #groups(): readonly (readonly Target[])[] {
     const seeds = this.#seeds.current().map((address) => ({ address }));
-    return [this.#alternatives, ...this.#byEnclave(this.#members), seeds, this.#lost ? [this.#lost] : []];
+    const lost = this.#lost ? [this.#lost] : [];
+    return [this.#unreached, this.#alternatives, ...this.#byEnclave(this.#members), seeds, lost];
   }
 
   #select(scope: Scope, targets: readonly Target[], except: HostPort | undefined): readonly Target[] {

@@ -37,15 +37,18 @@ export class ClusterCheck {
     this.#candidates = candidates;
   }
 
-  accepts(target: Target, welcome: WelcomeFrame): boolean {
+  /** @param mayFallBack false if this node can keep its current parent, and so needs no last resort */
+  accepts(target: Target, welcome: WelcomeFrame, mayFallBack = true): boolean {
     const theirs = identityOf(welcome)?.id;
     const isAccepted =
-      theirs === undefined || this.#isOwn(theirs, welcome) || this.#isFallback(theirs, target, welcome);
+      theirs === undefined ||
+      this.#isOwn(theirs, welcome) ||
+      (mayFallBack && this.#isFallback(theirs, target, welcome));
     if (isAccepted) {
       this.#formerSeeds = this.#candidates.seeds;
       this.#passed.clear();
       this.#passedBefore.clear();
-    } else {
+    } else if (mayFallBack) {
       this.#passed.add(theirs);
     }
     return isAccepted;

@@ -1,7 +1,14 @@
 import { formatSeed, type HostPort, sameHostPort } from '../../gossip/address.js';
 import type { Counter, Log, Timer } from '../../gossip/ports/ports.js';
 import { type Self, UNIQUE_IDS } from '../../gossip/self.js';
-import { type Frame, type GoodbyeFrame, type HelloFrame, MORE_ROOM_ELSEWHERE, type WelcomeFrame } from '../frame.js';
+import {
+  type Frame,
+  type GoodbyeFrame,
+  type HelloFrame,
+  MORE_ROOM_ELSEWHERE,
+  NO_MAJORITY,
+  type WelcomeFrame,
+} from '../frame.js';
 import { CLOSE, type DialOutcome, type TreePorts } from '../ports.js';
 import type { Candidates, Scope } from './candidates.js';
 import { ClusterCheck } from './cluster-check.js';
@@ -92,6 +99,8 @@ export const MAX_DIALS = 256;
 /** One pass through the candidates. */
 interface Round {
   scope: Scope;
+  /** The address of the current parent, which is never dialled. */
+  parent: HostPort | undefined;
   readonly abort: AbortController;
   /**
    * The candidates still to dial, in order. Holds at most the known candidates, plus five alternatives from each
@@ -100,6 +109,10 @@ interface Round {
   waiting: Target[];
   /** Addresses that were dialled. Bounded by `MAX_DIALS`. */
   readonly tried: Set<string>;
+  /** Addresses that have no majority, and get a second hello that doesn't ask for one. Bounded by `MAX_DIALS`. */
+  readonly lastResorts: Set<string>;
+  /** The last resorts that haven't been dialled again yet. They wait until `waiting` is empty. */
+  readonly deferred: Target[];
   /** Links that opened during the handshake with another candidate. Bounded by `MAX_DIALS`. */
   readonly reserves: UpstreamLink[];
   dialling: number;
@@ -107,8 +120,12 @@ interface Round {
   isDelayed: boolean;
 }
 
-/** Receives the result of a search synchronously. */
+/** Steers a search, and receives its result synchronously. */
 export interface SearchListener {
+  /** True if this node can keep its current parent, and is only looking for a better one. */
+  readonly mayStay: boolean;
+  /** Whether to accept a candidate that has no majority, if no other candidate accepts this node. */
+  settlesFor(target: Target): boolean;
   /** A candidate has accepted this node. */
   found(link: UpstreamLink, welcome: WelcomeFrame): void;
   /** No candidate accepted this node. */
@@ -118,6 +135,8 @@ export interface SearchListener {
 /**
  * Searches for a parent. Dials each candidate once, with staggered starts, but sends a hello to only one at a time.
  * `Candidates` supplies the addresses, and `Attachment` decides when to search.
+ *
+ * The hello asks for a parent with a majority. A candidate without one refuses, and may be tried again last.
  */
 export class ParentSearch {
   readonly #ports: TreePorts;
@@ -171,9 +190,12 @@ export class ParentSearch {
     this.stop();
     this.#round = {
       scope,
+      parent,
       abort: new AbortController(),
       waiting: [...this.#candidates.round(scope, parent)],
       tried: new Set(),
+      lastResorts: new Set(),
+      deferred: [],
       reserves: [],
       dialling: 0,
       isDelayed: delayMs > 0,
@@ -187,6 +209,7 @@ export class ParentSearch {
     const round = this.#round;
     if (round === undefined) return;
     round.scope = scope;
+    round.parent = parent;
     round.waiting = [...preferred, ...round.waiting, ...this.#candidates.round(scope, parent)];
     if (!round.isDelayed) this.#dialNext();
   }
@@ -225,7 +248,7 @@ export class ParentSearch {
   #nextTarget(round: Round): Target | undefined {
     for (let target = round.waiting.shift(); target !== undefined; target = round.waiting.shift()) {
       const name = formatSeed(target.address);
-      if (round.tried.has(name)) continue;
+      if (round.tried.has(name) || (round.parent && sameHostPort(target.address, round.parent))) continue;
       if (round.tried.size >= MAX_DIALS) {
         this.#cut.inc();
         round.waiting = [];
@@ -234,7 +257,7 @@ export class ParentSearch {
       round.tried.add(name);
       return target;
     }
-    return undefined;
+    return round.deferred.shift();
   }
 
   #dialled(round: Round, target: Target, outcome: DialOutcome): void {
@@ -259,7 +282,7 @@ export class ParentSearch {
       fault: (fault) => this.#failed(link, fault === 'unsigned'),
       closed: (code) => this.#failed(link, code === CLOSE.policy),
     });
-    link.send(this.#hello());
+    link.send(this.#hello(link.target));
   }
 
   /** Keeps a link in reserve while the handshake with another candidate is in progress. */
@@ -283,7 +306,7 @@ export class ParentSearch {
     if (parentId === this.#self.id || extension?.instance === this.#self.instance) return this.#selfDialled(link);
     const { age } = this.#ports;
     if (extension !== undefined && !age.admitsFrom(parentId, extension.sentMs)) return this.#failed(link);
-    if (!this.#clusters.accepts(link.target, welcome)) {
+    if (!this.#clusters.accepts(link.target, welcome, !this.#listener.mayStay)) {
       this.#objections.add('another identity', link.target);
       return this.#failed(link);
     }
@@ -313,9 +336,17 @@ export class ParentSearch {
       round.tried.delete(formatSeed(target.address));
       round.waiting.push(target);
     }
+    if (reason === NO_MAJORITY && this.#listener.settlesFor(target)) this.#keepAsLastResort(round, target);
     const named = this.#candidates.setAlternatives(alternatives, round.scope);
     round.waiting.unshift(...named);
     this.#proceed(named);
+  }
+
+  #keepAsLastResort(round: Round, target: Target): void {
+    const name = formatSeed(target.address);
+    if (round.lastResorts.has(name)) return;
+    round.lastResorts.add(name);
+    round.deferred.push(target);
   }
 
   #selfDialled(link: UpstreamLink): void {
@@ -357,7 +388,7 @@ export class ParentSearch {
     return greeted;
   }
 
-  #hello(): HelloFrame {
+  #hello(target: Target): HelloFrame {
     const { id, enclave, cluster, address, incarnation, instance } = this.#self;
     const { clock } = this.#ports;
     return {
@@ -374,6 +405,7 @@ export class ParentSearch {
         clockMs: clock.wallMs(),
         ...(cluster !== undefined && { cluster }),
         ...(this.#isRedirected && { isRedirected: true }),
+        ...(!this.#round?.lastResorts.has(formatSeed(target.address)) && { needsMajority: true }),
       },
     };
   }

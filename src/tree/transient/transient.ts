@@ -30,6 +30,8 @@ export interface TransientStatus {
     /** True for repram-node, false for an older node. */
     readonly ours: boolean;
   };
+  /** True while the parent reports that it can't reach a majority of this node's enclave. */
+  readonly isParentCutOff: boolean;
   /** The most recent reason why a candidate rejected this node. Cleared on attachment. */
   readonly objection?: string;
   /** The number of addresses that this node could attach to. */
@@ -46,7 +48,9 @@ export type TransientChange =
       readonly cause: Departure;
       readonly durationMs: number;
     }
-  | { readonly kind: 'detached'; readonly parent: ParentInfo; readonly cause: Departure };
+  | { readonly kind: 'detached'; readonly parent: ParentInfo; readonly cause: Departure }
+  /** The parent has lost or regained its majority, so `isCutOff` has changed. */
+  | { readonly kind: 'majority' };
 
 const SWEEP_PERIOD_MS = 10_000;
 /** How often `settled` checks the outbox, in milliseconds. */
@@ -99,11 +103,21 @@ export class Transient implements Uplink, AttachmentListener {
     ports.metrics.gauge('repram_tree_attached', 'Whether this node is attached to a parent: 0 or 1.', () =>
       this.#attachment.parent === undefined ? 0 : 1,
     );
+    ports.metrics.gauge(
+      'repram_tree_parent_cut_off',
+      "Whether this node's parent is cut off from the majority: 0 or 1.",
+      () => Number(this.#attachment.isParentCutOff),
+    );
   }
 
   /** True once this node has become a transient. */
   get isUsed(): boolean {
     return this.#isUsed;
+  }
+
+  /** True while this node has no parent, or its parent reports that it can't reach a majority. */
+  get isCutOff(): boolean {
+    return this.#attachment.parent === undefined || this.#attachment.isParentCutOff;
   }
 
   get hasCapacity(): boolean {
@@ -126,6 +140,7 @@ export class Transient implements Uplink, AttachmentListener {
     return {
       state: this.#attachment.state,
       ...(parent && { parent }),
+      isParentCutOff: this.#attachment.isParentCutOff,
       ...(objection !== undefined && { objection }),
       candidates: this.#attachment.candidates,
       reattachments: this.#reattachments.status,
@@ -263,6 +278,10 @@ export class Transient implements Uplink, AttachmentListener {
     this.#emit({ kind: 'detached', parent: info, cause });
   }
 
+  majorityChanged(): void {
+    this.#emit({ kind: 'majority' });
+  }
+
   heard(parent: Parent, frame: Frame): void {
     // If this node's cluster clock is behind, the parent rejects its writes and sends the current time in a pong.
     if (frame.type === 'pong' && parent.info.isOurs)
@@ -320,9 +339,9 @@ export class Transient implements Uplink, AttachmentListener {
 const UNREACHED: UplinkRead = { kind: 'unreached', answered: 0, needed: 1 };
 
 /** Why a transient had to search for another parent. See `Departure`. */
-export type ReattachmentCause = LossCause | 'goodbye' | 'homeward';
+export type ReattachmentCause = LossCause | 'goodbye' | 'homeward' | 'minority';
 
-const CAUSES: readonly ReattachmentCause[] = ['closed', 'silent', 'unreadable', 'goodbye', 'homeward'];
+const CAUSES: readonly ReattachmentCause[] = ['closed', 'silent', 'unreadable', 'goodbye', 'homeward', 'minority'];
 
 const BUCKETS_S: readonly number[] = [0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
 
@@ -346,6 +365,7 @@ class Reattachments {
     unreadable: 0,
     goodbye: 0,
     homeward: 0,
+    minority: 0,
   };
   #last: ReattachmentStatus['last'];
 
@@ -364,6 +384,7 @@ class Reattachments {
       unreadable: seconds('unreadable'),
       goodbye: seconds('goodbye'),
       homeward: seconds('homeward'),
+      minority: seconds('minority'),
     };
   }
 

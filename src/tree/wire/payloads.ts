@@ -227,6 +227,7 @@ function extensionFields(extension: FrameExtension | undefined): Fields | undefi
       at: Math.floor(extension.sentMs),
       clock: extension.clockMs,
       redirected: extension.isRedirected,
+      majority: extension.needsMajority,
     }
   );
 }
@@ -240,6 +241,7 @@ function readExtension(fields: FieldReader): { readonly extension?: FrameExtensi
     sentMs: x.count('at', MAX_TIMESTAMP_MS),
     ...(x.has('clock') && { clockMs: x.count('clock', MAX_TIMESTAMP_MS) }),
     ...(x.flag('redirected') && { isRedirected: true as const }),
+    ...(x.flag('majority') && { needsMajority: true as const }),
   }));
   return extension === undefined ? {} : { extension };
 }
@@ -278,7 +280,8 @@ function reasonOf(text: string): string {
 
 function viewFields(view: ViewFrame): Fields {
   const members = view.members.slice(0, MAX_VIEW_MEMBERS).map((member) => candidateFields(member, 'plain'));
-  return { basis: view.replicas, members };
+  const lost = view.cutOffFrom?.slice(0, MAX_ALTERNATIVES).map((member) => candidateFields(member, 'plain'));
+  return { basis: view.replicas, members, x: lost && { cut_off_from: lost } };
 }
 
 function readView(payload: JsonObject): ViewFrame | undefined {
@@ -286,7 +289,15 @@ function readView(payload: JsonObject): ViewFrame | undefined {
     type: 'view',
     replicas: fields.count('basis', Number.MAX_SAFE_INTEGER),
     members: readEntries(fields.list('members'), MAX_VIEW_MEMBERS, (entry) => readCandidate(entry, 'plain')),
+    ...fields.optional('x', readCutOff),
   }));
+}
+
+function readCutOff(x: FieldReader): Pick<ViewFrame, 'cutOffFrom'> {
+  if (!x.has('cut_off_from')) return {};
+  return {
+    cutOffFrom: readEntries(x.list('cut_off_from'), MAX_ALTERNATIVES, (entry) => readCandidate(entry, 'plain')),
+  };
 }
 
 /**

@@ -28,6 +28,8 @@ export class TreeWatch implements WorldObserver {
   readonly #cast: Cast;
   /** Each process's sockets. Bounded by the number of processes in the run. */
   readonly #sockets = new WeakMap<SimNode, Sockets>();
+  /** The number of hellos that all nodes have sent. */
+  hellos = 0;
 
   constructor(cast: Cast) {
     this.#cast = cast;
@@ -38,6 +40,7 @@ export class TreeWatch implements WorldObserver {
     if (type !== 'hello' && type !== 'welcome') return;
     const sockets = this.#of(link);
     if (sockets === undefined) return;
+    if (type === 'hello') this.hellos++;
     if (type === 'hello') sockets.greeted = [...sockets.greeted.filter(isOpen), link];
     else sockets.children = [...sockets.children.filter(isOpen), link];
   }

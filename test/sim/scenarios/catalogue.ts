@@ -19,6 +19,7 @@ import { ACCUSATIONS, FAILED_PROBES } from './traps/suspicions.js';
 import { busyPeer, FULL_QUEUES, forwarding, fullOfWrites, idle, oneJoin } from './traps/traffic.js';
 import { FALSE_ACKS, unsigned, WRITERS } from './traps/writes.js';
 import { treeAbroad, treeCrowd, treeEarly, treeFaults, treeFull, treeLateCount, treeRough } from './tree.js';
+import { TREE_CUT_OFF } from './tree-cut-off.js';
 import { treeLosses } from './tree-losses.js';
 
 /** Traps: scenarios that each target one bug that random scenarios rarely trigger. */
@@ -81,7 +82,7 @@ const SCRIPTED: readonly Scenario[] = [
 ];
 
 /** Scenarios with attached nodes, which accept no inbound connections. */
-const TREE: readonly Scenario[] = [treeLosses, treeCrowd, treeFaults, treeRough, treeAbroad];
+const TREE: readonly Scenario[] = [treeLosses, treeCrowd, treeFaults, treeRough, treeAbroad, ...TREE_CUT_OFF];
 
 /** Randomized scenarios, which differ for every seed. */
 export const DRAWN: readonly Scenario[] = [mixed, rough, rootLists, healing, moves, ...CLAIMS, histories];
@@ -137,6 +138,7 @@ const REGRESSIONS: readonly (CorpusRun & { readonly protects: string })[] = [
   { scenario: 'tree-rough', seed: 9058, protects: 'a goodbye that arrives after the successor has joined' },
   { scenario: 'healing', seed: 30445, protects: 'a manager about to step down for a manager that is leaving' },
   { scenario: 'moves', seed: 40658, protects: 'a migration target whose last sync partner leaves during catch-up' },
+  { scenario: 'tree-cut-off-2-3', seed: 23, protects: 'a minority that is slow to suspect the last member' },
   { scenario: 'tree-losses', seed: 1655454665, protects: 'values that a transient overwrote while it was detached' },
 ];
 

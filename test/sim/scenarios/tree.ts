@@ -17,6 +17,8 @@ export const TREE_CHECKS = {
   alone: 'a transient without a parent returns 202',
   flaps: 'no transient flaps between parents',
   shares: 'children spread evenly over the surviving parents',
+  majority: 'a transient leaves a parent that is cut off from the majority',
+  admits: 'a transient reports whether it is cut off',
   home: 'a transient attaches to its own enclave if it can',
 } as const;
 

@@ -34,7 +34,7 @@ describe('Attachment, when the parent is lost', () => {
       { kind: 'attached', cause, parent: { id: 'b' }, durationMs: 0 },
     ]);
     expect(bench.transient.status.reattachments).toEqual({
-      counts: { closed: 0, silent: 0, unreadable: 0, goodbye: 0, homeward: 0, [cause]: 1 },
+      counts: { closed: 0, silent: 0, unreadable: 0, goodbye: 0, homeward: 0, minority: 0, [cause]: 1 },
       last: { cause, durationMs: 0, atMs: bench.clock.nowMs() },
     });
     expect(bench.metrics.observations('repram_tree_reattach_seconds', { cause })).toEqual([0]);

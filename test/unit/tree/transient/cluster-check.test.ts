@@ -66,6 +66,13 @@ describe('after a round that found no other parent', () => {
     expect(check.accepts(target, frame)).toBe(isAccepted);
   });
 
+  it('a transient that can keep its parent still rejects another cluster', () => {
+    const check = checkOf('c1');
+    check.accepts(SEED, welcome('c2', 'seed'));
+    check.roundFailed();
+    expect(check.accepts(SEED, welcome('c2', 'seed'), false)).toBe(false);
+  });
+
   it.each<[string, (check: ClusterCheck) => unknown, string]>([
     ['the seed has changed clusters again', () => undefined, 'c3'],
     ['that cluster was absent in the previous round', (check) => check.roundFailed(), 'c2'],

@@ -41,7 +41,13 @@ describe('ParentSearch', () => {
         address: 'child.test',
         httpPort: 8080,
         inbound: false,
-        extension: { incarnation: 1000, instance: 'aaaa', sentMs: bench.clock.nowMs(), clockMs: bench.clock.nowMs() },
+        extension: {
+          needsMajority: true,
+          incarnation: 1000,
+          instance: 'aaaa',
+          sentMs: bench.clock.nowMs(),
+          clockMs: bench.clock.nowMs(),
+        },
       },
     ]);
     expect(bench.transient.status).toMatchObject({
