@@ -58,3 +58,19 @@ it('a transient reports that its parent is cut off, and moves as soon as it can 
   expect(await world.runUntil(() => others.every((node) => node.get(write.key) !== undefined), 15_000)).toBe(true);
   expect([child.core.tree.isCutOff, parent.core.tree.isCutOff]).toEqual([false, true]);
 });
+
+it('a transient does not flap between its own enclave, which has no majority, and another enclave', async () => {
+  const world = new World(3);
+  const oracle = watch(world);
+  const cluster = new Cluster(world);
+  const [abroad, home, lost] = [...cluster.add(1, 'other'), ...cluster.add(2)];
+  await running(cluster, 0);
+  if (!abroad || !home || !lost) throw new Error('no seats');
+  await world.run(5000);
+  world.network.partition([[cluster.machine(lost)], [cluster.machine(home), cluster.machine(abroad)]]);
+  const child = world.startNode({ seeds: [abroad.address], config: { inbound: 'false' } });
+  world.network.partition([[cluster.machine(lost)], [child.machine]]);
+  await world.run(60_000);
+  expect([oracle.tree.parentOf(child)?.id, child.core.tree.isCutOff]).toEqual([home.id, true]);
+  expect(oracle.tree.welcomes(child)).toBeLessThanOrEqual(2);
+});

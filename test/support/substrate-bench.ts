@@ -47,7 +47,7 @@ export class FakeCluster {
         Number(enclave === SELF.enclave) + this.members.filter((member) => member.enclave === enclave).length,
       majorityIn: () => 'held',
     } satisfies Calls<'members', 'get' | 'live' | 'replicaCount' | 'majorityIn'>,
-    belonging: { isSettled: true } satisfies Calls<'belonging', 'isSettled'>,
+    belonging: { doubt: undefined } satisfies Calls<'belonging', 'doubt'>,
     capacities: {
       of: (id) => (this.members.some((member) => member.id === id) ? this.capacities.get(id) : undefined),
     } satisfies Calls<'capacities', 'of'>,

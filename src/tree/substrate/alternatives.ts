@@ -12,9 +12,9 @@ export function memberCandidates({ members, capacities }: Gossip): readonly Cand
   return members.live().map((member) => candidateOf(memberInfo(member), capacities.of(member.id)));
 }
 
-/** A node that is still looking for its cluster, such as after a restart behind a partition, has no majority. */
+/** A node that can't find its cluster, such as after a restart behind a partition, has no majority. */
 export function majorityFor({ members, belonging }: Gossip, enclave: string): Majority {
-  return belonging.isSettled ? members.majorityIn(enclave) : 'lost';
+  return belonging.doubt === undefined ? members.majorityIn(enclave) : 'lost';
 }
 
 /** Picks replicas that this node can't reach. If it is cut off, that is where a child may find the majority. */

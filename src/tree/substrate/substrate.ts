@@ -118,7 +118,7 @@ export class Substrate implements ChildListener {
     this.#view.memberChanged(event);
   }
 
-  /** Called when this node has found its cluster. Until then, its children consider it cut off. */
+  /** Called when this node has found its cluster. Until then, its children may consider it cut off. */
   settled(): void {
     this.#view.checkMajority();
   }

@@ -124,9 +124,9 @@ export class Attachment implements ParentListener, SearchListener {
     return this.#departure !== undefined && isOptional(this.#departure.cause);
   }
 
-  /** Moving between two nodes that are both cut off gains nothing, unless the move leads into this node's enclave. */
+  /** A move to a node without a majority gains nothing, unless it leads back to this node's enclave. */
   settlesFor({ enclave }: Target): boolean {
-    return !this.mayStay || (this.#isParentCutOff && this.#isAbroad && enclave === this.#self.enclave);
+    return !this.mayStay || (this.#isAbroad && enclave === this.#self.enclave);
   }
 
   /** The members that the parent has reported. */

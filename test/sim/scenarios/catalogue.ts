@@ -138,6 +138,7 @@ const REGRESSIONS: readonly (CorpusRun & { readonly protects: string })[] = [
   { scenario: 'tree-rough', seed: 9058, protects: 'a goodbye that arrives after the successor has joined' },
   { scenario: 'healing', seed: 30445, protects: 'a manager about to step down for a manager that is leaving' },
   { scenario: 'moves', seed: 40658, protects: 'a migration target whose last sync partner leaves during catch-up' },
+  { scenario: 'tree-rough', seed: 18, protects: 'the return to an enclave that has no majority' },
   { scenario: 'tree-cut-off-2-3', seed: 23, protects: 'a minority that is slow to suspect the last member' },
   { scenario: 'tree-losses', seed: 1655454665, protects: 'values that a transient overwrote while it was detached' },
 ];

@@ -79,17 +79,6 @@ describe('a transient whose parent is cut off', () => {
     await bench.clock.run(5000);
     expect(bench.parentId).toBe('b');
   });
-
-  it('uses another enclave that reaches the majority, and returns only when its old parent does too', async () => {
-    const far = bench.at('far', { enclave: 'other', members: [candidate('a')] });
-    a.members = [candidate('far', { enclave: 'other' })];
-    report([candidate('b')]);
-    await bench.clock.run(60_000);
-    expect([bench.parentId, far.links.length]).toEqual(['far', 1]);
-    a.cutOffFrom = undefined;
-    await bench.clock.run(MINORITY_CAP_MS);
-    expect(bench.parentId).toBe('a');
-  });
 });
 
 describe('a new transient', () => {
@@ -109,14 +98,15 @@ describe('a new transient', () => {
     expect([bench.parentId, bench.transient.isCutOff]).toEqual(['a', true]);
   });
 
-  it('moves to its own enclave if no node anywhere has a majority', async () => {
+  it('moves to its own enclave even if that has no majority', async () => {
     const bench = new TransientBench(['far']);
-    const far = bench.at('far', { enclave: 'other', cutOffFrom: [] });
+    const far = bench.at('far', { enclave: 'other' });
     await bench.start();
-    bench.at('a', { cutOffFrom: [], members: [candidate('far', { enclave: 'other' })] });
+    bench.at('a', { cutOffFrom: [] });
     far.view(3, [candidate('a')]);
+    far.reach = 'refused';
     await bench.clock.run(60_000);
-    expect([bench.parentId, bench.transient.status.reattachments.counts.minority]).toEqual(['a', 1]);
+    expect([bench.parentId, bench.transient.status.reattachments.counts.homeward]).toEqual(['a', 1]);
   });
 
   it.each([true, false])('stays with a parent that cannot report its state (repram-node: %s)', async (isOurs) => {
