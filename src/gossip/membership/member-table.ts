@@ -6,6 +6,7 @@ import { isForeign, type Self } from '../self.js';
 import type { NodeInfo, Tombstone } from '../wire/message.js';
 import { isDialable } from '../wire/node-info.js';
 import { FlapDamping, type JoinGate, OtherClusters } from './kept-out.js';
+import { type Headcount, headcounts, type Majority, majorityOf } from './majority.js';
 import {
   countsForQuorum,
   isGone,
@@ -72,6 +73,8 @@ export class MemberTable {
   readonly #self: Self;
   readonly #identity: Identity;
   readonly #members = new Map<string, MutableMember>();
+  /** Ids of the suspects that are overdue. An id is deleted when its member stops being a suspect. */
+  readonly #overdue = new Set<string>();
   readonly #events: EventQueue<MemberEvent>;
   readonly #metrics: MemberMetrics;
   readonly #damping: FlapDamping;
@@ -79,6 +82,7 @@ export class MemberTable {
   #dead: readonly Member[] | undefined;
   #enclavePeers: readonly Member[] | undefined;
   #liveOthers: number | undefined;
+  #headcounts: ReadonlyMap<string, Headcount> | undefined;
   #verified: ReadonlyMap<string, number> | undefined;
   /**
    * Set when the table had no room for a node reported by a peer. Avoids searching for room again until the table
@@ -151,9 +155,14 @@ export class MemberTable {
     return this.#liveOthers + this.ownCopies;
   }
 
-  /** True if at most half of the enclave's replicas are live. The others may be running behind a partition. */
+  majorityIn(enclave: string): Majority {
+    this.#headcounts ??= headcounts(this.#members.values(), this.#overdue);
+    return majorityOf(enclave === this.#self.enclave ? this.ownCopies : 0, this.#headcounts.get(enclave));
+  }
+
+  /** True if this node reaches at most half of its enclave's replicas, counting itself. */
   get isMinority(): boolean {
-    return this.replicaCount() > 1 && 2 * this.liveReplicas <= this.replicaCount();
+    return this.majorityIn(this.#self.enclave) === 'lost';
   }
 
   /** 1 if this node's own copy counts towards a quorum, or 0 while the node is a learner (see `countsForQuorum`). */
@@ -277,6 +286,15 @@ export class MemberTable {
   accuse(id: string): MemberEventKind | undefined {
     const member = this.#members.get(id);
     return member && this.#apply(member, accused(member));
+  }
+
+  /** Stops counting a suspect towards a majority until the suspicion is cleared. */
+  markOverdue(id: string): void {
+    const member = this.#members.get(id);
+    if (member?.state !== 'suspect' || !member.verified || this.#overdue.has(id)) return;
+    this.#overdue.add(id);
+    this.#headcounts = undefined;
+    this.#emit({ kind: 'overdue', member });
   }
 
   /** Marks a suspect as dead. The evidence must include a failed probe by this node. */
@@ -411,6 +429,7 @@ export class MemberTable {
     const [wasVoter, hasSpread] = [countsForQuorum(member), spreads(member)];
     Object.assign(member, fields);
     if (entersState) member.sinceMs = this.#clock.monotonicMs();
+    if (entersState) this.#overdue.delete(member.id);
     if (wasGone && !isGone(member)) member.memberSinceMs = member.sinceMs;
     // Every message updates a member, so invalidate the cached lists only if a field they depend on has changed.
     const isOfOtherKind = countsForQuorum(member) !== wasVoter || spreads(member) !== hasSpread;
@@ -426,6 +445,7 @@ export class MemberTable {
     this.#dead = undefined;
     this.#enclavePeers = undefined;
     this.#liveOthers = undefined;
+    this.#headcounts = undefined;
     this.#verified = undefined;
     this.#isCrowded = false;
   }
