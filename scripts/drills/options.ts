@@ -111,6 +111,7 @@ const DEFAULTS = {
   'reattach-term': { runs: '50', rate: '200' },
   'reattach-kill': { runs: '50', rate: '200' },
   'reattach-silent': { runs: '20', rate: '200' },
+  'reattach-cut-off': { runs: '20', rate: '200' },
   'reattach-all': { runs: '20', rate: '200' },
   'reattach-many': { runs: '5', children: '300' },
   'omega-start': { runs: '10' },
@@ -292,13 +293,14 @@ Drills, with their options and defaults
       Targets: no value is lost; a correct change reaches all nodes; a wrong change stops at the first node,
       which reports why.
   reattach-term, reattach-kill [--runs ${DEFAULTS['reattach-kill'].runs}] [--rate ${DEFAULTS['reattach-kill'].rate}]
-  reattach-silent, reattach-all [--runs ${DEFAULTS['reattach-all'].runs}] [--rate ${DEFAULTS['reattach-all'].rate}]
+  reattach-silent, reattach-cut-off, reattach-all [--runs ${DEFAULTS['reattach-all'].runs}] [--rate ${DEFAULTS['reattach-all'].rate}]
       A transient loses its parent, one of three substrates. The transient receives --rate writes per second, and
       the substrates together receive as many.
       Targets: no acknowledged write is lost; caught up within 2 s of reattaching; and reattached within:
         term     250 ms at p99, after SIGTERM
         kill     300 ms at p99, after SIGKILL
         silent   12 s, after all packets between the transient and its parent are dropped
+        cut-off  15 s, after all packets between the parent and the other substrates are dropped
         all      2 s of the first substrate's restart, after all substrates are killed
   reattach-many [--runs ${DEFAULTS['reattach-many'].runs}] [--children ${DEFAULTS['reattach-many'].children}]
       Attach many transients to three substrates, then kill one substrate with SIGKILL.
@@ -358,8 +360,9 @@ Options
   --json FILE             Also write every sample as JSON (schema ${REPORT_SCHEMA})
   -h, --help              Show this help
 
-drop, halves, reattach-silent, omega-tick and omega-eviction put each node in its own network namespace. So do tasks,
-history and one row of changes, if possible. This needs Linux, unshare and nsenter (package util-linux), ip (iproute2),
+drop, halves, reattach-silent, reattach-cut-off, omega-tick and omega-eviction put each node in its own network
+namespace. So do tasks, history and one row of changes, if possible.
+This needs Linux, unshare and nsenter (package util-linux), ip (iproute2),
 nft (nftables), and either root or permission to create user namespaces. The namespaces disappear when the drill exits,
 for any reason. Nothing is left on the machine, and its own network is not touched.
 

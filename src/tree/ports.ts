@@ -62,7 +62,13 @@ export interface ChildLink extends Link {
  */
 export type DialOutcome =
   | { readonly kind: 'open'; readonly link: Link }
-  | { readonly kind: 'refused' | 'timeout' | 'rejected' | 'tls' | 'aborted' };
+  | {
+      readonly kind: 'refused' | 'timeout' | 'rejected' | 'tls' | 'aborted';
+      /** Set if the response suggests that the `Upgrade` header didn't reach the node. */
+      readonly isUpgradeLost?: boolean;
+      /** Why the forward proxy was of no use either. The dialer has already logged it. */
+      readonly proxyFault?: string;
+    };
 
 /** Opens links to substrates, offering CBOR and falling back to JSON. `dial` never rejects. */
 export interface LinkDialer {

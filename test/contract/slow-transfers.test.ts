@@ -8,7 +8,7 @@ import { encodeMessage } from '../../src/gossip/wire/message-codec.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { openMux } from '../../src/node/transport/mux-client.js';
 import { PeerConnections } from '../../src/node/transport/peer-connections.js';
-import type { PeerRequest } from '../../src/node/transport/peer-link.js';
+import { LANE_CONNECTIONS, type PeerRequest } from '../../src/node/transport/peer-link.js';
 import { MESSAGE_PATH, MUX_PATH, REPLICA_PATH } from '../../src/node/wire/paths.js';
 import {
   decodeValueHeader,
@@ -70,6 +70,14 @@ describe('a request that follows progress', () => {
     for (let i = 0; i < 3; i++) await afterProgress(() => res.write('x'), NO_PROGRESS_MS - 1);
     res.end();
     expect(await result).toMatchObject({ answer: { status: 200, body: Buffer.from('xxx') } });
+  });
+
+  it('reports an overflow, not a timeout, for a repair request that never left the queue', async () => {
+    const repair: PeerRequest = { ...POST, lane: 'replica' };
+    for (let i = 0; i < LANE_CONNECTIONS.replica; i++) void connections.post({ ...repair, timeoutMs: 2 * TIMEOUT_MS });
+    const queued = connections.post(repair);
+    vi.advanceTimersByTime(TIMEOUT_MS);
+    expect(await queued).toEqual({ failure: { kind: 'overflow' } });
   });
 
   it('times out when the progress stops', async () => {

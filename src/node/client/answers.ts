@@ -322,6 +322,7 @@ export const nodeStatus: z.ZodType<NodeStatus> = z.looseObject({
   room: whole.optional().describe('Number of additional nodes that can attach.'),
   attachment: z.string().optional(),
   parent: eventParent.nullish().describe('The node that this one is attached to.'),
+  parent_cut_off: z.boolean().optional().describe('True while the parent cannot reach a majority of the enclave.'),
   reattachments: z.record(z.string(), z.unknown()).optional(),
   writes_waiting: whole
     .optional()

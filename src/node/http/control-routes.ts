@@ -200,12 +200,13 @@ function parentCandidates({ transient }: TreeManager): object[] {
 /** This node's position in the tree, for `/v1/status`. */
 export function treeStatus({ role, substrate, transient }: TreeManager): Readonly<Record<string, unknown>> {
   if (role === 'substrate') return { role, children: substrate.children.length, room: substrate.capacity };
-  const { state, parent, reattachments, outbox } = transient.status;
+  const { state, parent, isParentCutOff, reattachments, outbox } = transient.status;
   const { counts, last } = reattachments;
   return {
     role,
     attachment: state,
     parent: parentJson(parent),
+    ...(isParentCutOff && { parent_cut_off: true }),
     reattachments: { ...counts, ...(last && { last: lastOf(last) }) },
     writes_waiting: outbox.writes,
   };

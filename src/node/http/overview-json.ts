@@ -45,6 +45,8 @@ export interface Overview {
   readonly role: 'substrate' | 'transient';
   /** The node that this one is attached to. */
   readonly parent: string | null;
+  /** Present while the parent can't reach a majority of the enclave. */
+  readonly parent_cut_off?: true;
   readonly uptime_ms: number;
   readonly memory_bytes: number;
   readonly storage: { readonly keys: number; readonly bytes: number; readonly max_bytes: number | null };

@@ -51,6 +51,7 @@ export class ClusterOverview {
       enclave: self.enclave,
       role,
       parent: role === 'transient' ? (transient.status.parent?.id ?? null) : null,
+      ...(role === 'transient' && transient.status.isParentCutOff && { parent_cut_off: true }),
       uptime_ms: Math.round(core.clock.monotonicMs() - this.#startedMs),
       memory_bytes: process.memoryUsage.rss(),
       storage: storageOf(core.store),

@@ -188,13 +188,14 @@ class Exchange {
   readonly #signal: AbortSignal | undefined;
   readonly #abort = (): void => this.giveUp({ kind: 'aborted' });
   readonly #followsProgress: boolean;
+  readonly #isRepair: boolean;
   #done = false;
   #chunks: Buffer[] = [];
   #received = 0;
 
   constructor(
     opened: ClientRequest,
-    { body, timeoutMs, signal, patience, followsProgress = false, asksFirst }: PeerRequest,
+    { body, timeoutMs, signal, patience, lane, followsProgress = false, asksFirst }: PeerRequest,
     keepBytes: number,
     owner: ExchangeOwner,
   ) {
@@ -206,6 +207,7 @@ class Exchange {
     if (patience !== undefined)
       opened.once('socket', (socket) => socket.once('connect', () => this.#wasTaken(patience)));
     this.#followsProgress = followsProgress;
+    this.#isRepair = lane === 'replica';
     if (followsProgress) this.#follow(timeoutMs);
     this.#signal = signal;
     signal?.addEventListener('abort', this.#abort);
@@ -253,8 +255,8 @@ class Exchange {
    */
   #late(timeoutMs: number): void {
     const opened = this.#request;
-    // A transfer that never left the queue says nothing about the path. Earlier transfers are using the connections.
-    if (this.#followsProgress && opened.socket === null) return this.giveUp({ kind: 'overflow' });
+    // A repair request that never left the queue says nothing about the path: earlier transfers hold the connections.
+    if (this.#isRepair && opened.socket === null) return this.giveUp({ kind: 'overflow' });
     const leftMs = HANDSHAKE_TIMEOUT_MS - timeoutMs;
     if (!opened.shouldKeepAlive || leftMs <= 0 || !this.#owner.isShakingHands())
       return this.giveUp({ kind: 'timeout' });

@@ -1,4 +1,4 @@
-import { MORE_ROOM_ELSEWHERE } from '../frame.js';
+import { MORE_ROOM_ELSEWHERE, NO_MAJORITY } from '../frame.js';
 import { CLOSE, type CloseCode } from '../ports.js';
 
 /**
@@ -22,6 +22,7 @@ export type ChildState = (typeof CHILD_STATES)[number];
  * - `foreign`: the child belongs to another cluster.
  * - `at-capacity`: this node has no capacity left.
  * - `elsewhere`: another member has much more capacity.
+ * - `no-majority`: the child asked for a majority, and this node can't be sure that it has one.
  * - `draining`: this node is shutting down.
  * - `outdated`: the hello is too old.
  */
@@ -32,6 +33,7 @@ export type Verdict =
   | 'foreign'
   | 'at-capacity'
   | 'elsewhere'
+  | 'no-majority'
   | 'draining'
   | 'outdated';
 
@@ -78,6 +80,7 @@ export type GoodbyeReason =
   | 'of another cluster'
   | 'at capacity'
   | typeof MORE_ROOM_ELSEWHERE
+  | typeof NO_MAJORITY
   | 'shutdown'
   | 'too slow'
   | 'too many frames';
@@ -114,6 +117,7 @@ const WAITING: Row = {
   foreign: refused('of another cluster', CLOSE.policy),
   'at-capacity': refused('at capacity', CLOSE.normal),
   elsewhere: refused(MORE_ROOM_ELSEWHERE, CLOSE.normal),
+  'no-majority': refused(NO_MAJORITY, CLOSE.normal),
   draining: refused('shutdown', CLOSE.normal),
   outdated: VIOLATION,
   work: VIOLATION,

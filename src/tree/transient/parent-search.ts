@@ -33,6 +33,12 @@ const OBJECTIONS = {
     means:
       'a candidate parent rejected the WebSocket connection; it may be an attached node, too busy, or not a REPRAM node',
   },
+  'no upgrade': {
+    level: 'warn',
+    means:
+      'a candidate parent answered the WebSocket request as plain HTTP; the likely cause is a proxy that strips the Upgrade header, or else a server without WebSockets',
+  },
+  proxy: { level: 'debug', means: 'a candidate parent is unreachable, both directly and through the proxy' },
   TLS: {
     level: 'warn',
     means:
@@ -55,23 +61,23 @@ class Objections {
   readonly #log: Log;
   /** The reasons that have already been logged. Bounded by `OBJECTIONS`. */
   readonly #logged = new Set<Objection>();
-  #latest: Objection | undefined;
+  #latest: string | undefined;
 
   constructor(log: Log) {
     this.#log = log;
   }
 
   get latest(): string | undefined {
-    return this.#latest && OBJECTIONS[this.#latest].means;
+    return this.#latest;
   }
 
   /** @param reason arbitrary text if it comes from a goodbye. Unknown reasons are ignored. */
-  add(reason: string, { address }: Target): void {
+  add(reason: string, { address }: Target, detail?: string): void {
     if (!isObjection(reason)) return;
-    this.#latest = reason;
+    const { level, means } = OBJECTIONS[reason];
+    this.#latest = detail === undefined ? means : `${means}: ${detail}`;
     if (this.#logged.has(reason)) return;
     this.#logged.add(reason);
-    const { level, means } = OBJECTIONS[reason];
     this.#log[level](means, { host: address.host, port: address.port });
   }
 
@@ -266,7 +272,9 @@ export class ParentSearch {
       if (outcome.kind === 'open') outcome.link.terminate();
       return;
     }
-    if (outcome.kind === 'rejected') this.#objections.add('no WebSocket', target);
+    if (outcome.kind === 'rejected')
+      this.#objections.add(outcome.isUpgradeLost ? 'no upgrade' : 'no WebSocket', target);
+    if (outcome.kind === 'refused' && outcome.proxyFault) this.#objections.add('proxy', target, outcome.proxyFault);
     if (outcome.kind === 'tls') this.#objections.add('TLS', target);
     if (outcome.kind !== 'open') return this.#dialNext();
     const link = new UpstreamLink(outcome.link, this.#ports.codecs[outcome.link.codec], target);

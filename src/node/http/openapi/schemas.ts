@@ -56,6 +56,10 @@ const overview: z.ZodType<Overview> = z.object({
     .describe('Other clusters that this node has seen recently.'),
   role: z.enum(['substrate', 'transient']),
   parent: z.string().nullable().describe('The node that this one is attached to.'),
+  parent_cut_off: z
+    .literal(true)
+    .exactOptional()
+    .describe('Present while the parent cannot reach a majority of the enclave.'),
   uptime_ms: whole,
   memory_bytes: whole,
   storage: answers.storage,

@@ -42,7 +42,7 @@ describe('tree status', () => {
     const first = world.parentAnswers('parent');
     world.tree.becomeTransient();
     await world.bench.clock.run(2000);
-    const counts = { closed: 0, silent: 0, unreadable: 0, goodbye: 0, homeward: 0 };
+    const counts = { closed: 0, silent: 0, unreadable: 0, goodbye: 0, homeward: 0, minority: 0 };
     expect(treeStatus(world.tree)).toEqual({
       role: 'transient',
       attachment: 'attached',

@@ -45,6 +45,7 @@ const EXPECTED: Readonly<Record<ChildEvent, readonly [string, string, string, st
   foreign: ['refuse of another cluster 1008, → closed', '–', '–', '–', '–'],
   'at-capacity': ['refuse at capacity 1000, → closed', '–', '–', '–', '–'],
   elsewhere: ['refuse more room elsewhere 1000, → closed', '–', '–', '–', '–'],
+  'no-majority': ['refuse no majority 1000, → closed', '–', '–', '–', '–'],
   draining: ['refuse shutdown 1000, → closed', '–', '–', '–', '–'],
   outdated: [BAD, '–', '–', '–', '–'],
   'hello-again': ['–', BAD, BAD, '–', '–'],
@@ -75,7 +76,7 @@ describe('childTransition', () => {
 
   it('is tested for every event', () => {
     expect([...CHILD_EVENTS].sort()).toEqual(Object.keys(EXPECTED).sort());
-    expect(cells).toHaveLength(5 * 23);
+    expect(cells).toHaveLength(5 * 24);
   });
 
   it('closes the socket only as the last action, and then enters the closed state', () => {

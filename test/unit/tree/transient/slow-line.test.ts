@@ -94,7 +94,7 @@ describe('an attached node whose path drops large packets', () => {
     const answer = replica.answer.bind(replica);
     replica.answer = (question) => {
       // Each link fails right after it has delivered one value.
-      if (question.op === 'fetch') a.replica = undefined;
+      if (question.op === 'fetch' || question.op === 'pull') a.replica = undefined;
       return answer(question);
     };
     await bench.start();
