@@ -1041,9 +1041,14 @@ class _Watch:
         Notes the keys that predate the watch, so that `_catch_up` can tell if one is gone. It notes no versions,
         because the listing may include writes that the stream has yet to report.
         """
-        items = _list_keys(self._nodes, self._prefix, self._limits, [url], details="true")
+        # If the node stalls now, the failover that follows needs this listing, so any node may provide it.
+        urls = list(dict.fromkeys((url, *self._nodes.urls)))
+        items = _list_keys(self._nodes, self._prefix, self._limits, urls, details="true")
         try:
             for item in islice(items, _MAX_FIRST_KEYS):
+                # Older nodes list only names.
+                if isinstance(item, str):
+                    return
                 self._known[item["key"]] = (None, _now() + item["remaining_ttl"])
         except ClientError:
             # The stream works without the listing.

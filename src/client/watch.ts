@@ -1,5 +1,5 @@
 import { dataPath, isSendable } from './arguments.js';
-import { Busy, ClientError, isPassing, Refused, refusalOf } from './errors.js';
+import { Busy, ClientError, isPassing, Refused, refusalOf, unreachable } from './errors.js';
 import { askInfo, infoOf, listKeys } from './keys.js';
 import type { Nodes } from './nodes.js';
 import { eventIn, streamEvents, type WatchEvent } from './stream.js';
@@ -114,7 +114,7 @@ export class Watch {
     } catch (error) {
       if (!isMissing(error)) throw error;
       // Older nodes have no `/v1/watch`, so poll their keys instead.
-      yield* this.#catchUp(url);
+      yield* this.#catchUp(url, false);
       this.#hasAnswer = true;
     }
     return undefined;
@@ -133,7 +133,7 @@ export class Watch {
   async *#report(url: string, event: WatchEvent, isBehind: boolean): AsyncGenerator<Change, undefined, undefined> {
     if (!this.#hasAnswer && !isBehind) await this.#noteExisting(url);
     this.#hasAnswer = true;
-    if (event.kind === 'gap' || (event.kind === 'hello' && isBehind)) yield* this.#catchUp(url);
+    if (event.kind === 'gap' || (event.kind === 'hello' && isBehind)) yield* this.#catchUp(url, true);
     if (event.kind === 'written') yield* this.#written(infoOf(event));
     if (event.kind === 'expired' || event.kind === 'deleted') yield this.#gone(event.kind, event.key);
     this.#last = { url, id: event.id };
@@ -144,12 +144,10 @@ export class Watch {
    * the listing may include writes that the stream has yet to report.
    */
   async #noteExisting(url: string): Promise<void> {
+    // If the node stalls now, the failover that follows needs this listing, so any node may provide it.
+    const urls = [...new Set([url, ...this.#nodes.urls])];
     try {
-      for await (const item of listKeys(
-        this.#nodes,
-        { prefix: this.#prefix, signal: this.#signal, urls: [url] },
-        true,
-      )) {
+      for await (const item of listKeys(this.#nodes, { prefix: this.#prefix, signal: this.#signal, urls }, true)) {
         if (typeof item === 'string') return;
         this.#known.set(item.key, { endMs: performance.now() + item.remaining_ttl * 1000 });
         if (this.#known.size >= MAX_FIRST_KEYS) return;
@@ -161,7 +159,7 @@ export class Watch {
   }
 
   /** Lists the node's keys and reports how they differ from `#known`. */
-  async *#catchUp(url: string): AsyncGenerator<Change, void, undefined> {
+  async *#catchUp(url: string, hasQuorumReads: boolean): AsyncGenerator<Change, void, undefined> {
     const query = { prefix: this.#prefix, signal: this.#signal, urls: [url] };
     const listed = new Set<string>();
     const looks = new Set([...this.#known.keys()].slice(0, LOOKS_A_ROUND));
@@ -171,12 +169,27 @@ export class Watch {
       if (typeof item === 'string' && this.#canBeLater(key, looks)) continue;
       yield* this.#written(await askInfo(this.#nodes, item, query));
     }
+    yield* this.#reportMissing(url, listed, hasQuorumReads);
+  }
+
+  /** Reports the known keys that the node didn't list, if they are really gone. */
+  async *#reportMissing(
+    url: string,
+    listed: ReadonlySet<string>,
+    hasQuorumReads: boolean,
+  ): AsyncGenerator<Change, void, undefined> {
     const missing = [...this.#known].filter(([key]) => !listed.has(key));
     // Report expired keys first, because they need no quorum.
     for (const [key, { endMs }] of missing) if (endMs <= performance.now()) yield this.#gone('expired', key);
-    for (const [key, { endMs }] of missing) {
-      if (!this.#known.has(key) || !(await this.#isGone(url, key))) continue;
-      yield this.#gone(endMs - ROUNDING_MS <= performance.now() ? 'expired' : 'deleted', key);
+    for (const [key, state] of missing.filter(([key]) => this.#known.has(key))) {
+      if (!hasQuorumReads) {
+        // An older node may only be behind, so wait for the expiry or another node. Move the key to the back, so that
+        // it doesn't use up a look in every round.
+        this.#known.delete(key);
+        this.#known.set(key, state);
+      } else if (await this.#isGone(url, key)) {
+        yield this.#gone(state.endMs - ROUNDING_MS <= performance.now() ? 'expired' : 'deleted', key);
+      }
     }
   }
 
@@ -268,7 +281,10 @@ async function* changesBySession(
 ): AsyncGenerator<WatchEvent, boolean, undefined> {
   let last = since;
   for (let isFirst = true; ; isFirst = false) {
-    const answer = await nodes.askChanges(url, `${last ?? ''}\n${prefix}`, signal);
+    const answer = await nodes.askChanges(url, `${last ?? ''}\n${prefix}`, signal).catch((error) => {
+      signal?.throwIfAborted();
+      throw unreachable(url, error);
+    });
     if (answer === undefined) return !isFirst;
     const { status, body, ttl } = answer;
     if (status !== 200) throw refusalOf(url, status, body, 1000 * ttl || Number.POSITIVE_INFINITY);

@@ -148,6 +148,22 @@ class CutOff(unittest.TestCase):
             change = next(connect([first, URLS[1]]).watch("py-gone/", timeout=10))
         self.assertEqual((change.kind, change.key), ("deleted", "py-gone/k"))
 
+    def test_watch_gets_its_first_listing_from_another_node(self):
+        listed = {"key": "k", "size": 1, "original_ttl": 600, "remaining_ttl": 500, "etag": '"1"'}
+        pages, hello = [[listed]], (200, {}, 'data: {"id": 1, "kind": "hello"}\n\n')
+
+        def failing(_, path):
+            return hello if path.startswith("/v1/watch") else (500, {}, "")
+
+        def working(_, path):
+            if path.startswith("/v1/keys"):
+                return 200, {}, json.dumps({"keys": pages.pop() if pages else []})
+            return hello if path.startswith("/v1/watch") else (404, {}, "")
+
+        with served(stand_in(failing)) as first, served(stand_in(working)) as second:
+            change = next(connect([first, second]).watch("", timeout=10))
+        self.assertEqual((change.kind, change.key), ("deleted", "k"))
+
 
 class Values(unittest.TestCase):
     def setUp(self):

@@ -5,11 +5,13 @@ import type { NodeConfig } from '../../src/node/config/node-config.js';
 import { defaultConfig } from '../../src/node/config/resolve.js';
 import { createHttpGet } from '../../src/node/omega/list-sources.js';
 import { systemClock } from '../../src/node/runtime/system-clock.js';
-import { ForwardProxy } from '../../src/node/transport/forward-proxy.js';
+import { DIRECT_FIRST_MS, ForwardProxy } from '../../src/node/transport/forward-proxy.js';
 import type { Environment } from '../../src/node/transport/proxy-variables.js';
+import { WsLinks } from '../../src/node/transport/tree-links.js';
+import { WsDialer } from '../../src/node/transport/tree-sockets.js';
 import { Certificates } from '../support/certificates.js';
 import { listening } from '../support/listening.js';
-import { RecordingLog } from '../support/ports.js';
+import { ReadableMetrics, RecordingLog } from '../support/ports.js';
 import { startTestNode } from './support/test-node.js';
 import { holds, put } from './support/tree-nodes.js';
 
@@ -17,12 +19,16 @@ import { holds, put } from './support/tree-nodes.js';
 vi.mock('node:dns/promises', async (importOriginal) => {
   const known: Record<string, string[]> = {
     'direct.test': ['127.0.0.1'],
+    'slow.test': ['127.0.0.1'],
     'member.test': ['192.0.2.1'],
     'metadata.test': ['192.0.2.1', '169.254.169.254'],
   };
-  const lookup = async (name: string) =>
-    known[name]?.map((address) => ({ address, family: 4 })) ??
-    Promise.reject(Object.assign(new Error(name), { code: 'ENOTFOUND' }));
+  const lookup = async (name: string) => {
+    // Slower than the head start and the proxy's own lookup together.
+    if (name === 'slow.test') await new Promise((resolve) => setTimeout(resolve, DIRECT_FIRST_MS + 800));
+    if (known[name] === undefined) throw Object.assign(new Error(name), { code: 'ENOTFOUND' });
+    return known[name].map((address) => ({ address, family: 4 }));
+  };
   return { ...(await importOriginal<object>()), lookup };
 });
 
@@ -40,16 +46,18 @@ async function serve(listener?: RequestListener) {
 }
 
 /** Records requests and answers with `status`. With 200, it tunnels to the requested port on loopback. */
-async function mockProxy(status: number | 'silent') {
+async function mockProxy(status: number | 'silent' | 'hangs up') {
   const asked: string[] = [];
   const { server, port } = await serve((req, res) => {
     asked.push(`GET ${req.url}`);
+    if (status === 'hangs up') return void req.socket.end();
     res.writeHead(req.headers['proxy-authorization'] === LOGIN ? Number(status) : 407).end('list');
   });
   server.on('connect', ({ url = '', headers }, socket) => {
     asked.push(url);
     const answer = headers['proxy-authorization'] === LOGIN ? status : 407;
     if (answer === 'silent') return;
+    if (answer === 'hangs up') return void socket.end();
     if (answer !== 200) return void socket.end(`HTTP/1.1 ${answer} No\r\nContent-Length: 2\r\n\r\nno`);
     socket.write('HTTP/1.1 200 OK\r\n\r\n');
     const target = connect(Number(url.split(':').at(-1)), '127.0.0.1').on('error', () => socket.destroy());
@@ -98,6 +106,14 @@ describe('a node behind a forward proxy', () => {
     expect(asked).toEqual([]);
   });
 
+  it('does not need the proxy just because local DNS is slow', async () => {
+    const [{ node: parent, log }, { env }] = [await start(), await mockProxy(200)];
+    const proxy = new ForwardProxy({ clock: systemClock, log }, env, () => true);
+    const dialer = new WsDialer(new WsLinks({ log, metrics: new ReadableMetrics() }), undefined, undefined, proxy);
+    const seed = { host: 'slow.test', port: parent.port };
+    expect(await dialer.needsProxy(seed, 10_000, new AbortController().signal)).toBe(false);
+  });
+
   it.each([
     [407, 'the proxy in HTTPS_PROXY wants a valid login (407)'],
     [403, 'the proxy in HTTPS_PROXY forbids the connection (403)'],
@@ -125,10 +141,10 @@ describe('TLS through a forward proxy', () => {
 
 describe('a tunnel', () => {
   /** Talks only to the mock proxy, which records the request and connects to nothing. */
-  async function ask(host: string, isSeed: boolean, status: 403 | 'silent' = 403, timeoutMs = 10_000) {
+  async function ask(host: string, isSeed: boolean, status: 403 | 'silent' = 403, timeoutMs = 10_000, ip?: string) {
     const { env, asked } = await mockProxy(status);
     const proxy = new ForwardProxy({ clock: systemClock, log: new RecordingLog() }, env, () => isSeed);
-    const to = { host, port: 80 };
+    const to = { host, port: 80, ...(ip && { ip }) };
     const setting = proxy.settingFor(to, false);
     return { asked, result: setting && (await proxy.tunnel(setting, to, timeoutMs, new AbortController().signal)) };
   }
@@ -147,6 +163,10 @@ describe('a tunnel', () => {
     });
   });
 
+  it("is requested for the chosen one of a seed's addresses", async () => {
+    expect((await ask('member.test', true, 403, 10_000, '192.0.2.2')).asked).toEqual(['192.0.2.2:80']);
+  });
+
   it('times out if the proxy is silent', async () => {
     expect((await ask('hidden.test', true, 'silent', 50)).result).toEqual({
       fault: expect.stringContaining('ETIMEDOUT'),
@@ -155,7 +175,7 @@ describe('a tunnel', () => {
 });
 
 describe('a root list behind a forward proxy', () => {
-  async function get(url: string, status: number) {
+  async function get(url: string, status: number | 'hangs up') {
     const [{ env, asked }, log] = [await mockProxy(status), new RecordingLog()];
     const answer = await createHttpGet(new ForwardProxy({ clock: systemClock, log }, env, () => false)).get(url, 100);
     return { answer, asked, logged: log.lines.map(({ message }) => message).join() };
@@ -167,6 +187,12 @@ describe('a root list behind a forward proxy', () => {
       asked: ['GET http://hidden.test/omega'],
       logged: '',
     });
+  });
+
+  it.each(['http', 'https'])('asks a proxy that hangs up only once for %s', async (scheme) => {
+    const { answer, asked, logged } = await get(`${scheme}://hidden.test/omega`, 'hangs up');
+    expect([answer.kind, asked.length]).toEqual(['failed', 1]);
+    expect(logged).toContain('the proxy in HTTPS_PROXY failed');
   });
 
   it.each(['http', 'https'])('explains a missing login for %s', async (scheme) => {

@@ -170,10 +170,12 @@ async function exchange(
     questions: [{ type, name }],
     additionals: [EDNS],
   });
+  // The decoder leaves out the trailing dot.
+  const asked = name.replace(/\.$/, '').toLowerCase();
   const responseIn = (bytes: Buffer): DecodedPacket | undefined => {
     try {
       const packet = decode(bytes);
-      const isOurs = packet.id === id && packet.questions?.[0]?.name.toLowerCase() === name.toLowerCase();
+      const isOurs = packet.id === id && packet.questions?.[0]?.name.toLowerCase() === asked;
       return isOurs && packet.flag_qr ? packet : undefined;
     } catch {
       return undefined;

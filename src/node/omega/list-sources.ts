@@ -52,7 +52,7 @@ export function createHttpGet(proxy?: ForwardProxy): HttpGet {
       const isTls = url.protocol === 'https:';
       const to = { host: url.hostname.replace(/^\[|\]$/g, ''), port: Number(url.port || (isTls ? 443 : 80)) };
       if (!mayDial(to.host)) return { kind: 'failed', reason: 'EACCES' };
-      const call = { url, to, maxBytes, timeout: AbortSignal.timeout(CALL_MS) };
+      const call = { url, to, maxBytes, timeout: AbortSignal.timeout(CALL_MS), endMs: performance.now() + CALL_MS };
       const setting = proxy?.settingFor(to, isTls);
       if (proxy === undefined || setting === undefined) return getDirectly(call);
       return withFallback(
@@ -75,6 +75,8 @@ interface Call {
   readonly to: HostPort;
   readonly maxBytes: number;
   readonly timeout: AbortSignal;
+  /** When `timeout` aborts, on the `performance.now()` clock. */
+  readonly endMs: number;
 }
 
 async function getDirectly(call: Call, lost?: AbortSignal): Promise<HttpGetAnswer> {
@@ -89,18 +91,30 @@ async function getThrough(
   call: Call,
   lost: AbortSignal,
 ): Promise<HttpGetAnswer> {
-  const route = await proxy.route(setting, call.to, true);
-  if (route === undefined || 'fault' in route) return { kind: 'failed', reason: 'EACCES' };
-  const { ProxyAgent } = await import('undici');
-  // Proxies rarely allow a tunnel to port 80, so an http: URL is fetched with an ordinary request.
-  const agent = new ProxyAgent({ uri: route.origin, headers: { ...route.headers }, proxyTunnel: false });
-  return getWith(agent, call, lost).catch((error) => {
+  const { buildConnector, Client, ProxyAgent } = await import('undici');
+  // Proxies rarely allow a tunnel to port 80, so an http: URL is fetched with an ordinary request. `ProxyAgent` doesn't
+  // get to open tunnels, because it reconnects in a tight loop if the proxy hangs up on CONNECT.
+  const way = await (call.url.protocol === 'https:'
+    ? proxy.tunnel(setting, call.to, Math.max(1, call.endMs - performance.now()), lost, true)
+    : proxy.route(setting, call.to, true));
+  if (way === undefined || 'fault' in way) return { kind: 'failed', reason: 'EACCES' };
+  const agent =
+    'socket' in way
+      ? new Client(call.url.origin, {
+          connect: (options, done) => buildConnector({})({ ...options, httpSocket: way.socket }, done),
+        })
+      : new ProxyAgent({ uri: way.origin, headers: { ...way.headers }, proxyTunnel: false });
+  try {
+    return await getWith(agent, call, lost);
+  } catch (error) {
     const reason = call.timeout.aborted ? 'ETIMEDOUT' : platformCode(error);
     // undici reports the proxy's status only in its message.
     const [, status] = /Proxy .*\((\d{3})\)/.exec(String(error)) ?? [];
     if (!lost.aborted) proxy.failed(setting, call.to, status === undefined ? reason : Number(status));
     return { kind: 'failed', reason };
-  });
+  } finally {
+    if ('socket' in way) way.socket.destroy();
+  }
 }
 
 /** Sends the request and destroys the agent. */

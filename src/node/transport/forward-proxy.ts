@@ -50,7 +50,8 @@ export class ForwardProxy {
 
   /**
    * Applies the guard against forbidden addresses. A proxy resolves names itself, out of the guard's sight. So only the
-   * operator's names are passed on, and a name from another node is replaced by an address that was checked here.
+   * operator's names are passed on, and a name from another node is replaced by an address that was checked here. If
+   * the target names one of its host's addresses, the proxy gets that address, because it might pick another.
    *
    * @returns `undefined` if the target is forbidden
    */
@@ -59,7 +60,7 @@ export class ForwardProxy {
     to: Seed,
     isOperators: boolean = this.#isSeed(to.host),
   ): Promise<Route | ProxyFault | undefined> {
-    const { host } = to;
+    const host = to.ip ?? to.host;
     if (server === undefined) {
       const expected = 'expected http://[user:password@]host:port or https://, with special characters percent-encoded';
       return this.#report('warn', `${variable} is malformed: ${expected}`, to);
@@ -82,6 +83,7 @@ export class ForwardProxy {
     to: Seed,
     timeoutMs: number,
     signal: AbortSignal,
+    isOperators?: boolean,
   ): Promise<{ readonly socket: Socket } | ProxyFault | undefined> {
     if (signal.aborted) return undefined;
     // The socket obeys its signal for life, so it gets one that can't abort after this call.
@@ -90,7 +92,7 @@ export class ForwardProxy {
     const timer = setTimeout(abort, timeoutMs).unref();
     signal.addEventListener('abort', abort);
     try {
-      const route = await this.route(setting, to);
+      const route = await this.route(setting, to, isOperators);
       if (route === undefined || 'fault' in route) return route;
       const { statusCode, socket } = await connect(route, to.port, opening.signal);
       if (statusCode >= 200 && statusCode < 300) {

@@ -77,6 +77,10 @@ interface Dialled {
   readonly isProxied?: boolean;
 }
 
+function isFinal({ outcome: { kind }, isNodesAnswer = false }: Dialled): boolean {
+  return kind === 'open' || kind === 'aborted' || isNodesAnswer;
+}
+
 /** Opens tree links over WebSocket: directly if possible, otherwise through the forward proxy. */
 export class WsDialer implements LinkDialer {
   readonly #links: WsLinks;
@@ -99,35 +103,43 @@ export class WsDialer implements LinkDialer {
     return this.#proxy?.settingFor(address, this.#tls !== undefined) !== undefined;
   }
 
-  /** Dials and hangs up. Returns true if the link opened through the proxy. */
+  /**
+   * Dials and hangs up. Returns true if the link opened only through the proxy. The direct attempt gets the whole
+   * timeout first, because it may just be slow, and the caller's conclusion is final.
+   */
   async needsProxy(address: Seed, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
-    const { outcome, isProxied = false } = await this.#dial(address, timeoutMs, signal);
+    const { outcome, isProxied = false } = await this.#dial(address, timeoutMs, signal, true);
     if (outcome.kind !== 'open') return false;
     outcome.link.close(CLOSE.normal, '');
     return isProxied;
   }
 
-  async #dial(address: Seed, timeoutMs: number, signal: AbortSignal): Promise<Dialled> {
+  /** @param isInTurn whether the proxy is tried only after the direct attempt has failed, with its own timeout */
+  async #dial(address: Seed, timeoutMs: number, signal: AbortSignal, isInTurn = false): Promise<Dialled> {
     if (signal.aborted) return { outcome: { kind: 'aborted' } };
     if (!mayDial(address.host) || !URL.canParse(this.#urlOf(address))) return { outcome: { kind: 'refused' } };
     const proxy = this.#proxy;
     const setting = proxy?.settingFor(address, this.#tls !== undefined);
     if (proxy === undefined || setting === undefined) return this.#handshake(address, timeoutMs, signal);
-    const endMs = performance.now() + timeoutMs;
-    const leftMs = (): number => Math.max(1, endMs - performance.now());
-    const throughProxy = async (stop: AbortSignal): Promise<Dialled> => {
+    const directly = (stop: AbortSignal): Promise<Dialled> => this.#handshake(address, timeoutMs, stop);
+    const throughProxy = async (stop: AbortSignal, endMs: number): Promise<Dialled> => {
+      const leftMs = (): number => Math.max(1, endMs - performance.now());
       const tunnel = await proxy.tunnel(setting, address, leftMs(), stop);
       if (tunnel === undefined) return { outcome: { kind: stop.aborted ? 'aborted' : 'refused' } };
       if ('fault' in tunnel) return { outcome: { kind: 'refused', proxyFault: tunnel.fault } };
       return { ...(await this.#handshake(address, leftMs(), stop, tunnel.socket)), isProxied: true };
     };
+    if (isInTurn) {
+      const direct = await directly(signal);
+      return isFinal(direct) ? direct : throughProxy(signal, performance.now() + timeoutMs);
+    }
+    const endMs = performance.now() + timeoutMs;
     return withFallback(
-      (lost) => this.#handshake(address, timeoutMs, AbortSignal.any([signal, lost])),
-      (lost) => throughProxy(AbortSignal.any([signal, lost])),
+      (lost) => directly(AbortSignal.any([signal, lost])),
+      (lost) => throughProxy(AbortSignal.any([signal, lost]), endMs),
       {
         headStartMs: DIRECT_FIRST_MS,
-        isFinal: ({ outcome: { kind }, isNodesAnswer = false }) =>
-          kind === 'open' || kind === 'aborted' || isNodesAnswer,
+        isFinal,
         // A response says more than a failure to connect.
         pickFailure: (direct, proxied) => (['rejected', 'tls'].includes(direct.outcome.kind) ? direct : proxied),
       },

@@ -178,6 +178,63 @@ test.each([true, false])('watch reports keys that vanished during a failover (ex
   expect(seen).toHaveLength(existing ? 5 : 2);
 });
 
+test('watch reports a deletion although its node stalled during the first listing', async () => {
+  const [seen, abort] = [[] as string[], new AbortController()];
+  const done = collect(connect(['a', 'b']).watch('', abort), seen);
+  answerWith((call) => {
+    const { host, path, ms } = call;
+    if (path.startsWith('/v1/watch')) return stream(call, [hello(1)], 'stays');
+    if (host === 'a:8080') return hang(call);
+    if (!path.startsWith('/v1/keys')) return notFound();
+    return Response.json({ keys: ms < 5000 ? [value('gone', '"1"')] : [] });
+  });
+  await vi.advanceTimersByTimeAsync(60_000);
+  abort.abort();
+  await done;
+  expect(seen).toEqual(['deleted gone']);
+});
+
+test('watch fails over if a poll over a session times out', async () => {
+  vi.useRealTimers();
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'performance'] });
+  class SilentSocket {
+    onopen = () => {};
+    constructor(url: string) {
+      if (!url.startsWith('ws://a')) throw new Error('no session');
+      setTimeout(() => this.onopen(), 1);
+    }
+    send() {}
+    close() {}
+  }
+  const [seen, abort] = [[] as string[], new AbortController()];
+  const done = collect(connect(['a', 'b'], { WebSocket: SilentSocket as never }).watch('', abort), seen);
+  answerWith((call) =>
+    call.path.startsWith('/v1/keys') ? Response.json({ keys: [value('k', '"1"')] }) : stream(call, [hello(1)], 'stays'),
+  );
+  await vi.advanceTimersByTimeAsync(35_000);
+  abort.abort();
+  await done;
+  expect(seen).toEqual(['written k']);
+});
+
+test('watch does not take a key that an older node lacks for deleted', async () => {
+  const [seen, abort] = [[] as string[], new AbortController()];
+  const done = collect(connect(['a', 'b']).watch('', abort), seen);
+  answerWith((call) => {
+    const { host, path, ms } = call;
+    if (host === 'b:8080') return path.startsWith('/v1/keys') ? Response.json({ keys: [] }) : notFound();
+    if (ms > 0) return unreached();
+    if (path.startsWith('/v1/watch')) return stream(call, [hello(1)], 'breaks');
+    return Response.json({ keys: [value('k', '"1"', 79)] });
+  });
+  await vi.advanceTimersByTimeAsync(19_000);
+  expect(seen).toEqual([]);
+  await vi.advanceTimersByTimeAsync(4000);
+  abort.abort();
+  await done;
+  expect(seen).toEqual(['expired k']);
+});
+
 test('watch lists a limited number of existing keys, and still reports a write that the listing includes', async () => {
   const [seen, abort] = [[] as string[], new AbortController()];
   const done = collect(connect('a').watch('', abort), seen);

@@ -53,6 +53,11 @@ it('fetches many SRV records behind a CNAME without TCP', async () => {
   expect(await lookUp(SRV, 'a.test', server)).toEqual({ kind: 'found', items });
 });
 
+it('accepts the EDNS response for a name with a trailing dot', async () => {
+  const server = await withEdns({ answers: [{ type: 'TXT', name: 'a.test', data: 'list' }] });
+  expect(await lookUp(TXT, 'A.test.', server)).toEqual({ kind: 'found', items: ['list'] });
+});
+
 it('ignores garbage and the answer to another question', async () => {
   const says = (data: string): Packet => ({ answers: [{ type: 'TXT', name: 'a.test', data }] });
   const other: Packet = { ...says('wrong'), questions: [{ type: 'TXT', name: 'b.test' }] };
