@@ -59,7 +59,8 @@ test.concurrent('the Python client sends a token and trusts a custom CA', async 
   }
 });
 
-test.concurrent('the Python client leaves a node that is cut off', async ({ skip }) => {
+// Not concurrent, because `startDivided` watches every node in this process.
+test('the Python client leaves a node that is cut off', async ({ skip }) => {
   skip(!hasPython, 'Python is not installed');
   const { nodes, stop } = await startDivided();
   await runTests('CutOff', nodes).finally(stop);

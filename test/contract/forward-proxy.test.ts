@@ -1,6 +1,8 @@
+import dns from 'node:dns/promises';
 import { createServer, type RequestListener } from 'node:http';
+import { syncBuiltinESMExports } from 'node:module';
 import { connect, type Socket } from 'node:net';
-import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { NodeConfig } from '../../src/node/config/node-config.js';
 import { defaultConfig } from '../../src/node/config/resolve.js';
 import { createHttpGet } from '../../src/node/omega/list-sources.js';
@@ -15,8 +17,9 @@ import { ReadableMetrics, RecordingLog } from '../support/ports.js';
 import { startTestNode } from './support/test-node.js';
 import { holds, put } from './support/tree-nodes.js';
 
-/** No lookup leaves the process. Only the mock proxy knows any other name. */
-vi.mock('node:dns/promises', async (importOriginal) => {
+// No lookup leaves the process. Only the mock proxy knows any other name. Test files share their modules, so `vi.mock`
+// would come too late for some modules and stay in effect for others.
+beforeAll(() => {
   const known: Record<string, string[]> = {
     'direct.test': ['127.0.0.1'],
     'slow.test': ['127.0.0.1'],
@@ -29,7 +32,12 @@ vi.mock('node:dns/promises', async (importOriginal) => {
     if (known[name] === undefined) throw Object.assign(new Error(name), { code: 'ENOTFOUND' });
     return known[name].map((address) => ({ address, family: 4 }));
   };
-  return { ...(await importOriginal<object>()), lookup };
+  const spy = vi.spyOn(dns, 'lookup').mockImplementation(lookup as never);
+  syncBuiltinESMExports();
+  return () => {
+    spy.mockRestore();
+    syncBuiltinESMExports();
+  };
 });
 
 const LOGIN = `Basic ${btoa('me:s3cret')}`;

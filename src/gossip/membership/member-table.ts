@@ -294,7 +294,7 @@ export class MemberTable {
     if (member?.state !== 'suspect' || !member.verified || this.#overdue.has(id)) return;
     this.#overdue.add(id);
     this.#headcounts = undefined;
-    this.#emit({ kind: 'overdue', member });
+    this.#emit({ kind: 'overdue', member, previous: { ...member } });
   }
 
   /** Marks a suspect as dead. The evidence must include a failed probe by this node. */

@@ -1,17 +1,22 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import childProcess, { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { syncBuiltinESMExports } from 'node:module';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { guardTree } from '../../../src/node/process-tree.js';
-
-vi.mock('node:child_process', { spy: true });
 
 /** Starts a shell script with a guard, and waits until the script prints something. */
 async function guarded(script: string) {
   const command = spawn('sh', ['-c', script], { detached: true });
   onTestFinished(() => void command.kill('SIGKILL'));
   await once(command.stdout, 'data');
+  // Test files share their modules, so `vi.mock` would come too late for a module that is already loaded.
+  const spawned = vi.spyOn(childProcess, 'spawn');
+  syncBuiltinESMExports();
   const dismiss = guardTree(command, 0);
-  return { command, dismiss, guard: vi.mocked(spawn).mock.results.at(-1)?.value as ChildProcess };
+  const guard = spawned.mock.results[0]?.value as ChildProcess;
+  spawned.mockRestore();
+  syncBuiltinESMExports();
+  return { command, dismiss, guard };
 }
 
 test.each([
