@@ -9,6 +9,9 @@ import { startTestNode } from './test-node.js';
 export async function startDivided() {
   const state = { isCutOff: true };
   const nodes = [await startTestNode(), await startTestNode()] as const;
+  // Clients only move to a node that is ready. The client retries the write until the node can decide it.
+  await Promise.all(nodes.map((node) => node.caughtUp));
+  await nodes[1].client.create('first-decision', 'x');
   const isCutOff = vi.spyOn(TreeManager.prototype, 'isCutOff', 'get');
   // A node's `TreeManager` isn't exposed, so see which one a request to the first node consults.
   await (await fetch(`${nodes[0].url}/v1/health`)).text();
