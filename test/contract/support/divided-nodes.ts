@@ -9,6 +9,8 @@ import { startTestNode } from './test-node.js';
 export async function startDivided() {
   const state = { isCutOff: true };
   const nodes = [await startTestNode(), await startTestNode()] as const;
+  // A new node looks for its cluster first. Clients don't move to it until it is ready.
+  for (const { url } of nodes) await vi.waitUntil(async () => (await fetch(`${url}/readyz`)).ok, { timeout: 20_000 });
   const isCutOff = vi.spyOn(TreeManager.prototype, 'isCutOff', 'get');
   // A node's `TreeManager` isn't exposed, so see which one a request to the first node consults.
   await (await fetch(`${nodes[0].url}/v1/health`)).text();
