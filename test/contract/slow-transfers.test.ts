@@ -40,10 +40,13 @@ afterEach(() => {
 
 /** Lets `ms` pass on the fake timers, once the sender has reacted to a sign of progress by setting a new timer. */
 async function afterProgress(give: () => void, ms: number): Promise<void> {
-  const timers = vi.spyOn(globalThis, 'setTimeout');
+  // Not `vi.spyOn`: Vitest restores every spy again after the file, which would bring back the fake timer.
+  const fake = globalThis.setTimeout;
+  const timers = vi.fn(fake);
+  globalThis.setTimeout = timers as never;
   give();
   while (!timers.mock.calls.some(([, delayMs]) => delayMs === NO_PROGRESS_MS)) await new Promise(setImmediate);
-  timers.mockRestore();
+  globalThis.setTimeout = fake;
   vi.advanceTimersByTime(ms);
 }
 
