@@ -102,6 +102,8 @@ const DEFAULTS = {
   stop: { nodes: '3', runs: '30' },
   drop: { nodes: '3', runs: '30', loss: '0' },
   halves: { nodes: '6', runs: '1', cut: '5m', rate: '2' },
+  'slow-line': {},
+  mtu: {},
   crowd: { nodes: '60', runs: '5' },
   join: { nodes: '3', runs: '1', keys: '100000', rate: '500' },
   restart: { nodes: '3', runs: '10', keys: '1000' },
@@ -109,6 +111,7 @@ const DEFAULTS = {
   'reattach-term': { runs: '50', rate: '200' },
   'reattach-kill': { runs: '50', rate: '200' },
   'reattach-silent': { runs: '20', rate: '200' },
+  'reattach-cut-off': { runs: '20', rate: '200' },
   'reattach-all': { runs: '20', rate: '200' },
   'reattach-many': { runs: '5', children: '300' },
   'omega-start': { runs: '10' },
@@ -266,6 +269,13 @@ Drills, with their options and defaults
       Split the cluster in half for the time given by --cut, and write --rate rounds per second. Each round writes
       one key on each side and one on both sides, and overwrites an existing key.
       Targets: one cluster within 15 s of healing; all keys converge 10 s later; the newer write wins each conflict.
+  slow-line
+      Send a 2 MB value over a line of 256 kbit/s with 300 ms of delay each way: as catch-up, as a write sent down
+      and as an upload, for an attached node and for a member. Needs python3.
+      Targets: at most 1.3 times its size in traffic; not ready before it has arrived; no stall reported.
+  mtu
+      Drop packets above 1300 bytes on the path to an attached node and to a member, then fix the path. Needs python3.
+      Targets: the metric and "next" report it within 60 s; repaired and cleared within 60 s of the fix.
   crowd [--nodes ${DEFAULTS.crowd.nodes}] [--runs ${DEFAULTS.crowd.runs}]
       Start all nodes at once, then kill a third of them.
       Targets: all nodes list each other within 30 s; no false evictions; killed nodes evicted within 5 s.
@@ -283,13 +293,14 @@ Drills, with their options and defaults
       Targets: no value is lost; a correct change reaches all nodes; a wrong change stops at the first node,
       which reports why.
   reattach-term, reattach-kill [--runs ${DEFAULTS['reattach-kill'].runs}] [--rate ${DEFAULTS['reattach-kill'].rate}]
-  reattach-silent, reattach-all [--runs ${DEFAULTS['reattach-all'].runs}] [--rate ${DEFAULTS['reattach-all'].rate}]
+  reattach-silent, reattach-cut-off, reattach-all [--runs ${DEFAULTS['reattach-all'].runs}] [--rate ${DEFAULTS['reattach-all'].rate}]
       A transient loses its parent, one of three substrates. The transient receives --rate writes per second, and
       the substrates together receive as many.
       Targets: no acknowledged write is lost; caught up within 2 s of reattaching; and reattached within:
         term     250 ms at p99, after SIGTERM
         kill     300 ms at p99, after SIGKILL
         silent   12 s, after all packets between the transient and its parent are dropped
+        cut-off  15 s, after all packets between the parent and the other substrates are dropped
         all      2 s of the first substrate's restart, after all substrates are killed
   reattach-many [--runs ${DEFAULTS['reattach-many'].runs}] [--children ${DEFAULTS['reattach-many'].children}]
       Attach many transients to three substrates, then kill one substrate with SIGKILL.
@@ -349,8 +360,9 @@ Options
   --json FILE             Also write every sample as JSON (schema ${REPORT_SCHEMA})
   -h, --help              Show this help
 
-drop, halves, reattach-silent, omega-tick and omega-eviction put each node in its own network namespace. So do tasks,
-history and one row of changes, if possible. This needs Linux, unshare and nsenter (package util-linux), ip (iproute2),
+drop, halves, reattach-silent, reattach-cut-off, omega-tick and omega-eviction put each node in its own network
+namespace. So do tasks, history and one row of changes, if possible.
+This needs Linux, unshare and nsenter (package util-linux), ip (iproute2),
 nft (nftables), and either root or permission to create user namespaces. The namespaces disappear when the drill exits,
 for any reason. Nothing is left on the machine, and its own network is not touched.
 

@@ -33,8 +33,11 @@ export interface Link {
   readonly bytesReceived: number;
   /** Bytes still in the send buffer. */
   readonly bytesQueued: number;
-  /** Called for each message: text on a JSON link, bytes on a CBOR link. */
-  onMessage: ((data: string | Uint8Array) => void) | undefined;
+  /**
+   * Called for each message: text on a JSON link, bytes on a CBOR link. `arrivingMs` is the time between its first and
+   * last byte.
+   */
+  onMessage: ((data: string | Uint8Array, arrivingMs?: number) => void) | undefined;
   onPong: (() => void) | undefined;
   /** Called once, when the link has closed. `code` is 1006 if no close frame arrived. */
   onClose: ((code: number) => void) | undefined;
@@ -59,7 +62,13 @@ export interface ChildLink extends Link {
  */
 export type DialOutcome =
   | { readonly kind: 'open'; readonly link: Link }
-  | { readonly kind: 'refused' | 'timeout' | 'rejected' | 'tls' | 'aborted' };
+  | {
+      readonly kind: 'refused' | 'timeout' | 'rejected' | 'tls' | 'aborted';
+      /** Set if the response suggests that the `Upgrade` header didn't reach the node. */
+      readonly isUpgradeLost?: boolean;
+      /** Why the forward proxy was of no use either. The dialer has already logged it. */
+      readonly proxyFault?: string;
+    };
 
 /** Opens links to substrates, offering CBOR and falling back to JSON. `dial` never rejects. */
 export interface LinkDialer {
@@ -80,8 +89,11 @@ export interface Signer {
 export interface FrameAge {
   /** Returns true if the frame is recent enough. */
   admitsFrom(sender: string, sentMs: number): boolean;
-  /** Returns true if a write of this size is recent enough. The limit is stricter than for other frames. */
-  admitsData(sender: string, sentMs: number, bytes: number): boolean;
+  /**
+   * Returns true if a write of this size was recent enough when it started to arrive, `arrivingMs` ago. The limit is
+   * stricter than for other frames.
+   */
+  admitsData(sender: string, sentMs: number, bytes: number, arrivingMs?: number): boolean;
   /** Compares a peer's wall clock with the local one, and logs a warning if they differ. */
   met(peer: string, wallMs: number | undefined): void;
 }

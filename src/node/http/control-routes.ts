@@ -1,6 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Gossip } from '../../gossip/gossip.js';
-import { countsForQuorum } from '../../gossip/membership/member.js';
 import type { Clock } from '../../gossip/ports/ports.js';
 import { quorumSize } from '../../gossip/replication/quorum.js';
 import type { Self } from '../../gossip/self.js';
@@ -67,14 +66,25 @@ export function controlRoutes(
     const cluster = tree.role === 'substrate' ? clusterStatus(gossip, replication) : {};
     const storage = storageOf(core.store);
     const place = { cluster_id: core.self.identity.id || null, belonging: belonging.state, ...waitingOf(core) };
-    return { ...health(), uptime, memory, storage, ...place, ...cluster, ...why, ...treeStatus(tree), ...list };
+    return {
+      ...health(),
+      uptime,
+      memory,
+      storage,
+      ...place,
+      ...cluster,
+      ...why,
+      ...stalledOf(core),
+      ...treeStatus(tree),
+      ...list,
+    };
   };
   const topologyOf = ({ query }: Target): object => {
     const known =
       tree.role === 'substrate'
         ? { peers: topology(gossip, isVerbose(query)), dead: deadOf(gossip), voters: votersOf(gossip) }
         : { peers: parentCandidates(tree) };
-    const own = { storage: storageOf(core.store), ...waitingOf(core) };
+    const own = { storage: storageOf(core.store), ...waitingOf(core), ...stalledOf(core) };
     return { node_id: nodeId, enclave, ...known, ...treeTopology(tree), ...own };
   };
   const json =
@@ -130,6 +140,12 @@ function isVerbose(query: string): boolean {
   return new URLSearchParams(query).has('verbose');
 }
 
+/** Returns the `stalled` field, which is present while transfers to or from a peer keep timing out. */
+export function stalledOf({ gossip }: Pick<Core, 'gossip'>): { readonly stalled?: string } {
+  const { report } = gossip.repair.stalls;
+  return report === undefined ? {} : { stalled: report };
+}
+
 /** Returns the node's storage usage and limit as JSON. */
 export function storageOf({ held, maxBytes }: Core['store']): Overview['storage'] {
   return { keys: held.values, bytes: held.bytes, max_bytes: Number.isFinite(maxBytes) ? maxBytes : null };
@@ -139,7 +155,7 @@ export function storageOf({ held, maxBytes }: Core['store']): Overview['storage'
 function clusterStatus({ members }: Gossip, replication: number): object {
   const quorum = {
     needed: quorumSize(members.replicaCount(), replication),
-    live: members.enclavePeers().filter(countsForQuorum).length + members.ownCopies,
+    live: members.liveReplicas,
   };
   return {
     members: { up: members.live().length, down: members.dead().length },
@@ -184,12 +200,13 @@ function parentCandidates({ transient }: TreeManager): object[] {
 /** This node's position in the tree, for `/v1/status`. */
 export function treeStatus({ role, substrate, transient }: TreeManager): Readonly<Record<string, unknown>> {
   if (role === 'substrate') return { role, children: substrate.children.length, room: substrate.capacity };
-  const { state, parent, reattachments, outbox } = transient.status;
+  const { state, parent, isParentCutOff, reattachments, outbox } = transient.status;
   const { counts, last } = reattachments;
   return {
     role,
     attachment: state,
     parent: parentJson(parent),
+    ...(isParentCutOff && { parent_cut_off: true }),
     reattachments: { ...counts, ...(last && { last: lastOf(last) }) },
     writes_waiting: outbox.writes,
   };

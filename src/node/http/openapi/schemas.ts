@@ -30,6 +30,7 @@ const keyChange: z.ZodType<KeyChange> = z.union([
 const keyEvent = z.union([
   z.object({ ...change, kind: z.literal('hello'), node_id: z.string() }),
   z.object({ ...change, kind: z.literal('gap'), after: whole }),
+  z.object({ ...change, kind: z.literal('cut-off') }),
   keyChange,
 ]);
 
@@ -55,6 +56,10 @@ const overview: z.ZodType<Overview> = z.object({
     .describe('Other clusters that this node has seen recently.'),
   role: z.enum(['substrate', 'transient']),
   parent: z.string().nullable().describe('The node that this one is attached to.'),
+  parent_cut_off: z
+    .literal(true)
+    .exactOptional()
+    .describe('Present while the parent cannot reach a majority of the enclave.'),
   uptime_ms: whole,
   memory_bytes: whole,
   storage: answers.storage,
