@@ -12,8 +12,8 @@ const ADDRESS_SHARE = 1 / 4;
 const PERIOD_MS = 100;
 
 /**
- * While the node is cut off, a waiting or watching client that has other nodes is told so at this interval, in
- * milliseconds. It is told repeatedly because it may find no better node at first.
+ * How often a cut-off node notifies the waiting and watching clients that can fail over, in milliseconds. It repeats
+ * the notice because a client may find no better node at first.
  */
 export const CUT_OFF_NOTICE_MS = 2000;
 
