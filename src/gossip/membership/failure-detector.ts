@@ -5,7 +5,7 @@ import { Ticker } from '../timers.js';
 import { isGone, isLive, type Member, type MemberEvent } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { ProbeRound, RoundResult } from './probe.js';
-import { DeadMemberRetry, ProbeLane, ProbeRota } from './probe-queue.js';
+import { DeadMemberRetry, outOfTurn, ProbeLane, ProbeRota } from './probe-queue.js';
 import type { SuspicionWatch } from './suspicion.js';
 import { type DetectorTiming, type LocalHealth, restMs } from './timing.js';
 import { REFUSALS_TO_EVICT } from './transitions.js';
@@ -168,6 +168,7 @@ export class FailureDetector {
     for (const member of live) if (member.state === 'suspect') this.#enqueueSuspect(member);
     const next = this.#rota.next(live, this.#ports.clock.clusterMs());
     if (next?.state === 'alive') this.#enqueue(next);
+    for (const member of outOfTurn(live, (other) => this.#laneOf(other).isUnderProbe(other.id))) this.#enqueue(member);
     const dead = this.#dead.next();
     if (dead !== undefined) this.#enqueue(dead);
     this.#work(this.#verifiedLane);

@@ -1,5 +1,5 @@
 import { type Ports, randomInt } from '../ports/ports.js';
-import type { Member } from './member.js';
+import { lastSignMs, type Member } from './member.js';
 import { MAX_MEMBERS, type MemberTable } from './member-table.js';
 
 /**
@@ -51,6 +51,26 @@ export class ProbeRota {
     this.#members = members;
     this.#others = [...sorted.slice(own), ...sorted.slice(0, own)];
   }
+}
+
+/** With several suspects, each one adds this many probes per period. That is as many as its indirect probes cost. */
+const PROBES_PER_SUSPECT = 3;
+
+/**
+ * Returns the members to probe out of turn in this period, longest silent first.
+ *
+ * Several suspects at once suggest a partition, and a node only knows that it is in the minority once it suspects the
+ * whole other side. The rota alone would take longer the larger the cluster is. Members that have shown a sign of life
+ * since the first suspicion are skipped, so each member gets about one extra probe.
+ */
+export function outOfTurn(live: readonly Member[], isUnderProbe: (member: Member) => boolean): readonly Member[] {
+  const suspects = live.filter(({ state, verified }) => state === 'suspect' && verified);
+  if (suspects.length < 2) return [];
+  const firstMs = suspects.reduce((ms, { sinceMs }) => Math.min(ms, sinceMs), Number.POSITIVE_INFINITY);
+  return live
+    .filter((member) => member.state === 'alive' && lastSignMs(member) < firstMs && !isUnderProbe(member))
+    .sort((a, b) => lastSignMs(a) - lastSignMs(b))
+    .slice(0, PROBES_PER_SUSPECT * suspects.length);
 }
 
 /**

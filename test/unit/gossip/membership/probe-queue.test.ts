@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { ProbeRota } from '../../../../src/gossip/membership/probe-queue.js';
+import { outOfTurn, ProbeRota } from '../../../../src/gossip/membership/probe-queue.js';
 
 const PERIOD_MS = 1000;
 const IDS = ['delta', 'alpha', 'echo', 'bravo', 'Charlie'];
@@ -40,5 +40,24 @@ describe('ProbeRota', () => {
 
   it('a lone node sends no probes', () => {
     expect(targetsOf(['alpha'], { periods: 2 })).toEqual([[undefined], [undefined]]);
+  });
+});
+
+describe('outOfTurn', () => {
+  const alive = (id, heardMs) => ({ id, state: 'alive', verified: true, heardMs, signOfLifeMs: 0 });
+  const suspects = (count) => Array.from({ length: count }, () => ({ state: 'suspect', verified: true, sinceMs: 50 }));
+  const members = [alive('recent', 60), alive('quiet', 40), alive('probed', 10), alive('quietest', 20)];
+
+  it.each([
+    [1, []],
+    [2, ['quietest', 'quiet']],
+  ])('with %i suspects, picks %j', (count, ids) => {
+    const picked = outOfTurn([...members, ...suspects(count)], ({ id }) => id === 'probed');
+    expect(picked.map(({ id }) => id)).toEqual(ids);
+  });
+
+  it('picks at most three members per suspect', () => {
+    const many = Array.from({ length: 100 }, (_, index) => alive(`n${index}`, 10));
+    expect(outOfTurn([...many, ...suspects(4)], () => false)).toHaveLength(12);
   });
 });
