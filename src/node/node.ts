@@ -221,6 +221,7 @@ function assemble(
   };
   const router = new Router({ ...ports, clientTokens, askNode, notes: client }, config, self, core, events, omega);
   const acceptor = new WsAcceptor(ports, links, router.admission, {
+    started: core.gossip.belonging.released,
     get mayAccept() {
       return core.tree.mayAccept;
     },

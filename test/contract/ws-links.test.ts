@@ -118,6 +118,19 @@ describe('an upgrade', () => {
     expect(world.accepted).toEqual([]);
   });
 
+  it('waits until a starting node has looked for its cluster', async () => {
+    let start = (): void => undefined;
+    await world.close();
+    await open({}, '127.0.0.1', new Promise((resolve) => (start = resolve)));
+    world.receive('full');
+    const connection = await RawConnection.open(port);
+    connection.send(handshake());
+    await expect.poll(() => world.sockets.size).toBe(1);
+    world.receive('accepts');
+    start();
+    await expect.poll(() => world.accepted.length).toBe(1);
+  });
+
   it('pipelined behind a pending request waits for its turn', async () => {
     let go = (): void => undefined;
     world.answerAfter(

@@ -232,6 +232,11 @@ export class Belonging {
     return this.#isHolding;
   }
 
+  /** Resolves when `isHolding` turns false. */
+  get released(): Promise<void> {
+    return this.#released;
+  }
+
   /** Whether this node's own copy may count as a quorum. */
   get mayBeAlone(): boolean {
     return !this.#mayLackOthers && !this.book.isTurnedAway;

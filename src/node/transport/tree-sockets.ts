@@ -27,6 +27,11 @@ const SERVER_OPTIONS = {
 
 /** Accepts the tree links that other nodes open. */
 export interface LinkTaker {
+  /**
+   * Resolves when a starting node has looked for its cluster. Handshakes wait for that, because a rejected child would
+   * back off.
+   */
+  readonly started?: Promise<void>;
   /** Whether there is room for another link. */
   readonly mayAccept: boolean;
   /** Accepts a link that has just opened. It must set the handlers of the link before it returns. */
@@ -37,6 +42,7 @@ export interface LinkTaker {
 export class WsAcceptor extends WebSocketEndpoint {
   readonly #links: WsLinks;
   readonly #tree: LinkTaker;
+  protected override readonly started: Promise<void> | undefined;
 
   constructor({ metrics }: Pick<Ports, 'metrics'>, links: WsLinks, limit: UpgradeLimit, tree: LinkTaker) {
     super(TREE_PATH, SERVER_OPTIONS, limit, {
@@ -45,6 +51,7 @@ export class WsAcceptor extends WebSocketEndpoint {
     });
     this.#links = links;
     this.#tree = tree;
+    this.started = tree.started;
   }
 
   protected get mayAccept(): boolean {

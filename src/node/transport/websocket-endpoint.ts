@@ -53,6 +53,9 @@ export abstract class WebSocketEndpoint {
   /** Whether there is room for another WebSocket. */
   protected abstract get mayAccept(): boolean;
 
+  /** Handshakes wait for this promise. */
+  protected readonly started: Promise<void> | undefined;
+
   /** Extra header lines for the handshake response. */
   protected readonly headerLines: readonly string[] = [];
 
@@ -62,6 +65,7 @@ export abstract class WebSocketEndpoint {
   /** Answers an upgrade request. The socket must have an error listener. */
   readonly upgrade: UpgradeHandler = async (req, socket, head): Promise<UpgradeOutcome> => {
     if (parseTarget(req.url ?? '')?.path !== this.#path) return 'unknown';
+    await this.started;
     const refusal = this.#refusal(req) ?? this.#handshake(req, socket, head);
     if (refusal === undefined) return 'taken';
     this.#refused.inc();

@@ -77,7 +77,11 @@ export interface WsWorld extends LinksWorld {
 
 const DESERTED: HostPort = { host: '127.0.0.1', port: 1 };
 
-export async function wsWorld(options: WsLinksOptions = {}, host = '127.0.0.1'): Promise<WsWorld> {
+export async function wsWorld(
+  options: WsLinksOptions = {},
+  host = '127.0.0.1',
+  started = Promise.resolve(),
+): Promise<WsWorld> {
   const [metrics, log] = [new ReadableMetrics(), new RecordingLog()];
   const links = new WsLinks({ log, metrics }, options);
   const accepted: Link[] = [];
@@ -86,6 +90,7 @@ export async function wsWorld(options: WsLinksOptions = {}, host = '127.0.0.1'):
   let heardOf = (_link: Link): void => undefined;
   let refusal: string | undefined;
   const tree = {
+    started,
     get mayAccept() {
       return reception !== 'full';
     },
