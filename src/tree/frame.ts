@@ -45,8 +45,11 @@ export interface FrameExtension {
   readonly clockMs?: number;
   /** Set in a hello if another substrate redirected the child to balance load. The child won't be redirected again. */
   readonly isRedirected?: true;
-  /** Set in a hello if the child only wants a parent that belongs to the majority of the child's enclave. */
-  readonly needsMajority?: true;
+  /**
+   * In a hello, the child only wants a parent that belongs to the majority of the child's enclave. In a welcome, the
+   * parent confirms that it does.
+   */
+  readonly majority?: true;
 }
 
 /** A potential parent. */

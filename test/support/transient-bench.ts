@@ -73,6 +73,8 @@ export class FakeSubstrate {
   reason = 'at capacity';
   /** If set, this substrate has no majority, and can't reach these nodes. */
   cutOffFrom: readonly Candidate[] | undefined;
+  /** False for an earlier release, which neither checks nor confirms a majority. */
+  knowsMajority = true;
   /** The id reported in the welcome. */
   parentId: string;
   instance: string;
@@ -156,7 +158,7 @@ export class FakeSubstrate {
   }
 
   #greeted(link: FakeLink, { extension }: HelloFrame): void {
-    if (this.cutOffFrom !== undefined && extension?.needsMajority) {
+    if (this.cutOffFrom !== undefined && extension?.majority) {
       return this.say({ type: 'goodbye', reason: NO_MAJORITY, alternatives: this.cutOffFrom }, link);
     }
     if (this.onHello === 'close') link.end();
@@ -175,12 +177,13 @@ export class FakeSubstrate {
   welcome(): WelcomeFrame {
     const listed = this.isOurs ? [this.#own(), ...this.members] : this.members;
     const extension = { incarnation: 1, instance: this.instance, sentMs: this.#clock.nowMs() };
+    const hasMajority = this.knowsMajority && this.cutOffFrom === undefined;
     return {
       type: 'welcome',
       parentId: this.parentId,
       topology: listed.map(infoOf),
       depth: 1,
-      ...(this.isOurs && { extension }),
+      ...(this.isOurs && { extension: { ...extension, ...(hasMajority && { majority: true }) } }),
     };
   }
 

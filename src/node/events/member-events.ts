@@ -93,7 +93,6 @@ export function observeCore({ clock, gossip, search, tree }: Core, events: Event
     events.emit({ kind: `child-${kind}`, child: { id, enclave }, cause });
   });
   tree.transient.subscribe((change) => {
-    if (change.kind === 'majority') return;
     const { kind, cause } = change;
     const { id, address } = change.parent;
     const parent = { id, address: address.host, http_port: address.port };

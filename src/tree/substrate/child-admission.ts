@@ -150,7 +150,7 @@ export class ChildAdmission {
     this.#age.met(id, extension?.clockMs);
     if (id === this.#self.id || isAliveMember(this.#gossip, id)) return 'id-taken';
     if (this.#children.isClosed) return 'draining';
-    if (extension?.needsMajority && !this.#isInMajority(enclave)) return 'no-majority';
+    if (extension?.majority && !this.isInMajority(enclave)) return 'no-majority';
     return this.#placeFor(id, enclave, extension);
   }
 
@@ -158,7 +158,7 @@ export class ChildAdmission {
    * Doubt counts as no, or children would move to a node that is about to notice the same partition. So does being in
    * another enclave, or children would move back and forth between this node and their own enclave.
    */
-  #isInMajority(enclave: string): boolean {
+  isInMajority(enclave: string): boolean {
     return enclave === this.#self.enclave && majorityFor(this.#gossip, enclave) === 'held';
   }
 

@@ -203,13 +203,17 @@ export class Substrate implements ChildListener {
     return this.#sockets.size - this.#children.size;
   }
 
-  #welcome({ isOurs }: ChildSocket): WelcomeFrame {
+  #welcome({ isOurs, enclave }: ChildSocket): WelcomeFrame {
     const { id: parentId, incarnation, instance } = this.#self;
     const { clock } = this.#ports;
     const topology = [selfInfo(this.#self), ...this.#gossip.members.live().map(memberInfo)];
     const welcome = { type: 'welcome', parentId, topology, depth: 1 } as const;
     if (!isOurs) return welcome;
-    return { ...welcome, extension: { incarnation, instance, sentMs: clock.clusterMs(), clockMs: clock.wallMs() } };
+    const extension = { incarnation, instance, sentMs: clock.clusterMs(), clockMs: clock.wallMs() };
+    return {
+      ...welcome,
+      extension: { ...extension, ...(this.#admission.isInMajority(enclave) && { majority: true }) },
+    };
   }
 
   #emit(kind: SubstrateEvent['kind'], socket: ChildSocket, cause: ChildEvent): void {

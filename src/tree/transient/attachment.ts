@@ -53,8 +53,6 @@ export interface AttachmentListener {
   /** @param durationMs the time since the previous parent was lost or sent a goodbye */
   attached(parent: Parent, welcome: WelcomeFrame, cause: Departure, durationMs: number): void;
   detached(parent: Parent, cause: Departure): void;
-  /** The current parent has lost or regained its majority. */
-  majorityChanged(): void;
   /** Called for frames from the current parent, and for writes and ACKs from a previous one. */
   heard(parent: Parent, frame: Frame): void;
 }
@@ -127,6 +125,15 @@ export class Attachment implements ParentListener, SearchListener {
   /** A move to a node without a majority gains nothing, unless it leads back to this node's enclave. */
   settlesFor({ enclave }: Target): boolean {
     return !this.mayStay || (this.#isAbroad && enclave === this.#self.enclave);
+  }
+
+  /**
+   * Earlier releases and older nodes accept a child even if they have no majority. When leaving a parent that is cut off,
+   * such a node is only worth trying if it is on the other side of the partition.
+   */
+  wants(target: Target, { parentId, extension }: WelcomeFrame): boolean {
+    if (this.#departure?.cause !== 'minority') return true;
+    return extension?.majority === true || this.#candidates.isUnreached(parentId) || this.settlesFor(target);
   }
 
   /** The members that the parent has reported. */
@@ -205,12 +212,13 @@ export class Attachment implements ParentListener, SearchListener {
 
   lost(parent: Parent, cause: LossCause): void {
     if (parent !== this.#parent) return;
+    const isSearching = this.#isSearchingForAny;
     this.#depart(cause);
     this.#parent = undefined;
     this.#candidates.lost(parent.target);
     this.#listener.detached(parent, cause);
-    if (this.#search.state === 'idle') this.#searchAnew();
-    else this.#search.extend('any', undefined);
+    if (isSearching) this.#search.extend('any', undefined);
+    else this.#searchAnew();
   }
 
   heard(parent: Parent, frame: Frame): void {
@@ -231,7 +239,6 @@ export class Attachment implements ParentListener, SearchListener {
     this.#candidates.setUnreached(cutOffFrom ?? []);
     if (isCutOff === this.#isParentCutOff) return;
     this.#isParentCutOff = isCutOff;
-    this.#listener.majorityChanged();
     if (this.#departure !== undefined && !this.mayStay) return;
     if (!isCutOff) return this.#stay();
     this.#depart('minority');
@@ -246,7 +253,8 @@ export class Attachment implements ParentListener, SearchListener {
     this.#departure = undefined;
     this.#failedSearches = 0;
     this.#pause?.cancel();
-    this.#search.stop();
+    this.#search.reset();
+    this.#candidates.attached();
   }
 
   #warnOnce(): void {
@@ -260,11 +268,17 @@ export class Attachment implements ParentListener, SearchListener {
 
   /** Handles a goodbye from the parent. The link stays in use until another parent is found. */
   #leave({ info }: Parent, { alternatives }: GoodbyeFrame): void {
+    const isSearching = this.#isSearchingForAny;
     this.#hasSaidGoodbye = true;
     this.#depart('goodbye');
     const named = this.#candidates.setAlternatives(alternatives, 'any');
-    if (this.#search.state === 'idle') this.#searchAnew();
-    else this.#search.extend('any', info.address, named);
+    if (isSearching) this.#search.extend('any', info.address, named);
+    else this.#searchAnew();
+  }
+
+  /** A search for a majority has passed over nodes that will do once the parent is gone, so it can't be continued. */
+  get #isSearchingForAny(): boolean {
+    return this.#search.state !== 'idle' && this.#departure?.cause !== 'minority';
   }
 
   /** Leaves a parent in another enclave as soon as a node in this node's enclave is known. */

@@ -66,6 +66,10 @@ export class Candidates {
     this.#unreached = replicas.slice(0, MAX_ALTERNATIVES).map(targetOf);
   }
 
+  isUnreached(id: string): boolean {
+    return this.#unreached.some((target) => target.id === id);
+  }
+
   /** Replaces the known members with those that the parent has reported. */
   setMembers(members: readonly Candidate[]): void {
     const [own, others] = this.#byEnclave(members.map(targetOf).filter((target) => this.#isUsable(target)));
@@ -80,7 +84,7 @@ export class Candidates {
     this.setMembers([...others.map(candidateOf), member]);
   }
 
-  /** Called when this node attaches to a parent. */
+  /** Called when this node attaches to a parent, or decides to keep it. */
   attached(): void {
     this.#alternatives = [];
     this.#unreached = [];

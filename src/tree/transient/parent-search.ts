@@ -132,6 +132,8 @@ export interface SearchListener {
   readonly mayStay: boolean;
   /** Whether to accept a candidate that has no majority, if no other candidate accepts this node. */
   settlesFor(target: Target): boolean;
+  /** Whether a candidate that has accepted this node is worth moving to. */
+  wants(target: Target, welcome: WelcomeFrame): boolean;
   /** A candidate has accepted this node. */
   found(link: UpstreamLink, welcome: WelcomeFrame): void;
   /** No candidate accepted this node. */
@@ -229,6 +231,13 @@ export class ParentSearch {
     this.#round = undefined;
   }
 
+  /** Cancels the search and forgets earlier rejections, because this node no longer needs another parent. */
+  reset(): void {
+    this.stop();
+    this.#isRedirected = false;
+    this.#objections.clear();
+  }
+
   /**
    * Dials the next candidate, unless a handshake is in progress. The search fails when no candidates or pending
    * connections remain.
@@ -318,11 +327,10 @@ export class ParentSearch {
       this.#objections.add('another identity', link.target);
       return this.#failed(link);
     }
+    if (!this.#listener.wants(link.target, welcome)) return this.#failed(link);
     age.met(parentId, extension?.clockMs);
     this.#endGreeting();
-    this.stop();
-    this.#isRedirected = false;
-    this.#objections.clear();
+    this.reset();
     this.#listener.found(link, welcome);
   }
 
@@ -337,15 +345,19 @@ export class ParentSearch {
     this.#objections.add(reason, target);
     const round = this.#round;
     if (round === undefined) return;
+    const named = this.#candidates.setAlternatives(alternatives, round.scope);
     if (reason === MORE_ROOM_ELSEWHERE && !this.#isRedirected) {
       this.#isRedirected = true;
+      // If no node has a majority, the suggested node has refused once already, and is now worth its second hello.
+      for (const { address } of named) {
+        if (round.lastResorts.has(formatSeed(address))) round.tried.delete(formatSeed(address));
+      }
       // The candidate that redirected us still has capacity. Try it again last, in case the node it suggested is
       // unreachable.
       round.tried.delete(formatSeed(target.address));
       round.waiting.push(target);
     }
     if (reason === NO_MAJORITY && this.#listener.settlesFor(target)) this.#keepAsLastResort(round, target);
-    const named = this.#candidates.setAlternatives(alternatives, round.scope);
     round.waiting.unshift(...named);
     this.#proceed(named);
   }
@@ -413,7 +425,7 @@ export class ParentSearch {
         clockMs: clock.wallMs(),
         ...(cluster !== undefined && { cluster }),
         ...(this.#isRedirected && { isRedirected: true }),
-        ...(!this.#round?.lastResorts.has(formatSeed(target.address)) && { needsMajority: true }),
+        ...(!this.#round?.lastResorts.has(formatSeed(target.address)) && { majority: true }),
       },
     };
   }

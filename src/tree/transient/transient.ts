@@ -48,9 +48,7 @@ export type TransientChange =
       readonly cause: Departure;
       readonly durationMs: number;
     }
-  | { readonly kind: 'detached'; readonly parent: ParentInfo; readonly cause: Departure }
-  /** The parent has lost or regained its majority, so `isCutOff` has changed. */
-  | { readonly kind: 'majority' };
+  | { readonly kind: 'detached'; readonly parent: ParentInfo; readonly cause: Departure };
 
 const SWEEP_PERIOD_MS = 10_000;
 /** How often `settled` checks the outbox, in milliseconds. */
@@ -276,10 +274,6 @@ export class Transient implements Uplink, AttachmentListener {
     this.#outbox.replicas = undefined;
     this.#ports.log.info('detached from the parent', { parent: info.id, cause });
     this.#emit({ kind: 'detached', parent: info, cause });
-  }
-
-  majorityChanged(): void {
-    this.#emit({ kind: 'majority' });
   }
 
   heard(parent: Parent, frame: Frame): void {

@@ -227,7 +227,7 @@ function extensionFields(extension: FrameExtension | undefined): Fields | undefi
       at: Math.floor(extension.sentMs),
       clock: extension.clockMs,
       redirected: extension.isRedirected,
-      majority: extension.needsMajority,
+      majority: extension.majority,
     }
   );
 }
@@ -241,7 +241,7 @@ function readExtension(fields: FieldReader): { readonly extension?: FrameExtensi
     sentMs: x.count('at', MAX_TIMESTAMP_MS),
     ...(x.has('clock') && { clockMs: x.count('clock', MAX_TIMESTAMP_MS) }),
     ...(x.flag('redirected') && { isRedirected: true as const }),
-    ...(x.flag('majority') && { needsMajority: true as const }),
+    ...(x.flag('majority') && { majority: true as const }),
   }));
   return extension === undefined ? {} : { extension };
 }

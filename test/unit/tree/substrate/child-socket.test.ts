@@ -34,6 +34,7 @@ describe('hello', () => {
     expect(welcome?.extension).toEqual({
       incarnation: SELF.incarnation,
       instance: SELF.instance,
+      majority: true,
       sentMs: bench.clock.nowMs(),
       clockMs: bench.clock.nowMs(),
     });

@@ -29,7 +29,6 @@ describe('a transient whose parent is cut off', () => {
     await bench.clock.run(SPREAD_MS);
     expect([bench.transient.isCutOff, bench.state, bench.parentId]).toEqual([false, 'attached', 'b']);
     expect(bench.changes).toMatchObject([
-      { kind: 'majority' },
       { kind: 'detached', cause: 'minority' },
       { kind: 'attached', cause: 'minority' },
     ]);
@@ -68,6 +67,42 @@ describe('a transient whose parent is cut off', () => {
     a.link.end();
     await bench.clock.run(2000);
     expect([bench.parentId, bench.transient.isCutOff]).toEqual(['b', true]);
+  });
+
+  it('moves to a node that the parent reaches if that node confirms its majority', async () => {
+    bench.at('b');
+    a.members = [candidate('b')];
+    report([candidate('c')]);
+    await bench.clock.run(2000);
+    expect(bench.parentId).toBe('b');
+  });
+
+  it.each(['default', 'other'])('ignores an earlier release on its own side, in enclave %s', async (enclave) => {
+    const b = bench.at('b', { knowsMajority: false, enclave });
+    a.members = [candidate('b', { enclave })];
+    report([candidate('c')]);
+    await bench.clock.run(60_000);
+    expect([bench.parentId, bench.transient.isCutOff, bench.changes]).toEqual(['a', true, []]);
+    expect(b.links.length).toBeLessThan(30);
+  });
+
+  it('moves to an earlier release on the other side', async () => {
+    bench.at('b', { knowsMajority: false });
+    report([candidate('b')]);
+    await bench.clock.run(SPREAD_MS);
+    expect(bench.parentId).toBe('b');
+  });
+
+  it('does not wait for unanswered dials if the parent is lost during the search', async () => {
+    bench.at('b', { cutOffFrom: [] });
+    bench.at('c', { reach: 'silent' });
+    a.members = [candidate('b')];
+    report([candidate('c')]);
+    await bench.clock.run(1000);
+    a.reach = 'refused';
+    a.link.end();
+    await bench.clock.run(1000);
+    expect(bench.parentId).toBe('b');
   });
 
   it('keeps looking after a goodbye, even if the parent regains its majority', async () => {

@@ -42,7 +42,7 @@ describe('ParentSearch', () => {
         httpPort: 8080,
         inbound: false,
         extension: {
-          needsMajority: true,
+          majority: true,
           incarnation: 1000,
           instance: 'aaaa',
           sentMs: bench.clock.nowMs(),
@@ -273,6 +273,15 @@ describe('ParentSearch', () => {
     await settle();
     expect(bench.parentId).toBe(first.id);
     expect(first.got('hello')[1]?.extension).not.toHaveProperty('isRedirected');
+  });
+
+  it('follows a redirect to a node that has refused it for lack of a majority', async () => {
+    bench = new TransientBench(['a']);
+    const b = candidate('b');
+    const a = bench.at('a', { cutOffFrom: [b], onHello: 'goodbye', reason: 'more room elsewhere', alternatives: [b] });
+    bench.at('b', { cutOffFrom: [] });
+    await bench.start();
+    expect([bench.parentId, a.got('hello').length]).toEqual(['b', 2]);
   });
 
   it('soon returns to the redirecting node if the suggested one does not answer', async () => {
