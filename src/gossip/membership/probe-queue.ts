@@ -59,13 +59,13 @@ const PROBES_PER_SUSPECT = 3;
 /**
  * Returns the members to probe out of turn in this period, longest silent first.
  *
- * Several suspects at once suggest a partition, and a node only knows that it is in the minority once it suspects the
- * whole other side. The rota alone would take longer the larger the cluster is. Members that have shown a sign of life
- * since the first suspicion are skipped, so each member gets about one extra probe.
+ * Several silent suspects suggest a partition, if this node has timed out on one of them itself. It only knows that it
+ * is in the minority once it suspects the whole other side, and the rota alone would take longer the larger the cluster
+ * is. Members that have shown a sign of life since the first suspicion are skipped, so each gets about one extra probe.
  */
 export function outOfTurn(live: readonly Member[], isUnderProbe: (member: Member) => boolean): readonly Member[] {
-  const suspects = live.filter(({ state, verified }) => state === 'suspect' && verified);
-  if (suspects.length < 2) return [];
+  const suspects = live.filter(({ state, verified, refusals }) => state === 'suspect' && verified && refusals === 0);
+  if (suspects.length < 2 || suspects.every(({ failedProbes }) => failedProbes === 0)) return [];
   const firstMs = suspects.reduce((ms, { sinceMs }) => Math.min(ms, sinceMs), Number.POSITIVE_INFINITY);
   return live
     .filter((member) => member.state === 'alive' && lastSignMs(member) < firstMs && !isUnderProbe(member))

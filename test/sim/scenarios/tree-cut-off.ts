@@ -118,7 +118,7 @@ export const TREE_CUT_OFF: readonly Scenario[] = [
   cutOff(1, 2),
   cutOff(2, 3),
   cutOff(3, 4),
-  cutOff(10, 11),
+  cutOff(5, 6),
   cutOff(1, 8),
   noMajority,
 ];

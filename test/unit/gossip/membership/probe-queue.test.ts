@@ -45,7 +45,8 @@ describe('ProbeRota', () => {
 
 describe('outOfTurn', () => {
   const alive = (id, heardMs) => ({ id, state: 'alive', verified: true, heardMs, signOfLifeMs: 0 });
-  const suspects = (count) => Array.from({ length: count }, () => ({ state: 'suspect', verified: true, sinceMs: 50 }));
+  const suspects = (count, failedProbes = 1, refusals = 0) =>
+    Array.from({ length: count }, () => ({ state: 'suspect', verified: true, sinceMs: 50, failedProbes, refusals }));
   const members = [alive('recent', 60), alive('quiet', 40), alive('probed', 10), alive('quietest', 20)];
 
   it.each([
@@ -54,6 +55,10 @@ describe('outOfTurn', () => {
   ])('with %i suspects, picks %j', (count, ids) => {
     const picked = outOfTurn([...members, ...suspects(count)], ({ id }) => id === 'probed');
     expect(picked.map(({ id }) => id)).toEqual(ids);
+  });
+
+  it('picks none if the suspects refuse connections, or are only known from gossip', () => {
+    expect(outOfTurn([...members, ...suspects(5, 1, 1), ...suspects(5, 0)], () => false)).toEqual([]);
   });
 
   it('picks at most three members per suspect', () => {
