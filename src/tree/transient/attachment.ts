@@ -199,12 +199,13 @@ export class Attachment implements ParentListener, SearchListener {
   }
 
   /** Schedules the next search after a failed one. */
-  exhausted(): void {
+  exhausted(isPromising: boolean): void {
     const { clock, rng, log } = this.#ports;
     const isStuck = this.#departure?.cause === 'minority';
     if (isStuck) this.#warnOnce();
     else if (this.#failedSearches === 0) log.info('no node to attach to yet; retrying');
     this.#seeds.refresh();
+    if (isPromising) this.#failedSearches = 0;
     const capMs = Math.max(longestPauseMs(this.#candidates.count), isStuck ? MINORITY_CAP_MS : 0);
     const pauseMs = Math.round(fullJitterMs(rng, this.#failedSearches++, { ...BACKOFF, capMs }));
     this.#pause = clock.setTimer(pauseMs, () => this.#startSearch());

@@ -54,9 +54,12 @@ export class ClusterCheck {
     return isAccepted;
   }
 
-  roundFailed(): void {
+  /** Returns true if the search skipped a cluster for the first time, which the next search may then accept. */
+  roundFailed(): boolean {
+    const hasNew = [...this.#passed].some((id) => !this.#passedBefore.has(id));
     this.#passedBefore = this.#passed;
     this.#passed = new Set();
+    return hasNew;
   }
 
   #isOwn(theirs: string, { topology }: WelcomeFrame): boolean {

@@ -136,8 +136,12 @@ export interface SearchListener {
   wants(target: Target, welcome: WelcomeFrame): boolean;
   /** A candidate has accepted this node. */
   found(link: UpstreamLink, welcome: WelcomeFrame): void;
-  /** No candidate accepted this node. */
-  exhausted(): void;
+  /**
+   * No candidate accepted this node.
+   *
+   * @param isPromising true if the search met a new cluster, which the next search may accept as a last resort
+   */
+  exhausted(isPromising: boolean): void;
 }
 
 /**
@@ -251,8 +255,7 @@ export class ParentSearch {
     if (target === undefined) {
       if (round.dialling > 0 || round.reserves.length > 0) return;
       this.stop();
-      this.#clusters.roundFailed();
-      return this.#listener.exhausted();
+      return this.#listener.exhausted(this.#clusters.roundFailed());
     }
     round.dialling++;
     this.#nextTimer = this.#ports.clock.setTimer(NEXT_CANDIDATE_MS, () => this.#dialNext());

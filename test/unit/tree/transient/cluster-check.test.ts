@@ -66,6 +66,15 @@ describe('after a round that found no other parent', () => {
     expect(check.accepts(target, frame)).toBe(isAccepted);
   });
 
+  it('a transient searches again at once, but only the first time that it meets a cluster', () => {
+    const check = checkOf('c1');
+    const search = (cluster: string): boolean => {
+      check.accepts(MEMBER, welcome(cluster, 'a'));
+      return check.roundFailed();
+    };
+    expect([check.roundFailed(), search('c2'), search('c2'), search('c3')]).toEqual([false, true, false, true]);
+  });
+
   it('a transient that can keep its parent still rejects another cluster', () => {
     const check = checkOf('c1');
     check.accepts(SEED, welcome('c2', 'seed'));
