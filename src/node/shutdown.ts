@@ -94,7 +94,7 @@ export async function drainAndStop(
       steps.end('children', childrenMoved());
     });
     const given = isAttached || hasGivenAll ? settled : handOver.run(settled, over.signal);
-    const replaced = gossip.voters.leave(over.signal);
+    const replaced = leaveVoters(gossip, over.signal);
     await Promise.race([Promise.all([given, replaced]), clock.sleep(timeoutMs * SHARE_OF_DATA, over.signal)]);
     // Record the number of unshared values now. It would be wrong later, because other members may also leave and pass
     // our values on.
@@ -124,6 +124,15 @@ export async function drainAndStop(
   standstill.stop();
   log.info('stopped', { ending });
   return { values, hadOthers };
+}
+
+/**
+ * Resolves when another node has replaced this one as a voter. Members ignore a removed node and replace it on their
+ * own, so the wait also ends if the node learns of its removal.
+ */
+async function leaveVoters({ serving, voters }: Drainable['gossip'], signal: AbortSignal): Promise<void> {
+  if (serving.removal !== undefined) return;
+  await Promise.race([voters.leave(signal), new Promise((resolve) => serving.removals.subscribe(resolve))]);
 }
 
 /** Starts tracking the current children. The returned function reports how many have moved to another parent. */
