@@ -1,8 +1,10 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { afterAll, expect, test } from 'vitest';
 import { ask, json } from './support/ask.js';
+import { silentLog } from './support/test-node.js';
 import { TreeNodes } from './support/tree-nodes.js';
 
 const nodes = new TreeNodes();
@@ -82,4 +84,23 @@ test('a read-only client token can only read, and a request without a token is r
     content: [{ text: expect.stringContaining('is read-only') }],
   });
   await rm(directory, { recursive: true });
+});
+
+test.each([
+  ['2025', 'legacy', { key: 'never' }, 'waits'],
+  ['2025', 'legacy', { prefix: 'never/' }, 'session_calls_total'],
+  ['2026', 'auto', { key: 'never' }, 'waits'],
+] as const)('a shutdown ends a wait with a reason: %s revision, %s, %j', async (_, mode, args, metric) => {
+  const endings: unknown[] = [];
+  const log = { ...silentLog, info: (text: string, fields) => text === 'stopped' && endings.push(fields.ending) };
+  const node = await nodes.start({}, log);
+  const client = new Client({ name: 'test', version: '1' }, { versionNegotiation: { mode } });
+  await client.connect(new StreamableHTTPClientTransport(new URL(`${node.url}/mcp`)));
+  const result = client.callTool({ name: 'repram_wait', arguments: { ...args, timeout_seconds: 300 } });
+  const metrics = async () => (await ask(node.port, 'GET', '/v1/metrics')).body.toString();
+  await expect.poll(metrics, { timeout: 5000 }).toMatch(new RegExp(`^repram_${metric} [1-9]`, 'm'));
+  await node.stop();
+  expect(endings).toEqual(['drained']);
+  expect(await result).toMatchObject({ isError: true, content: [{ text: expect.stringContaining('shutting down') }] });
+  await client.close();
 });

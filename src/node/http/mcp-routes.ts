@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Repram } from '../../client/index.js';
 import type { Log } from '../../gossip/ports/ports.js';
@@ -31,10 +32,13 @@ interface Parts {
 /** Serves MCP over HTTP, so that an agent only needs the node's URL. The MCP code is loaded on the first request. */
 export class McpRoutes {
   readonly #parts: Parts;
+  readonly #stopping = new AbortController();
   #http: Promise<McpHttp> | undefined;
 
   constructor(parts: Parts) {
     this.#parts = parts;
+    // Each read in progress has a listener, so the node's connection limit bounds them.
+    setMaxListeners(0, this.#stopping.signal);
   }
 
   async handle(req: IncomingMessage, res: ServerResponse): Promise<void> {
@@ -49,12 +53,17 @@ export class McpRoutes {
       );
     const message = await this.#messageOf(req, res, bodies);
     if (res.writableEnded || res.destroyed) return;
+    // The shutdown may have started while the body was arriving.
+    if (this.#stopping.signal.aborted)
+      return replyText(req, res, 503, 'Shutting down', ['Retry-After', '1', 'Connection', 'close']);
     this.#http ??= this.#load();
     for (const [name, value] of pairsOf(BASE_HEADERS)) res.setHeader(name, value);
     await (await this.#http).answer(req, res, message, shownToken(req));
   }
 
+  /** Ends waiting calls with an error, so that they don't hold up the shutdown. */
   async close(): Promise<void> {
+    this.#stopping.abort(new Error('the node is shutting down: call the tool again, or use another node'));
     await (await this.#http)?.close();
   }
 
@@ -73,6 +82,11 @@ export class McpRoutes {
   async #load(): Promise<McpHttp> {
     const { createMcpHttp } = await import('../mcp/http-handler.js');
     const { log, notes, access } = this.#parts;
-    return createMcpHttp(notes(), (token, isReadOnly) => access.refusalOf(token, isReadOnly, MCP_PATH)?.text, log);
+    return createMcpHttp(
+      notes(),
+      (token, isReadOnly) => access.refusalOf(token, isReadOnly, MCP_PATH)?.text,
+      log,
+      this.#stopping.signal,
+    );
   }
 }

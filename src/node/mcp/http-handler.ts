@@ -10,7 +10,7 @@ import { createMcpServer } from './server.js';
 export interface McpHttp {
   /** @param message the parsed request body, if any */
   answer(req: IncomingMessage, res: ServerResponse, message: unknown, token: string | undefined): Promise<void>;
-  /** Closes streams that would otherwise stay open forever. */
+  /** Waits for the tool calls in progress, then closes streams that would otherwise stay open forever. */
   close(): Promise<void>;
 }
 
@@ -18,14 +18,17 @@ export interface McpHttp {
  * Creates a stateless handler that offers the same tools for every protocol version.
  *
  * @param refusalOf returns why a token may not read or write, or `undefined` if it may
+ * @param stopping ends the calls that only read
  */
 export function createMcpHttp(
   notes: Repram,
   refusalOf: (token: string | undefined, isReadOnly: boolean) => string | undefined,
   log: Log,
+  stopping: AbortSignal,
 ): McpHttp {
   const handler = createMcpHandler(
-    ({ authInfo }) => createMcpServer({ notes, refusalOf: (isReadOnly) => refusalOf(authInfo?.token, isReadOnly) }),
+    ({ authInfo }) =>
+      createMcpServer({ notes, refusalOf: (isReadOnly) => refusalOf(authInfo?.token, isReadOnly), stopping }),
     {
       // Proxies close connections that are idle for a minute, but a call can wait for five. Streaming keeps the
       // connection alive.
@@ -35,11 +38,19 @@ export function createMcpHttp(
     },
   );
   const nodeHandler = toNodeHandler(handler);
+  /** The responses to tool calls that are still open. Bounded by the node's connection limit. */
+  const calls = new Set<Promise<void>>();
   return {
     answer: (req, res, message, token) => {
       const auth = token === undefined ? {} : { auth: { token, clientId: 'client', scopes: [] } };
-      return nodeHandler(Object.assign(req, auth) as Parameters<typeof nodeHandler>[0], res, message);
+      const answered = nodeHandler(Object.assign(req, auth) as Parameters<typeof nodeHandler>[0], res, message);
+      if ((message as { readonly method?: unknown } | null | undefined)?.method === 'tools/call') calls.add(answered);
+      return answered.finally(() => calls.delete(answered));
     },
-    close: () => handler.close(),
+    close: async () => {
+      // The handler would cut these calls off without a result.
+      await Promise.allSettled(calls);
+      await handler.close();
+    },
   };
 }

@@ -29,10 +29,12 @@ export interface NotesAccess {
   readonly complete?: Promise<void> | undefined;
   /** Returns why the caller may not use a tool, or `undefined` if it may. */
   readonly refusalOf?: (isReadOnly: boolean) => string | undefined;
+  /** Aborts when the node starts to shut down. Reads then fail with its reason, while writes finish. */
+  readonly stopping?: AbortSignal;
 }
 
 /** Creates an MCP server with all tools. The caller connects it to a transport. */
-export function createMcpServer({ notes, complete, refusalOf }: NotesAccess): Server {
+export function createMcpServer({ notes, complete, refusalOf, stopping }: NotesAccess): Server {
   const server = new Server(
     { name: 'repram', version: VERSION },
     {
@@ -61,16 +63,22 @@ export function createMcpServer({ notes, complete, refusalOf }: NotesAccess): Se
       await mcpReq.notify({ method: 'notifications/progress', params: { progressToken, progress } });
     };
     const telling = setInterval(tell, PROGRESS_MS);
+    const read = new AbortController();
+    // `AbortSignal.any` would leak: in Node.js 20, a long-lived signal keeps an entry for every signal derived from it.
+    const endRead = (): void => read.abort(stopping?.reason);
+    if (tool.isReadOnly) stopping?.addEventListener('abort', endRead);
     try {
+      stopping?.throwIfAborted();
       const refusal = refusalOf?.(tool.isReadOnly);
       if (refusal !== undefined) throw new Error(refusal);
-      const context = { notes: await notes, signal: mcpReq.signal };
+      const context = { notes: await notes, signal: AbortSignal.any([mcpReq.signal, read.signal]) };
       if (tool.isReadOnly) await complete;
       return resultOf(await tool.run(givenOf(params.arguments), context));
     } catch (error) {
       return { ...resultOf({ error: faultOf(error) }), isError: true };
     } finally {
       clearInterval(telling);
+      stopping?.removeEventListener('abort', endRead);
     }
   });
   return server;
