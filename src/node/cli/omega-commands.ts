@@ -81,7 +81,7 @@ function addKeys(omega: Command, io: CliIo, finish: (code: number) => void): voi
 
 function addChecks(omega: Command, io: CliIo, finish: (code: number) => void): void {
   const verify = omega.command('verify').description('Verify a signed root list');
-  verify.argument('[line]', 'Signed root list, or - for stdin');
+  verify.argument('[line]', 'Signed root lists, one per line, or - for stdin');
   verify.addOption(new CliOption('-f, --file <file>', 'Read the list from a file').completedWith('file'));
   addTrust(verify);
   verify.action(async (line: string | undefined, flags: VerifyFlags) =>

@@ -5,11 +5,9 @@ import { RepramError } from '../../gossip/error.js';
 import { lineOfCacheFile, MAX_CACHE_FILE_BYTES } from '../../omega/cache.js';
 import { unwritable } from '../../omega/ports.js';
 import {
-  asSigned,
   FAULT_TEXT,
   formatPrivateKey,
   formatPublicKey,
-  type ListFault,
   type OmegaFault,
   parsePublicKey,
   parseRootList,
@@ -19,7 +17,7 @@ import {
   rootsOf,
   SKEW_MS,
 } from '../../omega/root-list.js';
-import { MAX_DOCUMENT_BYTES, pointerName } from '../../omega/sources.js';
+import { linesOf, MAX_DOCUMENT_BYTES, pointerName } from '../../omega/sources.js';
 import type { RootListStatus } from '../client/answers.js';
 import { collectPublicKeys, publicKeyList } from '../config/omega-types.js';
 import { variableText } from '../config/sources.js';
@@ -166,7 +164,7 @@ function verdictOf(line: string, verifier: RootListVerifier): string {
   return verdict.ok ? `good, signed by ${verdict.list.key}` : explained(verdict.code);
 }
 
-function explained(code: ListFault): string {
+function explained(code: OmegaFault): string {
   return `${code}: ${FAULT_TEXT[code]}`;
 }
 
@@ -276,19 +274,39 @@ export interface VerifyFlags extends TrustFlags {
   readonly file?: string;
 }
 
-/** `omega verify`: reports whether a node that trusts the given keys would accept a list. */
+/** `dig +short` prints the target of each CNAME on its own line, as a name that ends in a dot. */
+const CNAME_LINE = /^([\w-]+\.)+\r?$/gm;
+
+/**
+ * `omega verify`: reports whether a node that trusts the given keys would accept a list. Like a node, it reads one list
+ * per line and needs only one good list, because the others may be for nodes that trust another key.
+ */
 export async function runVerify(io: CliIo, argument: string | undefined, flags: VerifyFlags): Promise<number> {
   const verifier = verifierOf(io, flags);
   if (verifier === undefined) {
     throw new RepramError('BAD_USAGE', 'missing public key: set --pubkey, --pubkey-file or REPRAM_OMEGA_PUBKEY');
   }
-  const line = asSigned(await textOf(io, argument, flags.file));
-  const verdict = verifier.verify(line, systemClock.nowMs());
-  if (!verdict.ok) {
-    await say(io, `${verdict.code}: ${FAULT_TEXT[verdict.code]}`);
+  const text = (await textOf(io, argument, flags.file)).replace(CNAME_LINE, '');
+  if (text.trim() === '') {
+    await say(io, 'NO_RECORD: the input contains no list; if it comes from dig, check that the name has a TXT record');
     return EXIT.failure;
   }
-  const { roots, expiresS, key } = verdict.list;
+  const answer = linesOf(text);
+  if (answer.kind === 'failed') {
+    await say(io, explained(answer.code));
+    return EXIT.failure;
+  }
+  const verdicts = answer.lines.map((line) => verifier.verify(line, systemClock.nowMs()));
+  const good = verdicts.flatMap((verdict) => (verdict.ok ? [verdict.list] : []));
+  for (const [index, verdict] of verdicts.entries()) {
+    if (verdict.ok) continue;
+    const which = verdicts.length > 1 ? `list ${index + 1} of ${verdicts.length}: ` : '';
+    await say(io, `${good.length > 0 ? 'warning: ignoring ' : ''}${which}${explained(verdict.code)}`);
+  }
+  // Nodes use the list that expires last.
+  const [list] = good.toSorted((a, b) => b.expiresS - a.expiresS);
+  if (list === undefined) return EXIT.failure;
+  const { roots, expiresS, key } = list;
   await io.stdout.write(`good: ${counted(roots.length, 'root')}, expires ${isoTime(expiresS)}, signed by ${key}\n`);
   return EXIT.ok;
 }

@@ -134,6 +134,28 @@ describe('verify', () => {
     expect(ran.stderr).toMatch(new RegExp(`^repram-node: ${code}: [^\\n]+\\n$`));
   });
 
+  const other = () => signedLine({ expiresS: nowS() + 600, keys: OTHER_KEYS });
+
+  test.each([
+    ['a CNAME', () => `_roots.example.net.\r\n"${good()}"\r\n`, 0, /^$/],
+    ['a record of two strings', () => `"${good().replace(';', '" ";')}"\n`, 0, /^$/],
+    ['a list for another key', () => `"${other()}"\n"${good()}"\n`, 0, /warning: ignoring list 1 of 2: BAD_SIGNATURE/],
+    ['no good list', () => `a.example.\n"${other()}"\n"v=1"\n`, 1, /1 of 2: BAD_SIGNATURE.*\n.*2 of 2: MISSING_FIELD/],
+    ['a list split into two records', () => `"${good().replace(';sig', '"\n";sig')}"\n`, 1, /1 of 2: MISSING_FIELD/],
+    ['only a CNAME', () => 'a.example.\n', 1, /NO_RECORD/],
+    ['too many records', () => `"${good()}"\n`.repeat(17), 1, /ANSWER_TOO_LONG/],
+  ])('judges the output of dig as a node would: %s', async (_, stdin, code, stderr) => {
+    const ran = await run({ stdin: stdin() }, 'omega', 'verify', '--pubkey', key, '-');
+    expect(ran).toMatchObject({ code, stderr: expect.stringMatching(stderr) });
+    expect(ran.stdout.startsWith('good: ')).toBe(code === 0);
+  });
+
+  test('reports the good list that expires last', async () => {
+    const later = signedLine({ expiresS: nowS() + 6000 });
+    const verify = async (text: string) => (await run({}, 'omega', 'verify', '--pubkey', key, text)).stdout;
+    expect(await verify(`${good()}\n${later}`)).toBe(await verify(later));
+  });
+
   test('reads the list from an argument, a file or stdin, and the keys from flags, files or variables', async () => {
     const file = inDirectory('list');
     await writeFile(file, `${good()}\n`);
