@@ -49,6 +49,9 @@ const held = async (node) => (await node.json('/v1/status')).storage.keys;
 test('restarts the nodes one by one without losing a value', async () => {
   const { restarted, code, output } = await change({ REPRAM_REPLICATION: '2' }, '1m');
   expect(code, output).toBe(0);
+  expect(output.match(/restarting .*/g)).toEqual(
+    cluster.nodes.map(({ endpoint }, i) => `restarting ${endpoint} (${i + 1} of 3)`),
+  );
   expect(restarted).toEqual([
     ['node-1', 0],
     ['node-2', 0],
@@ -62,4 +65,16 @@ test("stops at the first node that can't rejoin because of a wrong option, and e
   expect([code, restarted.length]).toEqual([1, 1]);
   expect(output).toContain('it has no cluster secret but this node has one');
   expect(await held(cluster.node(1))).toBe(VALUES);
+});
+
+test('names the node whose command failed, and passes on the exit code', async () => {
+  await cluster.start(3);
+  const nodes = cluster.nodes.map(({ endpoint }) => endpoint);
+  const { code, output } = await folder.run(`sh ${SCRIPT} 'exit 7' ${nodes.join(' ')}`);
+  expect([code, output]).toEqual([7, expect.stringContaining(`the command for ${nodes[0]} exited with 7`)]);
+  expect(output).not.toContain('(2 of 3)');
+});
+
+test('rejects a call without nodes', async () => {
+  expect(await folder.run(`sh ${SCRIPT} true`)).toMatchObject({ code: 2, output: expect.stringContaining('usage:') });
 });
