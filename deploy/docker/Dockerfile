@@ -14,9 +14,12 @@ COPY --from=build /opt/repram-node/dist dist
 RUN ln -s /opt/repram-node/dist/node/cli/main.js /usr/local/bin/repram-node
 USER node
 EXPOSE 8080
+# The node writes its URL here for the health check, which can't see the node's flags. /dev/shm is writable even with
+# --read-only, and empty at each start.
+ENV REPRAM_URL_FILE=/dev/shm/repram-node.url
 # Checks liveness, not readiness. Orchestrators replace unhealthy containers, which loses their values, so a node that
 # is still catching up must pass.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=10s \
-  CMD ["node", "-e", "require(process.env.REPRAM_TLS_CERT_FILE ? 'https' : 'http').get({ host: '127.0.0.1', port: process.env.REPRAM_HTTP_PORT || 8080, path: '/livez', rejectUnauthorized: false }, ({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1))"]
+  CMD ["repram-node", "healthy"]
 # Exec form (no shell), so that SIGTERM reaches the node.
 ENTRYPOINT ["repram-node"]

@@ -23,6 +23,7 @@ import { JoinTokenSource } from './join-token-source.js';
 import { NodeStop } from './node-stop.js';
 import { type Omega, refusalOf } from './omega/create-omega.js';
 import { createHttpGet } from './omega/list-sources.js';
+import { ownUrl } from './own-url.js';
 import { createProvisioner } from './provisioner/create-provisioner.js';
 import { createLog } from './runtime/log.js';
 import { PrometheusMetrics } from './runtime/metrics.js';
@@ -210,8 +211,7 @@ function assemble(
   core.operations.stopBy((onStep) => void stop.begin(onStep));
   let ownClient: Repram | undefined;
   const client = (): Repram => {
-    const scheme = tls === undefined || tls.mode === 'allow' ? 'http' : 'https';
-    ownClient ??= connect(`${scheme}://${formatHostPort({ host: reachedAt(config.host), port })}`, {
+    ownClient ??= connect(ownUrl(config, port), {
       token: clientTokens.own,
       WebSocket: OwnSocket,
       // Skip verification: we are connecting to ourselves, and the certificate is for our public name.
@@ -356,12 +356,6 @@ function run(config: NodeConfig, node: NodeParts): RunningNode {
       return stop.leftBehind;
     },
   };
-}
-
-/** Returns the local address for reaching a server that is bound to `host`. */
-function reachedAt(host = '0.0.0.0'): string {
-  if (host === '::') return '::1';
-  return host === '0.0.0.0' ? '127.0.0.1' : host;
 }
 
 function refusal(

@@ -1,7 +1,8 @@
+import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { validate } from 'dockerfile-utils';
 import { afterAll, describe, expect, it } from 'vitest';
-import { freePort, NodeProcess } from '../../scripts/lib/node-process.js';
+import { eventually, startGroup } from '../../scripts/lib/node-process.js';
 import { Installation } from './support/nodes.js';
 
 const TEXT = readFileSync('deploy/docker/Dockerfile', 'utf8');
@@ -31,15 +32,25 @@ describe('Dockerfile', () => {
     expect(existsSync(command)).toBe(true);
   });
 
-  it('starts a node whose health check passes until it stops', async () => {
-    const command = commandOf(/^ENTRYPOINT (\[.+\])$/m);
+  it('starts a node whose health check passes until it stops, without seeing its flags', async () => {
+    const { folder } = installation;
+    const [, name = '', path = ''] = /^ENV (\w+)=(\/dev\/shm\/\S+)$/m.exec(TEXT) ?? [];
+    // Port 0 keeps the check away from port 8080 if it misses the file.
+    const env = { [name]: path.replace('/dev/shm', folder), REPRAM_HTTP_PORT: '0' };
+    expect(await installation.run(['repram-node', 'tls', 'init', '--nodes', 'a.test', '--out', folder])).toBe(0);
+    const tls = ['--tls-cert-file', `${folder}/a.test.crt`, '--tls-key-file', `${folder}/a.test.key`];
+    const flags = ['--network', 'private', '--host', '127.0.0.1', ...tls];
+    const node = startGroup(
+      [...commandOf(/^ENTRYPOINT (\[.+\])$/m), ...flags],
+      { ...installation.env, ...env },
+      'ignore',
+    );
+    const exited = once(node, 'exit');
     const check = commandOf(/^ +CMD (\[.+\])$/m);
-    const node = new NodeProcess('image', await freePort(), installation.env, { command });
-    const env = { REPRAM_HTTP_PORT: String(node.port) };
-    await node.start();
+    await eventually(() => existsSync(path.replace('/dev/shm', folder)), 'the node to write its URL');
     expect(await installation.run(check, env)).toBe(0);
-    node.signal('SIGTERM');
-    expect(await node.exited()).toBe(0);
+    node.kill('SIGTERM');
+    expect(await exited).toEqual([0, null]);
     expect(await installation.run(check, env)).toBe(1);
   });
 });

@@ -35,6 +35,13 @@ Examples:
 Examples:
   repram-node status
   repram-node status --url [2001:db8::1]:8080 --json`,
+  healthy: `
+Examples:
+  repram-node healthy
+  repram-node healthy --ready --config repram.toml
+
+Finds the node through the same flags, variables and config file as "start". If REPRAM_URL_FILE is set,
+"start" writes the node's URL to that file, and "healthy" needs no flags. Exits with 0 or 1.`,
   peers: `
 Examples:
   repram-node peers
@@ -187,7 +194,7 @@ Examples:
   repram-node omega show --pubkey KEY
   repram-node omega serve --domain net.internal --nodes-file roots.txt --dns-listen 10.0.0.2:53
 
-If the list is invalid, "verify" prints an error code and the reason to stderr and exits with 1.`,
+"verify" prints an error code and the reason to stderr for each invalid list. It exits with 1 if no list is valid.`,
   tls: `
 Examples:
   repram-node tls init --nodes a.example.org,b.example.org,10.0.0.3

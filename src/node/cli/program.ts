@@ -4,15 +4,17 @@ import { didYouMean } from '../config/sources.js';
 import { isNodeEventKind, NODE_EVENT_KINDS, type NodeEventKind } from '../events/node-event.js';
 import { quoted } from '../text.js';
 import { VERSION } from '../version.js';
-import { addClientOptions, type ClientFlags, joined, upTo } from './client-options.js';
+import { addClientOptions, type ClientFlags, joined, timeoutOption, upTo } from './client-options.js';
 import { SHELLS, type Shell } from './completion.js';
 import { EXIT, reportError } from './errors.js';
+import type { HealthyFlags } from './healthy.js';
 import { CliOption, EXAMPLES } from './help.js';
 import type { CliIo } from './io.js';
 import { addOmega } from './omega-commands.js';
 import { addOperators } from './operator-commands.js';
 import { addNodeOptions, givenFlags, runStart, type StartFlags } from './start.js';
 import type { TlsFlags } from './tls/tls-init.js';
+import { writingUrlFile } from './url-file.js';
 import { addValues } from './value-commands.js';
 import type { WatchFlags } from './watch.js';
 
@@ -50,7 +52,7 @@ function addStart(program: Command, io: CliIo, finish: Finish): Command {
   addNodeOptions(start);
   start.allowExcessArguments().action(async (flags: StartFlags, command: Command) => {
     refuseExtraWords(program, command.args);
-    finish(await runStart(io, flags, givenFlags(command)));
+    finish(await runStart(writingUrlFile(io), flags, givenFlags(command)));
   });
   return start;
 }
@@ -84,10 +86,29 @@ function addMcp(program: Command, io: CliIo, finish: Finish): void {
   );
 }
 
+const HEALTHY = 'healthy';
+
+/** `healthy` accepts the node's options too, and hides all but `--config`. */
+function addHealthy(program: Command, io: CliIo, finish: Finish): void {
+  const healthy = program.command(HEALTHY).description('Check that the node on this machine is alive');
+  const node = new Command();
+  addNodeOptions(node);
+  for (const option of node.options) {
+    if (option.long === '--print-config' || option.long === '--json') continue;
+    healthy.addOption(option.hideHelp(option.long !== '--config'));
+  }
+  healthy.option('--ready', 'Also require that the node is ready').addOption(timeoutOption());
+  healthy.action(async (flags: HealthyFlags, command: Command) => {
+    const { ready: _, ...nodeFlags } = givenFlags(command);
+    finish(await (await import('./healthy.js')).runHealthy(io, flags, nodeFlags));
+  });
+}
+
 function addTls(program: Command, io: CliIo, finish: Finish): void {
   const tls = program.command('tls').description('Create TLS certificates for a cluster').helpCommand(false);
   const init = tls.command('init').description('Create a private CA and a certificate and key for each node');
-  const nodes = "Each node's --address; add extra names with +, as in a+10.0.0.1 (repeatable)";
+  const nodes =
+    "Each node's --address; add extra names with +, as in a+10.0.0.1; *.example.org is allowed (repeatable)";
   init.requiredOption('--nodes <host,…>', nodes, joined);
   const out = new CliOption('-o, --out <directory>', 'Output directory').default('tls');
   init.addOption(out.completedWith('directory'));
@@ -168,6 +189,7 @@ function buildProgram(io: CliIo, finish: Finish): Command {
   addValues(program, io, finish);
   addMcp(program, io, finish);
   addOperators(program, io, finish);
+  addHealthy(program, io, finish);
   addOmega(program, io, finish);
   addTls(program, io, finish);
   addManuals(program, io, finish);
@@ -194,12 +216,15 @@ async function runCommand(args: readonly string[], io: CliIo): Promise<number> {
     code = result;
   });
   refuseUnknownTopic(program, args);
+  const words = commandFirst(program, args);
+  // Docker reserves exit code 2 in health checks.
+  const usage = words[0] === HEALTHY ? EXIT.failure : EXIT.usage;
   try {
-    await program.parseAsync(commandFirst(program, args), { from: 'user' });
+    await program.parseAsync(words, { from: 'user' });
     return code;
   } catch (error) {
     // Commander has already printed its error message, the help or the version.
-    if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
+    if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : usage;
     throw error;
   }
 }

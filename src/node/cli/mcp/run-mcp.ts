@@ -1,6 +1,5 @@
 import { serveStdio } from '@modelcontextprotocol/server/stdio';
 import type { Repram } from '../../../client/types.js';
-import { formatHostPort } from '../../../gossip/address.js';
 import { RepramError } from '../../../gossip/error.js';
 import { createAgent, fetchOver } from '../../client/http.js';
 import { hasRootListSource, hasSeeds } from '../../config/checks.js';
@@ -9,6 +8,7 @@ import { type ConfigResult, resolveConfig } from '../../config/resolve.js';
 import { type ConfigInput, URL_VARIABLE, variableText } from '../../config/sources.js';
 import type { Settings } from '../../config/value-types.js';
 import { createMcpServer } from '../../mcp/server.js';
+import { ownUrl } from '../../own-url.js';
 import { readTextFile, reasonOf } from '../../text.js';
 import { clientTokenOf, trusting } from '../client-options.js';
 import { EXIT, reportError } from '../errors.js';
@@ -73,8 +73,6 @@ function configOf(input: ConfigInput): ConfigResult {
   return resolveConfig(input, { ...DEFAULTS, host: LOOPBACK, ...(hasPeers && { inbound: 'false' }) });
 }
 
-const EVERY_INTERFACE: readonly string[] = ['0.0.0.0', '::'];
-
 /**
  * How long to wait for a new node to catch up with its peers, in milliseconds. After that, reads use whatever data it
  * has.
@@ -82,14 +80,11 @@ const EVERY_INTERFACE: readonly string[] = ['0.0.0.0', '::'];
 const READY_WITHIN_MS = 5000;
 const READY_PERIOD_MS = 50;
 
-function serveOwn(io: CliIo, { host, tlsCertFile }: NodeConfig, starting: Promise<StoppableNode>): Promise<void> {
-  const isEvery = host === undefined || EVERY_INTERFACE.includes(host);
-  const urlOf = ({ port }: StoppableNode): string =>
-    `${tlsCertFile === undefined ? 'http' : 'https'}://${formatHostPort({ host: isEvery ? 'localhost' : host, port })}`;
+function serveOwn(io: CliIo, config: NodeConfig, starting: Promise<StoppableNode>): Promise<void> {
   return serve(
     io,
     starting.then(({ client }) => client),
-    starting.then((node) => untilReady(io, urlOf(node))),
+    starting.then(({ port }) => untilReady(io, ownUrl(config, port))),
   );
 }
 

@@ -24,7 +24,8 @@ export const COMMANDS: readonly string[] = [
     'nodes',
     'tasks',
   ],
-  ...['group', 'migrate', 'next', 'begin', 'merge', 'drain', 'join-token', 'join', 'omega', 'tls', 'completion', 'man'],
+  ...['group', 'migrate', 'next', 'begin', 'merge', 'drain', 'join-token', 'join'],
+  ...['healthy', 'omega', 'tls', 'completion', 'man'],
 ];
 
 export interface World {

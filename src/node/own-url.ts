@@ -1,0 +1,17 @@
+import { formatHostPort } from '../gossip/address.js';
+import type { NodeConfig } from './config/node-config.js';
+
+/** Returns the URL at which programs on the same machine reach a node that listens on `port`. */
+export function ownUrl(
+  { host, tlsCertFile, tlsMode }: Pick<NodeConfig, 'host' | 'tlsCertFile' | 'tlsMode'>,
+  port: number,
+): string {
+  const scheme = tlsCertFile === undefined || tlsMode === 'allow' ? 'http' : 'https';
+  return `${scheme}://${formatHostPort({ host: reachedAt(host), port })}`;
+}
+
+/** Returns the local address for reaching a server that is bound to `host`. */
+function reachedAt(host = '0.0.0.0'): string {
+  if (host === '::') return '::1';
+  return host === '0.0.0.0' ? '127.0.0.1' : host;
+}
