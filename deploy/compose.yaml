@@ -3,9 +3,6 @@ name: repram
 
 x-node: &node
   image: repram-node
-  build:
-    context: ..
-    dockerfile: deploy/docker/Dockerfile
   restart: unless-stopped
   # Must exceed --drain-timeout (10 s) plus the 2 s after which the node forces its own exit.
   stop_grace_period: 15s
@@ -17,7 +14,7 @@ x-node: &node
   # Compose never kills an unhealthy container, so it is safe to check readiness. `up --wait` then returns once every
   # node has its data.
   healthcheck:
-    test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8080/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
+    test: ["CMD", "repram-node", "healthy", "--ready"]
     interval: 5s
     timeout: 5s
     start_period: 5m
@@ -30,13 +27,19 @@ x-environment: &environment
 services:
   node-1:
     <<: *node
+    # Only one service builds the image, because parallel builds of one tag can fail with "image already exists".
+    build:
+      context: ..
+      dockerfile: deploy/docker/Dockerfile
     environment: { <<: *environment, REPRAM_NODE_ID: node-1, REPRAM_ADDRESS: node-1 }
     ports: ["127.0.0.1:8080:8080"]
   node-2:
     <<: *node
+    pull_policy: never
     environment: { <<: *environment, REPRAM_NODE_ID: node-2, REPRAM_ADDRESS: node-2 }
     ports: ["127.0.0.1:8081:8080"]
   node-3:
     <<: *node
+    pull_policy: never
     environment: { <<: *environment, REPRAM_NODE_ID: node-3, REPRAM_ADDRESS: node-3 }
     ports: ["127.0.0.1:8082:8080"]

@@ -6,6 +6,9 @@ import { documentOf } from './support/files.js';
 import { Installation, STOPS_WITHIN_S } from './support/nodes.js';
 
 interface Service {
+  readonly image: string;
+  readonly build?: object;
+  readonly pull_policy?: string;
   readonly environment: Readonly<Record<string, string>>;
   readonly healthcheck: { readonly test: readonly string[] };
   readonly stop_grace_period: string;
@@ -38,6 +41,14 @@ describe('Compose file', () => {
     expect(ajv.errors).toBeNull();
   });
 
+  it('builds the image once, and never pulls it for the other services', () => {
+    const [first, ...others] = Object.values(services);
+    expect(first?.build).toBeDefined();
+    for (const { image, build, pull_policy } of others) {
+      expect([image, build, pull_policy]).toEqual([first?.image, undefined, 'never']);
+    }
+  });
+
   it('gives a node enough time to stop gracefully', () => {
     for (const { stop_grace_period: period } of Object.values(services)) {
       expect(Number.parseInt(period, 10)).toBeGreaterThan(STOPS_WITHIN_S);
@@ -57,8 +68,8 @@ describe('Compose file', () => {
     await Promise.all(nodes.map((node) => node.start()));
     await untilComplete(nodes);
     for (const [i, { healthcheck }] of Object.values(services).entries()) {
-      const check = healthcheck.test.slice(1).map((part) => part.replace(':8080/', `:${ports[i]}/`));
-      await eventually(async () => (await installation.run(check)) === 0, `${names[i]} to be healthy`);
+      const [check, env] = [healthcheck.test.slice(1), { REPRAM_HTTP_PORT: String(ports[i]) }];
+      await eventually(async () => (await installation.run(check, env)) === 0, `${names[i]} to be healthy`);
     }
     expect(await nodes[0]?.put('shared', 'x')).toBe(201);
     expect(nodes.map((node) => node.log).join('')).not.toContain('warning:');
