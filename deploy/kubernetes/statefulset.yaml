@@ -38,10 +38,12 @@ spec:
           image: repram-node
           ports: [{ name: http, containerPort: 8080 }]
           env:
-            - { name: REPRAM_NODE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            # Keep these two first: $(NAME) is expanded only if NAME is defined above it.
+            - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: REPRAM_NODE_ID, value: $(POD_NAME) }
             # Use the pod's IP, not its DNS name. DNS records appear late for a new pod and linger for the old one.
             - { name: REPRAM_ADDRESS, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
-            - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: REPRAM_SEED_DOMAIN, value: repram-nodes.$(NAMESPACE).svc.cluster.local }
             - { name: REPRAM_INBOUND, value: "true" }
             - { name: REPRAM_NETWORK, value: private }

@@ -1,5 +1,7 @@
-import { readdirSync, writeFileSync } from 'node:fs';
+import { X509Certificate } from 'node:crypto';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { checkServerIdentity } from 'node:tls';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import type { IContainer, IEnvVar, IService } from 'kubernetes-models/v1';
 import { afterAll, describe, expect, it } from 'vitest';
@@ -27,6 +29,22 @@ const { spec } = manifest<IStatefulSet>('StatefulSet', 'repram');
 const pod = spec?.template.spec;
 const container = pod?.containers[0] as IContainer;
 
+const FIELDS: Readonly<Record<string, string>> = {
+  'metadata.name': 'repram-0',
+  'metadata.namespace': 'default',
+  'status.podIP': '127.0.0.1',
+};
+
+/** Expands variables as Kubernetes does: a reference to a variable that is defined later stays unchanged. */
+function environmentOf(variables: readonly IEnvVar[]): Record<string, string> {
+  const env: Record<string, string> = {};
+  for (const { name, value = '', valueFrom } of variables) {
+    const text = FIELDS[valueFrom?.fieldRef?.fieldPath ?? ''] ?? value;
+    env[name] = text.replace(/\$\((\w+)\)/g, (reference, other) => env[other] ?? reference);
+  }
+  return env;
+}
+
 describe('Kubernetes manifests', () => {
   const installation = new Installation();
   let node: NodeProcess | undefined;
@@ -53,22 +71,28 @@ describe('Kubernetes manifests', () => {
     expect(pod?.terminationGracePeriodSeconds).toBeGreaterThan(pauseS + STOPS_WITHIN_S);
   });
 
+  it("give pods names that the guide's TLS certificate covers", async () => {
+    const guide = readFileSync('docs/deployment.md', 'utf8');
+    const [, value = ''] = /Set `REPRAM_ADDRESS` to\s+`(.+?)`/.exec(guide) ?? [];
+    const variables = container.env?.map((one) => (one.name === 'REPRAM_ADDRESS' ? { name: one.name, value } : one));
+    const address = environmentOf(variables ?? [])['REPRAM_ADDRESS'] ?? '';
+    expect(address).toBe('repram-0.repram-nodes.default.svc.cluster.local');
+
+    const [command] = /^repram-node tls init .+$/m.exec(guide) ?? [];
+    expect(await installation.run(['sh', '-c', `${command} --out ${installation.folder}`])).toBe(0);
+    const pem = readFileSync(join(installation.folder, '_.repram-nodes.default.svc.cluster.local.crt'));
+    const certificate = new X509Certificate(pem).toLegacyObject();
+    for (const name of [address, 'repram']) expect(checkServerIdentity(name, certificate)).toBeUndefined();
+  });
+
   it('start a node that passes its probes', async () => {
     const port = await freePort();
     const secrets = container.volumeMounts?.[0]?.mountPath ?? '';
     for (const name of ['cluster-secret', 'admin-token']) {
       writeFileSync(join(installation.folder, name), A_SECRET);
     }
-    const fields: Readonly<Record<string, string>> = {
-      'metadata.name': 'repram-0',
-      'metadata.namespace': 'default',
-      'status.podIP': '127.0.0.1',
-    };
-    const env: Record<string, string> = {};
-    for (const { name, value = '', valueFrom } of container.env as readonly IEnvVar[]) {
-      const text = fields[valueFrom?.fieldRef?.fieldPath ?? ''] ?? value;
-      env[name] = text.replace(/\$\((\w+)\)/g, (_, other) => env[other] ?? '').replace(secrets, installation.folder);
-    }
+    const env = environmentOf(container.env ?? []);
+    for (const name in env) env[name] = env[name]?.replace(secrets, installation.folder) ?? '';
     expect(env['REPRAM_SEED_DOMAIN']).toBe(`${spec?.serviceName}.default.svc.cluster.local`);
     env['REPRAM_SEED_DOMAIN'] = `localhost:${port}`;
     node = new NodeProcess('repram-0', port, { ...env, ...installation.env }, { command: ['repram-node'] });

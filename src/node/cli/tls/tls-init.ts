@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { normaliseHost } from '../../../gossip/address.js';
 import { RepramError } from '../../../gossip/error.js';
@@ -24,8 +25,9 @@ interface Place {
   readonly key: string;
 }
 
+/** Windows allows neither `:` nor `*` in file names. */
 function placeOf(directory: string, name: string): Place {
-  const path = join(directory, name.replaceAll(':', '_'));
+  const path = join(directory, name.replace(/[:*]/g, '_'));
   return { cert: `${path}.crt`, key: `${path}.key` };
 }
 
@@ -74,6 +76,7 @@ function wordOf(path: string): string {
 /** Splits a `--nodes` item into the node's names, which are separated by `+`. */
 function namesOf(item: string): readonly [string, ...string[]] {
   const [first = '', ...others] = item.split('+').map((text) => {
+    if (text.includes('*')) return wildcardOf(text.trim());
     const host = normaliseHost(text.trim());
     if (host !== undefined) return host;
     throw new RepramError(
@@ -82,6 +85,16 @@ function namesOf(item: string): readonly [string, ...string[]] {
     );
   });
   return [first, ...others];
+}
+
+/** Checks a wildcard name. Node.js and OpenSSL match a wildcard only if at least two labels follow it. */
+function wildcardOf(text: string): string {
+  const domain = text.startsWith('*.') ? normaliseHost(text.slice(2)) : undefined;
+  if (domain !== undefined && isIP(domain) === 0 && /\../.test(domain)) return `*.${domain}`;
+  throw new RepramError(
+    'BAD_USAGE',
+    `--nodes: invalid wildcard ${quoted(text)}; expected *. followed by at least two labels, such as *.example.org`,
+  );
 }
 
 /** Throws if any output file already exists, because it may be the only copy of a key. */

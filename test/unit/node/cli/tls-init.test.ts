@@ -14,7 +14,7 @@ const path = (file: string): string => join(out, file);
 const init = (...args: readonly string[]) => run({}, 'tls', 'init', '--out', out, ...args);
 
 beforeAll(async () => {
-  expect(await init('--nodes', 'a.test+10.0.0.1,b.test')).toMatchObject({ code: 0, stderr: '' });
+  expect(await init('--nodes', 'a.test+10.0.0.1,b.test,*.pods.test+service')).toMatchObject({ code: 0, stderr: '' });
   expect(await init('--nodes', 'fd00::3', '--ca-dir', out, '--days', '30')).toMatchObject({
     code: 0,
     stdout: `fd00::3 needs these flags:
@@ -32,6 +32,7 @@ test('issues each node a certificate that openssl accepts for server and client 
     ['a.test.crt', '-verify_hostname', 'a.test'],
     ['a.test.crt', '-verify_ip', '10.0.0.1'],
     ['b.test.crt', '-verify_hostname', 'localhost'],
+    ['_.pods.test.crt', '-verify_hostname', 'pod-1.pods.test'],
     ['fd00__3.crt', '-verify_ip', 'fd00::3'],
   ] as const) {
     for (const purpose of ['sslserver', 'sslclient']) {
@@ -41,7 +42,7 @@ test('issues each node a certificate that openssl accepts for server and client 
   }
   const keys = readdirSync(out).filter((file) => file.endsWith('.key'));
   expect(keys.map((file) => [file, statSync(path(file)).mode & 0o777])).toEqual(
-    ['a.test.key', 'b.test.key', 'ca.key', 'fd00__3.key'].map((file) => [file, 0o600]),
+    ['_.pods.test.key', 'a.test.key', 'b.test.key', 'ca.key', 'fd00__3.key'].map((file) => [file, 0o600]),
   );
 });
 
@@ -68,6 +69,10 @@ test.each([
     ['--nodes', 'c.test:8080', '--ca-dir', out],
     '--nodes: invalid host "c.test:8080"; expected a host name or IP address without a port',
   ],
+  ...['*', '*.test', '*.test.', 'a.*.test', 'a*.b.test', '*.*.b.test', '*.10.0.0.1'].map((name): [string[], string] => [
+    ['--nodes', name, '--ca-dir', out],
+    `invalid wildcard "${name}"`,
+  ]),
   [['--nodes', ','], '--nodes requires at least one host'],
   [
     ['--nodes', 'c.test', '--ca-dir', directory],
