@@ -2,16 +2,18 @@ import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { freePort, NodeProcess } from '../../scripts/lib/node-process.js';
+import { EXIT } from '../../src/node/cli/errors.js';
 import { A_SECRET, Installation, STOPS_WITHIN_S } from './support/nodes.js';
 import { findSystemdAnalyze, run } from './support/programs.js';
 
 const systemdAnalyze = findSystemdAnalyze();
 const UNIT = readFileSync('deploy/systemd/repram-node.service', 'utf8');
+const MANAGERS = readFileSync('deploy/systemd/managers.conf', 'utf8');
 /** The highest acceptable `systemd-analyze security` score, from 0 (fully locked down) to 100. */
 const MOST_EXPOSURE = 15;
 
-function settings(name: string): readonly string[] {
-  return [...UNIT.matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map(([, value = '']) => value);
+function settings(name: string, text = UNIT): readonly string[] {
+  return [...text.matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map(([, value = '']) => value);
 }
 
 describe('systemd unit', () => {
@@ -29,6 +31,7 @@ describe('systemd unit', () => {
     writeFileSync(file, UNIT.replace('ExecStart=', `ExecStart=${bin}/`));
     mkdirSync(`${file}.d`);
     copyFileSync('deploy/systemd/tls.conf', join(`${file}.d`, 'tls.conf'));
+    writeFileSync(join(`${file}.d`, 'managers.conf'), MANAGERS);
     expect(run(systemdAnalyze, ['verify', '--man=no', file])).toBe('');
     run(systemdAnalyze, ['security', '--offline=true', `--threshold=${MOST_EXPOSURE}`, file]);
   });
@@ -39,6 +42,30 @@ describe('systemd unit', () => {
 
   it('stops only the node, not the managers that it started', () => {
     expect(settings('KillMode')).toEqual(['process']);
+  });
+
+  it('restarts the node indefinitely after every failure except a bad configuration', () => {
+    const values = ['Restart', 'RestartPreventExitStatus', 'StartLimitIntervalSec'].map((name) => settings(name));
+    expect(values).toEqual([['on-failure'], [String(EXIT.badConfig)], ['0']]);
+  });
+
+  it('is documented to need systemd 251, which added %d', () => {
+    expect(UNIT).toContain('%d');
+    expect(readFileSync('docs/deployment.md', 'utf8')).toContain('systemd 251 or later');
+  });
+
+  it('lets managers write to their directory', () => {
+    expect(settings('Environment', MANAGERS)[0]).toContain(` %S/${settings('StateDirectory', MANAGERS)[0]}"`);
+  });
+
+  it('has enough memory for three managers and a surplus one', () => {
+    const bytes = (name: string) => Number.parseInt(settings(name, MANAGERS)[0] ?? '', 10) * 2 ** 30;
+    expect(4 * bytes('LimitDATA')).toBeLessThanOrEqual(bytes('MemoryMax'));
+    // systemd sets the same limit as prlimit does.
+    const args = [`--data=${bytes('LimitDATA')}`, join(bin, 'repram-node'), '--print-config', '--json'];
+    const { value, source } = JSON.parse(run('prlimit', args)).max_storage_mb;
+    expect(source).toContain('ulimit');
+    expect(value * 2 ** 20).toBeLessThan(bytes('LimitDATA') / 2);
   });
 
   it('starts a node with the example configuration and credentials', async () => {
