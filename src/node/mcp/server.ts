@@ -64,7 +64,7 @@ export function createMcpServer({ notes, complete, refusalOf, stopping }: NotesA
     };
     const telling = setInterval(tell, PROGRESS_MS);
     const read = new AbortController();
-    // `AbortSignal.any` would leak: in Node.js 20, a long-lived signal keeps an entry for every signal derived from it.
+    // Passing `stopping` to `AbortSignal.any` would leak: in Node.js 20, a signal keeps an entry per derived signal.
     const endRead = (): void => read.abort(stopping?.reason);
     if (tool.isReadOnly) stopping?.addEventListener('abort', endRead);
     try {
