@@ -51,7 +51,7 @@ test('finds the node through flags, variables or the config file', async () => {
 });
 
 test('prefers the URL that the node wrote to the configuration, but not to its own flags', async () => {
-  expect((await start(urlFile)).code).toBe(0);
+  expect(await start(urlFile)).toMatchObject({ code: 0, stderr: '' });
   const env = { REPRAM_URL_FILE: urlFile, REPRAM_HTTP_PORT: '0' };
   expect((await run({ env }, 'healthy')).code).toBe(0);
   expect((await run({ env }, 'healthy', '--ready')).stderr).toContain('/readyz answered 503: not ready: data');
