@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { access, constants, open, readdir, rename, unlink } from 'node:fs/promises';
+import { access, constants, readdir, rename, stat, unlink } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { dirname, join, resolve, sep } from 'node:path';
 import type { ClusterFile, ClusterRecord } from '../gossip/belonging/memory.js';
@@ -14,7 +14,7 @@ import {
 } from '../gossip/voting/claims-memory.js';
 import { isCount, isJsonObject, isName, type JsonObject, parseJsonText } from '../gossip/wire/fields.js';
 import { MAX_TIMESTAMP_MS } from '../gossip/wire/limits.js';
-import { faultText, unwritable } from '../omega/ports.js';
+import { type FileRead, faultText, unwritable } from '../omega/ports.js';
 import {
   MAX_RECORD_BYTES,
   type MoveMemory,
@@ -24,9 +24,11 @@ import {
 } from '../operations/migration/record.js';
 import { clusterFileText, MAX_CLUSTER_FILE_BYTES, readClusterFile } from './cluster-file.js';
 import { OPTIONS } from './config/options.js';
+import { DataFiles, nameOf, replace, syncDirectory } from './data-files.js';
 import { type DataLock, lockDirectory } from './data-lock.js';
 import { makeDirectory, systemFiles } from './omega/files.js';
 import { platformCode } from './platform-code.js';
+import { cannotStart, isTemporaryCode } from './start-faults.js';
 import { quoted } from './text.js';
 
 /** Contains the node id on a single line. */
@@ -46,11 +48,6 @@ const CLUSTER_FILE = 'cluster.json';
 const UNFINISHED = /^(node-id|move\.json|claims\.json|cluster\.json)\.\d+$/;
 
 const MAX_ID_FILE_BYTES = 4096;
-
-/**
- * Error codes from file systems that can't sync a directory. They are ignored, because there is nothing more we can do.
- */
-const NO_SYNC = ['EINVAL', 'ENOTSUP', 'EISDIR', 'EPERM', 'EACCES'];
 
 /** The state that a node keeps across restarts. */
 export interface DataDir {
@@ -90,14 +87,20 @@ export async function openDataDir(path: string, identity: Identity): Promise<Dat
       `${nameOf(directory)} is in use by another running node; give each node its own directory`,
     );
   }
+  // Run without a lock only if there can never be one.
+  if (lock.kind === 'impossible' && isDiskFault(lock.reason)) throw cannotWrite(directory, lock.reason);
   try {
     await orRefuse(directory, removeUnfinished(directory));
     const nodeId = identity.given ?? (await keptId(directory, identity.create));
-    const moves = { memory: new MoveFile(directory), remembered: await remembered(directory, nodeId) };
+    const files = new DataFiles(directory, (await stat(directory)).dev);
+    const moves = { memory: new MoveFile(files), remembered: await remembered(directory, nodeId) };
     const unlocked = lock.kind === 'impossible' ? faultText(lock.reason) : undefined;
-    const cluster = new ClusterJson(directory, await readCluster(directory));
-    const close = (): Promise<void> => cluster.close().then(() => release(lock));
-    return { nodeId, moves, claims: await openClaims(directory), cluster, unlocked, close };
+    const cluster: ClusterFile = {
+      former: await readCluster(directory),
+      write: (record) => files.write(CLUSTER_FILE, clusterFileText(record)),
+    };
+    const close = (): Promise<void> => files.close().then(() => release(lock));
+    return { nodeId, moves, claims: await openClaims(directory, files), cluster, unlocked, close };
   } catch (error) {
     await release(lock);
     throw error;
@@ -121,10 +124,6 @@ export async function checkDataDir(path: string, given: string | undefined): Pro
   await readCluster(directory);
 }
 
-function nameOf(directory: string): string {
-  return `--data-dir ${quoted(directory)}`;
-}
-
 async function release(lock: DataLock): Promise<void> {
   if (lock.kind === 'locked') await lock.release();
 }
@@ -134,9 +133,23 @@ async function orRefuse(directory: string, done: Promise<unknown>): Promise<void
   try {
     await done;
   } catch (error) {
-    const otherwise = 'use a directory owned by the user that runs the node';
-    throw new RepramError('BAD_CONFIG', unwritable(nameOf(directory), platformCode(error), otherwise));
+    throw cannotWrite(directory, platformCode(error));
   }
+}
+
+function cannotWrite(directory: string, code: string): RepramError {
+  const otherwise = 'use a directory owned by the user that runs the node';
+  return cannotStart(unwritable(nameOf(directory), code, otherwise), isTemporaryCode(code));
+}
+
+/** Leaves out denied permissions, because file systems without sockets report those too. */
+function isDiskFault(code: string): boolean {
+  return isTemporaryCode(code) && code !== 'EPERM' && code !== 'EACCES';
+}
+
+/** Only the node writes these files, so waiting can fix a failed read, but not the content. */
+function mayBeReadLater(file: FileRead): boolean {
+  return file.kind === 'failed' && isTemporaryCode(file.reason);
 }
 
 async function removeUnfinished(directory: string): Promise<void> {
@@ -150,8 +163,8 @@ async function keptId(directory: string, create: () => string): Promise<string> 
   const kept = await readId(path);
   if (kept !== undefined) return kept;
   const id = create();
-  await orRefuse(directory, replace(path, `${id}\n`));
-  await syncDirectory(dirname(directory));
+  await orRefuse(directory, replace(directory, ID_FILE, `${id}\n`));
+  await orRefuse(directory, syncDirectory(dirname(directory)));
   return id;
 }
 
@@ -163,7 +176,10 @@ async function readId(path: string): Promise<string | undefined> {
   const id = file.kind === 'read' ? type.parse(file.text.trim()) : undefined;
   if (id?.ok) return id.value;
   const why = file.kind === 'read' ? `expected ${type.allowed}` : `cannot read the file (${file.reason})`;
-  throw new RepramError('BAD_CONFIG', `no valid node id in ${quoted(path)}: ${why}. Fix the file or pass --node-id`);
+  throw cannotStart(
+    `no valid node id in ${quoted(path)}: ${why}. Fix the file or pass --node-id`,
+    mayBeReadLater(file),
+  );
 }
 
 /** Reads the migration record. An unusable record is renamed to a unique name, so that it is never overwritten. */
@@ -191,35 +207,7 @@ async function readCluster(directory: string): Promise<ClusterRecord | undefined
   const record = file.kind === 'read' ? readClusterFile(file.text) : faultText(file.reason);
   if (typeof record !== 'string') return record;
   const advice = 'Restore the file, or delete it to let the node find its cluster through its seeds';
-  throw new RepramError('BAD_CONFIG', `cannot read ${quoted(path)}: ${record}. ${advice}`);
-}
-
-/** Writes `cluster.json`. `former` is the record that was found at startup. */
-class ClusterJson implements ClusterFile {
-  readonly former: ClusterRecord | undefined;
-  readonly #directory: string;
-  #last: Promise<string | undefined> = Promise.resolve(undefined);
-  #isClosed = false;
-
-  constructor(directory: string, former: ClusterRecord | undefined) {
-    this.#directory = directory;
-    this.former = former;
-  }
-
-  write(record: ClusterRecord): Promise<string | undefined> {
-    if (this.#isClosed) return Promise.resolve(undefined);
-    this.#last = replace(join(this.#directory, CLUSTER_FILE), clusterFileText(record)).then(
-      () => undefined,
-      (error: unknown) => unwritable(nameOf(this.#directory), platformCode(error)),
-    );
-    return this.#last;
-  }
-
-  /** Waits for the write in progress. Another process may use the directory afterwards. */
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    await this.#last;
-  }
+  throw cannotStart(`cannot read ${quoted(path)}: ${record}. ${advice}`, mayBeReadLater(file));
 }
 
 /**
@@ -234,19 +222,23 @@ interface ClaimsJson {
   readonly voters: readonly FormerVoter[];
 }
 
-/** The record to assume if `claims.json` exists but can't be read. One minute covers most claims. */
+/** The record to assume if `claims.json` is damaged. One minute covers most claims. */
 const UNREADABLE: ClaimsRecord = { leftMs: 60_000, voters: [] };
 
-async function openClaims(directory: string): Promise<ClaimsFile> {
+async function openClaims(directory: string, files: DataFiles): Promise<ClaimsFile> {
   const path = join(directory, CLAIMS_FILE);
   const file = await systemFiles.read(path, MAX_CLAIMS_BYTES);
+  const isAbsent = file.kind === 'failed' && file.reason === 'ENOENT';
+  // Don't guess if the next start may be able to read the record.
+  if (file.kind === 'failed' && !isAbsent && isTemporaryCode(file.reason)) {
+    throw cannotStart(`cannot read ${quoted(path)}: ${faultText(file.reason)}`, true);
+  }
   const json = file.kind === 'read' ? parseJsonText(file.text, MAX_CLAIMS_BYTES) : undefined;
-  const former =
-    file.kind === 'failed' && file.reason === 'ENOENT' ? undefined : ((json && claimsIn(json)) ?? UNREADABLE);
-  const write = async ({ leftMs, voters }: ClaimsRecord): Promise<void> => {
+  const former = isAbsent ? undefined : ((json && claimsIn(json)) ?? UNREADABLE);
+  const write = ({ leftMs, voters }: ClaimsRecord): Promise<string | undefined> => {
     const { wallMs: at, upMs: up } = clocks();
     const record: ClaimsJson = { format: 1, at, until: at + Math.round(leftMs), up, voters };
-    await replace(path, `${JSON.stringify(record)}\n`).catch(() => undefined);
+    return files.write(CLAIMS_FILE, `${JSON.stringify(record)}\n`);
   };
   return { former, write };
 }
@@ -266,55 +258,25 @@ function claimsIn(json: JsonObject): ClaimsRecord | undefined {
   return { leftMs: leftSince(until - at, { wallMs: at, upMs }, clocks()), voters };
 }
 
-/** Replaces a file atomically and syncs it, so that it survives a machine crash. */
-async function replace(path: string, text: string): Promise<void> {
-  const written = await systemFiles.writeAtomic(path, text);
-  if (written.kind === 'failed') throw Object.assign(new Error('cannot write the file'), { code: written.reason });
-  await syncDirectory(dirname(path));
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  try {
-    const directory = await open(path, 'r');
-    await directory.sync().finally(() => directory.close());
-  } catch (error) {
-    if (!NO_SYNC.includes(platformCode(error))) throw error;
-  }
-}
-
 /** Keeps the migration record in `move.json`. */
 class MoveFile implements MoveMemory {
   fault: string | undefined;
-  readonly #path: string;
-  /** Serializes changes in the order they were requested. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #files: DataFiles;
 
-  constructor(directory: string) {
-    this.#path = join(directory, MOVE_FILE);
+  constructor(files: DataFiles) {
+    this.#files = files;
   }
 
-  write(record: Parameters<MoveMemory['write']>[0]): Promise<boolean> {
-    return this.#change(() => replace(this.#path, recordText(record)));
+  async write(record: Parameters<MoveMemory['write']>[0]): Promise<boolean> {
+    return this.#isDone(await this.#files.write(MOVE_FILE, recordText(record)));
   }
 
-  clear(): Promise<boolean> {
-    return this.#change(async () => {
-      await unlink(this.#path).catch((error: unknown) => {
-        if (platformCode(error) !== 'ENOENT') throw error;
-      });
-      await syncDirectory(dirname(this.#path));
-    });
+  async clear(): Promise<boolean> {
+    return this.#isDone(await this.#files.delete(MOVE_FILE));
   }
 
-  #change(change: () => Promise<void>): Promise<boolean> {
-    const done = this.#last.then(change).then(
-      () => true,
-      (error: unknown) => {
-        this.fault = unwritable(nameOf(dirname(this.#path)), platformCode(error));
-        return false;
-      },
-    );
-    this.#last = done;
-    return done;
+  #isDone(fault: string | undefined): boolean {
+    this.fault = fault ?? this.fault;
+    return fault === undefined;
   }
 }

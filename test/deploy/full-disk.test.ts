@@ -33,13 +33,26 @@ const canMount = spawnSync('unshare', ['-m', 'mount', '-t', 'tmpfs', 'tmpfs', tm
 
 describe.runIf(canMount)('a full disk', () => {
   test.each([
-    ['start --data-dir "$DISK/data"', 78],
+    ['start --data-dir "$DISK/data"', 69],
     ['omega keygen --out "$DISK/data/key"', 1],
     ['tls init --nodes a,b --out "$DISK/data"', 1],
   ])('is reported by `%s`, which leaves no files behind', (command, code) => {
     const { status, stderr, stdout } = run(`${FILL} "$0" "$1" ${command}; code=$?; ls "$DISK/data"; exit $code`);
     expect([status, stdout]).toEqual([code, '']);
     expect(stderr).toMatch(/^repram-node: cannot write to --\S+ ".*" \(ENOSPC\): the disk is full\n$/);
+  });
+
+  test('fails a claim with 503 until there is room again', async () => {
+    const node = cluster.add('alone', await freePort(), { REPRAM_DATA_DIR: disk });
+    await node.start({ command: [...withDisk('exec "$0" "$1"'), process.execPath, CLI] });
+    const claim = (key, ttl) =>
+      node.request(`/v1/data/${key}?ttl=${ttl}`, { method: 'PUT', headers: { 'If-None-Match': '*' }, body: 'x' });
+    await eventually(async () => (await claim('first', 1)).status === 201, 'the node to become a voter');
+    const fill = join(`/proc/${node.pid}/root`, disk, 'fill');
+    expect(() => writeFileSync(fill, Buffer.alloc(100_000))).toThrow('ENOSPC');
+    expect(await claim('lock', 50)).toMatchObject({ status: 503, text: expect.stringContaining('data directories') });
+    truncateSync(fill);
+    await eventually(async () => (await claim('lock', 50)).status === 201, 'the claim to be granted');
   });
 
   test('on the target fails the migration, but both nodes keep running', async () => {

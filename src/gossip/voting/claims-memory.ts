@@ -1,4 +1,6 @@
 import type { ClusterClock } from '../cluster-clock.js';
+import type { Clock, Log } from '../ports/ports.js';
+import { Ticker } from '../timers.js';
 
 /**
  * A node that was a voter. It may restart under a different id, but a new process at its address proves that the old
@@ -36,34 +38,48 @@ export function leftSince(leftMs: number, then: Clocks, now: Clocks): number {
 export interface ClaimsFile {
   /** The record found at startup, or `undefined` if there was none. */
   readonly former: ClaimsRecord | undefined;
-  /** Never rejects. If the write fails, the record is lost when the process exits. */
-  write(record: ClaimsRecord): Promise<void>;
+  /** Resolves with an error message if the write failed. Never rejects. */
+  write(record: ClaimsRecord): Promise<string | undefined>;
 }
 
 /** The saved expiry time is padded by this much, so that the record needn't be rewritten after every vote. */
 const AHEAD_MS = 10_000;
+/** Interval between retries while the record can't be written. */
+const RETRY_MS = 1000;
+
+type MemoryClock = Clock & Pick<ClusterClock, 'wallMs'>;
 
 /**
  * Saves the voter list and the expiry of this node's votes in the data directory.
  *
  * A restarted process has forgotten its earlier votes. If no other node can supply them, nothing may be decided until
  * they have all expired. Otherwise a claim could be granted twice. The node must also wait while the other voters may
- * still be deciding without it.
+ * still be deciding without it. So a node votes for a value only after it has saved a record that outlasts the value.
  */
 export class ClaimsMemory {
-  readonly #clock: Pick<ClusterClock, 'monotonicMs' | 'wallMs'>;
+  readonly #clock: MemoryClock;
+  readonly #log: Log;
   readonly #file: ClaimsFile | undefined;
   #former: ClaimsRecord | undefined;
-  /** Monotonic time at which this process started. `#coveredMs` is monotonic too. */
+  /** Monotonic time at which this process started. `#coveredMs` and `#wantedMs` are monotonic too. */
   readonly #startedMs: number;
+  /** When the saved record expires. */
   #coveredMs = Number.NEGATIVE_INFINITY;
+  /** The earliest time at which the next record may expire. */
+  #wantedMs = Number.NEGATIVE_INFINITY;
   /** Offset of the wall clock from monotonic time when the record was last written. */
   #leadMs = 0;
   #voters: readonly FormerVoter[];
   #isWriting = false;
+  /** Why the last write failed. */
+  #fault: string | undefined;
+  readonly #retries: Ticker;
+  #isStopped = false;
 
-  constructor(clock: Pick<ClusterClock, 'monotonicMs' | 'wallMs'>, file: ClaimsFile | undefined) {
+  constructor({ clock, log }: { readonly clock: MemoryClock; readonly log: Log }, file: ClaimsFile | undefined) {
     this.#clock = clock;
+    this.#log = log;
+    this.#retries = new Ticker(clock, RETRY_MS, () => void this.#write());
     this.#file = file;
     this.#former = file?.former;
     this.#voters = file?.former?.voters ?? [];
@@ -85,6 +101,22 @@ export class ClaimsMemory {
     return this.#former?.voters ?? [];
   }
 
+  /** True from a failed write until a retry succeeds. */
+  get isFailing(): boolean {
+    return this.#fault !== undefined;
+  }
+
+  /** May be called again after `stop`. */
+  start(): void {
+    this.#isStopped = false;
+    if (this.isFailing) this.#retries.start();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#retries.stop();
+  }
+
   /** Discards the previous process's record at the operator's request. */
   forget(): void {
     this.#former = undefined;
@@ -92,7 +124,7 @@ export class ClaimsMemory {
 
   knows(voters: readonly FormerVoter[]): void {
     this.#voters = voters;
-    void this.#write(0);
+    void this.#write();
   }
 
   /**
@@ -104,22 +136,37 @@ export class ClaimsMemory {
     const nowMs = this.#clock.monotonicMs();
     const setMs = Math.max(0, this.#clock.wallMs() - nowMs - this.#leadMs);
     const untilMs = nowMs + leftMs + setMs;
-    if (untilMs + AHEAD_MS / 2 > this.#coveredMs) void this.#write(leftMs + AHEAD_MS);
+    if (untilMs + AHEAD_MS / 2 > this.#coveredMs) {
+      this.#wantedMs = Math.max(this.#wantedMs, nowMs + leftMs + AHEAD_MS);
+      if (!this.isFailing) void this.#write();
+    }
     return untilMs <= this.#coveredMs;
   }
 
-  async #write(leftMs: number): Promise<void> {
+  async #write(): Promise<void> {
     if (this.#isWriting || this.#file === undefined) return;
     this.#isWriting = true;
     const nowMs = this.#clock.monotonicMs();
     // The new record must also outlast the previous process's votes, because this process may exit before they expire.
-    const untilMs = Math.max(nowMs + leftMs, nowMs + this.leftMs, this.#coveredMs);
+    const untilMs = Math.max(this.#wantedMs, nowMs + this.leftMs, this.#coveredMs);
     const voters = this.#voters;
     const leadMs = this.#clock.wallMs() - nowMs;
-    await this.#file.write({ leftMs: untilMs - nowMs, voters });
+    const fault = await this.#file.write({ leftMs: untilMs - nowMs, voters });
+    this.#isWriting = false;
+    if (fault !== undefined) return this.#failed(fault);
+    if (this.isFailing) this.#log.info('the data directory is writable again; this node votes for new claims');
+    this.#fault = undefined;
+    this.#retries.stop();
     this.#coveredMs = untilMs;
     this.#leadMs = leadMs;
-    this.#isWriting = false;
-    if (voters !== this.#voters) void this.#write(0);
+    if (voters !== this.#voters || this.#wantedMs - AHEAD_MS / 2 > untilMs) void this.#write();
+  }
+
+  #failed(reason: string): void {
+    const isNews = reason !== this.#fault;
+    this.#fault = reason;
+    if (this.#isStopped) return;
+    if (isNews) this.#log.error('cannot save votes; this node will not vote for new claims until it can', { reason });
+    this.#retries.start();
   }
 }

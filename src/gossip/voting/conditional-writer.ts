@@ -172,7 +172,8 @@ export class ConditionalWriter {
     const unmet = held && !this.#holds(condition, held) ? await this.#unmetNow(key, condition) : undefined;
     if (unmet !== undefined) return unmet;
     const plan = (present: Present): Plan => (this.#holds(condition, present) ? (value ?? 'nothing') : 'keep');
-    return this.#outcomeOf(await this.#inTurn(key, { plan }), value === undefined && isEmpty(condition));
+    const verdict = await this.#inTurn(key, { plan, ttlSeconds: value?.ttlSeconds });
+    return this.#outcomeOf(verdict, value === undefined && isEmpty(condition));
   }
 
   /**
@@ -209,6 +210,8 @@ export class ConditionalWriter {
         return isPlainDeletion ? { kind: 'absent' } : { kind: 'unmet', present: this.#factsOf(verdict.present) };
       case 'undecided':
         return undecided('no majority of the voters is answering');
+      case 'unsaved':
+        return undecided('too few voters can write to their data directories; see their logs');
       default:
         return { kind: verdict.kind };
     }

@@ -12,6 +12,7 @@ import {
   isLive,
   MAX_FORMER,
   NO_CHANGE_SUFFIX,
+  type Step,
   type StepResult,
 } from './register.js';
 
@@ -29,6 +30,8 @@ export interface Proposal {
    * @param present its `bytes` are empty, unless an older node wrote the value
    */
   plan(present: Present): Plan;
+  /** The TTL of the value that `plan` may choose. */
+  readonly ttlSeconds?: number | undefined;
   /**
    * Whether to announce the existing decision to all nodes, because its proposer may have died before announcing it.
    */
@@ -52,6 +55,7 @@ export type Plan = { readonly bytes: Uint8Array; readonly ttlSeconds: number } |
  * - `undecided`: no majority was reachable. Nothing has changed.
  * - `unknown`: the voters were asked to accept the change, but it isn't known whether a majority did.
  * - `full`: the voters have no room. Nothing has changed.
+ * - `unsaved`: too few voters can write to their data directories. Nothing has changed.
  */
 export type Verdict =
   | { readonly kind: 'changed'; readonly entry: Entry; readonly former: Present }
@@ -61,7 +65,7 @@ export type Verdict =
       readonly version: Version | undefined;
       readonly lineage: readonly Version[];
     }
-  | { readonly kind: 'undecided' | 'unknown' | 'full' };
+  | { readonly kind: 'undecided' | 'unknown' | 'full' | 'unsaved' };
 
 type Told = Extract<StepResult, { readonly kind: 'told' }>;
 
@@ -185,9 +189,8 @@ class Attempt {
     const origin = this.#self.instance + (this.#proposal.isConcluding ? NO_CHANGE_SUFFIX : '');
     const ballot = this.#ports.clock.version(origin, this.#above);
     const { list } = this.#polls;
-    const withValue = this.#needsValue;
-    const promises = this.#heard(await this.#polls.ask({ kind: 'prepare', key: this.#key, ballot, withValue }));
-    if (promises.kind === 'full' && !this.isOpen) return { kind: 'full' };
+    const promises = this.#heard(await this.#polls.ask(this.#prepareStep(ballot)));
+    if ((promises.kind === 'full' || promises.kind === 'unsaved') && !this.isOpen) return { kind: promises.kind };
     if (promises.kind !== 'majority') return promises.kind;
     // Start over if the list changed, because new voters learn accepted values but not promises.
     if (this.#polls.list !== list) return 'at-once';
@@ -201,6 +204,18 @@ class Attempt {
     const plan = this.#isFull ? 'keep' : this.#proposal.plan(present);
     if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return this.#keep(ballot, knowledge, present);
     return this.#change(ballot, newest, present, plan);
+  }
+
+  /**
+   * Announces the value's expiry, so that voters that can't save it say so before any voter has accepted the value.
+   * Otherwise the outcome would be unknown.
+   */
+  #prepareStep(ballot: Ballot): Step {
+    const step = { kind: 'prepare', key: this.#key, ballot, withValue: this.#needsValue } as const;
+    const { ttlSeconds } = this.#proposal;
+    if (ttlSeconds === undefined || this.isOpen) return step;
+    const expiresAtMs = this.#ports.clock.nowMs() + ttlSeconds * 1000;
+    return { ...step, decided: { version: ballot, former: [], ttlSeconds, expiresAtMs, untilMs: expiresAtMs } };
   }
 
   /**

@@ -24,13 +24,14 @@ type Told = Extract<StepResult, { readonly kind: 'told' }>;
  * - `majority`: a majority performed the step. `told` holds their replies.
  * - `refused`: a voter has promised a higher ballot.
  * - `full`: the voters have no room for the value.
+ * - `unsaved`: so many voters can't write to their data directories that the others aren't a majority.
  * - `silent`: too few voters answered.
  * - `none`: there is no voter list yet.
  */
 export type PollOutcome =
   | { readonly kind: 'majority'; readonly told: readonly Told[] }
   | { readonly kind: 'refused'; readonly promised: Ballot }
-  | { readonly kind: 'full' | 'silent' | 'none' };
+  | { readonly kind: 'full' | 'unsaved' | 'silent' | 'none' };
 
 /** The part of `Voters` that polls use. */
 export interface VotersView {
@@ -59,6 +60,8 @@ class Poll {
   #open: number;
   #promised: Ballot | undefined;
   #isFull = false;
+  /** Number of voters that haven't answered `unsaved`. */
+  #able: number;
   /**
    * Set if a voter is catching up and may be missing a plain write. The poll then waits for all voters, up to
    * `LATE_MS`.
@@ -72,6 +75,7 @@ class Poll {
     this.#needed = majorityOf(voters);
     this.#others = others;
     this.#open = voters;
+    this.#able = voters;
     this.#settle = settle;
   }
 
@@ -105,6 +109,7 @@ class Poll {
     if (isTaken) this.#taken++;
     if (result?.kind === 'told') this.#told.push(result);
     if (result?.kind === 'full') this.#isFull = true;
+    if (result?.kind === 'unsaved') this.#able--;
     if (result?.kind === 'refused') this.#promised = higher(this.#promised, result.promised);
     this.#judge(isTaken);
   }
@@ -117,6 +122,7 @@ class Poll {
   }
 
   get #failure(): PollOutcome {
+    if (this.#able < this.#needed) return { kind: 'unsaved' };
     if (this.#promised !== undefined) return { kind: 'refused', promised: this.#promised };
     return { kind: this.#isFull ? 'full' : 'silent' };
   }

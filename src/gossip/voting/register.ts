@@ -33,7 +33,8 @@ export interface Decided {
  * A request to a voter about one key.
  *
  * - `look`: return the last accepted value.
- * - `prepare`: do the same, and promise to reject lower ballots.
+ * - `prepare`: do the same, and promise to reject lower ballots. If the proposer may write a value, `decided` announces
+ *   its expiry, so that the voter can save that first.
  * - `accept`: accept `decided`, or an empty state if `decided` is absent.
  *
  * With `withValue`, the reply includes the value's bytes.
@@ -51,6 +52,8 @@ export interface Step {
  * - `accepted`: the voter accepted the value.
  * - `refused`: the voter has promised a higher ballot.
  * - `full`: the voter has no room for the value, or has reached its limit on keys.
+ * - `unsaved`: the voter can't write to its data directory. This only answers a `prepare` that announces a value.
+ *   Earlier releases don't know this result, and never send such a step.
  */
 export type StepResult =
   | {
@@ -62,7 +65,7 @@ export type StepResult =
       readonly isDecided?: boolean | undefined;
     }
   | { readonly kind: 'refused'; readonly promised: Ballot }
-  | { readonly kind: 'accepted' | 'full' };
+  | { readonly kind: 'accepted' | 'full' | 'unsaved' };
 
 /** A voter's state for one key, as sent to a new voter. */
 export interface RegisterRecord {

@@ -6,9 +6,10 @@ import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Repair } from '../replication/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import type { QuestionOf, ReplicaAnswer, ReplicaReply, ReplicaRequest } from '../replication/requests.js';
+import { isDeletion } from '../version.js';
 import type { ClaimsMemory, FormerVoter } from './claims-memory.js';
 import { VOTE_TIMEOUT_MS, type VotersView } from './polls.js';
-import type { Step, StepResult } from './register.js';
+import type { Decided, Step, StepResult } from './register.js';
 import type { Registers } from './registers.js';
 import { type ElectorView, Succession } from './succession.js';
 import {
@@ -191,7 +192,7 @@ export class Voters implements VotersView, ElectorView {
   }
 
   vote(step: Step): StepResult | undefined {
-    return this.mayVote && this.#isCovered([step]) ? this.#registers.take(step) : undefined;
+    return this.#vote([step])?.[0];
   }
 
   /** Adopts a decided list, if it is later than the current one. */
@@ -223,11 +224,13 @@ export class Voters implements VotersView, ElectorView {
   /** May be called again after `stop`. */
   start(): void {
     this.#isStopped = false;
+    this.#memory.start();
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#registers.stop();
+    this.#memory.stop();
   }
 
   /**
@@ -239,12 +242,8 @@ export class Voters implements VotersView, ElectorView {
     const list = this.#list;
     if (clusterMs !== undefined && this.#ports.clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS) return { op: 'vote' };
     const isSame = list !== undefined && compareEras(list.era, era) === 0 && list.number === number;
-    if (isSame && this.mayVote && this.#isCovered(steps))
-      return {
-        op: 'vote',
-        results: steps.map((step) => this.#registers.take(step)),
-        ...(this.isCatchingUp && { isCatchingUp: true }),
-      };
+    const results = isSame ? this.#vote(steps) : undefined;
+    if (results !== undefined) return { op: 'vote', results, ...(this.isCatchingUp && { isCatchingUp: true }) };
     return { op: 'vote', ...(list && !isSame && { list }) };
   }
 
@@ -314,9 +313,26 @@ export class Voters implements VotersView, ElectorView {
     return outcome.kind === 'ok' && outcome.answer.instance === instance ? outcome.answer : undefined;
   }
 
-  #isCovered(steps: readonly Step[]): boolean {
-    const lastMs = steps.reduce((latest, { decided }) => Math.max(latest, decided?.expiresAtMs ?? 0), 0);
-    return lastMs === 0 || this.#memory.covers(lastMs - this.#ports.clock.nowMs());
+  /** Returns `undefined` if this node can't vote yet, for example while it saves a record that covers the steps. */
+  #vote(steps: readonly Step[]): readonly StepResult[] | undefined {
+    if (!this.mayVote) return undefined;
+    const { isFailing } = this.#memory;
+    const isUnsaved = ({ kind, decided }: Step): boolean => isFailing && kind === 'prepare' && decided !== undefined;
+    if (!this.#cover(isFailing ? steps.filter((step) => !isUnsaved(step)) : steps)) return undefined;
+    return steps.map((step) => (isUnsaved(step) ? { kind: 'unsaved' } : this.#registers.take(step)));
+  }
+
+  /**
+   * Whether the saved record outlasts the values. If not, starts saving a new record. Deletions and expired values need
+   * no record, because nobody holds them.
+   */
+  #cover(rows: readonly { readonly decided?: Decided | undefined }[]): boolean {
+    let lastMs = 0;
+    for (const { decided } of rows) {
+      if (decided !== undefined && !isDeletion(decided.version)) lastMs = Math.max(lastMs, decided.expiresAtMs);
+    }
+    const leftMs = lastMs - this.#ports.clock.nowMs();
+    return leftMs <= 0 || this.#memory.covers(leftMs);
   }
 
   get mayVote(): boolean {
@@ -366,6 +382,8 @@ export class Voters implements VotersView, ElectorView {
       if (answer?.page === undefined) return false;
       const { records, floor, next, isLast } = answer.page;
       this.#registers.learn(records, floor);
+      // The voters that saved these values may all be replaced before the values expire.
+      this.#cover(records);
       this.#learnt.set(voter.instance, next);
       if (isLast) return true;
     }

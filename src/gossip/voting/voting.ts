@@ -47,7 +47,7 @@ export class Voting {
       peers,
       client,
       this.registers,
-      new ClaimsMemory(ports.clock, options.claimsFile),
+      new ClaimsMemory(ports, options.claimsFile),
       belonging,
       repair,
     );

@@ -58,7 +58,8 @@ export class SimDisk {
       write: async ({ leftMs, voters }) => {
         const at = clocks();
         await clock.sleep(WRITE_MS);
-        this.#claims = { at, leftMs, voters };
+        if (this.fault === undefined) this.#claims = { at, leftMs, voters };
+        return this.fault;
       },
     };
   }

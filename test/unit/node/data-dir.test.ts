@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmod, chown, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { chmod, chown, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -210,6 +210,18 @@ describe('the time left on claims that a node voted for', () => {
     expect(former.voters).toEqual(voters);
     expect(former.leftMs).toBeGreaterThan(50_000);
     expect(former.leftMs).toBeLessThanOrEqual(60_000);
+  });
+
+  test('is not saved while the directory is missing, or after it was closed', async () => {
+    const { claims, close } = await open();
+    const write = () => claims.write({ leftMs: 60_000, voters });
+    await rename(directory, join(parent, 'away'));
+    expect(await write()).toMatch(/^cannot write to --data-dir ".*" \(ENOENT\): the directory no longer exists$/);
+    expect(await readdir(join(parent, 'a'))).toEqual([]);
+    await rename(join(parent, 'away'), directory);
+    expect(await write()).toBeUndefined();
+    await close();
+    expect(await write()).toContain('the node has stopped');
   });
 
   test.each([

@@ -1,0 +1,100 @@
+import { beforeEach, describe, expect, test } from 'vitest';
+import type { ConditionalWriter } from '../../src/gossip/voting/conditional-writer.js';
+import { IF_ABSENT } from '../../src/gossip/voting/outcomes.js';
+import { SimDisk, type SimNode } from './world/node.js';
+import { World } from './world/world.js';
+
+const SECOND_MS = 1000;
+const FULL = 'the disk is full';
+const SEEDS = [{ host: '10.0.0.1', port: 8080 }];
+
+let world: World;
+let disks: Map<string, SimDisk>;
+
+beforeEach(() => {
+  world = new World(7);
+  disks = new Map();
+});
+
+function startOne(former?: SimNode): SimNode {
+  const disk = (former && disks.get(former.id)) ?? new SimDisk();
+  const node = world.startNode({ seeds: SEEDS, disk, ...(former && { id: former.id, address: former.address }) });
+  disks.set(node.id, disk);
+  return node;
+}
+
+async function start(count: number): Promise<[SimNode, ...SimNode[]]> {
+  const nodes = Array.from({ length: count }, () => startOne());
+  await world.run(10 * SECOND_MS);
+  return nodes as [SimNode, ...SimNode[]];
+}
+
+function setFault(nodes: readonly SimNode[], fault: string | undefined): void {
+  for (const { id } of nodes) (disks.get(id) as SimDisk).fault = fault;
+}
+
+async function ask<T>(node: SimNode, call: (writer: ConditionalWriter) => Promise<T>): Promise<T | undefined> {
+  const answers: T[] = [];
+  node.process.input(() => void call(node.core.gossip.conditional).then((answer) => answers.push(answer)));
+  await world.runUntil(() => answers.length > 0, 30 * SECOND_MS);
+  return answers[0];
+}
+
+const claim = (node: SimNode, key = 'lock', ttlSeconds = 50) =>
+  ask(node, (writer) => writer.write(key, Buffer.from(node.id), ttlSeconds, IF_ABSENT));
+
+describe.each([
+  [1, 1],
+  [3, 3],
+  [3, 2],
+  [5, 3],
+])('%i voters, %i of them with a full disk,', (count, full) => {
+  test('reject a claim at once, and grant it when there is room again', async () => {
+    const nodes = await start(count);
+    setFault(nodes.slice(0, full), FULL);
+    const beganMs = world.elapsedMs;
+    for (const node of nodes) {
+      expect(await claim(node)).toEqual({ kind: 'undecided', why: expect.stringContaining('data directories') });
+    }
+    expect(world.elapsedMs - beganMs).toBeLessThan(SECOND_MS);
+    setFault(nodes, undefined);
+    await world.run(2 * SECOND_MS);
+    expect(await claim(nodes[0])).toMatchObject({ kind: 'written' });
+  });
+});
+
+test('a claim that was granted despite one full disk survives a power cut', async () => {
+  const nodes = await start(3);
+  setFault([nodes[0]], FULL);
+  for (const node of nodes) expect(await claim(node, node.id)).toMatchObject({ kind: 'written' });
+  for (const node of nodes) world.cutPower(node);
+  const restarted = nodes.map(startOne);
+  await world.run(15 * SECOND_MS);
+  for (const node of restarted) expect(await claim(node, node.id)).toMatchObject({ kind: 'undecided' });
+});
+
+test('claims can be read and released while all disks are full', async () => {
+  const nodes = await start(3);
+  const [node] = nodes;
+  await claim(node, 'short', 1);
+  await claim(node, 'long', 30);
+  setFault(nodes, FULL);
+  expect(await claim(node, 'other')).toMatchObject({ kind: 'undecided' });
+  expect(await claim(node, 'long')).toMatchObject({ kind: 'unmet' });
+  expect(await ask(node, (writer) => writer.recall('long'))).toMatchObject({ entry: { key: 'long' } });
+  expect(await ask(node, (writer) => writer.delete('long'))).toMatchObject({ kind: 'deleted' });
+  await world.run(45 * SECOND_MS);
+  expect(await ask(node, (writer) => writer.recall('short'))).toEqual({ version: expect.anything() });
+});
+
+test('a new voter saves the expiry of the claims that it learns', async () => {
+  const [first] = await start(1);
+  expect(await claim(first)).toMatchObject({ kind: 'written' });
+  const later = await start(2);
+  for (const node of [first, ...later]) world.cutPower(node);
+  const restarted = later.map(startOne);
+  await world.run(15 * SECOND_MS);
+  for (const node of restarted) {
+    expect(await claim(node)).toEqual({ kind: 'undecided', why: expect.stringContaining('before the restart') });
+  }
+});
