@@ -1,14 +1,14 @@
 import { randomBytes, timingSafeEqual } from 'node:crypto';
-import { RepramError } from '../gossip/error.js';
 import type { Clock, Log } from '../gossip/ports/ports.js';
 import { Ticker } from '../gossip/timers.js';
-import type { Files } from '../omega/ports.js';
+import type { FileRead, Files } from '../omega/ports.js';
 import type { NodeConfig } from './config/node-config.js';
 import { OPTIONS } from './config/options.js';
 import { type ClientToken, parseClientTokens } from './config/tokens.js';
 import { flagOf } from './config/value-types.js';
 import { digestOf } from './http/admin-access.js';
 import { LastingFault } from './runtime/lasting-fault.js';
+import { cannotStart, isAwaited } from './start-faults.js';
 import { accept, type Parsed, quoted, refuse } from './text.js';
 import { nodeTokensOf } from './wire/signature.js';
 
@@ -58,9 +58,11 @@ export class ClientTokens {
   /** @throws RepramError `BAD_CONFIG` if the file cannot be used */
   static async open(config: TokenConfig, files: Pick<Files, 'read'>): Promise<ClientTokens> {
     const tokens = new ClientTokens(config, files);
-    const read = await tokens.#read();
+    if (config.clientTokensFile === undefined) return tokens;
+    const file = await files.read(config.clientTokensFile, MAX_FILE_BYTES);
+    const read = tokens.#load(config.clientTokensFile, file);
     if (read.ok) return tokens;
-    throw new RepramError('BAD_CONFIG', `${flagOf(OPTIONS.clientTokensFile)} ${read.detail}`);
+    throw cannotStart(`${flagOf(OPTIONS.clientTokensFile)} ${read.detail}`, isAwaited(file));
   }
 
   private constructor(config: TokenConfig, files: Pick<Files, 'read'>) {
@@ -84,8 +86,9 @@ export class ClientTokens {
 
   /** Starts polling the token file. */
   start({ clock, log }: { readonly clock: Clock; readonly log: Log }): void {
-    if (this.#path === undefined) return;
-    this.#ticker = new Ticker(clock, LOOK_MS, () => void this.#look(log));
+    const path = this.#path;
+    if (path === undefined) return;
+    this.#ticker = new Ticker(clock, LOOK_MS, () => void this.#look(path, log));
     this.#ticker.start();
   }
 
@@ -93,8 +96,8 @@ export class ClientTokens {
     this.#ticker?.stop();
   }
 
-  async #look(log: Log): Promise<void> {
-    const read = await this.#read();
+  async #look(path: string, log: Log): Promise<void> {
+    const read = this.#load(path, await this.#files.read(path, MAX_FILE_BYTES));
     if (!read.ok) {
       const text = read.detail ?? '';
       if (this.#fault.isToTell(text)) log.warn(`cannot reload client tokens from ${text}; keeping the previous tokens`);
@@ -105,10 +108,8 @@ export class ClientTokens {
   }
 
   /** Loads the file if it has changed. The error detail starts with the file name. */
-  async #read(): Promise<Parsed<'new' | 'same'>> {
-    if (this.#path === undefined) return accept('same');
-    const file = await this.#files.read(this.#path, MAX_FILE_BYTES);
-    const place = quoted(this.#path, 400);
+  #load(path: string, file: FileRead): Parsed<'new' | 'same'> {
+    const place = quoted(path, 400);
     if (file.kind === 'failed') return refuse(`${place}: cannot read the file: ${file.reason}`);
     if (file.text === this.#text) return accept('same');
     const tokens = parseClientTokens(file.text);

@@ -9,6 +9,7 @@ import type { NodeConfig } from './config/node-config.js';
 import { OPTIONS } from './config/options.js';
 import { flagOf, variableOf } from './config/value-types.js';
 import { RefreshedSeeds } from './refreshed-seeds.js';
+import { cannotStart, isAwaited } from './start-faults.js';
 import { quoted } from './text.js';
 
 /**
@@ -80,7 +81,7 @@ export class JoinTokenSource extends RefreshedSeeds {
     const problem = this.#take(holder, first);
     if (problem === undefined) return;
     const text = `${this.#place.name}: ${problem.text}`;
-    if (problem.fault !== 'expired') throw new RepramError('BAD_CONFIG', text);
+    if (problem.fault !== 'expired') throw cannotStart(text, isAwaited(first));
     if (isOnlyWay)
       throw new RepramError(
         'BAD_CONFIG',

@@ -17,6 +17,7 @@ export const EXIT = {
   noAnswer: 5,
   cannotBind: 69,
   noRootList: 69,
+  tryAgain: 69,
   leftBehind: 75,
   badConfig: 78,
 } as const;
@@ -29,7 +30,7 @@ export const EXIT_MEANINGS: Readonly<Record<number, string>> = {
   3: 'task failed',
   4: 'request rejected',
   5: 'no node available',
-  69: 'cannot bind or root list expired',
+  69: 'cannot start yet',
   75: 'values lost at shutdown',
   78: 'invalid configuration',
 };
@@ -47,6 +48,7 @@ const EXIT_BY_ERROR: Readonly<Record<RepramErrorCode, number>> = {
 function exitCodeOf(error: unknown): number {
   if (isTransient(error)) return EXIT.noAnswer;
   if (isForbidden(error)) return EXIT.refused;
+  if (error instanceof RepramError && error.meta['isTemporary'] === true) return EXIT.tryAgain;
   return error instanceof RepramError ? (EXIT_BY_ERROR[error.code] ?? EXIT.failure) : EXIT.failure;
 }
 

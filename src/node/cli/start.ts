@@ -124,7 +124,7 @@ export async function runConfigured(
   for (const warning of result.warnings) void say(io, `warning: ${warning}`);
   if (!result.ok) {
     for (const problem of result.problems) void say(io, problem);
-    return EXIT.badConfig;
+    return result.isTemporary ? EXIT.tryAgain : EXIT.badConfig;
   }
   const { config, origins } = result;
   if (flags.printConfig) {

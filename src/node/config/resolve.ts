@@ -1,7 +1,9 @@
 import { PROFILES } from '../../gossip/membership/timing.js';
 import { sizeText } from '../../operations/migration/progress.js';
+import { platformCode } from '../platform-code.js';
 import { type MemoryLimit, memoryLimit } from '../runtime/memory-limit.js';
-import { printable, quoted, refuse } from '../text.js';
+import { isAwaited, isTemporaryCode } from '../start-faults.js';
+import { printable, quoted, type ReadFile, refuse } from '../text.js';
 import { crossFieldProblems, likelyMistakes, missingSecretProblems } from './checks.js';
 import type { NodeConfig, Origin, Origins, ShownField } from './node-config.js';
 import { collectPublicKeys } from './omega-types.js';
@@ -56,7 +58,13 @@ export type ConfigResult =
       readonly origins: Origins;
       readonly warnings: readonly string[];
     }
-  | { readonly ok: false; readonly problems: readonly string[]; readonly warnings: readonly string[] };
+  | {
+      readonly ok: false;
+      readonly problems: readonly string[];
+      /** Whether the problems may be due to a file that hasn't arrived yet. */
+      readonly isTemporary: boolean;
+      readonly warnings: readonly string[];
+    };
 
 type Mutable<T> = { -readonly [Key in keyof T]: T[Key] };
 
@@ -105,10 +113,16 @@ function newDraft(sources: Sources, defaults: Partial<Settings>, memory: MemoryL
   };
 }
 
+/** Matches `user:password@host` anywhere in a value, even in a URL that is too broken to parse. */
+const CREDENTIALS = /:.*@/s;
+
 function badValue(name: SettingName, raw: RawValue, detail: string | undefined): string {
   const option = OPTIONS[name];
-  const value = option.isSecret || raw.text.includes(PEM_MARK) ? '(not shown)' : quoted(raw.text);
-  const why = detail === undefined ? '' : `: ${detail}`;
+  const hasCredentials = !option.isSecret && CREDENTIALS.test(raw.text);
+  const value = option.isSecret || hasCredentials || raw.text.includes(PEM_MARK) ? '(not shown)' : quoted(raw.text);
+  // The detail may quote the value too.
+  const reason = hasCredentials ? 'it seems to contain credentials' : detail;
+  const why = reason === undefined ? '' : `: ${reason}`;
   return `${raw.origin.name}: invalid value ${value}${why}; expected ${option.type.allowed} (${namesOf(option)})`;
 }
 
@@ -197,6 +211,20 @@ function applyBearerToken(
   }
 }
 
+/** Wraps `readFile`, and calls `onAwaited` for each file that may not have been delivered yet. */
+function watched(readFile: ReadFile, onAwaited: () => void): ReadFile {
+  return (path) => {
+    try {
+      const text = readFile(path);
+      if (isAwaited({ kind: 'read', text })) onAwaited();
+      return text;
+    } catch (error) {
+      if (isTemporaryCode(platformCode(error))) onAwaited();
+      throw error;
+    }
+  };
+}
+
 /**
  * Resolves a node's configuration. Flags take precedence, then `REPRAM_*` variables, the config file and the defaults.
  * Never throws.
@@ -204,16 +232,20 @@ function applyBearerToken(
  * @param defaults overrides the defaults in the option table
  */
 export function resolveConfig(input: ConfigInput, defaults: Partial<Settings> = {}): ConfigResult {
-  const sources = collectSources(input);
+  let awaitsFile = false;
+  const readFile = watched(input.readFile, () => {
+    awaitsFile = true;
+  });
+  const sources = collectSources({ ...input, readFile });
   const { memory = memoryLimit() } = input;
   const draft = newDraft(sources, defaults, memory);
   for (const [name, raw] of sources.values) applySetting(name, raw, draft);
   applyProfile(sources, draft);
   applyTtlRange(sources, draft);
-  const secrets = collectSecrets(draft.settings, sources, input.readFile);
-  applyPublicKeys(draft, input.readFile);
-  applyBearerToken('adminToken', sources, draft, input.readFile);
-  applyBearerToken('healToken', sources, draft, input.readFile);
+  const secrets = collectSecrets(draft.settings, sources, readFile);
+  applyPublicKeys(draft, readFile);
+  applyBearerToken('adminToken', sources, draft, readFile);
+  applyBearerToken('healToken', sources, draft, readFile);
 
   const config = configOf(draft.settings, secrets.secrets);
   const origins = { ...without(draft.origins, FILES_OF_OTHERS), ...secrets.origins };
@@ -224,7 +256,8 @@ export function resolveConfig(input: ConfigInput, defaults: Partial<Settings> = 
     ...crossFieldProblems(config, origins, draft.faulty),
   ];
   const warnings = [...sources.warnings, ...secrets.warnings];
-  if (problems.length > 0) return { ok: false, problems, warnings };
+  // A missing file can cause other problems, such as a missing secret. It can't cause an invalid value.
+  if (problems.length > 0) return { ok: false, problems, isTemporary: awaitsFile && draft.faulty.size === 0, warnings };
   return {
     ok: true,
     config,

@@ -5,6 +5,7 @@ import type { Files } from '../../omega/ports.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { OPTIONS } from '../config/options.js';
 import { flagOf } from '../config/value-types.js';
+import { isAwaited } from '../start-faults.js';
 import { type Parsed, quoted, reasonOf } from '../text.js';
 import { certificateFault } from './certificate-faults.js';
 import { type Certificates, certificatesIn, privateKeyIn } from './pem.js';
@@ -13,6 +14,9 @@ import { type Certificates, certificatesIn, privateKeyIn } from './pem.js';
 const MAX_FILE_BYTES: number = 1024 * 1024;
 
 const DAY_MS = 24 * 60 * 60 * 1000;
+
+/** OpenSSL's codes for a certificate in the chain that isn't valid at this time. */
+const DATE_FAULTS = ['CERT_NOT_YET_VALID', 'CERT_HAS_EXPIRED'];
 
 export type TlsConfig = Pick<NodeConfig, 'tlsCertFile' | 'tlsKeyFile' | 'tlsCaFile'>;
 
@@ -41,7 +45,15 @@ export interface Credentials extends Pems {
 }
 
 /** A TLS file is unusable. The message names the file but never quotes its content. */
-export class UnusableFile extends Error {}
+export class UnusableFile extends Error {
+  /** Whether the problem may end without an operator: the file arrives, is renewed, or the clock is set. */
+  readonly isTemporary: boolean;
+
+  constructor(message: string, isTemporary = false) {
+    super(message);
+    this.isTemporary = isTemporary;
+  }
+}
 
 /**
  * Reads the configured files. The certificate and key must be set.
@@ -52,7 +64,7 @@ export async function readPems(config: TlsConfig, files: Pick<Files, 'read'>): P
   const read = async (name: keyof TlsConfig): Promise<string> => {
     const file = await files.read(config[name] ?? '', MAX_FILE_BYTES);
     if (file.kind === 'read') return file.text;
-    throw new UnusableFile(`cannot read ${placeOf(config, name)}: ${file.reason}`);
+    throw new UnusableFile(`cannot read ${placeOf(config, name)}: ${file.reason}`, isAwaited(file));
   };
   return {
     cert: await read('tlsCertFile'),
@@ -77,11 +89,16 @@ export async function checkedCredentials(config: TlsConfig, files: Pems, nowMs: 
       isBelow
         ? `${certPlace}: the node's certificate must come before the CA's; reorder them with: cat NODE.pem CA.pem > chain.pem`
         : `${keyPlace} does not match the certificate in ${certPlace}`,
+      // A renewal replaces the key and the certificate one after the other.
+      !isBelow,
     );
   }
   const [beginsMs, endsMs] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
-  if (nowMs >= endsMs) throw new UnusableFile(`${certPlace}: the certificate expired at ${isoTime(endsMs)}`);
-  if (nowMs < beginsMs) throw new UnusableFile(`${certPlace}: the certificate is not valid until ${isoTime(beginsMs)}`);
+  if (nowMs >= endsMs) throw new UnusableFile(`${certPlace}: the certificate expired at ${isoTime(endsMs)}`, true);
+  if (nowMs < beginsMs) {
+    const advice = `check the clock, which says ${isoTime(nowMs)}`;
+    throw new UnusableFile(`${certPlace}: the certificate is not valid until ${isoTime(beginsMs)}; ${advice}`, true);
+  }
   const cas = files.ca === undefined ? undefined : heldBy(config, 'tlsCaFile', certificatesIn, files.ca);
   const pems: Pems = {
     cert: certificates.join(''),
@@ -106,7 +123,8 @@ async function endOfCas(config: TlsConfig, { ca, ...own }: Pems, cas: Certificat
   const fault = await faultOfHandshake({ ...own, ca });
   if (fault === undefined) return Math.max(...cas.map(({ validTo }) => Date.parse(validTo)));
   const [place, caPlace] = [placeOf(config, 'tlsCertFile'), placeOf(config, 'tlsCaFile')];
-  throw new UnusableFile(`${place} cannot be verified with ${caPlace}: ${fault}`);
+  const isDateWrong = DATE_FAULTS.some((code) => fault === certificateFault(code));
+  throw new UnusableFile(`${place} cannot be verified with ${caPlace}: ${fault}`, isDateWrong);
 }
 
 function placeOf(config: TlsConfig, name: keyof TlsConfig): string {
@@ -121,7 +139,7 @@ function heldBy<T>(
 ): T {
   const held = parse(text, config[name] ?? '');
   if (held.ok) return held.value;
-  throw new UnusableFile(`${placeOf(config, name)} contains ${held.detail}`);
+  throw new UnusableFile(`${placeOf(config, name)} contains ${held.detail}`, isAwaited({ kind: 'read', text }));
 }
 
 /** Fails if OpenSSL rejects a short key or an outdated signature algorithm. */

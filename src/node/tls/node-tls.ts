@@ -1,11 +1,12 @@
 import { checkServerIdentity } from 'node:tls';
-import { errorText, RepramError } from '../../gossip/error.js';
+import { errorText } from '../../gossip/error.js';
 import type { Clock, Log, Metrics, Timer } from '../../gossip/ports/ports.js';
 import type { Files } from '../../omega/ports.js';
 import type { NodeConfig, TlsMode } from '../config/node-config.js';
 import { OPTIONS } from '../config/options.js';
 import { flagOf } from '../config/value-types.js';
 import { LastingFault } from '../runtime/lasting-fault.js';
+import { cannotStart } from '../start-faults.js';
 import {
   type Credentials,
   checkedCredentials,
@@ -53,7 +54,7 @@ export class NodeTls {
       const credentials = await checkedCredentials(config, await readPems(config, files), nowMs);
       return new NodeTls(config, config.tlsMode ?? 'require', files, credentials);
     } catch (error) {
-      throw error instanceof UnusableFile ? new RepramError('BAD_CONFIG', error.message) : error;
+      throw error instanceof UnusableFile ? cannotStart(error.message, error.isTemporary) : error;
     }
   }
 

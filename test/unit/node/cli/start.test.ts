@@ -152,19 +152,23 @@ describe('--print-config', () => {
   });
 
   test.each<[string, Readonly<Record<string, string>>, string | RegExp]>([
-    ['an empty client tokens file', { REPRAM_CLIENT_TOKENS_FILE: 'empty' }, 'no tokens found'],
-    ['an invalid certificate', { REPRAM_TLS_CERT_FILE: 'empty', REPRAM_TLS_KEY_FILE: 'empty' }, 'no PEM certificate'],
+    ['a file without tokens', { REPRAM_CLIENT_TOKENS_FILE: 'comment' }, 'no tokens found'],
+    [
+      'an invalid certificate',
+      { REPRAM_TLS_CERT_FILE: 'comment', REPRAM_TLS_KEY_FILE: 'comment' },
+      'no PEM certificate',
+    ],
     ['an invalid join token', { REPRAM_JOIN_TOKEN: 'x', REPRAM_CLUSTER_SECRET: 's' }, 'the join token is malformed'],
     [
       'an invalid public key',
-      { REPRAM_OMEGA_FILE: 'empty', REPRAM_OMEGA_PUBKEY: Buffer.alloc(32, 0xff).toString('base64') },
+      { REPRAM_OMEGA_FILE: 'comment', REPRAM_OMEGA_PUBKEY: Buffer.alloc(32, 0xff).toString('base64') },
       'is not an Ed25519 key',
     ],
-    ['a data directory that is a file', { REPRAM_DATA_DIR: 'empty' }, /cannot write to --data-dir ".*" \(ENOTDIR\)/],
+    ['a data directory that is a file', { REPRAM_DATA_DIR: 'comment' }, /cannot write to --data-dir ".*" \(ENOTDIR\)/],
   ])('runs the same checks as a start: %s', async (_, names, message) => {
-    await writeFile(join(directory, 'empty'), '');
+    await writeFile(join(directory, 'comment'), '# no content\n');
     const env = Object.fromEntries(
-      Object.entries(names).map(([name, value]) => [name, value === 'empty' ? join(directory, value) : value]),
+      Object.entries(names).map(([name, value]) => [name, value === 'comment' ? join(directory, value) : value]),
     );
     expect(await run({ env }, '--print-config')).toMatchObject({
       code: 78,

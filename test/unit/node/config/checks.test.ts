@@ -178,7 +178,7 @@ describe('rejects, naming the option:', () => {
     [
       'credentials in the URL',
       { env: { ...SEAT, REPRAM_HEAL_URL: 'http://me:secret@hook.test' } },
-      'REPRAM_HEAL_URL: invalid value "http://me:secret@hook.test"',
+      'REPRAM_HEAL_URL: invalid value (not shown): it seems to contain credentials',
     ],
     ['a malformed logical id', { env: { ...SEAT, REPRAM_LOGICAL_ID: '2' } }, 'REPRAM_LOGICAL_ID: invalid value "2"'],
     ['a blank command', { env: SEAT, flags: { 'heal-command': ' ' } }, '--heal-command: invalid value " "'],

@@ -139,7 +139,7 @@ describe('an invalid value', () => {
       for (const part of [flagOf(option), variableOf(option), fileKeyOf(option), option.type.allowed]) {
         expect(problem).toContain(part);
       }
-      expect(problem).toMatch(/^REPRAM_\w+: invalid value "/);
+      expect(problem).toMatch(/^REPRAM_\w+: invalid value ("|\(not shown\))/);
     },
   );
 
