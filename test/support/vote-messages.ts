@@ -34,7 +34,7 @@ export function voteMessages({ keys, names, versions, entries }: Parts): {
       return { kind, key, ballot, ...(of && { decided: of }), ...(withValue && { withValue }) };
     });
   const results: fc.Arbitrary<StepResult> = fc.oneof(
-    fc.constantFrom({ kind: 'accepted' } as const, { kind: 'full' } as const),
+    fc.constantFrom({ kind: 'accepted' } as const, { kind: 'full' } as const, { kind: 'unsaved' } as const),
     versions.map((promised) => ({ kind: 'refused', promised }) as const),
     fc.tuple(optional(versions), optional(decided), optional(decided)).map(([accepted, of, held]) => {
       return {

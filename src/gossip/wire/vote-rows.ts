@@ -23,7 +23,7 @@ import {
  *     ballot, version = ms, logical, origin
  */
 const KINDS: readonly Step['kind'][] = ['look', 'prepare', 'accept'];
-const RESULTS: readonly StepResult['kind'][] = ['told', 'refused', 'accepted', 'full'];
+const RESULTS: readonly StepResult['kind'][] = ['told', 'refused', 'accepted', 'full', 'unsaved'];
 
 /** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const MAX_UNIT_BYTES = 3;
