@@ -44,9 +44,9 @@ describe('systemd unit', () => {
     expect(settings('KillMode')).toEqual(['process']);
   });
 
-  it('restarts the node indefinitely after every failure except a bad configuration', () => {
+  it('restarts the node indefinitely unless it is misconfigured or was told to stop', () => {
     const values = ['Restart', 'RestartPreventExitStatus', 'StartLimitIntervalSec'].map((name) => settings(name));
-    expect(values).toEqual([['on-failure'], [String(EXIT.badConfig)], ['0']]);
+    expect(values).toEqual([['on-failure'], [`${EXIT.usage} ${EXIT.leftBehind} ${EXIT.badConfig}`], ['0']]);
   });
 
   it('is documented to need systemd 251, which added %d', () => {
