@@ -37,7 +37,8 @@ const SET_MS = 100;
  *
  * Cluster time can jump forward when nodes with different clocks meet. A jump affects neither the order of writes nor
  * TTLs. If a sender has missed the jump, the receiver rejects its data and returns the current time, and the sender
- * retries.
+ * retries. Never keep a deadline in cluster time, because a jump would end it. Send a duration instead, and let each
+ * node keep the deadline in its local time.
  */
 export class ClusterClock implements Clock {
   readonly #clock: Clock;
@@ -102,7 +103,12 @@ export class ClusterClock implements Clock {
 
   /** Converts cluster time to local time, capped at the present. The result is stable until cluster time jumps. */
   ownAt(clusterMs: number): number {
-    return Math.min(clusterMs - this.#leadMs, this.nowMs());
+    return clusterMs >= LATEST_MS ? this.nowMs() : Math.min(clusterMs - this.#leadMs, this.nowMs());
+  }
+
+  /** Converts local time to cluster time. The result is stable until cluster time jumps. */
+  clusterAt(ownMs: number): number {
+    return Math.min(ownMs + this.#leadMs, LATEST_MS);
   }
 
   /** Returns the timestamps to attach to a request or response. See `Sent`. */

@@ -18,7 +18,7 @@ import type {
   PutMessage,
   PutsMessage,
   SyncMessage,
-  Task,
+  TaskUpdate,
   UpdatesMessage,
   ViewDigest,
 } from './wire/message.js';
@@ -131,9 +131,8 @@ export class Composer {
     return { ...this.sync(), wantsReply: true, digest, tasks };
   }
 
-  /** @param tasks the tasks that stop with this node. This is its last chance to report their progress. */
-  leave(tasks: readonly Task[] = []): LeaveMessage {
-    const updates = tasks.map((task) => ({ kind: 'task', task }) as const);
+  /** @param updates the tasks that stop with this node. This is its last chance to report their progress. */
+  leave(updates: readonly TaskUpdate[] = []): LeaveMessage {
     const { incarnation } = this.#self;
     return { type: 'LEAVE', ...this.#envelope(), incarnation, ...(updates.length > 0 && { updates }) };
   }

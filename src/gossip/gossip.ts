@@ -203,7 +203,8 @@ export class Gossip {
   async leave(): Promise<number> {
     const { self, composer } = this.#peers;
     self.leaving = true;
-    const { taken } = await this.notices.toAll(composer.leave(this.tasks.underWayAt(self.id)));
+    const goodbye = composer.leave(this.tasks.updatesOf(this.tasks.underWayAt(self.id)));
+    const { taken } = await this.notices.toAll(goodbye);
     return taken;
   }
 

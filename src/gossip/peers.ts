@@ -288,7 +288,7 @@ export class Notices {
   async share(task: Task): Promise<void> {
     const { composer, sender } = this.#peers;
     const members = this.#members.live().filter((member) => member.state === 'alive' && speaksExtension(member));
-    const message = composer.updates([{ kind: 'task', task }]);
+    const message = composer.updates(this.#tasks.updatesOf([task]));
     const told = sample(this.#rng, members, TOLD_AT_ONCE).map(async (member) => {
       const { kind } = await sender.once(member, message, NOTICE_TIMEOUT_MS);
       if (kind !== 'ok') throw new Error(kind);
@@ -298,7 +298,8 @@ export class Notices {
 
   /** Records the task's state and gossips it to all members. */
   tell(task: Task): void {
-    if (this.#tasks.set(task)) this.#updates.tell({ kind: 'task', task });
+    if (!this.#tasks.set(task)) return;
+    for (const update of this.#tasks.updatesOf([task])) this.#updates.tell(update);
   }
 
   /**

@@ -2,10 +2,11 @@ import type { HostPort } from '../gossip/address.js';
 import type { ClusterClock } from '../gossip/cluster-clock.js';
 import type { Gossip } from '../gossip/gossip.js';
 import { isCapable } from '../gossip/membership/member.js';
+import { MAX_TOKEN_TTL_MS } from '../gossip/membership/task-book.js';
 import { type Rng, sample } from '../gossip/ports/ports.js';
 import type { Self } from '../gossip/self.js';
 import { within } from '../gossip/timers.js';
-import { type JoinTokens, MAX_TOKEN_SEEDS, MAX_TOKEN_TTL_MS, TOKEN_PROBLEMS } from '../gossip/topology/join-tokens.js';
+import { type JoinTokens, MAX_TOKEN_SEEDS, TOKEN_PROBLEMS } from '../gossip/topology/join-tokens.js';
 import type { Seeds } from '../omega/seeds.js';
 import type { TreeManager } from '../tree/tree-manager.js';
 
@@ -33,7 +34,7 @@ export type TokenAnswer =
       /** The token, on a single line. Don't log it. */
       readonly token: string;
       readonly enclave: string;
-      /** The expiry time, on the cluster clock. */
+      /** The expiry time, on this machine's wall clock. */
       readonly expiresMs: number;
       readonly once: boolean;
     }
@@ -42,7 +43,7 @@ export type TokenAnswer =
 /**
  * - `joined`: this node is a member. `members` counts the other members.
  * - `attached`: this node isn't reachable, so it attaches to a member instead.
- * - `bad-token`: the token failed local validation. No node was contacted.
+ * - `bad-token`: the token is invalid or has expired.
  * - `has-members`: this node is already in a cluster with other nodes.
  * - `cannot-join`: this node was removed, is attached to another node, or is already joining with another token.
  * - `refused`, `no-answer`: the members listed in the token didn't admit this node. Nothing has changed.
@@ -78,7 +79,7 @@ export class Invitations {
 
   /** Creates a token for this node's enclave. The token lists this node and a few other members as seeds. */
   create({ ttlMs = TOKEN_TTL.usualMs, once = false }: TokenOptions = {}): TokenAnswer {
-    const { self, tokens, gossip, tree, rng } = this.#node;
+    const { clock, self, tokens, gossip, tree, rng } = this.#node;
     const { minMs, maxMs } = TOKEN_TTL;
     if (!Number.isInteger(ttlMs) || ttlMs < minMs || ttlMs > maxMs) {
       return { kind: 'bad-ttl', detail: 'invalid join token TTL: expected 1 second to 7 days' };
@@ -93,8 +94,8 @@ export class Invitations {
         'join tokens require a cluster secret; this cluster has none, so any node can join without a token';
       return { kind: 'no-secret', detail };
     }
-    const { enclave, expiresMs } = made.token;
-    return { kind: 'created', token: made.text, enclave, expiresMs, once };
+    const expiresMs = clock.wallMs() + ttlMs;
+    return { kind: 'created', token: made.text, enclave: made.token.enclave, expiresMs, once };
   }
 
   /** Joins the cluster that issued the token. This node must not have members yet. It keeps its data. */
@@ -115,11 +116,13 @@ export class Invitations {
       return { kind: 'has-members', detail: `this node is already in a cluster (other members: ${count})` };
     const token = text.trim();
     const check = tokens.check(token);
-    if (!check.ok) return { kind: 'bad-token', detail: TOKEN_PROBLEMS[check.fault] };
+    // The members decide whether the token has expired, because this machine's clock may be wrong.
+    if (!check.ok && check.fault !== 'expired') return { kind: 'bad-token', detail: TOKEN_PROBLEMS[check.fault] };
     this.#isJoining = true;
     const answer = await this.#join(token, check.token.seeds);
     this.#isJoining = false;
-    return answer;
+    const isExpired = !check.ok && answer.kind === 'refused' && answer.detail.endsWith(TOKEN_PROBLEMS.expired);
+    return isExpired ? { kind: 'bad-token', detail: TOKEN_PROBLEMS.expired } : answer;
   }
 
   async #join(token: string, named: readonly HostPort[]): Promise<JoinAnswer> {

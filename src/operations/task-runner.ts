@@ -24,8 +24,8 @@ const MAX_ENDED = 64;
 
 const ELLIPSIS = '…';
 
-/** Space that an update needs in addition to the task. */
-const SLACK_BYTES = 16;
+/** Space that an update needs in addition to the task, mostly for its age. */
+const SLACK_BYTES = 32;
 
 /**
  * Runs tasks step by step and gossips every change, so that any member can report on a task or take it over. If two
@@ -68,11 +68,14 @@ export class TaskRunner {
    * step that is still running is marked as failed and its progress text is cleared.
    */
   note(task: Task, steps: readonly TaskStep[], state: Task['state'] = 'running'): Task {
-    const revision = Math.max(task.revision, this.#gossip.tasks.get(task.id)?.revision ?? 0) + 1;
+    const known = this.#gossip.tasks.get(task.id);
+    const revision = Math.max(task.revision, known?.revision ?? 0) + 1;
+    // Cluster time may have jumped since the caller got its copy. Revision 0 is a new task, which may reuse an id.
+    const { beganMs } = task.revision === 0 ? task : (known ?? task);
     const ended = state === 'running' ? steps : steps.map(closed);
     // A migration's `by` always identifies the target, no matter which node updates the task.
     const by = task.kind === MOVE ? task.by : this.#selfId;
-    const noted = { ...task, by, steps: ended, state, revision, changedMs: this.#clock.clusterMs() };
+    const noted = { ...task, by, steps: ended, state, revision, beganMs, changedMs: this.#clock.clusterMs() };
     const told = fitting(noted);
     this.#gossip.notices.tell(told);
     return told;

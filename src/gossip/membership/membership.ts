@@ -1,6 +1,7 @@
+import type { ClusterClock } from '../cluster-clock.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Clock, Log, Ports } from '../ports/ports.js';
+import type { Log } from '../ports/ports.js';
 import { DUPLICATE_ID_WARNING, raiseAbove, refute, type Self, selfInfo } from '../self.js';
 import type { Serving } from '../serving.js';
 import type {
@@ -13,6 +14,7 @@ import type {
   PingReqMessage,
   PongMessage,
   Receipt,
+  TaskUpdate,
   Tombstone,
   UpdatesMessage,
 } from '../wire/message.js';
@@ -227,7 +229,7 @@ type Claim = Extract<MembershipUpdate, { readonly kind: 'suspect' | 'dead' }>;
  * but can be refuted the same way.
  */
 export class UpdateReceiver {
-  readonly #clock: Clock;
+  readonly #clock: ClusterClock;
   readonly #self: Self;
   readonly #serving: Serving;
   /**
@@ -245,7 +247,7 @@ export class UpdateReceiver {
   #reassertedMs = Number.NEGATIVE_INFINITY;
 
   constructor(
-    ports: Ports,
+    ports: GossipPorts,
     timing: DetectorTiming,
     { self, serving, members }: Peers,
     watch: SuspicionWatch,
@@ -316,8 +318,13 @@ export class UpdateReceiver {
       case 'restored':
         return void this.#reunion.lift(update.tombstone);
       case 'task':
-        if (this.#tasks.set(update.task)) this.#sender.tell(update);
+        return this.#takeTask(update);
     }
+  }
+
+  #takeTask({ task, ageMs }: TaskUpdate): void {
+    if (!this.#tasks.set(task, ageMs)) return;
+    for (const update of this.#tasks.updatesOf([task])) this.#sender.tell(update);
   }
 
   #takeAlive(info: NodeInfo): void {
@@ -387,7 +394,7 @@ export class UpdateReceiver {
   }
 
   #takeOwnRemoval(told: Tombstone): void {
-    if (this.#clock.nowMs() < told.expiresAtMs && this.#isMeant(told)) this.#serving.removed(told);
+    if (!this.#members.tombstones.hasExpired(told) && this.#isMeant(told)) this.#serving.removed(told);
   }
 
   /**
@@ -400,10 +407,10 @@ export class UpdateReceiver {
 
   /**
    * If a tombstone names no instance, it blocks by incarnation alone. This caps that incarnation at about the current
-   * time, so that the tombstone can't block future processes.
+   * cluster time, so that the tombstone can't block future processes.
    */
   #bounded(told: Tombstone): Tombstone {
-    const mostMs = Math.max(this.#incarnationOf(told.id), this.#clock.nowMs() + MAX_CLOCK_SKEW_MS);
+    const mostMs = Math.max(this.#incarnationOf(told.id), this.#clock.clusterMs() + MAX_CLOCK_SKEW_MS);
     return { ...told, incarnation: Math.min(told.incarnation, mostMs) };
   }
 

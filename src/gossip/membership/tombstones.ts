@@ -4,7 +4,7 @@ import type { MembershipUpdate, NodeInfo, Tombstone } from '../wire/message.js';
 import { incarnationOf, isCapable, type Member, memberInfo, speaksExtension } from './member.js';
 import type { MemberTable } from './member-table.js';
 
-/** How long a removal bars a node, in wall-clock time. */
+/** How long a removal bars a node. */
 export const REMOVAL_MEMORY_MS: number = 24 * 60 * 60 * 1000;
 
 /** How far a removal's timestamp may be ahead of the local clock. */
@@ -13,28 +13,35 @@ export const MAX_CLOCK_SKEW_MS = 60_000;
 export const MAX_TOMBSTONES = 10_000;
 
 /**
- * - `new`: it bars more incarnations than the known tombstone, or lasts longer. Forward the result of `get`, because
- *   the expiry may have been clamped.
+ * - `new`: it bars more incarnations than the known tombstone, or lasts longer. Forward the result of `get`, which
+ *   always says how much time is left.
  * - `known`: it adds nothing to the known tombstone.
  * - `expired`: it has already expired.
  * - `refused`: the table is full, and all other tombstones expire later.
  */
 export type TombstoneOutcome = 'new' | 'known' | 'expired' | 'refused';
 
+interface Held extends Tombstone {
+  /** When the tombstone expires, in local time. */
+  readonly untilMs: number;
+}
+
 /**
  * Records deliberately removed nodes, so that stale gossip can't bring them back. Merging is commutative, associative
  * and idempotent, so all members converge regardless of the order of updates.
+ *
+ * A tombstone travels with the time that it has left, and expires in local time.
  */
 export class Tombstones {
   readonly #clock: Clock;
   readonly #forgotten: Counter;
   /** Keyed by node id. Beyond `MAX_TOMBSTONES` entries, the tombstone closest to expiry is dropped. */
-  readonly #tombstones = new Map<string, Tombstone>();
+  readonly #tombstones = new Map<string, Held>();
   /**
    * Removals that were undone, keyed by node id and instance. Each is kept until its original expiry. Bounded by
    * `MAX_TOMBSTONES`.
    */
-  readonly #lifted = new Map<string, Tombstone>();
+  readonly #lifted = new Map<string, Held>();
 
   constructor(ports: { readonly clock: Clock; readonly metrics: Metrics }) {
     this.#clock = ports.clock;
@@ -45,10 +52,7 @@ export class Tombstones {
     ports.metrics.gauge('repram_tombstones', 'Tombstones of removed nodes.', () => this.#tombstones.size);
   }
 
-  /**
-   * Merges a removal. The expiry is capped at now + `REMOVAL_MEMORY_MS` + `MAX_CLOCK_SKEW_MS`. Otherwise a node with a
-   * wrong clock could ban another node for years.
-   */
+  /** Merges a removal. A copy of a known tombstone doesn't change its expiry. */
   set(received: Tombstone): TombstoneOutcome {
     const tombstone = this.#bounded(received);
     if (this.#isOver(tombstone)) return 'expired';
@@ -94,7 +98,11 @@ export class Tombstones {
 
   get(id: string): Tombstone | undefined {
     const tombstone = this.#tombstones.get(id);
-    return tombstone === undefined || this.#isOver(tombstone) ? undefined : tombstone;
+    return tombstone === undefined || this.#isOver(tombstone) ? undefined : this.#current(tombstone);
+  }
+
+  hasExpired(received: Tombstone): boolean {
+    return this.#isOver(this.#bounded(received));
   }
 
   /**
@@ -112,7 +120,7 @@ export class Tombstones {
   }
 
   all(): readonly Tombstone[] {
-    return [...this.#tombstones.values()].filter((tombstone) => !this.#isOver(tombstone));
+    return [...this.#tombstones.values()].filter((held) => !this.#isOver(held)).map((held) => this.#current(held));
   }
 
   expire(): void {
@@ -121,13 +129,19 @@ export class Tombstones {
     }
   }
 
-  #bounded(received: Tombstone): Tombstone {
-    const latestMs = this.#clock.nowMs() + REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS;
-    return { ...received, incarnation: highestBarred(received), expiresAtMs: Math.min(received.expiresAtMs, latestMs) };
+  /** Caps the time that is left. Otherwise an earlier release with a wrong clock could ban a node for years. */
+  #bounded(received: Tombstone): Held {
+    const nowMs = this.#clock.nowMs();
+    const leftMs = Math.min(received.leftMs ?? received.expiresAtMs - nowMs, REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS);
+    return { ...received, incarnation: highestBarred(received), untilMs: nowMs + leftMs };
+  }
+
+  #current({ untilMs, ...tombstone }: Held): Tombstone {
+    return { ...tombstone, leftMs: Math.max(0, untilMs - this.#clock.nowMs()) };
   }
 
   #makeRoom(): void {
-    let first: Tombstone | undefined;
+    let first: Held | undefined;
     for (const tombstone of this.#tombstones.values()) {
       if (first === undefined || expiresBefore(tombstone, first)) first = tombstone;
     }
@@ -136,8 +150,8 @@ export class Tombstones {
     if (!this.#isOver(first)) this.#forgotten.inc();
   }
 
-  #isOver({ expiresAtMs }: Tombstone): boolean {
-    return this.#clock.nowMs() >= expiresAtMs;
+  #isOver({ untilMs }: Held): boolean {
+    return this.#clock.nowMs() >= untilMs;
   }
 }
 
@@ -152,6 +166,7 @@ export function tombstoneFor(member: Member, removedAtMs: number, by: string): T
     ...(speaksExtension(member) && { instance: member.extension.instance }),
     removedAtMs,
     expiresAtMs: removedAtMs + REMOVAL_MEMORY_MS,
+    leftMs: REMOVAL_MEMORY_MS,
     by,
   };
 }
@@ -187,7 +202,7 @@ function highestBarred({ incarnation, instance }: Tombstone): number {
   return instance === undefined ? incarnation : Math.min(incarnation, MAX_TIMESTAMP_MS);
 }
 
-/** Ties are broken by id, so that all members drop the same tombstone. */
+/** Uses the author's times and breaks ties by id, so that all members drop the same tombstone. */
 function expiresBefore(a: Tombstone, b: Tombstone): boolean {
   return a.expiresAtMs < b.expiresAtMs || (a.expiresAtMs === b.expiresAtMs && a.id < b.id);
 }
@@ -203,7 +218,7 @@ export function wordToRemoved(members: MemberTable, tombstone: Tombstone): reado
   const enclave = members.get(tombstone.id)?.enclave;
   const there = members.live().filter((member) => isCapable(member) && member.enclave === (enclave ?? member.enclave));
   const others = members.tombstones.all().filter(({ id }) => id !== tombstone.id);
-  const latest = others.toSorted((a, b) => b.removedAtMs - a.removedAtMs).slice(0, MAX_TOLD);
+  const latest = others.toSorted((a, b) => (b.leftMs ?? 0) - (a.leftMs ?? 0)).slice(0, MAX_TOLD);
   return [
     ...[...latest, tombstone].map((removed) => ({ kind: 'removed', tombstone: removed }) as const),
     ...there.slice(0, MAX_TOLD).map((member) => ({ kind: 'alive', info: memberInfo(member) }) as const),

@@ -20,7 +20,7 @@ import { compareTombstones } from './tombstones.js';
 export const FRESHER_BY_MS = 250;
 
 /**
- * Extra bytes to reserve per update, for a separating comma and because `silentMs` grows while the update is queued.
+ * Extra bytes to reserve per update, for a separating comma and because durations grow while the update is queued.
  */
 const SLACK_BYTES = 8;
 
@@ -40,7 +40,7 @@ class QueuedUpdate {
   /** A unique number that increases with each queued update. */
   readonly sequence: number;
   transmissions = 0;
-  /** Monotonic time of the sign of life that the update reports, if any. */
+  /** Monotonic time of the sign of life that the update reports. If it reports none, the time it was queued. */
   readonly #firstSignMs: number;
   #signMs: number;
   #bytes: number | undefined;
@@ -64,10 +64,14 @@ class QueuedUpdate {
     return 'by' in this.update;
   }
 
-  /** Returns the update with `silentMs` brought up to date. */
+  /** Returns the update with its duration brought up to date. */
   at(nowMs: number): MembershipUpdate {
     const { update } = this;
-    return 'silentMs' in update ? { ...update, silentMs: Math.max(0, Math.ceil(nowMs - this.#signMs)) } : update;
+    const sinceMs = Math.max(0, Math.ceil(nowMs - this.#signMs));
+    if ('silentMs' in update) return { ...update, silentMs: sinceMs };
+    if (update.kind === 'task' && update.ageMs !== undefined) return { ...update, ageMs: update.ageMs + sinceMs };
+    if (!('tombstone' in update) || update.tombstone.leftMs === undefined) return update;
+    return { ...update, tombstone: { ...update.tombstone, leftMs: Math.max(0, update.tombstone.leftMs - sinceMs) } };
   }
 
   /**

@@ -1,11 +1,11 @@
 import { formatHostPort, type HostPort, parseHostPort } from '../address.js';
 import type { ClusterClock } from '../cluster-clock.js';
 import { EventQueue } from '../event-queue.js';
-import type { TaskBook } from '../membership/task-book.js';
+import { CREATE_TOKENS, MAX_TOKEN_TTL_MS, type TaskBook } from '../membership/task-book.js';
 import { type Ports, randomHex } from '../ports/ports.js';
 import { isForeign, type Self } from '../self.js';
 import { FieldReader, parseJsonObject } from '../wire/fields.js';
-import { MAX_JOIN_TOKEN_BYTES, MAX_MESSAGE_VALUES, MAX_TIMESTAMP_MS } from '../wire/limits.js';
+import { MAX_INSTANCE_BYTES, MAX_JOIN_TOKEN_BYTES, MAX_MESSAGE_VALUES, MAX_TIMESTAMP_MS } from '../wire/limits.js';
 import type { BootstrapRequest, Task } from '../wire/message.js';
 
 /** Signs and verifies join tokens with the cluster secrets. The signatures aren't valid for any other purpose. */
@@ -46,12 +46,14 @@ export const TOKEN_PROBLEMS: Readonly<Record<TokenFault, string>> = {
 
 export type TokenCheck =
   | { readonly ok: true; readonly token: JoinToken }
-  | { readonly ok: false; readonly fault: TokenFault };
-
-export const MAX_TOKEN_TTL_MS: number = 7 * 24 * 60 * 60 * 1000;
+  | { readonly ok: false; readonly fault: 'expired'; readonly token: JoinToken }
+  | { readonly ok: false; readonly fault: Exclude<TokenFault, 'expired'> };
 
 /** Maximum number of used tokens to remember. Each is kept until it expires. */
 export const MAX_USED_TOKENS = 10_000;
+
+/** Maximum number of issuers to remember. The least recently active issuer is dropped. */
+const MAX_ISSUERS = 1000;
 
 /** Records that a process has used a single-use token. */
 export interface TokenUse {
@@ -63,7 +65,7 @@ export interface TokenUse {
    * Absent if the token was used at another member.
    */
   readonly instance?: string;
-  /** When the token expires, in cluster time. */
+  /** When the token expires, in local time. */
   readonly expiresMs: number;
 }
 
@@ -72,8 +74,15 @@ export interface MadeToken {
   readonly token: JoinToken;
 }
 
-/** Creates and checks join tokens, and remembers which single-use tokens have been used. */
+/**
+ * Creates and checks join tokens, and remembers which single-use tokens have been used.
+ *
+ * A token is a fixed text, so it can't carry the time that it has left. Instead it counts from the moment when its
+ * issuer created its first token. A task tells all members how long ago that was (see `shareTokenUses`).
+ */
 export class JoinTokens {
+  /** Fires for each token that this process creates. `firstMs` is the local time of its first token. */
+  readonly created: EventQueue<{ readonly instance: string; readonly firstMs: number }>;
   /** Emits each token use at this node, so that it can be announced to all members. */
   readonly uses: EventQueue<TokenUse>;
   readonly #clock: ClusterClock;
@@ -82,8 +91,13 @@ export class JoinTokens {
   readonly #keys: TokenKeys;
   /** Used tokens, keyed by token id. Bounded by `MAX_USED_TOKENS`. */
   readonly #used = new Map<string, TokenUse>();
+  /** The local time of each issuer's first token, keyed by instance. Bounded by `MAX_ISSUERS`. */
+  readonly #issuers = new Map<string, number>();
+  /** The local time of this process's first token. */
+  #firstMs: number | undefined;
 
   constructor(ports: Omit<Ports, 'clock'> & { readonly clock: ClusterClock }, self: Self, keys: TokenKeys) {
+    this.created = new EventQueue(ports.log, 'created join tokens');
     this.uses = new EventQueue(ports.log, 'used join tokens');
     this.#clock = ports.clock;
     this.#ports = ports;
@@ -105,21 +119,29 @@ export class JoinTokens {
     seeds: readonly HostPort[],
     { ttlMs, once }: { readonly ttlMs: number; readonly once: boolean },
   ): MadeToken | undefined {
-    const { enclave, cluster } = this.#self;
+    const { enclave, cluster, instance } = this.#self;
+    const nowMs = this.#clock.nowMs();
+    this.#firstMs ??= nowMs;
     const token: JoinToken = {
       id: randomHex(this.#ports.rng, 32),
       enclave,
       ...(cluster !== undefined && { cluster }),
       seeds,
       expiresMs: this.#clock.clusterMs() + ttlMs,
+      issuer: { instance, afterMs: nowMs + ttlMs - this.#firstMs },
       ...(once && { once }),
     };
     const signed = signedPart(token);
     const signature = this.#keys.signToken(signed);
-    return signature === undefined ? undefined : { text: joinTokenText(signed, signature), token };
+    if (signature === undefined) return undefined;
+    this.created.add({ instance, firstMs: this.#firstMs });
+    return { text: joinTokenText(signed, signature), token };
   }
 
-  /** Checks that `text` is a valid, unexpired token for `enclave`. Doesn't check whether it has been used. */
+  /**
+   * Checks that `text` is a valid, unexpired token for `enclave`. Doesn't check whether it has been used. Outside the
+   * token's cluster, `expired` is only a guess from this machine's clock.
+   */
   check(text: string, enclave: string = this.#self.enclave): TokenCheck {
     const split = splitJoinToken(text);
     if (split === undefined) return { ok: false, fault: 'malformed' };
@@ -128,7 +150,26 @@ export class JoinTokens {
     if (token === undefined) return { ok: false, fault: 'malformed' };
     if (isForeign(this.#self, token)) return { ok: false, fault: 'cluster' };
     if (token.enclave !== enclave) return { ok: false, fault: 'enclave' };
-    return token.expiresMs <= this.#clock.clusterMs() ? { ok: false, fault: 'expired' } : { ok: true, token };
+    return this.#expiryOf(token) <= this.#clock.nowMs() ? { ok: false, fault: 'expired', token } : { ok: true, token };
+  }
+
+  /**
+   * Returns when a token expires, in local time. Falls back on cluster time if an earlier release created the token, or
+   * if this node doesn't know the issuer, as after a restart of the whole cluster.
+   */
+  #expiryOf({ issuer, expiresMs }: JoinToken): number {
+    const firstMs =
+      issuer && (issuer.instance === this.#self.instance ? this.#firstMs : this.#issuers.get(issuer.instance));
+    if (issuer !== undefined && firstMs !== undefined) return firstMs + issuer.afterMs;
+    return this.#clock.nowMs() + expiresMs - this.#clock.clusterMs();
+  }
+
+  /** Records when a process created its first token, in local time. */
+  learnIssuer(instance: string, firstMs: number): void {
+    this.#issuers.delete(instance);
+    this.#issuers.set(instance, firstMs);
+    const [oldest] = this.#issuers.keys();
+    if (this.#issuers.size > MAX_ISSUERS && oldest !== undefined) this.#issuers.delete(oldest);
   }
 
   /** Returns the problem with a joiner's token, or `undefined` if the token admits the joiner. */
@@ -146,8 +187,12 @@ export class JoinTokens {
   use({ token: text = '', nodeId, enclave, extension }: BootstrapRequest): void {
     const check = this.check(text, enclave);
     if (!check.ok || !check.token.once || this.#used.has(check.token.id)) return;
-    const { id, expiresMs } = check.token;
-    const use = { id, nodeId, expiresMs, ...(extension && { instance: extension.instance }) };
+    const use = {
+      id: check.token.id,
+      nodeId,
+      expiresMs: this.#expiryOf(check.token),
+      ...(extension && { instance: extension.instance }),
+    };
     this.learnUse(use);
     this.uses.add(use);
   }
@@ -159,7 +204,7 @@ export class JoinTokens {
 
   #hasRoom(): boolean {
     if (this.#used.size < MAX_USED_TOKENS) return true;
-    const nowMs = this.#clock.clusterMs();
+    const nowMs = this.#clock.nowMs();
     for (const { id, expiresMs } of this.#used.values()) if (expiresMs <= nowMs) this.#used.delete(id);
     return this.#used.size < MAX_USED_TOKENS;
   }
@@ -168,17 +213,49 @@ export class JoinTokens {
 /** The task kind that records the admission of a node with a single-use token. */
 const KIND = 'join';
 const ID_PREFIX = `${KIND}-`;
+const ISSUER_PREFIX = 'tokens-';
 
 interface Cluster {
   readonly tasks: TaskBook;
   tell(task: Task): void;
 }
 
+/** Replicates what members need to know to check a token: when its issuer started counting, and whether it was used. */
+export function shareTokenUses(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: Cluster): void {
+  shareIssuers(clock, selfId, tokens, cluster);
+  shareUses(clock, selfId, tokens, cluster);
+}
+
+/**
+ * Keeps one completed task per issuing process, which begins with its first token and changes with each later one. A
+ * task per token would crowd out other tasks.
+ */
+function shareIssuers(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: Cluster): void {
+  let count = 0;
+  tokens.created.subscribe(({ instance, firstMs }) => {
+    count++;
+    cluster.tell({
+      id: ISSUER_PREFIX + instance,
+      kind: CREATE_TOKENS,
+      target: selfId,
+      by: selfId,
+      state: 'done',
+      steps: [{ name: 'create', state: 'done', detail: `join tokens created: ${count}` }],
+      revision: count,
+      beganMs: clock.clusterAt(firstMs),
+      changedMs: clock.clusterMs(),
+    });
+  });
+  cluster.tasks.changes.subscribe(({ id, kind, beganMs }) => {
+    if (kind === CREATE_TOKENS) tokens.learnIssuer(id.slice(ISSUER_PREFIX.length), clock.ownAt(beganMs));
+  });
+}
+
 /**
  * Replicates each use of a single-use token to all members, as a completed task. If two nodes present the same token to
  * different members before the task has spread, both are admitted.
  */
-export function shareTokenUses(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: Cluster): void {
+function shareUses(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: Cluster): void {
   tokens.uses.subscribe(({ id, nodeId }) => {
     const atMs = clock.clusterMs();
     const detail = 'admitted with a single-use join token';
@@ -196,7 +273,8 @@ export function shareTokenUses(clock: ClusterClock, selfId: string, tokens: Join
   });
   cluster.tasks.changes.subscribe(({ id, kind, target, changedMs }) => {
     if (kind !== KIND || !id.startsWith(ID_PREFIX)) return;
-    tokens.learnUse({ id: id.slice(ID_PREFIX.length), nodeId: target, expiresMs: changedMs + MAX_TOKEN_TTL_MS });
+    const expiresMs = clock.ownAt(changedMs) + MAX_TOKEN_TTL_MS;
+    tokens.learnUse({ id: id.slice(ID_PREFIX.length), nodeId: target, expiresMs });
   });
 }
 
@@ -210,8 +288,13 @@ export interface JoinToken {
   readonly cluster?: string;
   /** Members to join through, at most `MAX_TOKEN_SEEDS`. */
   readonly seeds: readonly HostPort[];
-  /** When the token expires, in cluster time. */
+  /** When the token expires, in cluster time. Only used if `issuer` is absent or unknown. */
   readonly expiresMs: number;
+  /**
+   * The process that created the token. The token expires `afterMs` after that process created its first token. Absent
+   * if the process runs an earlier release.
+   */
+  readonly issuer?: { readonly instance: string; readonly afterMs: number };
   /** Admits only one process. */
   readonly once?: true;
 }
@@ -232,8 +315,9 @@ interface SplitToken {
 }
 
 /** Returns the signed part of a token. Its prefix ensures that it can't be mistaken for a signed message. */
-function signedPart({ id, enclave, cluster, seeds, expiresMs, once }: JoinToken): string {
-  const fields = { id, enclave, cluster, seeds: seeds.map(formatHostPort), until: expiresMs, once };
+function signedPart({ id, enclave, cluster, seeds, expiresMs, issuer, once }: JoinToken): string {
+  const x = issuer && { instance: issuer.instance, after: issuer.afterMs };
+  const fields = { id, enclave, cluster, seeds: seeds.map(formatHostPort), until: expiresMs, once, x };
   return `${PREFIX}.${Buffer.from(JSON.stringify(fields)).toString('base64url')}`;
 }
 
@@ -255,12 +339,17 @@ function readPayload(bytes: Uint8Array): JoinToken | undefined {
   const fields = new FieldReader(object);
   const cluster = fields.optionalId('cluster');
   const seeds = fields.certain('seeds', readSeeds) ?? [];
+  const issuer = fields.optional('x', (x) => ({
+    instance: x.id('instance', MAX_INSTANCE_BYTES),
+    afterMs: x.count('after', MAX_TIMESTAMP_MS),
+  }));
   const token: JoinToken = {
     id: fields.id('id'),
     enclave: fields.id('enclave'),
     ...(cluster !== '' && { cluster }),
     seeds,
     expiresMs: fields.count('until', MAX_TIMESTAMP_MS),
+    ...(issuer && { issuer }),
     ...(fields.flag('once') && { once: true }),
   };
   return fields.wrongField === undefined ? token : undefined;

@@ -150,7 +150,7 @@ export class TopologySync {
   #tasksFor(theirs: number | undefined): readonly MembershipUpdate[] {
     const tasks = this.#membership.tasks.all();
     const toTell = theirs === undefined ? tasks.slice(0, MAX_TOLD_BLINDLY) : this.#rotated(tasks, theirs);
-    return toTell.map((task) => ({ kind: 'task', task }));
+    return this.#membership.tasks.updatesOf(toTell);
   }
 
   #rotated(tasks: readonly Task[], theirs: number): readonly Task[] {

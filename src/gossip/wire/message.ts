@@ -80,15 +80,21 @@ export interface Seat {
   readonly start?: string;
 }
 
-/** Records that a node was deliberately removed. Times are wall clock milliseconds. */
+/** Records that a node was deliberately removed. */
 export interface Tombstone {
   readonly id: string;
   /** The highest banned incarnation, or 0 for an older node. */
   readonly incarnation: number;
   /** The removed process, if known. It is banned regardless of its incarnation. */
   readonly instance?: string;
+  /** `removedAtMs` and `expiresAtMs` are in the local time of the node `by`. They identify and order removals. */
   readonly removedAtMs: number;
   readonly expiresAtMs: number;
+  /**
+   * How long the tombstone had left when this copy was made. Absent if an earlier release sent it, in which case
+   * `expiresAtMs` is all there is to go by.
+   */
+  readonly leftMs?: number;
   /** Id of the node that received the removal request. */
   readonly by: string;
 }
@@ -116,9 +122,17 @@ export interface Task {
   readonly steps: readonly TaskStep[];
   /** Increases with each change. */
   readonly revision: number;
-  /** `beganMs` and `changedMs` are in cluster time. */
+  /** `beganMs` and `changedMs` are in cluster time. `TaskBook` moves them along when cluster time jumps. */
   readonly beganMs: number;
   readonly changedMs: number;
+}
+
+/** A task on the wire, with the times that its author wrote. */
+export interface TaskUpdate {
+  readonly kind: 'task';
+  readonly task: Task;
+  /** The time since the task's last change. Absent if an earlier release sent the update. */
+  readonly ageMs?: number;
 }
 
 /**
@@ -145,7 +159,7 @@ export type MembershipUpdate =
   | { readonly kind: 'heard'; readonly id: string; readonly incarnation: number; readonly silentMs: number }
   | { readonly kind: 'left'; readonly id: string; readonly incarnation: number }
   | { readonly kind: 'removed' | 'restored'; readonly tombstone: Tombstone }
-  | { readonly kind: 'task'; readonly task: Task };
+  | TaskUpdate;
 
 /**
  * A digest of a node's member list, with one unsigned 32-bit number per bucket. The number of buckets is a power of

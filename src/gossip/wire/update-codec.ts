@@ -43,7 +43,7 @@ export function updateJson(update: MembershipUpdate): Readonly<Record<string, un
     case 'restored':
       return { k: update.kind, ...tombstoneJson(update.tombstone) };
     case 'task':
-      return { k: update.kind, ...taskJson(update.task) };
+      return { k: update.kind, ...taskJson(update.task), ...(update.ageMs !== undefined && { age: update.ageMs }) };
   }
 }
 
@@ -77,7 +77,11 @@ const READERS = {
   left: (fields) => ({ kind: 'left', ...readSubject(fields) }),
   removed: (fields) => ({ kind: 'removed', tombstone: readTombstone(fields) }),
   restored: (fields) => ({ kind: 'restored', tombstone: readTombstone(fields) }),
-  task: (fields) => ({ kind: 'task', task: readTask(fields) }),
+  task: (fields) => ({
+    kind: 'task',
+    task: readTask(fields),
+    ...(fields.has('age') && { ageMs: fields.count('age', MAX_TIMESTAMP_MS) }),
+  }),
 } as const satisfies Record<MembershipUpdate['kind'], Reader>;
 
 function isKnown(kind: string): kind is keyof typeof READERS {
@@ -102,6 +106,7 @@ function readTombstone(fields: FieldReader): Tombstone {
     ...(fields.has('instance') && { instance: fields.id('instance', MAX_INSTANCE_BYTES) }),
     removedAtMs: fields.count('at', MAX_TIMESTAMP_MS),
     expiresAtMs: fields.count('until', MAX_TIMESTAMP_MS),
+    ...(fields.has('left') && { leftMs: fields.count('left', MAX_TIMESTAMP_MS) }),
     by: fields.id('by'),
   };
 }
@@ -113,6 +118,7 @@ function tombstoneJson(tombstone: Tombstone): Readonly<Record<string, unknown>> 
     ...(tombstone.instance !== undefined && { instance: tombstone.instance }),
     at: tombstone.removedAtMs,
     until: tombstone.expiresAtMs,
+    ...(tombstone.leftMs !== undefined && { left: tombstone.leftMs }),
     by: tombstone.by,
   };
 }

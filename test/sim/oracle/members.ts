@@ -1,6 +1,7 @@
 import { formatHostPort } from '../../../src/gossip/address.js';
 import { isLive, type Member, type MemberEvent } from '../../../src/gossip/membership/member.js';
 import { MAX_MEMBERS } from '../../../src/gossip/membership/member-table.js';
+import { REMOVAL_MEMORY_MS } from '../../../src/gossip/membership/tombstones.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
 import type { HostAnswer, Machine } from '../world/links.js';
 import type { Exchange, Post, PostResult } from '../world/network.js';
@@ -265,7 +266,7 @@ export class RemovedStayAway implements Invariant {
   #check(node: SimNode, member: Member): void {
     const removal = this.#removals.get(member.id);
     if (removal === undefined || !isLive(member) || !isBarred(member, removal.tombstone)) return;
-    if (node.clock.nowMs() >= removal.tombstone.expiresAtMs || this.#isExcused(node, removal.sinceMs)) return;
+    if (this.#world.elapsedMs - removal.sinceMs >= REMOVAL_MEMORY_MS || this.#isExcused(node, removal.sinceMs)) return;
     const incarnation = member.extension?.incarnation ?? 'none';
     const detail = `${node.id} lists ${member.id} with incarnation ${incarnation}, although incarnation ${removal.tombstone.incarnation} was removed`;
     this.#world.violated(INVARIANTS.removals, detail);

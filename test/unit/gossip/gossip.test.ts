@@ -38,11 +38,15 @@ describe('Removal', () => {
       instance: 'a5',
       removedAtMs: nowMs,
       expiresAtMs: nowMs + REMOVAL_MEMORY_MS,
+      leftMs: REMOVAL_MEMORY_MS,
       by: SELF.id,
     });
     const alive = { kind: 'alive', info: ours('b') };
     expect([toldTo('a.test'), toldTo('old.test')]).toEqual([[{ kind: 'removed', tombstone }, alive], []]);
-    expect(toldTo('b.test')).toContainEqual({ kind: 'removed', tombstone });
+    expect(toldTo('b.test')).toContainEqual({
+      kind: 'removed',
+      tombstone: { ...tombstone, leftMs: expect.any(Number) },
+    });
     expect([bench.member('a').state, bench.events]).toEqual(['removed', [['removed', 'a']]]);
   });
 

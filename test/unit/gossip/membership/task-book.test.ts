@@ -1,6 +1,12 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
-import { MAX_TASKS, TASK_MEMORY_MS, TaskBook } from '../../../../src/gossip/membership/task-book.js';
+import {
+  CREATE_TOKENS,
+  MAX_TASKS,
+  MAX_TOKEN_TTL_MS,
+  TASK_MEMORY_MS,
+  TaskBook,
+} from '../../../../src/gossip/membership/task-book.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
@@ -82,6 +88,20 @@ describe('TaskBook', () => {
     expect(other.all()).toEqual(book.all());
     expect(other.hash()).toBe(book.hash());
     expect(book.all().filter((task) => other.set(task))).toEqual([]);
+  });
+
+  it.each([
+    ['pause-healing', TASK_MEMORY_MS],
+    [CREATE_TOKENS, MAX_TOKEN_TTL_MS],
+  ])('forgets a %s task by its age, whatever its times and cluster time say', async (kind, memoryMs) => {
+    const task = taskOf({ kind, beganMs: 1000, changedMs: 3000 });
+    book.set(task, 5000);
+    clusterClock.follow({ ms: clock.nowMs() + 100 * TASK_MEMORY_MS, logical: 0 });
+    expect(clusterClock.sinceMs(book.get('t').beganMs)).toBe(7000);
+    await clock.run(memoryMs - 5001);
+    expect(book.updatesOf([task])).toEqual([{ kind: 'task', task, ageMs: memoryMs - 1 }]);
+    await clock.run(1);
+    expect([book.all(), book.updatesOf([task]), book.set(task, memoryMs)]).toEqual([[], [], false]);
   });
 
   it("uses cluster time if this node's clock is days behind", () => {

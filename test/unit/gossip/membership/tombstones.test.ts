@@ -47,7 +47,7 @@ describe('Tombstones', () => {
   it('prefers a tombstone that names the instance to a copy forwarded without it by an earlier release', () => {
     const named = tombstoneOf({ instance: 'removed' });
     expect([tombstones.set(tombstoneOf()), tombstones.set(named)]).toEqual(['new', 'new']);
-    expect([tombstones.set(tombstoneOf()), tombstones.get('n')]).toEqual(['known', named]);
+    expect([tombstones.set(tombstoneOf()), tombstones.get('n')]).toMatchObject(['known', named]);
   });
 
   it('bars an older node with incarnation 0, without barring repram-node processes', () => {
@@ -68,7 +68,7 @@ describe('Tombstones', () => {
     clock.advance(1_800_000);
     const other = new Tombstones({ clock, metrics: new ReadableMetrics() });
     expect(other.set(tombstone)).toBe('new');
-    expect(other.get('n')).toEqual(tombstone);
+    expect(other.get('n')).toEqual({ ...tombstone, leftMs: 1_800_000 });
     clock.advance(1_800_000);
     tombstones.expire();
     expect(tombstones.set(tombstone)).toBe('expired');
@@ -78,8 +78,20 @@ describe('Tombstones', () => {
   it('accepts an expiry from a clock that is ahead by no more than the allowed skew', () => {
     const tombstone = tombstoneOf({ expiresAtMs: clock.nowMs() + REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS });
     tombstones.set(tombstone);
-    expect(tombstones.get('n')).toEqual(tombstone);
+    expect(tombstones.get('n')).toEqual({ ...tombstone, leftMs: REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS });
   });
+
+  it.each([1, MAX_TIMESTAMP_MS])(
+    'goes by the time that is left, even if the author dated the expiry %i',
+    (expiresAtMs) => {
+      const tombstone = tombstoneOf({ expiresAtMs, leftMs: 1000 });
+      tombstones.set(tombstone);
+      clock.advance(999);
+      expect([tombstones.set(tombstone), tombstones.get('n')?.leftMs]).toEqual(['known', 1]);
+      clock.advance(1);
+      expect([barred(5), tombstones.set({ ...tombstone, leftMs: 0 })]).toEqual([false, 'expired']);
+    },
+  );
 
   it('when full, breaks ties in expiry the same way regardless of arrival order', () => {
     const other = new Tombstones({ clock, metrics: new ReadableMetrics() });
@@ -130,7 +142,7 @@ describe('lifting a removal', () => {
   ])('leaves %s in force', (_, parts) => {
     tombstones.set(removal(parts));
     tombstones.lift(removal());
-    expect(tombstones.all()).toEqual([removal(parts)]);
+    expect(tombstones.all()).toMatchObject([removal(parts)]);
   });
 
   it('lets an operator remove the node again, even from a node whose clock is behind', () => {

@@ -116,6 +116,27 @@ describe('update-queue', () => {
       expect(everything()).toEqual([heard(530), suspect('a', 5, 1700)]);
     });
 
+    it('counts the time in the queue towards the age of a task and the expiry of a tombstone', () => {
+      const task = {
+        id: 't',
+        kind: 'k',
+        target: 'n',
+        by: 'a',
+        state: 'done',
+        steps: [],
+        revision: 1,
+        beganMs: 1,
+        changedMs: 1,
+      };
+      const tombstone = { id: 'n', incarnation: 5, removedAtMs: 1, expiresAtMs: 2, by: 'a' };
+      queue.add({ kind: 'task', task, ageMs: 30 });
+      queue.add({ kind: 'removed', tombstone: { ...tombstone, leftMs: 1000 } });
+      clock.advance(400);
+      expect(everything()).toMatchObject([{ tombstone: { leftMs: 600 } }, { ageMs: 430 }]);
+      clock.advance(700);
+      expect(everything()).toMatchObject([{ tombstone: { leftMs: 0 } }, { ageMs: 1130 }]);
+    });
+
     it('does not change silentMs if the wall clock jumps', () => {
       queue.add(heard(30));
       clock.jump(-3_600_000);

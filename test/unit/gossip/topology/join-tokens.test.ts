@@ -54,6 +54,16 @@ test('a token contains its enclave, cluster, seeds and expiry', () => {
   expect(made?.text).toMatch(/^[\w.-]+$/);
 });
 
+test('a token of an earlier release, which names no issuer, is valid until its cluster time', async () => {
+  const payload = { id: 'ab', enclave: 'default', seeds: ['a.test:8080'], until: clock.nowMs() + 1000 };
+  const signed = `repram-join-1.${Buffer.from(JSON.stringify(payload)).toString('base64url')}`;
+  const text = `${signed}.${new ClusterKeys({ metrics: new ReadableMetrics() }, ['secret']).signToken(signed)}`;
+  await clock.run(999);
+  expect(redeem(tokens, asking(text))).toBeUndefined();
+  await clock.run(1);
+  expect(redeem(tokens, asking(text))).toBe('expired');
+});
+
 test('a token with the longest names and hosts fits the size limit', () => {
   const name = '"'.repeat(256);
   const seeds = Array.from({ length: 4 }, (_, i) => ({ host: `${`${'a'.repeat(60)}.`.repeat(4)}${i}a`, port: 65_535 }));
@@ -78,7 +88,7 @@ describe('a token is rejected', () => {
     ['if it has expired', () => tokenOf(tokens, { ttlMs: 0 }), 'expired'],
   ])('%s', (_, text, fault) => {
     const here = joinTokensOf(clock, { self: { cluster: 'blue' } });
-    expect(here.check(text())).toEqual({ ok: false, fault });
+    expect(here.check(text())).toMatchObject({ ok: false, fault });
     expect(redeem(here, asking(text()))).toBe(fault);
   });
 
@@ -87,7 +97,7 @@ describe('a token is rejected', () => {
     await clock.run(999);
     expect(tokens.check(text).ok).toBe(true);
     await clock.run(1);
-    expect(tokens.check(text)).toEqual({ ok: false, fault: 'expired' });
+    expect(tokens.check(text)).toMatchObject({ ok: false, fault: 'expired' });
   });
 
   test('as missing if the request has none or comes from an older node', () => {

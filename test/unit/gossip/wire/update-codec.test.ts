@@ -60,6 +60,13 @@ describe('an update on the wire', () => {
       { kind: 'removed', tombstone: { id: 'n', incarnation: 5, removedAtMs: 1000, expiresAtMs: 2000, by: 'b' } },
     ],
     [
+      { k: 'removed', id: 'n', inc: 5, at: 1000, until: 2000, left: 0, by: 'b' },
+      {
+        kind: 'removed',
+        tombstone: { id: 'n', incarnation: 5, removedAtMs: 1000, expiresAtMs: 2000, leftMs: 0, by: 'b' },
+      },
+    ],
+    [
       { k: 'removed', id: 'n', inc: 5, instance: 'ab', at: 1000, until: 2000, by: 'b' },
       {
         kind: 'removed',
