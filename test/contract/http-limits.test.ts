@@ -51,8 +51,6 @@ describe('the rate limit', () => {
       ['GET', '/v1/data/k'],
       ['PUT', '/v1/data/k'],
       ['GET', '/v1/keys'],
-      ['GET', '/v1/metrics'],
-      ['GET', '/metrics'],
       ['GET', '/nowhere'],
       ['OPTIONS', '/v1/data/k'],
     ] as const;

@@ -309,7 +309,7 @@ describe('responses match the description for', () => {
   test('a rate-limited client', async () => {
     const slow = await startScriptedNode({ rateLimit: 0.001 });
     onTestFinished(() => slow.stop());
-    await api.call(slow.port, 'getHealth', 200);
+    for (const operationId of ['getHealth', 'getStatus']) await api.call(slow.port, operationId, 200);
     await callAll(slow.port, 429);
   });
 
@@ -324,7 +324,7 @@ describe('responses match the description for', () => {
     const fail = (): never => {
       throw new Error('a simulated error');
     };
-    for (const method of ['admitClient', 'admitOperator']) answerWith(RequestAdmission.prototype, method, fail);
+    for (const method of ['admitClient', 'admitEvenIfDraining']) answerWith(RequestAdmission.prototype, method, fail);
     answerWith(PageRoutes.prototype, 'serves', fail);
     await callAll(scripted.port, 500);
   });

@@ -108,8 +108,11 @@ export class RateLimiter {
  */
 const PEER_LIMIT = { perSecond: 50_000, burst: 100_000 } as const;
 
+/** The limit that a request counts against. Each address has both, so busy clients can't lock out an operator. */
+export type Allowance = 'clients' | 'operators';
+
 export interface AdmissionOptions {
-  /** Client requests per second per address. Bursts of twice as many are allowed. */
+  /** Requests per second per address, for each `Allowance`. Bursts of twice as many are allowed. */
   readonly rateLimit: number;
   readonly trustProxy: boolean;
 }
@@ -122,12 +125,13 @@ export interface PeerCertificates {
 }
 
 /**
- * Applies rate limits and peer certificate checks before a request reaches its route. Clients and peers have separate
- * limits, and a draining node rejects all clients.
+ * Applies rate limits and peer certificate checks before a request reaches its route. Clients, operators and peers have
+ * separate limits, and a draining node rejects all clients.
  */
 export class RequestAdmission {
   readonly serving: Pick<Serving, 'isDraining'>;
   readonly #clients: RateLimiter;
+  readonly #operators: RateLimiter;
   readonly #peers: RateLimiter;
   readonly #trustProxy: boolean;
   readonly #certificates: PeerCertificates | undefined;
@@ -146,14 +150,13 @@ export class RequestAdmission {
       'repram_rate_limit_addresses_forgotten_total',
       'Addresses evicted from the rate limiter to make room for others.',
     );
-    this.#clients = new RateLimiter(
-      clock,
-      { perSecond: options.rateLimit, burst: Math.max(1, options.rateLimit * 2) },
-      {
-        limited: metrics.counter('repram_rate_limited_requests_total', 'Client requests rejected by the rate limit.'),
-        forgotten,
-      },
+    const limit = { perSecond: options.rateLimit, burst: Math.max(1, options.rateLimit * 2) };
+    const limited = metrics.counter(
+      'repram_rate_limited_requests_total',
+      'Client requests rejected by the rate limit.',
     );
+    this.#clients = new RateLimiter(clock, limit, { limited, forgotten });
+    this.#operators = new RateLimiter(clock, limit, { limited, forgotten });
     this.#peers = new RateLimiter(clock, PEER_LIMIT, {
       limited: metrics.counter('repram_rate_limited_peer_requests_total', 'Peer requests rejected by the rate limit.'),
       forgotten,
@@ -161,12 +164,12 @@ export class RequestAdmission {
   }
 
   /** Returns true if a client request is admitted. Otherwise sends the error response and returns false. */
-  admitClient(req: IncomingMessage, res: ServerResponse): boolean {
+  admitClient(req: IncomingMessage, res: ServerResponse, allowance: Allowance = 'clients'): boolean {
     if (this.serving.isDraining) {
       replyText(req, res, 503, 'Shutting down', ['Retry-After', '1', 'Connection', 'close']);
       return false;
     }
-    return this.#admit(this.#clients, req, res);
+    return this.admitEvenIfDraining(req, res, allowance);
   }
 
   /**
@@ -177,9 +180,9 @@ export class RequestAdmission {
     return this.#clients.takeIfAny(networkOf(socket));
   }
 
-  /** Like `admitClient`, but also admits requests during a drain, so that the operator can follow its progress. */
-  admitOperator(req: IncomingMessage, res: ServerResponse): boolean {
-    return this.#admit(this.#clients, req, res);
+  /** Like `admitClient`, but also admits requests during a drain. */
+  admitEvenIfDraining(req: IncomingMessage, res: ServerResponse, allowance: Allowance): boolean {
+    return this.#admit(allowance === 'clients' ? this.#clients : this.#operators, req, res);
   }
 
   /**

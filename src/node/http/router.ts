@@ -12,7 +12,7 @@ import type { Omega } from '../omega/create-omega.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { SessionServer } from '../session/session-server.js';
 import { MuxServer } from '../transport/mux-server.js';
-import { BOOTSTRAP_PATH, CLUSTER_PREFIX, MESSAGE_PATH, REPLICA_PATH } from '../wire/paths.js';
+import { BOOTSTRAP_PATH, CLUSTER_PREFIX, MESSAGE_PATH, REPLICA_PATH, TOPOLOGY_PATH } from '../wire/paths.js';
 import { AnswerWriter, UnreadAnswers } from './answers.js';
 import { BodyReader } from './bodies.js';
 import { ClientAccess } from './client-access.js';
@@ -24,6 +24,7 @@ import {
   LIVE_PATH,
   METRICS_PATH,
   READY_PATH,
+  STATUS_PATH,
 } from './control-routes.js';
 import { DATA_PREFIX, DataRoutes } from './data-routes.js';
 import { descriptionRoute } from './description-route.js';
@@ -34,9 +35,10 @@ import { InvitationRoutes } from './invitation-routes.js';
 import { KEYS_PATH, KeyRoutes } from './key-routes.js';
 import { MCP_PATH, McpRoutes } from './mcp-routes.js';
 import { MigrationRoutes } from './migration-routes.js';
-import { PAGE_PATH, PageRoutes, wantsHtml } from './page-routes.js';
+import { OVERVIEW_PATH, PAGE_PATH, PageRoutes, wantsHtml } from './page-routes.js';
 import { PeerHandler, PeerRoutes } from './peer-handler.js';
 import { PlainRoutes } from './plain-routes.js';
+import { readinessOf } from './readiness.js';
 import {
   BASE_HEADERS,
   logFailure,
@@ -47,13 +49,20 @@ import {
   replyRemoved,
   replyText,
 } from './replies.js';
-import { type PeerCertificates, RequestAdmission } from './request-admission.js';
+import { type Allowance, type PeerCertificates, RequestAdmission } from './request-admission.js';
 import { countMalformed, parseTarget, requestFault, type Target } from './request-target.js';
 import { RolloutRoutes } from './rollout-routes.js';
 import { WATCH_PATH, WatchRoutes } from './watch-routes.js';
 
 /** Liveness and readiness probes. They bypass the rate limit and are still served during a drain. */
 export const PROBES: ReadonlySet<string> = new Set([LIVE_PATH, READY_PATH]);
+
+/** What Prometheus, `status` and the status page read. Like the admin routes, these use the operators' rate limit. */
+const MONITORING: ReadonlySet<string> = new Set([METRICS_PATH, STATUS_PATH, TOPOLOGY_PATH, OVERVIEW_PATH, PAGE_PATH]);
+
+function allowanceOf(path: string): Allowance {
+  return MONITORING.has(path) ? 'operators' : 'clients';
+}
 
 /**
  * Aliases for the paths that load balancers and Prometheus request by default. Each alias has the same access rules as
@@ -108,6 +117,7 @@ export class Router {
   readonly #peers: PeerRoutes;
   /** Client routes other than `/v1/data`, by path. */
   readonly #routes: ReadonlyMap<string, Handler>;
+  readonly #isReady: () => boolean;
   readonly #serving: Core['serving'];
   readonly #tree: Core['tree'];
   readonly #access: ClientAccess;
@@ -128,6 +138,7 @@ export class Router {
     const answers = new AnswerWriter(ports, this.#unread);
     this.data = new DataRoutes(ports.metrics, core, config, this.#bodies, answers);
     const keys = new KeyRoutes(ports.metrics, core, answers);
+    this.#isReady = () => readinessOf(core).ready;
     this.#serving = core.serving;
     this.#tree = core.tree;
     this.#access = new ClientAccess(ports.clientTokens, config);
@@ -188,7 +199,7 @@ export class Router {
     const fault = requestFault(req);
     if (fault !== undefined) return this.#refuse(req, res, fault, ['Connection', 'close']);
     const target = parseTarget(req.url ?? '');
-    if (req.method === 'OPTIONS' && (target !== undefined || req.url === '*')) return this.#preflight(req, res, target);
+    if (req.method === 'OPTIONS' && (target !== undefined || req.url === '*')) return this.#options(req, res, target);
     if (target === undefined) return this.#refuse(req, res, 'Bad request target');
     this.#dispatch(req, res, meantBy(req, target)).catch((error: unknown) => {
       logFailure(this.#log, req, error);
@@ -215,7 +226,8 @@ export class Router {
       return this.#peers.handle(req, res, path);
     }
     if (path.startsWith(CLUSTER_PREFIX)) {
-      if (!this.admission.admitOperator(req, res)) return;
+      // The operator has to be able to follow a drain.
+      if (!this.admission.admitEvenIfDraining(req, res, 'operators')) return;
       await this.#cluster.handle(req, res, target);
       return this.#unread.count(res, 'clients');
     }
@@ -227,7 +239,9 @@ export class Router {
     const { path } = target;
     const successor = isSharedPath(path) ? this.#serving.successor : undefined;
     // Redirect clients even during a drain, because the successor can serve them.
-    const isAdmitted = successor ? this.admission.admitOperator(req, res) : this.admission.admitClient(req, res);
+    const isAdmitted = successor
+      ? this.admission.admitEvenIfDraining(req, res, 'clients')
+      : this.admission.admitClient(req, res, allowanceOf(path));
     if (!isAdmitted) return;
     if (!this.#access.admit(req, res, path)) return;
     if (successor !== undefined) return redirect(req, res, successor, target);
@@ -250,17 +264,28 @@ export class Router {
   }
 
   /**
-   * Allows any origin to call the client routes, and none to call the admin routes or the MCP server.
+   * Answers OPTIONS. Browsers send it as a CORS preflight, and HAProxy as its default health check, so a probe's path
+   * gets the same status as with GET. `OPTIONS *` asks about the whole server, and counts as a readiness probe.
    *
-   * Preflights are not rate limited. Browsers hide a failed preflight and its Retry-After from the page, and a success
-   * is cheaper to send than a rejection.
+   * Preflights always succeed, even over the rate limit. Browsers hide a failed preflight and its Retry-After from the
+   * page, and a success is cheaper to send than a rejection.
    */
-  #preflight(req: IncomingMessage, res: ServerResponse, target: Target | undefined): void {
-    const { origin, 'access-control-request-method': method, 'access-control-request-headers': asked } = req.headers;
-    if (method === undefined && !this.admission.admitClient(req, res)) return;
+  #options(req: IncomingMessage, res: ServerResponse, target: Target | undefined): void {
+    const isPreflight = req.headers['access-control-request-method'] !== undefined;
+    const path = target === undefined ? READY_PATH : (MEANT.get(target.path) ?? target.path);
+    if (isPreflight || PROBES.has(path)) {
+      const isFailing = !isPreflight && path === READY_PATH && !this.#isReady();
+      return this.#replyOptions(req, res, isFailing ? 503 : 200, target);
+    }
+    if (this.admission.admitClient(req, res, allowanceOf(path))) this.#replyOptions(req, res, 200, target);
+  }
+
+  /** Allows any origin to call the client routes, and none to call the admin routes or the MCP server. */
+  #replyOptions(req: IncomingMessage, res: ServerResponse, status: number, target: Target | undefined): void {
+    const { origin, 'access-control-request-headers': asked } = req.headers;
     const isClosed = target?.path.startsWith(CLUSTER_PREFIX) || target?.path === MCP_PATH;
     const headers = isClosed ? [] : preflightHeaders(origin, asked);
-    res.writeHead(200, [...BASE_HEADERS, ...headers, 'Content-Length', '0']);
+    res.writeHead(status, [...BASE_HEADERS, ...headers, 'Content-Length', '0']);
     res.end();
   }
 }
