@@ -165,6 +165,35 @@ tests:
           - labels: ALERTS{alertname="RepramSignatureFailures", alertstate="firing", job="repram", instance="a", severity="warning"}
             value: 1
 
+  # Each gap in `values` is a stall of 30 s, which adds 30 samples above the last bucket.
+  - name: alerts on stalls every 3 or 8 minutes, but not on a single stall
+    interval: 30s
+    input_series:
+      - series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="3m", le="0.25"}'
+        values: 0+30x5 150+30x5 300+30x5 450+30x5 600+30x5 750+30x5 900+30x5 1050+30x5
+      - series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="3m", le="5"}'
+        values: 0+30x5 150+30x5 300+30x5 450+30x5 600+30x5 750+30x5 900+30x5 1050+30x5
+      - series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="3m", le="+Inf"}'
+        values: 0+30x5 180+30x5 360+30x5 540+30x5 720+30x5 900+30x5 1080+30x5 1260+30x5
+      - series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="8m", le="0.25"}'
+        values: 0+30x15 450+30x15 900+30x15
+      - series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="8m", le="5"}'
+        values: 0+30x15 450+30x15 900+30x15
+      - series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="8m", le="+Inf"}'
+        values: 0+30x15 480+30x15 960+30x15
+      - series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="once", le="0.25"}'
+        values: 0+30x5 150+30x41
+      - series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="once", le="5"}'
+        values: 0+30x5 150+30x41
+      - series: 'repram_event_loop_lag_seconds_bucket{job="repram", instance="once", le="+Inf"}'
+        values: 0+30x5 180+30x41
+    promql_expr_test:
+      - expr: group by (instance) (count_over_time(ALERTS{alertstate="firing"}[23m]))
+        eval_time: 23m
+        exp_samples:
+          - { labels: '{instance="3m"}', value: 1 }
+          - { labels: '{instance="8m"}', value: 1 }
+
   - name: alerts on stalled transfers
     interval: 30s
     input_series:

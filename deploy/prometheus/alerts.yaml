@@ -108,12 +108,13 @@ groups:
             reloads them within 10 s without a restart. If you have already replaced them, check the node's log to see
             why it cannot use them.
 
+      # The histogram has a sample for every second. `for` exceeds the window, so a single stall doesn't fire the alert.
       - alert: RepramNodeStalls
-        expr: histogram_quantile(0.99, rate(repram_event_loop_lag_seconds_bucket{job="repram"}[5m])) > 0.25
-        for: 5m
+        expr: histogram_quantile(0.99, rate(repram_event_loop_lag_seconds_bucket{job="repram"}[10m])) > 0.25
+        for: 12m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} sometimes stalls for {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.instance }} keeps stalling for {{ $value | humanizeDuration }} or more"
           description: >-
             If stalls approach the ping timeout (500 ms by default), the node looks dead to its peers. Check for a CPU
             limit, swapping, a noisy neighbour, or memory usage near the limit.
