@@ -18,12 +18,13 @@ const LOOPBACK_HOST = /^(?:localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d+)?$/i;
 const PROXY_HEADER = /^(?:forwarded|via|x-real-ip|x-forwarded-.+)$/;
 
 const ADVICE =
-  'This node has no admin token, so its admin API only accepts direct requests from its own machine. ' +
+  'This node has no admin token, so its admin API only accepts requests from its own machine. ' +
   'Start it with REPRAM_ADMIN_TOKEN or --admin-token-file, and send the token as Authorization: Bearer TOKEN';
 
 /**
  * Guards the admin routes. If an admin token is configured, every request must carry it. Otherwise only local requests
- * are accepted, and not if they come through a proxy or from a web page of another origin.
+ * are accepted, and not if they show signs of a proxy or come from a web page of another origin. A local proxy that
+ * adds no header looks exactly like `curl`, so only a token keeps its clients out.
  */
 export class AdminAccess {
   readonly #digest: Buffer | undefined;
@@ -65,7 +66,7 @@ function whyNotLocal(req: IncomingMessage): string | undefined {
   if (!LOOPBACK_ADDRESS.test(socket.remoteAddress ?? '')) return 'did not come from a loopback address';
   const proxied = Object.keys(headers).find((name) => PROXY_HEADER.test(name));
   if (proxied !== undefined) return `came through a proxy (it has the header ${quoted(proxied)})`;
-  // By default nginx adds no proxy headers, but it has long used HTTP/1.0 for upstream requests.
+  // By default nginx adds no proxy headers. Before 1.29.7 it at least used HTTP/1.0.
   if (httpVersionMinor === 0) return 'uses HTTP/1.0, so it may have come through a proxy';
   if (!LOOPBACK_HOST.test(headers.host ?? '')) {
     return `is addressed to ${quoted(headers.host ?? '')}, which is not a loopback host`;

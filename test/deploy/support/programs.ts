@@ -24,28 +24,48 @@ function apt(args: readonly string[], cwd = '.'): void {
   }
 }
 
+/**
+ * Downloads Debian packages once, and returns the folder with their files. They are only unpacked, because installing
+ * them would start a server.
+ */
+function unpack(name: string, libraries: readonly string[] = []): string | undefined {
+  const folder = resolve('build', name);
+  const unpacked = join(folder, 'unpacked');
+  if (existsSync(unpacked)) return unpacked;
+  if (!isThere('apt-get')) return undefined;
+  rmSync(folder, { recursive: true, force: true });
+  mkdirSync(folder, { recursive: true });
+  apt(['download', name, ...libraries], folder);
+  run('sh', ['-ec', 'for deb in *.deb; do dpkg-deb --extract $deb new; done; mv new unpacked; rm *.deb'], folder);
+  return unpacked;
+}
+
 export interface PrometheusPrograms {
   readonly promtool: string;
   readonly prometheus: string;
 }
 
-/**
- * Finds the Prometheus binaries on the PATH, or downloads Debian's package. The package is only unpacked, because
- * installing it would start a server.
- */
+/** Finds the Prometheus binaries on the PATH, or unpacks Debian's package. */
 export function findPrometheus(): PrometheusPrograms | undefined {
   if (isThere('promtool') && isThere('prometheus')) return { promtool: 'promtool', prometheus: 'prometheus' };
-  const folder = resolve('build', 'prometheus');
-  const unpacked = join(folder, 'unpacked');
-  if (!existsSync(unpacked)) {
-    if (!isThere('apt-get')) return missing('Prometheus');
-    rmSync(folder, { recursive: true, force: true });
-    mkdirSync(folder, { recursive: true });
-    apt(['download', 'prometheus'], folder);
-    run('sh', ['-c', 'dpkg-deb --extract prometheus_*.deb new && mv new unpacked && rm prometheus_*.deb'], folder);
-  }
+  const unpacked = unpack('prometheus');
+  if (unpacked === undefined) return missing('Prometheus');
   const bin = join(unpacked, 'usr', 'bin');
   return { promtool: join(bin, 'promtool'), prometheus: join(bin, 'prometheus') };
+}
+
+/**
+ * Finds a server on the PATH, or unpacks Debian's package of the same name. Returns the environment to run it in.
+ *
+ * @param libraries packages that the server needs and a minimal system lacks
+ */
+export function findServer(name: string, libraries: readonly string[] = []): NodeJS.ProcessEnv | undefined {
+  const { PATH } = process.env;
+  if (isThere(name)) return { PATH };
+  const unpacked = unpack(name, libraries);
+  if (unpacked === undefined) return missing(name);
+  const folders = run('find', [unpacked, '-name', 'lib*.so*', '-printf', '%h\\n']).split('\n').filter(Boolean);
+  return { PATH: `${unpacked}/usr/sbin:${unpacked}/usr/bin:${PATH}`, LD_LIBRARY_PATH: [...new Set(folders)].join(':') };
 }
 
 export function findSystemdAnalyze(): string | undefined {

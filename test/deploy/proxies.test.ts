@@ -1,0 +1,223 @@
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { copyFileSync } from 'node:fs';
+import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http';
+import { request } from 'node:https';
+import { text } from 'node:stream/consumers';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { WebSocket } from 'ws';
+import { eventually, freePort, startGroup } from '../../scripts/lib/node-process.js';
+import { connect, type Repram, TooLarge } from '../../src/client/index.js';
+import { MAX_VALUE_BYTES } from '../../src/gossip/wire/limits.js';
+import { createAgent, fetchOver } from '../../src/node/client/http.js';
+import type { NodeConfig } from '../../src/node/config/node-config.js';
+import type { RunningNode } from '../../src/node/node.js';
+import { startTestNode } from '../contract/support/test-node.js';
+import { Certificates } from '../support/certificates.js';
+import { PROXIES, type ReverseProxy } from './support/proxies.js';
+
+const KEYS = ['a//b', '/a/', 'inbox%2F1', 'inbox/1', 'a/./b', 'a/../b', '../cluster/nodes', '100%', 'ü ?#+;&\\.txt'];
+const CLOSED = ['/v1/cluster/nodes', '/v1/gossip/mux', '/v1/bootstrap', '/v1/replica', '/v1/metrics', '/metrics'];
+/** A proxy and a node could read each of these differently. */
+const ODD = [
+  '//v1/cluster/nodes',
+  '/v1/%63luster/nodes',
+  '/v1%2Fcluster/nodes',
+  '/v1/cluster/nodes?/v1/data/',
+  '/v1/cluster/nodes/../../data/k',
+  '/v1/cluster/nodes/..%2F..%2Fdata/k',
+  '/v1/data/../cluster/tasks',
+  '/v1/keys/../cluster/nodes',
+  'https://localhost/v1/cluster/nodes',
+];
+
+const certificates = new Certificates('ca');
+const tls = certificates.issue('ca', 'proxy');
+const ca = certificates.read('ca.pem');
+const clusterSecrets = ['a secret that only this test knows'];
+const running: RunningNode[] = [];
+/** Has no admin token, so the proxy's configuration alone has to keep the admin routes closed. */
+let node: RunningNode;
+let unready: RunningNode;
+
+async function start(overrides: Partial<NodeConfig>): Promise<RunningNode> {
+  const started = await startTestNode({ clusterSecrets, trustProxy: true, ...overrides });
+  running.push(started);
+  return started;
+}
+
+async function startReady(overrides: Partial<NodeConfig> = {}): Promise<RunningNode> {
+  const started = await start(overrides);
+  await eventually(async () => (await fetch(`${started.url}/readyz`)).ok, 'the node to be ready');
+  return started;
+}
+
+beforeAll(async () => {
+  copyFileSync(tls.tlsCertFile, certificates.path('proxy.crt'));
+  copyFileSync(tls.tlsKeyFile, certificates.path('proxy.crt.key'));
+  node = await startReady();
+  // An attached node is not ready until it finds a parent.
+  unready = await start({ inbound: 'false', peers: [{ host: '127.0.0.1', port: await freePort() }] });
+});
+
+afterAll(async () => {
+  await Promise.all(running.map((each) => each.stop()));
+  certificates.remove();
+});
+
+/** Sends the path exactly as given, which `fetch` doesn't. */
+async function open(port: number, path: string, method = 'GET', headers: OutgoingHttpHeaders = {}, body?: string) {
+  const options = { host: '127.0.0.1', servername: '', port, path, method, headers, ca, agent: false };
+  const [answer] = await once(request(options).end(body), 'response');
+  return answer as IncomingMessage;
+}
+
+async function ask(...call: Parameters<typeof open>) {
+  const answer = await open(...call);
+  return { status: answer.statusCode, headers: answer.headers, text: await text(answer) };
+}
+
+async function launch(proxy: ReverseProxy, nodes: readonly RunningNode[], letsNodesAttach = false) {
+  const [port, folder] = [await freePort(), certificates.directory];
+  const site = { folder, port, nodes: nodes.map((each) => `127.0.0.1:${each.port}`), letsNodesAttach };
+  const child = startGroup(proxy.prepare(site), { ...proxy.env, HOME: folder });
+  let log = '';
+  for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk) => (log += chunk));
+  const isOver = async (): Promise<boolean> =>
+    child.exitCode !== null || (await ask(port, '/livez')).status !== undefined;
+  await eventually(isOver, `${proxy.name} to listen`, 60_000);
+  expect(child.exitCode, log).toBeNull();
+  return { port, stop: async () => void (child.kill('SIGKILL') && (await once(child, 'exit'))) };
+}
+
+async function callsEverything(client: Repram, prefix: string): Promise<void> {
+  const [key, lock] = [`${prefix}note`, `${prefix}lock`];
+  const waited = client.wait(key);
+  expect(await client.put(key, { n: 1 }, { ttl: '10m' })).toMatchObject({ quorum: true, ttl: 600 });
+  expect((await waited).json()).toEqual({ n: 1 });
+  expect([await client.exists(key), await client.getJson(key, { quorum: true })]).toEqual([true, { n: 1 }]);
+  expect(await client.getInfo(key)).toMatchObject({ size: 7, ttl: 600 });
+  expect(await client.list(prefix)).toMatchObject([{ key }]);
+
+  const changes = client.watch(prefix, { existing: true });
+  expect((await changes.next()).value).toMatchObject({ kind: 'written', key });
+  const created = await client.create(lock, 'ann');
+  expect((await changes.next()).value).toMatchObject({ kind: 'written', key: lock });
+  await changes.return();
+
+  expect(await client.create(lock, 'bob')).toBeUndefined();
+  expect(await client.replace(lock, 'cy', { etag: created?.version ?? '' })).toMatchObject({ key: lock });
+  expect([await client.delete(lock), await client.get(lock)]).toEqual([true, undefined]);
+  await (await client.claim(lock)).release();
+  (await client.keep(`${prefix}present`, 'here')).stop();
+  expect(await client.keys(prefix)).toEqual([key, `${prefix}present`]);
+}
+
+for (const proxy of PROXIES) {
+  describe.skipIf(proxy.env === undefined)(`the configuration for ${proxy.name}`, () => {
+    const trusting = fetchOver(() => createAgent({ ca }));
+    let port = 0;
+    let client: Repram;
+
+    beforeAll(async () => {
+      const launched = await launch(proxy, [node, node, node]);
+      port = launched.port;
+      client = connect(`https://127.0.0.1:${port}`, { fetch: trusting });
+      return launched.stop;
+    });
+
+    it('carries every client call over HTTP', () => callsEverything(client, `${proxy.name}/http/`));
+
+    it('carries every client call with a session', async () => {
+      let replies = 0;
+      class Trusting extends WebSocket {
+        constructor(url: string) {
+          super(url, { ca });
+          this.on('message', () => replies++);
+        }
+      }
+      const withSession = connect(`https://127.0.0.1:${port}`, { fetch: trusting, WebSocket: Trusting });
+      await callsEverything(withSession, `${proxy.name}/session/`);
+      expect(replies).toBeGreaterThan(0);
+    });
+
+    it('passes keys unchanged', async () => {
+      for (const key of KEYS) {
+        await client.put(key, proxy.name + key);
+        expect(await node.client.get(key)).toBe(proxy.name + key);
+      }
+      for (const key of ['raw//b', 'raw/./b', 'raw/../b', '../cluster/nodes']) {
+        await ask(port, `/v1/data/${key}`, 'PUT', {}, `${proxy.name} raw`);
+        expect(await node.client.get(key), key).toBe(`${proxy.name} raw`);
+      }
+    });
+
+    it('carries the largest value, and lets the node reject a larger one', async () => {
+      const value = randomBytes(MAX_VALUE_BYTES);
+      await client.put('largest', value);
+      expect(value.equals((await client.getBytes('largest')) ?? Buffer.of())).toBe(true);
+      await expect(client.put('largest', Buffer.alloc(MAX_VALUE_BYTES + 1))).rejects.toBeInstanceOf(TooLarge);
+    });
+
+    it.for(['/v1/watch', '/v1/events'])('does not hold back the events of %s', async (path) => {
+      const stream = await open(port, path);
+      expect(String(await once(stream, 'data'))).toContain('hello');
+      stream.destroy();
+    });
+
+    it('serves agents, browsers and the status page', async () => {
+      const json = { 'content-type': 'application/json', accept: 'application/json, text/event-stream' };
+      const tools = await ask(port, '/mcp', 'POST', json, '{"jsonrpc":"2.0","id":1,"method":"tools/list"}');
+      expect(tools.text).toContain('repram_store');
+      const origin = 'https://app.example';
+      const preflight = await ask(port, '/v1/data/k', 'OPTIONS', { origin, 'access-control-request-method': 'PUT' });
+      expect(preflight).toMatchObject({ status: 200, headers: { 'access-control-allow-origin': origin } });
+      for (const path of ['/', '/readyz?verbose', '/v1/health', '/v1/status', '/v1/topology', '/v1/overview'])
+        expect((await ask(port, path, 'GET', { accept: 'text/html' })).status, path).toBe(200);
+    });
+
+    it('keeps the admin and peer routes closed', async () => {
+      expect((await fetch(`${node.url}/v1/cluster/nodes`)).status).toBe(200);
+      const forged = [
+        { host: 'localhost' },
+        { host: 'localhost', 'x-forwarded-for': '127.0.0.1', connection: 'close, X-Forwarded-For' },
+        { host: 'localhost', connection: 'upgrade', upgrade: 'websocket' },
+      ];
+      for (const headers of forged) {
+        for (const path of [...CLOSED, '/v1/ws', ...ODD]) {
+          const answer = await ask(port, path, 'GET', headers);
+          expect([400, 404], path).toContain(answer.status);
+          // The node reads a path under /v1/data/ as a key.
+          if (!path.startsWith('/v1/data/')) expect(answer.headers, path).not.toHaveProperty('x-repram-node');
+        }
+      }
+    });
+
+    it('names the real client, whatever the client claims', async () => {
+      const strict = await startReady({ rateLimit: 0.01 });
+      const { port, stop } = await launch(proxy, [strict, strict, strict]);
+      onTestFinished(stop);
+      const claiming = async (address: string) =>
+        (await ask(port, '/v1/health', 'GET', { 'x-forwarded-for': address, 'x-real-ip': address })).status;
+      expect([await claiming('192.0.2.1'), await claiming('192.0.2.2')]).toEqual([200, 429]);
+    });
+
+    it('lets a node attach once that line is uncommented', async () => {
+      const parent = await startReady();
+      const { port, stop } = await launch(proxy, [parent, parent, parent], true);
+      onTestFinished(stop);
+      const laptop = await start({ ...tls, inbound: 'false', peers: [{ host: '127.0.0.1', port }] });
+      await parent.client.put('down', 'from the cluster');
+      expect((await laptop.client.wait('down')).text()).toBe('from the cluster');
+      expect(await laptop.client.put('up', 'from the laptop')).toMatchObject({ quorum: true });
+      expect(await parent.client.get('up')).toBe('from the laptop');
+      await laptop.stop();
+    });
+
+    it.runIf(proxy.checksReadiness)('sends no clients to a node that is not ready', async () => {
+      const { port, stop } = await launch(proxy, [unready, unready, unready]);
+      onTestFinished(stop);
+      await eventually(async () => (await ask(port, '/livez')).status === 503, 'the proxy to find no ready node');
+    });
+  });
+}
