@@ -12,11 +12,10 @@ async function start(overrides: Partial<NodeConfig>) {
   return { node, statusOf };
 }
 
-/** Starts a ready node, and uses up this address's client rate limit for the rest of the test. */
+/** Starts a node, and uses up this address's client rate limit for the rest of the test. */
 async function startBusy() {
   const started = await start({ rateLimit: 0.01 });
   const { statusOf } = started;
-  await expect.poll(() => statusOf('GET', '/readyz')).toBe(200);
   expect([await statusOf('GET', '/v1/keys'), await statusOf('GET', '/v1/keys')]).toEqual([200, 429]);
   return started;
 }
@@ -34,6 +33,7 @@ test('a health check with OPTIONS fails if the node is not ready, but a prefligh
 
 test('a health check with OPTIONS is not rate limited', async () => {
   const { statusOf } = await startBusy();
+  await expect.poll(() => statusOf('GET', '/readyz')).toBe(200);
   for (const path of [...READINESS, '/livez']) expect(await statusOf('OPTIONS', path), path).toBe(200);
 });
 

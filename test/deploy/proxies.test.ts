@@ -39,6 +39,8 @@ const running: RunningNode[] = [];
 /** Has no admin token, so the proxy's configuration alone has to keep the admin routes closed. */
 let node: RunningNode;
 let unready: RunningNode;
+/** One node per proxy, which allows each address a single request. */
+let stricts: RunningNode[];
 
 async function start(overrides: Partial<NodeConfig>): Promise<RunningNode> {
   const started = await startTestNode({ clusterSecrets, trustProxy: true, ...overrides });
@@ -55,7 +57,8 @@ async function startReady(overrides: Partial<NodeConfig> = {}): Promise<RunningN
 beforeAll(async () => {
   copyFileSync(tls.tlsCertFile, certificates.path('proxy.crt'));
   copyFileSync(tls.tlsKeyFile, certificates.path('proxy.crt.key'));
-  node = await startReady();
+  // A new node takes two seconds to become ready, so start them all at once.
+  [node, ...stricts] = await Promise.all([startReady(), ...PROXIES.map(() => startReady({ rateLimit: 0.01 }))]);
   // An attached node is not ready until it finds a parent.
   unready = await start({ inbound: 'false', peers: [{ host: '127.0.0.1', port: await freePort() }] });
 });
@@ -157,6 +160,7 @@ for (const proxy of PROXIES) {
       await client.put('largest', value);
       expect(value.equals((await client.getBytes('largest')) ?? Buffer.of())).toBe(true);
       await expect(client.put('largest', Buffer.alloc(MAX_VALUE_BYTES + 1))).rejects.toBeInstanceOf(TooLarge);
+      await client.delete('largest');
     });
 
     it.for(['/v1/watch', '/v1/events'])('does not hold back the events of %s', async (path) => {
@@ -194,7 +198,7 @@ for (const proxy of PROXIES) {
     });
 
     it('names the real client, whatever the client claims', async () => {
-      const strict = await startReady({ rateLimit: 0.01 });
+      const strict = stricts[PROXIES.indexOf(proxy)] as RunningNode;
       const { port, stop } = await launch(proxy, [strict, strict, strict]);
       onTestFinished(stop);
       const claiming = async (address: string) =>
@@ -203,14 +207,13 @@ for (const proxy of PROXIES) {
     });
 
     it('lets a node attach once that line is uncommented', async () => {
-      const parent = await startReady();
-      const { port, stop } = await launch(proxy, [parent, parent, parent], true);
+      const { port, stop } = await launch(proxy, [node, node, node], true);
       onTestFinished(stop);
       const laptop = await start({ ...tls, inbound: 'false', peers: [{ host: '127.0.0.1', port }] });
-      await parent.client.put('down', 'from the cluster');
-      expect((await laptop.client.wait('down')).text()).toBe('from the cluster');
-      expect(await laptop.client.put('up', 'from the laptop')).toMatchObject({ quorum: true });
-      expect(await parent.client.get('up')).toBe('from the laptop');
+      await node.client.put(`down/${port}`, 'from the cluster');
+      expect((await laptop.client.wait(`down/${port}`)).text()).toBe('from the cluster');
+      expect(await laptop.client.put(`up/${port}`, 'from the laptop')).toMatchObject({ quorum: true });
+      expect(await node.client.get(`up/${port}`)).toBe('from the laptop');
       await laptop.stop();
     });
 
