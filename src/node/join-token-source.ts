@@ -1,7 +1,6 @@
 import type { HostPort } from '../gossip/address.js';
-import { RepramError } from '../gossip/error.js';
 import type { Log } from '../gossip/ports/ports.js';
-import { type JoinTokens, TOKEN_PROBLEMS, type TokenFault } from '../gossip/topology/join-tokens.js';
+import { type JoinTokens, TOKEN_PROBLEMS } from '../gossip/topology/join-tokens.js';
 import type { Joiner } from '../gossip/topology/joiner.js';
 import { MAX_JOIN_TOKEN_BYTES } from '../gossip/wire/limits.js';
 import type { FileRead, Files } from '../omega/ports.js';
@@ -20,7 +19,6 @@ const MAX_FILE_BYTES: number = 2 * MAX_JOIN_TOKEN_BYTES;
 
 interface Problem {
   readonly text: string;
-  readonly fault?: TokenFault;
 }
 
 /** The components that validate and use the token. */
@@ -60,6 +58,7 @@ export class JoinTokenSource extends RefreshedSeeds {
   readonly #place: TokenPlace;
   #holder: Holder | undefined;
   #seeds: readonly HostPort[] = [];
+  #isOnlyWay = false;
   /** The last warning, kept to avoid repeating it. */
   #lastFault: string | undefined;
 
@@ -72,22 +71,14 @@ export class JoinTokenSource extends RefreshedSeeds {
   /**
    * Applies the token that was read at startup.
    *
-   * @param isOnlyWay true if the node has no other seeds. If it has some, an expired token only causes a warning: the
-   * node may be a restarting member, which needs no token.
+   * @param isOnlyWay true if the node has no other seeds
    * @throws RepramError `BAD_CONFIG` if the token is invalid. The error never contains the token.
    */
   start(holder: Holder, first: FileRead, isOnlyWay: boolean): void {
     this.#holder = holder;
+    this.#isOnlyWay = isOnlyWay;
     const problem = this.#take(holder, first);
-    if (problem === undefined) return;
-    const text = `${this.#place.name}: ${problem.text}`;
-    if (problem.fault !== 'expired') throw cannotStart(text, isAwaited(first));
-    if (isOnlyWay)
-      throw new RepramError(
-        'BAD_CONFIG',
-        `${text}; use a new token, or --peers if the cluster already knows this node`,
-      );
-    this.#warn(problem.text);
+    if (problem !== undefined) throw cannotStart(`${this.#place.name}: ${problem.text}`, isAwaited(first));
   }
 
   seeds(): readonly HostPort[] {
@@ -110,9 +101,14 @@ export class JoinTokenSource extends RefreshedSeeds {
     if (read.kind === 'failed') return { text: `cannot read the file: ${read.reason}` };
     const text = read.text.trim();
     const check = tokens.check(text);
-    if (!check.ok) return { text: TOKEN_PROBLEMS[check.fault], fault: check.fault };
+    // The members decide whether the token has expired, because this machine's clock may be wrong.
+    if (!check.ok && check.fault !== 'expired') return { text: TOKEN_PROBLEMS[check.fault] };
+    if (!check.ok && joiner.token !== text) {
+      this.#log.warn(`${this.#place.name}: the join token has expired by this machine's clock; trying it anyway`);
+    }
     joiner.token = text;
-    this.#seeds = check.token.seeds;
+    // The seeds in an old token may be out of date, so they are the last resort.
+    if (check.ok || this.#isOnlyWay) this.#seeds = check.token.seeds;
     return undefined;
   }
 

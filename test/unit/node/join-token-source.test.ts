@@ -51,11 +51,6 @@ describe('the start fails', () => {
       () => textFile(tokenOf(joinTokensOf(clock, { secrets: ['x'] }))),
       'secret',
     ],
-    [
-      'contains an expired token',
-      () => textFile(tokenOf(joinTokensOf(clock), { ttlMs: 0 })),
-      'the join token has expired',
-    ],
   ])('if the file %s, without quoting its content', (_, first, reason) => {
     const read = first();
     expect(() => start(read)).toThrow(expect.objectContaining({ code: 'BAD_CONFIG' }));
@@ -64,10 +59,17 @@ describe('the start fails', () => {
   });
 });
 
-test('only warns about an expired token if the node has other seeds', () => {
-  start(textFile(tokenOf(joinTokensOf(clock), { ttlMs: 0 })), false);
+test.each([
+  ['and its seeds if the node has no others', true, [{ host: 'a.test', port: 8080 }]],
+  ['but not its seeds if the node has others', false, []],
+])("tries a token that has expired by this machine's clock, %s", async (_, isOnlyWay, seeds) => {
+  const token = tokenOf(joinTokensOf(clock), { ttlMs: 0 });
+  content = textFile(token);
+  start(content, isOnlyWay);
+  await file.refresh();
+  expect([joiner.token, file.seeds()]).toEqual([token, seeds]);
   expect(log.messages('warn')).toEqual([expect.stringContaining('the join token has expired')]);
-  expect(() => start(textFile('hunter2'), false)).toThrow('the join token is malformed');
+  expect(() => start(textFile('hunter2'), isOnlyWay)).toThrow('the join token is malformed');
 });
 
 test('checks a token from a variable like one from a file, and names the variable', async () => {
@@ -76,7 +78,6 @@ test('checks a token from a variable like one from a file, and names the variabl
   const place = tokenPlaceOf({ joinToken }, { read: () => Promise.reject(new Error('unexpected file read')) });
   const read = (await place?.read()) ?? { kind: 'failed', reason: '' };
   const source = sourceOf({ joinToken });
-  expect(() => source.start({ tokens, joiner }, read, true)).toThrow('REPRAM_JOIN_TOKEN: the join token has expired');
   source.start({ tokens, joiner }, read, false);
   expect(log.messages('warn')).toEqual([expect.stringContaining('REPRAM_JOIN_TOKEN: the join token has expired')]);
 });
