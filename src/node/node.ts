@@ -374,6 +374,12 @@ function refusal(
 
 /** Warns about settings that are valid but probably unintended or meant to be temporary. */
 function logWarnings(config: NodeConfig, log: Log, hasOmega: boolean): void {
+  if (config.adminToken === undefined) {
+    log.warn(
+      'no admin token: any user of this machine, and any client of a proxy or tunnel on it, may be able to stop and ' +
+        'remove nodes; set REPRAM_ADMIN_TOKEN or --admin-token-file',
+    );
+  }
   if (config.alsoAcceptUnsigned) {
     log.warn('accepting unsigned messages too: the cluster secret does not protect this cluster yet');
   }

@@ -113,13 +113,14 @@ test.each([
 ])('a caller is rejected as a peer but accepted as a client (certificate: %s)', async (name, reason) => {
   const log = new RecordingLog();
   const { port } = await start({}, log);
+  const startup = log.lines.length;
   const upgrade = { headers: { connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-version': '13' } };
   const answers = await Promise.all([
     ...['/v1/gossip/message', '/v1/bootstrap', '/v1/replica'].map((path) => ask(port, path, name, { method: 'POST' })),
     ...['/v1/ws', '/v1/gossip/mux'].map((path) => ask(port, path, name, upgrade)),
   ]);
   for (const answer of answers) expect(answer).toMatchObject({ status: 403, text: expect.stringContaining(reason) });
-  expect(log.lines.filter(({ level }) => level === 'warn')).toMatchObject([
+  expect(log.lines.slice(startup).filter(({ level }) => level === 'warn')).toMatchObject([
     { fields: { why: expect.stringContaining(reason) } },
   ]);
 

@@ -4,6 +4,9 @@ import { Ticker } from '../../gossip/timers.js';
 const BEAT_MS = 1000;
 const BUCKETS_S = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5] as const;
 
+/** The most lag samples that one pause adds, so that a pause of days doesn't cause another. */
+const MAX_SAMPLES = 3600;
+
 /** The shortest process pause or clock jump that is logged, in milliseconds. */
 const WORTH_A_LINE_MS = 5000;
 
@@ -58,10 +61,18 @@ export class Standstill {
     return this.#clock.monotonicMs() - this.#beatMs - BEAT_MS;
   }
 
+  /**
+   * Records one sample for each beat that was due. With a single sample, a long pause would hardly move the quantiles.
+   */
+  #observe(stillMs: number): void {
+    const beats = Math.min(Math.floor(stillMs / BEAT_MS) + 1, MAX_SAMPLES);
+    for (let beat = 0; beat < beats; beat++) this.#lag.observe((stillMs - beat * BEAT_MS) / 1000);
+  }
+
   #beat(): void {
     const stillMs = this.#stillMs();
     this.#beatMs = this.#clock.monotonicMs();
-    this.#lag.observe(Math.max(0, stillMs) / 1000);
+    this.#observe(Math.max(0, stillMs));
     if (stillMs >= WORTH_A_LINE_MS) {
       this.#endedMs = this.#beatMs;
       const seconds = Math.round(stillMs / 1000);

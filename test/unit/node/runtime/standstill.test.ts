@@ -25,6 +25,17 @@ test('measures a short event loop delay without logging it', () => {
   expect(Math.max(...metrics.observations('repram_event_loop_lag_seconds'))).toBeCloseTo(2, 1);
 });
 
+test('records a lag sample for every second of a pause, up to an hour', () => {
+  const late = () => metrics.observations('repram_event_loop_lag_seconds').filter((seconds) => seconds > 0.25);
+  clock.standStill(30_500);
+  clock.advance(10_000);
+  expect(late().length).toBeCloseTo(30, -0.5);
+  const before = late().length;
+  clock.standStill(7 * 86_400_000);
+  clock.advance(10_000);
+  expect(late()).toHaveLength(before + 3600);
+});
+
 test('logs a stall, and does not blame clock skew for the messages it delayed', () => {
   const bound = new AgeBound({ clock: new ClusterClock(clock), log, metrics, standstill }, { maxAgeMs: 0 });
   const sentMs = clock.nowMs();
