@@ -45,7 +45,9 @@ export async function mergeWith({ clock, self, gossip }: MergeParts, address: Ho
         kind: 'refused',
         detail: `${name} and this node could not admit each other; check --address and --join-policy`,
       };
-    default:
-      return { kind: 'no-answer', detail: `No cluster member answered at ${name}` };
+    default: {
+      const odd = belonging.book.oddAnswerOf(address);
+      return { kind: 'no-answer', detail: odd ? `${name} ${odd}` : `No cluster member answered at ${name}` };
+    }
   }
 }

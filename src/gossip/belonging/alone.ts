@@ -12,10 +12,11 @@ import { refusalText, strangersText } from './start-rule.js';
  * - `lost`: its enclave had other nodes, but none of them is answering.
  * - `itself`: its only seed is the node itself.
  * - `secret`, `tls`, `cluster`, `token`, `id-taken`, `refused`: a seed rejected the node.
+ * - `bad-answer`: a seed's address answers, but neither admits nor rejects the node. It may be a proxy.
  * - `no-answer`: no seed has answered yet.
  * - `unattached`: the node accepts no inbound connections and has no parent.
  */
-export type AloneCause = 'enclave' | 'lost' | 'itself' | 'no-answer' | 'unattached' | Refusal['cause'];
+export type AloneCause = 'enclave' | 'lost' | 'itself' | 'bad-answer' | 'no-answer' | 'unattached' | Refusal['cause'];
 
 export interface AloneReport {
   readonly cause: AloneCause;
@@ -32,7 +33,7 @@ export interface AloneFacts {
   readonly self: Self;
   readonly members: Pick<MemberTable, 'live' | 'enclavePeers' | 'replicaCount'>;
   readonly seeds: Pick<ConfiguredSeeds, 'current'>;
-  readonly book: Pick<SeedBook, 'findingOf' | 'onePerMachine'>;
+  readonly book: Pick<SeedBook, 'findingOf' | 'oddAnswerOf' | 'onePerMachine'>;
   /** The state of the link to the parent. `undefined` if this node accepts inbound connections. */
   readonly attachment: Attachment | undefined;
 }
@@ -72,6 +73,10 @@ function silenceOf({ seeds, book }: AloneFacts): AloneReport | undefined {
   const all = book.onePerMachine(seeds.current());
   const [first] = all;
   if (first === undefined) return undefined;
+  for (const seed of all) {
+    const answer = book.oddAnswerOf(seed);
+    if (answer !== undefined) return { cause: 'bad-answer', detail: `its seed ${formatSeed(seed)} ${answer}` };
+  }
   return all.every((seed) => book.findingOf(seed)?.state === 'itself')
     ? { cause: 'itself', detail: `its only seed, ${formatSeed(first)}, is the node itself` }
     : { cause: 'no-answer', detail: 'no other seed has answered yet' };

@@ -43,7 +43,7 @@ export const CHECK_MS = 5000;
 /** Maximum number of former members to contact in addition to the seeds. */
 const MAX_FORMER = 16;
 /** The reasons for being alone that this class logs. The joiner and the failure detector log the other reasons. */
-const LOGGED_CAUSES: ReadonlySet<AloneCause> = new Set(['enclave', 'itself']);
+const LOGGED_CAUSES: ReadonlySet<AloneCause> = new Set(['enclave', 'itself', 'bad-answer']);
 
 /** The settings that a starting node needs to find its cluster. */
 export interface BelongingStart {

@@ -2,7 +2,7 @@ import { formatHostPort, formatSeed, type Seed, seedIsAt } from '../address.js';
 import type { MemberTable } from '../membership/member-table.js';
 import type { Clock } from '../ports/ports.js';
 import type { Self } from '../self.js';
-import type { Refusal } from '../topology/refusals.js';
+import { oddAnswerText, type Refusal } from '../topology/refusals.js';
 import type { NodeInfo, OtherCluster } from '../wire/message.js';
 
 /** The seeds from `--peers`, from a join token, or from the source that `label` describes. */
@@ -34,13 +34,14 @@ export interface ConfiguredSeeds {
  *
  * - `itself`: the seed is this node.
  * - `vacant`: its machine refused the connection, so no process holds data there.
- * - `silent`: there was no usable answer.
+ * - `silent`: there was no usable answer. `status` is the HTTP status, if something answered at all.
  * - `met`: it admitted this node.
  * - `closed`: it rejected this node.
  * - `other`: it belongs to a cluster with another identity. `members` is a sample of that cluster.
  */
 export type Finding =
-  | { readonly state: 'itself' | 'vacant' | 'silent' | 'met' }
+  | { readonly state: 'itself' | 'vacant' | 'met' }
+  | { readonly state: 'silent'; readonly status?: number }
   | { readonly state: 'closed'; readonly refusal: Refusal }
   | { readonly state: 'other'; readonly cluster: OtherCluster; readonly members: readonly NodeInfo[] };
 
@@ -102,6 +103,12 @@ export class SeedBook {
   refusalOf(seed: Seed): Refusal | undefined {
     const finding = this.findingOf(seed);
     return finding?.state === 'closed' ? finding.refusal : undefined;
+  }
+
+  /** Describes what the seed answered, if that was neither an admission nor a rejection. The text follows its name. */
+  oddAnswerOf(seed: Seed): string | undefined {
+    const finding = this.findingOf(seed);
+    return finding?.state === 'silent' && finding.status !== undefined ? oddAnswerText(finding.status) : undefined;
   }
 
   /** Whether this node has no members and a running seed has rejected it. */

@@ -11,7 +11,7 @@ export interface StartFacts {
   readonly self: Self;
   readonly members: Pick<MemberTable, 'live'>;
   readonly seeds: ConfiguredSeeds;
-  readonly book: Pick<SeedBook, 'findingOf' | 'stateOf' | 'refusalOf' | 'onePerMachine'>;
+  readonly book: Pick<SeedBook, 'findingOf' | 'stateOf' | 'refusalOf' | 'oddAnswerOf' | 'onePerMachine'>;
   readonly remembered: ClusterRecord | undefined;
   /** The number of copies that make a quorum in a full enclave. */
   readonly quorum: number;
@@ -143,11 +143,17 @@ function judgeSeeds({ members, seeds, book, remembered, hasListened, isCalled }:
   // seed.
   const isJoining = isCalled || (remembered === undefined && states.includes('other'));
   if (isAnswered && hasListened && !isJoining && (isMost || isEmpty)) return START_CLUSTER;
-  const silent = unmet.find((seed) => book.stateOf(seed) === 'silent');
-  if (silent !== undefined) {
-    return orBegin('a cluster', `there may be a cluster at ${formatSeed(silent)}, but that seed does not answer`);
-  }
+  const silence = silenceText(book, unmet);
+  if (silence !== undefined) return orBegin('a cluster', silence);
   return seeds.unnamed === undefined ? WAIT : orBegin('a cluster', `${seeds.unnamed} lists no other node`);
+}
+
+function silenceText(book: StartFacts['book'], seeds: readonly Seed[]): string | undefined {
+  // An odd answer says more about what to fix than silence does.
+  const silent = seeds.find((seed) => book.oddAnswerOf(seed)) ?? seeds.find((seed) => book.stateOf(seed) === 'silent');
+  if (silent === undefined) return undefined;
+  const answer = book.oddAnswerOf(silent) ?? 'does not answer';
+  return `there may be a cluster at ${formatSeed(silent)}, but that seed ${answer}`;
 }
 
 function rivalsText(book: StartFacts['book'], seeds: readonly Seed[]): string | undefined {

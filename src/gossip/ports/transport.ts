@@ -58,7 +58,7 @@ export type ReplicaOutcome<Op extends ReplicaOp = ReplicaOp> =
  * - `turned-away`: the seed rejected this node, for example because the secrets differ (403). `reason` is the seed's
  *   response, safe to log, or the reason the TLS handshake failed.
  * - `vacant`: the seed's machine refused the connection.
- * - `failed`: there was no usable response.
+ * - `failed`: there was no usable response. `status` is the HTTP status, if something answered at all.
  */
 export type BootstrapOutcome =
   | { readonly kind: 'joined'; readonly answer: BootstrapAnswer }
@@ -66,7 +66,7 @@ export type BootstrapOutcome =
   | { readonly kind: 'self' }
   | { readonly kind: 'id-taken' }
   | { readonly kind: 'turned-away'; readonly reason: string }
-  | { readonly kind: 'vacant' | 'failed'; readonly reason: string };
+  | { readonly kind: 'vacant' | 'failed'; readonly reason: string; readonly status?: number };
 
 /** A longer timeout that applies once the peer has accepted the connection. Such a peer is up and may just be busy. */
 export interface Patience {

@@ -298,7 +298,7 @@ function findingOf(outcome: Exclude<BootstrapOutcome, { readonly kind: 'joined' 
     case 'vacant':
       return { state: 'vacant' };
     case 'failed':
-      return { state: 'silent' };
+      return { state: 'silent', ...(outcome.status !== undefined && { status: outcome.status }) };
   }
 }
 

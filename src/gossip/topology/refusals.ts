@@ -70,3 +70,14 @@ export function refusalFor(reason: string): Refusal {
   const known = REFUSALS.find(([words]) => words.test(reason));
   return known?.[1] ?? { cause: 'refused', detail: `it responded with ${reason}` };
 }
+
+/** Describes a response that neither admits nor rejects this node, and what may have sent it. */
+export function oddAnswerText(status: number): string {
+  return `answers with HTTP ${status} (${likelySender(status)})`;
+}
+
+function likelySender(status: number): string {
+  if (status === 502 || status === 504) return 'probably a proxy that cannot reach the node';
+  if (status === 429 || status === 503) return 'the node is busy or unavailable, or a proxy cannot reach it';
+  return 'not a list of nodes: check the address, and any proxy or login page in front of it';
+}

@@ -50,6 +50,20 @@ describe('the report on why a node is alone', () => {
     expect(report()).toEqual({ cause: 'itself', detail: expect.any(String) });
   });
 
+  it.each([
+    [502, 'probably a proxy'],
+    [200, 'login page'],
+    [404, 'check the address'],
+  ])('reports a seed that answers with HTTP %i, and keeps waiting for it', async (status, hint) => {
+    seeds.list = [seedOf('a'), seedOf('b')];
+    bench.transport.onBootstrap = ({ host }) => ({ kind: 'failed', reason: '', ...(host === 'b.test' && { status }) });
+    bench.gossip.belonging.start();
+    await bench.gossip.joiner.join(seeds.list);
+    await bench.clock.run(3 * CHECK_MS);
+    const text = expect.stringMatching(new RegExp(`b.test:8080.* answers with HTTP ${status} .*${hint}`));
+    expect([report(), bench.gossip.belonging.doubt]).toEqual([{ cause: 'bad-answer', detail: text }, text]);
+  });
+
   it('names the other cluster that a seed belongs to', () => {
     seeds.list = [seedOf('a')];
     note('a', foundOther(otherCluster('c2')));
