@@ -51,11 +51,11 @@ describe('with one of two members unresponsive', () => {
   });
   beforeEach(() => peer.join(node.port));
 
-  test('a quorum read fails and reports how many replicas answered; a plain read succeeds', async () => {
+  test('a quorum read fails and reports how many replicas can answer; a plain read succeeds', async () => {
     await put(node, 'k', 'value');
     const answer = await get(node, 'k?consistency=quorum');
     expect(answer).toMatchObject({ status: 503, headers: { 'retry-after': '1' } });
-    expect(answer.body.toString()).toBe('Quorum not reached: 1 of 2 replicas answered');
+    expect(answer.body.toString()).toBe('Quorum not reached: 2 replicas must answer, but only 1 can');
     expect(await get(node, 'k')).toMatchObject({ status: 200 });
   });
 });

@@ -17,6 +17,8 @@ import type { ReplicaReply } from './requests.js';
 export const MAX_PENDING_READS = 1000;
 
 const NO_VOTERS = 'no majority of the voters is answering, or this node does not know the voters yet';
+const NO_PARENT = 'this node has no parent, or its parent cannot reach enough replicas';
+const DEAD_NODES = 'dead nodes count until they return or are removed with "repram-node nodes rm --dead"';
 const CATCHING_UP = 'one replica is still catching up and another is not answering';
 
 /**
@@ -164,7 +166,8 @@ export class QuorumReader {
     const askable = peers.filter((member) => countsForQuorum(member) && speaksExtension(member));
     const reading = new Reading(this.#ports.store.lastVersion(key), members.ownCopies, this.#progress.hasCaughtUp);
     if (needed === members.ownCopies) return this.#conclude(key, reading);
-    if (askable.length + members.ownCopies < needed) return { kind: 'unreached', answered: reading.answered, needed };
+    const available = askable.length + members.ownCopies;
+    if (available < needed) return this.#tooFew(reading, needed, available);
     const asksSome = forwards(peers.length);
     const failure = await new Promise<ReadOutcome | undefined>((settle) => {
       void this.#poll(asksSome ? needed : askable.length, {
@@ -190,6 +193,7 @@ export class QuorumReader {
   async #askUplink(uplink: Uplink, key: string): Promise<ReadOutcome> {
     const { store } = this.#ports;
     const outcome = await uplink.read(key);
+    if (outcome.kind === 'unreached') return { ...outcome, why: NO_PARENT };
     if (outcome.kind !== 'found' && outcome.kind !== 'absent') return outcome;
     if (outcome.kind === 'found') this.#applier.merge(outcome.entry);
     const [held, version] = [store.entry(key), versionIn(outcome)];
@@ -223,10 +227,30 @@ export class QuorumReader {
     round.open--;
     const { needed, open, hasGaps } = round;
     const { caughtUp, answered } = reading;
+    const available = answered + open + waiting.length;
     const haveAllAnswered = open === 0 && waiting.length === 0 && !hasGaps;
     if (caughtUp >= needed || (haveAllAnswered && answered >= needed)) round.settle(undefined);
-    else if (answered + open + waiting.length < needed) round.settle({ kind: 'unreached', answered, needed });
+    else if (available < needed) round.settle(this.#tooFew(reading, needed, available));
     else if (open === 0) round.settle({ kind: 'unreached', answered, needed, why: CATCHING_UP });
+  }
+
+  /**
+   * Explains why no quorum is possible. The number of answers would mislead, because a read gives up without asking or
+   * waiting for the remaining replicas.
+   *
+   * @param available the replicas that have answered or still could
+   */
+  #tooFew({ answered, replicas }: Reading, needed: number, available: number): ReadOutcome {
+    const members = this.#members;
+    const live = members.enclavePeers().filter(({ verified }) => verified);
+    const hasDead = Math.max(replicas, members.replicaCount()) > live.length + 1;
+    const hasOlder = live.some((member) => !speaksExtension(member));
+    const why = [
+      `${needed} replicas must answer, but only ${available} can`,
+      ...(hasOlder ? ['older nodes do not support quorum reads'] : []),
+      ...(hasDead ? [DEAD_NODES] : []),
+    ].join('; ');
+    return { kind: 'unreached', answered, needed, why };
   }
 
   /** Returns whether the member answered in time. */
@@ -239,7 +263,7 @@ export class QuorumReader {
     const outcome = await this.#client.ask(member, question, Math.min(remainingMs, round.askTimeoutMs));
     if (outcome.kind !== 'ok') return false;
     reading.add(member, outcome.answer);
-    round.needed = Math.max(round.needed, readQuorumSize(outcome.answer.replicas ?? 0, this.#options.replication));
+    round.needed = Math.max(round.needed, readQuorumSize(reading.replicas, this.#options.replication));
     return true;
   }
 
@@ -292,6 +316,7 @@ class Reading {
   readonly #own: Version | undefined;
   readonly #ownCopies: 0 | 1;
   #caughtUp: number;
+  #replicas = 0;
   /** The newest version seen so far. `#entry` holds its entry, if another replica sent it. */
   #newest: Version | undefined;
   #entry: Entry | undefined;
@@ -320,6 +345,11 @@ class Reading {
     return this.#caughtUp;
   }
 
+  /** The largest enclave size that a member reported. It may count nodes that died before this node started. */
+  get replicas(): number {
+    return this.#replicas;
+  }
+
   get newest(): Version | undefined {
     return this.#newest;
   }
@@ -345,7 +375,8 @@ class Reading {
     return this.#expiredMs;
   }
 
-  add(member: Member, { entry, version: known, expiredMs, isCatchingUp }: ReplicaReply<'read'>): void {
+  add(member: Member, { entry, version: known, expiredMs, isCatchingUp, replicas = 0 }: ReplicaReply<'read'>): void {
+    this.#replicas = Math.max(this.#replicas, replicas);
     if (!isCatchingUp) this.#caughtUp++;
     const version = entry?.version ?? known;
     this.#copies.push({ member, version });

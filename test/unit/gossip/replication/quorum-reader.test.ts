@@ -5,7 +5,7 @@ import { readQuorumSize } from '../../../../src/gossip/replication/quorum.js';
 import { MAX_PENDING_READS, type ReadOutcome } from '../../../../src/gossip/replication/quorum-reader.js';
 import type { ReplicaReply, ReplicaRequest } from '../../../../src/gossip/replication/requests.js';
 import { DELETED, type Version } from '../../../../src/gossip/version.js';
-import { FakeSeeds } from '../../../support/belonging.js';
+import { evict, FakeSeeds } from '../../../support/belonging.js';
 import { entry } from '../../../support/entries.js';
 import { GossipBench, infoOf } from '../../../support/gossip-bench.js';
 
@@ -240,7 +240,7 @@ describe('QuorumReader', () => {
   it('fails as soon as a quorum is impossible', async () => {
     await joined('a', 'b');
     answers.set('a', 'refused').set('b', 'refused');
-    expect(await read()).toEqual({ kind: 'unreached', answered: 1, needed: 2 });
+    expect(await read()).toMatchObject({ kind: 'unreached', answered: 1, needed: 2 });
   });
 
   it('fails at the timeout if members do not answer', async () => {
@@ -249,13 +249,27 @@ describe('QuorumReader', () => {
       bench.clock.sleep(timeoutMs).then(() => ({ kind: 'timeout' }) as const);
     const outcome = bench.gossip.reader.read('k');
     await bench.clock.run(5000);
-    expect(await outcome).toEqual({ kind: 'unreached', answered: 1, needed: 2 });
+    expect(await outcome).toMatchObject({ kind: 'unreached', answered: 1, needed: 2 });
   });
 
   it('does not query or count older nodes', async () => {
     await bench.verify(infoOf('old1'), infoOf('old2'));
-    expect(await read()).toEqual({ kind: 'unreached', answered: 1, needed: 2 });
+    expect(await read()).toMatchObject({ kind: 'unreached', answered: 1, needed: 2 });
+    expect(await read()).toMatchObject({ why: expect.stringContaining('older nodes do not support quorum reads') });
     expect(bench.transport.questions).toEqual([]);
+  });
+
+  it('counts the replicas that it did not need to ask, and says what to do about dead ones', async () => {
+    await joined('a', 'b', 'c', 'd');
+    for (const id of ['c', 'd']) await evict(bench.gossip.members, id);
+    const why = /^4 replicas must answer, but only 3 can; dead nodes count .*nodes rm --dead/;
+    expect(await read()).toMatchObject({ why: expect.stringMatching(why) });
+  });
+
+  it('counts the replicas that it did not wait for, if a member knows of more replicas', async () => {
+    await joined('a', 'b');
+    answers.set('a', { replicas: 5 }).set('b', { replicas: 5 });
+    expect(await read()).toMatchObject({ why: expect.stringMatching(/^4 replicas must answer, but only 3 can; dead/) });
   });
 
   it('reaches a quorum if only one of three nodes is an older node', async () => {
@@ -281,7 +295,7 @@ describe('QuorumReader', () => {
       const outcome = await onAsk(to, request, timeoutMs);
       return outcome.kind === 'ok' ? { kind: 'ok', answer: { ...outcome.answer, from: 'usurper' } } : outcome;
     };
-    expect(await read()).toEqual({ kind: 'unreached', answered: 1, needed: 2 });
+    expect(await read()).toMatchObject({ kind: 'unreached', answered: 1, needed: 2 });
   });
 
   it('retries after a connection reset', async () => {
@@ -346,7 +360,7 @@ describe('QuorumReader', () => {
     open({ clock, start: { seeds: new FakeSeeds('a') } });
     const outcome = bench.gossip.reader.read('k');
     await clock.run(1000);
-    expect(await outcome).toEqual({ kind: 'unreached', answered: 1, needed: 2 });
+    expect(await outcome).toMatchObject({ kind: 'unreached', answered: 1, needed: 2 });
   });
 });
 
