@@ -69,6 +69,8 @@ const FROM_MEMBERS_ONLY: ReadonlySet<Message['type']> = new Set(['PUTS', 'NEWS',
  */
 export class Gossip {
   readonly members: MemberTable;
+  /** The configured number of copies of each value. */
+  readonly replication: number;
   readonly otherClusters: OtherClusters;
   /** The number of free child slots on this node and on each member. */
   readonly capacities: Capacities;
@@ -159,6 +161,7 @@ export class Gossip {
     this.conditional = voting.writer;
     this.voters = voting.keeper;
     this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.repair);
+    this.replication = options.replication;
     const quorum = { replication: options.replication, timeoutMs };
     this.reader = new QuorumReader(ports, quorum, members, client, applier, this.conditional, belonging, this.repair);
     this.receiver = new Receiver(ports, peers, applier, voting.registers);

@@ -8,7 +8,6 @@ import {
   lastSignMs,
   type Member,
   type MemberEvent,
-  type MemberState,
 } from '../gossip/membership/member.js';
 import type { Finding } from '../gossip/membership/probe.js';
 import { newMember } from '../gossip/membership/transitions.js';
@@ -17,6 +16,7 @@ import type { Self } from '../gossip/self.js';
 import type { VotersReport } from '../gossip/voting/voter-keeper.js';
 import { majorityOf } from '../gossip/voting/voter-list.js';
 import type { NodeInfo, Task, TaskStep } from '../gossip/wire/message.js';
+import { type NodeFacts, standingOf } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { MOVE } from './migration/record.js';
 import { ASK_MS, type AskNode, Removal } from './removal.js';
@@ -51,12 +51,8 @@ export interface Storage {
 }
 
 /** This node's view of one node in the cluster. */
-export interface NodeReport {
-  readonly id: string;
-  readonly isSelf: boolean;
+export interface NodeReport extends NodeFacts {
   readonly address: HostPort;
-  readonly enclave: string;
-  readonly state: MemberState;
   /** The node's SWIM incarnation number. Older nodes have none. */
   readonly incarnation?: number;
   /** Time since the node was last heard from. Absent if it has never been heard from. */
@@ -332,10 +328,9 @@ export class ClusterOperations implements Operations {
 
   #ownReport(): NodeReport {
     const { self, gossip } = this.#parts;
-    const { id, address, enclave, incarnation } = self;
+    const { address, incarnation } = self;
     const answer = this.#parts.answer();
-    const state = gossip.serving.removal === undefined ? 'alive' : 'removed';
-    return { id, isSelf: true, address, enclave, state, incarnation, silentMs: 0, failedProbes: 0, answer };
+    return { ...ownFacts(self, gossip), address, incarnation, silentMs: 0, failedProbes: 0, answer };
   }
 
   async #reportOf(member: Member): Promise<NodeReport> {
@@ -350,6 +345,7 @@ export class ClusterOperations implements Operations {
       enclave,
       state,
       failedProbes,
+      ...standingOf(member),
       ...(member.extension && { incarnation: member.extension.incarnation }),
       ...(lastMs > Number.NEGATIVE_INFINITY && { silentMs: Math.round(clock.monotonicMs() - lastMs) }),
       ...(answer && { answer }),
@@ -357,11 +353,16 @@ export class ClusterOperations implements Operations {
   }
 }
 
+export function ownFacts({ id, enclave, learner }: Self, { serving }: Pick<Gossip, 'serving'>): NodeFacts {
+  const state = serving.removal === undefined ? 'alive' : 'removed';
+  return { id, isSelf: true, enclave, state, ...(learner && { standing: 'learner' }) };
+}
+
 /**
  * Returns the dead members that only other nodes know about, because they died before this node started. Those nodes
  * count them towards the quorum, so they are marked dead and verified here too.
  */
-function lostMembers(
+export function lostMembers(
   { members }: Pick<Gossip, 'members'>,
   selfId: string,
   answers: readonly (NodeAnswer | undefined)[],

@@ -2,6 +2,7 @@ import { formatHostPort, sameHostPort } from '../gossip/address.js';
 import { RETURN_MS } from '../gossip/belonging/belonging.js';
 import { votersFor } from '../gossip/voting/voter-list.js';
 import type { Task } from '../gossip/wire/message.js';
+import { assess } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { sizeText } from './migration/progress.js';
 import type { NodeReport } from './operations.js';
@@ -13,22 +14,22 @@ export interface NextAnswer {
 }
 
 /**
- * Decides whether a rolling update may stop the next node. That is safe if every node is up, knows all the others and
- * has its data, no transfers are stalled, every voter can vote, and no task is running.
+ * Decides whether a rolling update may stop the next node. That is safe if the cluster is healthy, every node answers,
+ * knows all the others and has room for the data, every voter can vote, and no task is running.
  *
  * @param nodes all nodes known to the reporting node, including itself
  */
-export function nextNode(nodes: readonly NodeReport[], tasks: readonly Task[]): NextAnswer {
-  const here = nodes.filter(({ state }) => state === 'alive' || state === 'suspect');
-  // Checked first, because a path that drops large packets also makes nodes look as if they weren't answering.
-  const stalled = firstOf(here, stall);
-  if (stalled !== undefined) return { ok: false, detail: stalled };
-  const attached = here.find(({ isSelf, answer }) => isSelf && answer?.role === 'transient');
-  if (attached !== undefined) {
+export function nextNode(nodes: readonly NodeReport[], tasks: readonly Task[], replication: number): NextAnswer {
+  const { state, detail, advice } = assess(nodes, replication);
+  const attached = nodes.find(({ isSelf, answer }) => isSelf && answer?.role === 'transient');
+  if (attached !== undefined && state !== 'stalled') {
     return { ok: false, detail: `${attached.id} is an attached node and knows only itself; ask another node` };
   }
+  if (state !== 'healthy') return { ok: false, detail: `${state}: ${detail}${advice ? `; ${advice}` : ''}` };
+  const here = nodes.filter((node) => node.state === 'alive');
   const objection =
-    firstOf(nodes, (node) => absence(node, nodes) ?? fault(node, here)) ??
+    firstOf(nodes, (node) => absence(node, nodes)) ??
+    firstOf(here, (node) => fault(node, here)) ??
     taskObjection(tasks) ??
     firstOf(here, (node) => votersObjection(node, here));
   if (objection !== undefined) return { ok: false, detail: objection };
@@ -54,30 +55,18 @@ function firstOf(
   return undefined;
 }
 
-/**
- * Blocks the update while a node is missing. A dead node is missing, because it still counts towards the quorum. A node
- * that just stopped gracefully is expected back, unless another node has taken its address.
- */
+/** A node that just stopped gracefully is expected back, unless another node has taken its address. */
 function absence({ id, state, address, silentMs }: NodeReport, nodes: readonly NodeReport[]): string | undefined {
-  if (state === 'dead') return `${id} is dead; restart it or remove it with "repram-node nodes rm"`;
   if (state !== 'left' || silentMs === undefined || silentMs > RETURN_MS) return undefined;
   const isBack = nodes.some((node) => node.id !== id && node.state === 'alive' && sameHostPort(node.address, address));
   return isBack ? undefined : `${id} at ${formatHostPort(address)} has just stopped and is not back yet`;
 }
 
 function fault(node: NodeReport, here: readonly NodeReport[]): string | undefined {
-  const { id, state, answer, isSelf } = node;
-  // Check this node even if it was removed, because its own status then tells the operator when to restart it.
-  if (state !== 'alive' && state !== 'suspect' && !isSelf) return undefined;
-  if (answer === undefined || state === 'suspect') return `${id} is not answering`;
-  if (answer.waiting !== undefined) return `${id} is not ready: ${answer.waiting}`;
+  const { id, answer } = node;
+  if (answer === undefined) return `${id} is not answering`;
   const unknown = here.find((other) => other.id !== id && !answer.peers.includes(other.id));
   return unknown ? `${id} does not know ${unknown.id} yet` : shortage(node, here);
-}
-
-/** Blocks the update while values can't pass between two nodes. Either node may have the only copy of some. */
-function stall({ id, answer }: NodeReport): string | undefined {
-  return answer?.stalled === undefined ? undefined : `${id} cannot replicate: ${answer.stalled}`;
 }
 
 /**

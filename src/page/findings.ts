@@ -1,4 +1,4 @@
-import type { Overview, OverviewEnclave, OverviewNode } from '../node/http/overview-json.js';
+import type { Overview, OverviewAssessment, OverviewNode } from '../node/http/overview-json.js';
 import type { Cluster } from './cluster.js';
 import { count, duration, names } from './format.js';
 
@@ -28,83 +28,74 @@ export interface Recent {
 
 /** Returns the findings, most severe first. There is always at least one. */
 export function findingsOf(overview: Overview, cluster: Cluster, recent: Recent): readonly Finding[] {
-  const [own, ...others] = overview.enclaves;
   const all = [
-    own === undefined ? attachment(overview) : quorumFinding(overview, own),
-    ...others.filter(({ live, quorum }) => live < quorum).map(lostEnclave),
+    headline(overview),
     ...deadFindings(cluster),
+    ...margin(overview),
+    ...attached(cluster),
     ...suspectFindings(cluster),
     ...adrift(cluster),
     ...otherClusters(overview),
     ...why(overview),
-    ...unready(overview),
     ...writes(recent),
     ...storage(overview),
   ];
-  const isWell = all.every(({ tone }) => tone === 'good') && overview.nodes.length > 1;
-  const calm: readonly Finding[] = isWell ? [{ tone: 'good', text: allAnswer(cluster) }] : [];
-  return [...calm, ...all].sort((a, b) => URGENCY[a.tone] - URGENCY[b.tone]);
+  return all.sort((a, b) => URGENCY[a.tone] - URGENCY[b.tone]);
 }
 
-function allAnswer({ substrates, transients }: Cluster): string {
-  const live = substrates.filter(({ state }) => state === 'alive').length;
-  const [first] = transients;
-  const one = first?.parent === undefined ? '' : `, and ${first.id} is attached to ${first.parent}`;
-  const attached = transients.length > 1 ? `, and ${transients.length} more are attached to them` : one;
-  return live === 2 ? `Both nodes are up${attached}.` : `All ${live} nodes are up${attached}.`;
+/** The advice to link to for each state. */
+const TOPICS: Readonly<Record<Exclude<OverviewAssessment['state'], 'healthy'>, Topic>> = {
+  degraded: 'down',
+  'no quorum': 'down',
+  stalled: 'slow',
+  'not ready': 'alone',
+  removed: 'removed',
+};
+
+/** Shows the node's assessment in the same words as `repram-node status`. */
+function headline({ assessment: { state, detail }, role }: Overview): Finding {
+  const title = state.charAt(0).toUpperCase() + state.slice(1);
+  if (state === 'healthy') return { tone: 'good', text: `${title}: ${detail}.` };
+  const topic = TOPICS[state];
+  const advice = topic === 'down' && role === 'transient' ? 'adrift' : topic;
+  // The reason for being unready contains counters, which a screen reader would announce on every change.
+  if (state === 'not ready') return { tone: 'bad', text: `${title}: `, time: `${detail}.`, advice };
+  return { tone: 'bad', text: `${title}: ${detail}.`, advice };
 }
 
-/** A transient doesn't track the quorum; it only knows its parent. */
-function attachment({ parent, parent_cut_off: isCutOff, writes: { waiting } }: Overview): Finding {
-  if (isCutOff) {
-    const text = `This node's parent, ${parent}, is cut off from the majority, so values may be out of date.`;
-    return { tone: 'bad', text, advice: 'adrift' };
+/** Says how many more failures this node's enclave can survive. A transient only knows its queue. */
+function margin({ enclaves: [own], nodes, assessment, parent, writes: { waiting } }: Overview): readonly Finding[] {
+  if (own === undefined) {
+    const isQueuing = parent === null && waiting > 0;
+    return isQueuing ? [{ tone: 'warn', text: 'Queued writes: ', time: `${count(waiting)} so far.` }] : [];
   }
-  if (parent !== null) return { tone: 'good', text: `Writes to this node go through ${parent}.` };
-  const time = waiting === 0 ? '.' : `: ${count(waiting)} so far.`;
-  const text = 'This node has no parent and is queuing writes until it finds one';
-  return { tone: 'bad', text, time, advice: 'adrift' };
-}
-
-function quorumFinding({ nodes }: Overview, enclave: OverviewEnclave): Finding {
-  if (nodes.some(({ self, state }) => self && state === 'removed')) {
-    return {
-      tone: 'bad',
-      text: 'This node was removed from its cluster. It does not accept writes or serve values.',
-      advice: 'removed',
-    };
-  }
-  const { live, replicas, quorum } = enclave;
+  if (assessment.state === 'removed') return [];
+  const { live, replicas, quorum } = own;
   if (replicas === 1 && live === 1) {
     const text = nodes.length === 1 ? 'This node is alone' : 'This node is the only one in its enclave';
-    return { tone: 'warn', text: `${text}, so its writes are not replicated.`, advice: 'alone' };
+    return [{ tone: 'warn', text: `${text}, so its writes are not replicated.`, advice: 'alone' }];
   }
-  const state = stateOf(enclave);
-  if (live < quorum) {
-    return { tone: 'bad', text: `Writes cannot reach a quorum and return 202: ${state}.`, advice: 'down' };
-  }
-  if (live === replicas) return { tone: 'good', text: `Writes reach a quorum: ${state}.` };
-  if (live > quorum) return { tone: 'good', text: `Writes still reach a quorum: ${state}.` };
-  const text = `Writes still reach a quorum: ${state}. One more failure would break the quorum.`;
-  return { tone: 'warn', text, advice: 'down' };
+  const text = `${live} of ${replicas} replicas ${live === 1 ? 'is' : 'are'} up, and a write needs ${quorum}.`;
+  if (live === replicas || live > quorum) return [{ tone: 'good', text }];
+  return [{ tone: 'warn', text: live < quorum ? text : `${text} One more failure would break the quorum.` }];
 }
 
-function stateOf({ live, replicas, quorum }: OverviewEnclave): string {
-  const answer = `${live} of ${replicas} replicas ${live === 1 ? 'is up' : 'are up'}`;
-  return `${answer} and ${quorum} ${quorum === 1 ? 'is' : 'are'} needed`;
-}
-
-function lostEnclave(enclave: OverviewEnclave): Finding {
-  return { tone: 'bad', text: `Enclave ${enclave.name} has no quorum: ${stateOf(enclave)}.`, advice: 'down' };
+function attached({ transients }: Cluster): readonly Finding[] {
+  const settled = transients.filter(({ isAdrift, isSelf }) => !isAdrift && !isSelf);
+  const [first] = settled;
+  if (first === undefined) return [];
+  const text =
+    settled.length > 1 ? `${settled.length} more nodes are attached.` : `${first.id} is attached to ${first.parent}.`;
+  return [{ tone: 'good', text }];
 }
 
 function deadFindings({ substrates }: Cluster): readonly Finding[] {
   const dead = substrates.filter(({ state }) => state === 'dead');
   const [first] = dead;
-  if (first === undefined) return [];
-  if (dead.length > 1) return [{ tone: 'bad', text: `${idsOf(dead)} are not responding.`, advice: 'down' }];
-  const { last_heard_ms: silentMs = first.since_ms ?? 0 } = first;
-  return [{ tone: 'bad', text: `${first.id} has not responded`, time: ` for ${duration(silentMs)}.`, advice: 'down' }];
+  const silentMs = first?.last_heard_ms ?? first?.since_ms;
+  // The headline already names the dead nodes, so only the time is news.
+  if (first === undefined || dead.length > 1 || silentMs === undefined) return [];
+  return [{ tone: 'warn', text: `${first.id} has not responded`, time: ` for ${duration(silentMs)}.` }];
 }
 
 function suspectFindings({ substrates }: Cluster): readonly Finding[] {
@@ -144,11 +135,6 @@ function otherClusters({ other_clusters: others }: Overview): readonly Finding[]
 function why({ alone }: Overview): readonly Finding[] {
   if (alone === null) return [];
   return [{ tone: 'warn', text: `This node has no peer to replicate to: ${alone}.`, advice: 'alone' }];
-}
-
-function unready({ unready: details }: Overview): readonly Finding[] {
-  if (details.length === 0) return [];
-  return [{ tone: 'warn', text: 'This node is not ready: ', time: `${details.join('; ')}.`, advice: 'alone' }];
 }
 
 function writes({ pending, refused }: Recent): readonly Finding[] {

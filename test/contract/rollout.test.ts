@@ -39,7 +39,13 @@ test('a node in an unknown enclave is not ready and blocks a rollout until an op
     .toEqual({ ok: true, detail: 'all 2 nodes are ready', cluster_id: expect.stringMatching(/^[\da-f]{16}$/) });
   const strange = await start({ nodeId: 'strange', peers: [seedAt(first)], enclave: 'defualt' });
   await expect.poll(async () => (await readiness(strange))[1]).toContain('no other node is in enclave defualt');
-  await expect.poll(async () => (await operatorOf(first).next()).detail).toMatch(/^strange is not ready: .*defualt/);
+  await expect
+    .poll(async () => (await operatorOf(first).next()).detail)
+    .toMatch(/^degraded: strange is not ready \(.*defualt/);
+  const { status, assessment } = await operatorOf(first).status({ verbose: true });
+  expect([status, assessment?.state]).toEqual(['healthy', 'degraded']);
+  expect(assessment?.detail).toMatch(/^strange is not ready/);
+  expect((await operatorOf(strange).next()).stop_warning).toContain('the only node in its enclave');
   expect(await operatorOf(strange).begin()).toEqual({ status: 'begun' });
   await strange.caughtUp;
   expect((await readiness(strange))[0]).toBe(200);
@@ -64,7 +70,7 @@ test('`next` is not ok while the node is stopping or the cluster is merging', as
   }));
   const routes = new RolloutRoutes({
     self: { identity: { id: 'c1', epoch: 0 } },
-    gossip: { serving, repair },
+    gossip: { serving, repair, replication: 3 },
     operations: { nodes: async () => nodes, tasks: () => [] },
   });
   const server = createServer((req, res) => routes.next(req, res)).listen(0, '127.0.0.1');

@@ -65,7 +65,7 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
     );
 
   it('writes and watches a value, and renders keys, values and ids as plain text', async () => {
-    await shows('#findings', 'All 3 nodes are up');
+    await shows('#findings', 'Healthy: all 3 nodes are up');
     await shows('#nodes', EVIL);
     await page.type('#key', EVIL);
     await page.type('#value', EVIL);
@@ -89,7 +89,7 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
 
   it('shows a node failure live, and reconnects after its own node restarts', async () => {
     await nodes[2]?.kill();
-    await shows('#findings li', `${EVIL} has not responded`);
+    await shows('#findings li', `Degraded: ${EVIL} is down; writes still work`);
     await page.click('#findings a');
     expect(await page.$eval('article:target', ({ textContent }) => textContent)).toContain(
       `--url ${page.url().split('#')[0]}`,

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Overview, OverviewNode } from '../../src/node/http/overview-json.js';
+import { assess } from '../../src/operations/assessment.js';
 import { clusterOf } from '../../src/page/cluster.js';
 import { findingsOf } from '../../src/page/findings.js';
 import { shownValue } from '../../src/page/keys.js';
@@ -15,7 +16,11 @@ function node(id: string, parts: Partial<OverviewNode> = {}): OverviewNode {
 function overview(nodes: readonly OverviewNode[], parts: Partial<Overview> = {}): Overview {
   const live = nodes.filter(({ state }) => state === 'alive').length;
   const quorum = Math.floor(Math.min(nodes.length, 3) / 2) + 1;
+  const waiting = parts.unready?.[0];
+  const facts = nodes.map((one) => ({ ...one, isSelf: one.self, ...(one.self && waiting && { answer: { waiting } }) }));
+  const attachment = { parent: parts.parent ?? undefined, isCutOff: parts.parent_cut_off === true };
   return {
+    assessment: assess(facts, 3, parts.role === 'transient' ? attachment : undefined),
     ...{ node_id: 'a', version: '1', network: 'private', cluster: null, enclave: 'default', role: 'substrate' },
     ...{
       cluster_id: 'c1',
@@ -43,27 +48,31 @@ describe("the page's findings", () => {
 
   test('describe a healthy cluster', () => {
     expect(said(overview([node('a'), node('b', { children: ['laptop'] }), node('c')]))).toEqual([
-      'All 3 nodes are up, and laptop is attached to b.',
-      'Writes reach a quorum: 3 of 3 replicas are up and 2 are needed.',
+      'Healthy: all 3 nodes are up.',
+      '3 of 3 replicas are up, and a write needs 2.',
+      'laptop is attached to b.',
     ]);
   });
 
   test('describe a single node', () => {
-    expect(said(overview([node('a')]))).toEqual(['This node is alone, so its writes are not replicated.']);
+    expect(said(overview([node('a')]))).toEqual([
+      'This node is alone, so its writes are not replicated.',
+      'Healthy: the only node is up.',
+    ]);
   });
 
   test('report a removal first', () => {
     const unready = ['removed by b'];
     expect(said(overview([node('a', { state: 'removed' }), node('b'), node('c')], { unready }))).toEqual([
-      'This node was removed from its cluster. It does not accept writes or serve values.',
-      'This node is not ready: removed by b.',
+      'Removed: a serves no clients: removed by b.',
     ]);
   });
 
   test('describe a dead node that leaves a quorum, and its orphaned transient', () => {
     expect(said(overview([node('a'), node('b'), dead]))).toEqual([
+      'Degraded: c is down; writes still work.',
       'c has not responded for 12 s.',
-      'Writes still reach a quorum: 2 of 3 replicas are up and 2 are needed. One more failure would break the quorum.',
+      '2 of 3 replicas are up, and a write needs 2. One more failure would break the quorum.',
       'laptop has lost the node that it was attached to.',
     ]);
   });
@@ -71,8 +80,9 @@ describe("the page's findings", () => {
   test('report a lost quorum first', () => {
     const suspect = node('b', { state: 'suspect', failed_probes: 2 });
     expect(said(overview([node('a'), suspect, dead]), { pending: 4, refused: 0 })).toEqual([
-      'Writes cannot reach a quorum and return 202: 1 of 3 replicas is up and 2 are needed.',
+      'No quorum: c is down; b is not answering; writes return 202.',
       'c has not responded for 12 s.',
+      '1 of 3 replicas is up, and a write needs 2.',
       'b may be down: it missed 2 probes.',
       'laptop has lost the node that it was attached to.',
       'Some writes did not reach a quorum in time: 4 recently on this node.',
@@ -87,9 +97,9 @@ describe("the page's findings", () => {
     ];
     const seen = overview([node('a'), node('b'), node('c'), lost], { enclaves });
     expect(findingsOf(seen, clusterOf(seen), CALM).map(({ tone, text, advice }) => [tone, text, advice])).toEqual([
-      ['bad', 'Enclave reports has no quorum: 0 of 1 replicas are up and 1 is needed.', 'down'],
-      ['bad', 'd has not responded', 'down'],
-      ['good', 'Writes reach a quorum: 3 of 3 replicas are up and 2 are needed.', undefined],
+      ['bad', 'Degraded: d is down; writes still work outside enclave reports.', 'down'],
+      ['warn', 'd has not responded', undefined],
+      ['good', '3 of 3 replicas are up, and a write needs 2.', undefined],
     ]);
   });
 
@@ -114,11 +124,11 @@ describe("the page's findings", () => {
   });
 
   test('describe a transient with and without a parent', () => {
-    const transient = (parent: string | null) =>
-      overview([node('a'), node('b')], { role: 'transient', parent, enclaves: [] });
-    expect(said(transient('b'))).toContain('Writes to this node go through b.');
-    expect(said(transient(null))[0]).toMatch(/^This node has no parent/);
-    expect(said({ ...transient('b'), parent_cut_off: true })[0]).toMatch(/parent, b, is cut off from the majority/);
+    const transient = (parent: string | null, parts: Partial<Overview> = {}) =>
+      overview([node('a'), node('b')], { role: 'transient', parent, enclaves: [], ...parts });
+    expect(said(transient('b'))).toContain('Healthy: writes to this node go through b.');
+    expect(said(transient(null))[0]).toMatch(/^No quorum: this node has no parent/);
+    expect(said(transient('b', { parent_cut_off: true }))[0]).toMatch(/parent, b, is cut off from the majority/);
   });
 });
 

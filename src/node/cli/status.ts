@@ -29,8 +29,9 @@ function storageText({ bytes, max_bytes: max }: NonNullable<NodeStatus['storage'
 }
 
 /** Formats the status for a terminal. Fields that only other implementations report come last, unformatted. */
-function readableRows({ status, members, quorum, storage, memory, ...others }: NodeStatus): Row[] {
-  const rows: Row[] = [['status', status]];
+function readableRows({ status, assessment, members, quorum, storage, memory, ...others }: NodeStatus): Row[] {
+  const rows: Row[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
+  if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
   if (members !== undefined) rows.push(['members', `${members.up} up, ${members.down} down`]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum)]);
   if (storage !== undefined) rows.push(['keys', `${storage.keys}, ${storageText(storage)}`]);
@@ -41,21 +42,22 @@ function readableRows({ status, members, quorum, storage, memory, ...others }: N
 }
 
 /**
- * Replaces `healthy` with `stalled`, `not ready` or `no quorum` if one applies. A node reports `healthy` whenever it is
- * serving, even if writes can't succeed.
+ * Returns the state to show. A node's own `status` is `healthy` whenever it is serving, even if writes can't succeed.
+ * Earlier releases send no assessment, so their state is derived from the other fields.
  */
-function judged(status: NodeStatus): NodeStatus {
-  const { quorum, waiting } = status;
-  if (status.status !== 'healthy') return status;
-  if ('stalled' in status) return { ...status, status: 'stalled' };
-  if (waiting !== undefined) return { ...status, status: 'not ready' };
-  return quorum !== undefined && quorum.live < quorum.needed ? { ...status, status: 'no quorum' } : status;
+function stateOf({ status, assessment, stalled, waiting, quorum, members }: NodeStatus): string {
+  if (assessment !== undefined) return assessment.state;
+  if (status !== 'healthy') return status;
+  if (stalled !== undefined) return 'stalled';
+  if (waiting !== undefined) return 'not ready';
+  if (quorum !== undefined && quorum.live < quorum.needed) return 'no quorum';
+  return members?.down ? 'degraded' : status;
 }
 
 /** `status`: prints the status of the node and its cluster. */
 export async function runStatus(io: CliIo, flags: ClientFlags): Promise<number> {
-  const status = await clientOf(io, flags).status();
-  const rows = (io.stdout.isTty ? readableRows : fieldRows)(judged(status));
+  const status = await clientOf(io, flags).status({ verbose: true });
+  const rows = (io.stdout.isTty ? readableRows : fieldRows)({ ...status, status: stateOf(status) });
   return print(io, flags, status, undefined, rows);
 }
 

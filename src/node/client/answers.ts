@@ -56,9 +56,22 @@ export interface RootListStatus {
   readonly [extra: string]: unknown;
 }
 
+/** How well the cluster works. Later releases may add states. */
+export interface ClusterAssessment {
+  /** `healthy`, `degraded`, `no quorum`, `stalled`, `not ready` or `removed`. */
+  readonly state: string;
+  /** What is wrong and what still works. Human-readable. */
+  readonly detail: string;
+  /** What to do about dead nodes. Human-readable. */
+  readonly advice?: string | undefined;
+}
+
 /** Response of `GET /v1/status`. Nodes may add fields. */
 export interface NodeStatus {
+  /** Describes only this node: it is `healthy` until it is removed, even if other nodes are down. */
   readonly status: string;
+  /** Sent only on request. Earlier releases never send this field. */
+  readonly assessment?: ClusterAssessment | undefined;
   readonly node_id: string;
   readonly network: string;
   readonly enclave: string;
@@ -111,6 +124,8 @@ export interface Next {
   readonly detail: string;
   /** Omitted until the node is in a cluster. Earlier releases never send this field. */
   readonly cluster_id?: string | undefined;
+  /** What would be lost if the queried node stopped now. Omitted if nothing would, and by earlier releases. */
+  readonly stop_warning?: string | undefined;
 }
 
 /** Response of `POST /v1/cluster/merge`: `merged` or `same_cluster`, and the identity of the resulting cluster. */
@@ -303,6 +318,14 @@ export const eventParent: z.ZodType<EventParent> = z.looseObject({ ...texts('id'
 
 export const nodeStatus: z.ZodType<NodeStatus> = z.looseObject({
   ...texts('status', 'node_id', 'network', 'enclave'),
+  assessment: z
+    .looseObject({
+      state: z.string().describe('`healthy`, `degraded`, `no quorum`, `stalled`, `not ready` or `removed`.'),
+      detail: z.string(),
+      advice: z.string().optional(),
+    })
+    .optional()
+    .describe('How well the cluster works. Sent only with `verbose`.'),
   uptime: z.string().optional(),
   memory: z.record(z.string(), z.unknown()).optional(),
   members: z.looseObject({ up: whole, down: whole }).optional().describe('Number of other nodes that this node knows.'),
@@ -333,6 +356,7 @@ export const next: z.ZodType<Next> = z.looseObject({
   ok: z.boolean(),
   detail: z.string(),
   cluster_id: z.string().optional(),
+  stop_warning: z.string().optional().describe('What would be lost if this node stopped now.'),
 });
 export const merged: z.ZodType<Merged> = z.looseObject(texts('status', 'cluster_id'));
 export const begun: z.ZodType<Begun> = z.looseObject(texts('status'));

@@ -122,9 +122,9 @@ export class ApiClient {
     );
   }
 
-  /** Fetches the node's status from `GET /v1/status`. */
-  status(): Promise<NodeStatus> {
-    return this.#json('/v1/status', ({ nodeStatus }) => nodeStatus);
+  /** Fetches the node's status from `GET /v1/status`. `verbose` adds the assessment, which can take a second. */
+  status({ verbose = false }: { readonly verbose?: boolean } = {}): Promise<NodeStatus> {
+    return this.#json(verbose ? '/v1/status?verbose' : '/v1/status', ({ nodeStatus }) => nodeStatus);
   }
 
   /** Fetches the node's peers from `GET /v1/topology`. */

@@ -189,7 +189,7 @@ function refusalOf(
       const risk = 'The other nodes may still be running behind a partition';
       return [
         409,
-        `Removing the node would leave enclave ${quoted(enclave)} with ${left}. ${risk}. Use force=true to remove it anyway`,
+        `Removing ${quoted(id)} would leave enclave ${quoted(enclave)} with ${left}. ${risk}. Use force=true to remove it anyway`,
       ];
     }
     case 'self':

@@ -1,15 +1,18 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Gossip } from '../../gossip/gossip.js';
+import { isLive } from '../../gossip/membership/member.js';
 import type { Clock } from '../../gossip/ports/ports.js';
 import { quorumSize } from '../../gossip/replication/quorum.js';
 import type { Self } from '../../gossip/self.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
+import type { AskNode } from '../../operations/removal.js';
 import type { ReattachmentStatus, TransientStatus } from '../../tree/transient/transient.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Core } from '../core.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../wire/paths.js';
+import { viewOf } from './cluster-view.js';
 import type { Overview } from './overview-json.js';
 import { readinessOf, waitingOf } from './readiness.js';
 import {
@@ -22,6 +25,7 @@ import {
   TO_WEBSOCKET,
 } from './replies.js';
 import type { Target } from './request-target.js';
+import { Survey } from './survey.js';
 
 export const LIVE_PATH = '/livez';
 export const READY_PATH = '/readyz';
@@ -42,7 +46,11 @@ export interface ControlRoutes {
 
 /** Builds the health, status, topology, metrics and OpenAPI routes. Unknown paths also end up here and get a 404. */
 export function controlRoutes(
-  { clock, metrics }: { readonly clock: Clock; readonly metrics: PrometheusMetrics },
+  {
+    clock,
+    metrics,
+    askNode,
+  }: { readonly clock: Clock; readonly metrics: PrometheusMetrics; readonly askNode: AskNode },
   { network, replication }: Pick<NodeConfig, 'network' | 'replication'>,
   { id: nodeId, enclave }: Self,
   core: Core,
@@ -79,6 +87,16 @@ export function controlRoutes(
       ...list,
     };
   };
+  const survey = new Survey(clock, askNode);
+  // The assessment waits for the other nodes, so it is only made on request. Health checks need a prompt answer.
+  const assessedStatus = async (): Promise<object> => {
+    survey.ask(gossip.members.live());
+    await survey.answered();
+    const { members, assessment } = viewOf(core, { ...waitingOf(core), ...stalledOf(core) }, survey);
+    // Like the assessment, count the dead nodes that only other nodes know about.
+    const counts = { up: members.filter(isLive).length, down: members.filter(({ state }) => state === 'dead').length };
+    return { ...status(), ...(tree.role === 'substrate' && { members: counts }), assessment };
+  };
   const topologyOf = ({ query }: Target): object => {
     const known =
       tree.role === 'substrate'
@@ -104,7 +122,13 @@ export function controlRoutes(
       },
     ],
     [HEALTH_PATH, json(health)],
-    [STATUS_PATH, json(status)],
+    [
+      STATUS_PATH,
+      async (req, res, target) => {
+        const body = isVerbose(target.query) ? await assessedStatus() : status();
+        return json(() => body)(req, res, target);
+      },
+    ],
     [TOPOLOGY_PATH, json(topologyOf)],
     [
       METRICS_PATH,

@@ -32,6 +32,13 @@ export interface OverviewEnclave {
   readonly quorum: number;
 }
 
+/** How well the cluster works. `GET /v1/status?verbose` returns the same. */
+export interface OverviewAssessment {
+  readonly state: 'healthy' | 'degraded' | 'no quorum' | 'stalled' | 'not ready' | 'removed';
+  readonly detail: string;
+  readonly advice?: string;
+}
+
 export interface Overview {
   readonly node_id: string;
   readonly version: string;
@@ -67,6 +74,7 @@ export interface Overview {
   readonly alone: string | null;
   /** Reasons why the node is not ready. Empty if it is ready. */
   readonly unready: readonly string[];
+  readonly assessment: OverviewAssessment;
   /** All enclaves, starting with the responding node's own. Empty on a transient, which doesn't track quorums. */
   readonly enclaves: readonly OverviewEnclave[];
   /** All known nodes, starting with the responding node. */

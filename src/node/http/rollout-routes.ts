@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { parseHostPort } from '../../gossip/address.js';
+import { stopWarning } from '../../operations/assessment.js';
 import { type MergeAnswer, mergeWith } from '../../operations/merge.js';
 import { type NextAnswer, nextNode } from '../../operations/rollout.js';
 import type { Core } from '../core.js';
@@ -31,9 +32,12 @@ export class RolloutRoutes {
   async next(req: IncomingMessage, res: ServerResponse): Promise<void> {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
     const { self, gossip, operations } = this.#core;
-    const ofNodes = nextNode(await operations.nodes(), operations.tasks());
+    const nodes = await operations.nodes();
+    const ofNodes = nextNode(nodes, operations.tasks(), gossip.replication);
     const answer = gossip.serving.isDraining ? STOPPING : ofNodes.ok && gossip.repair.isMerging ? MERGING : ofNodes;
-    replyJson(req, res, 200, { ...answer, cluster_id: self.identity.id || undefined });
+    // A transient's copies don't count towards a quorum, so stopping it can't break one.
+    const warning = nodes[0]?.answer?.role === 'transient' ? undefined : stopWarning(nodes, gossip.replication);
+    replyJson(req, res, 200, { ...answer, cluster_id: self.identity.id || undefined, stop_warning: warning });
   }
 
   begin(req: IncomingMessage, res: ServerResponse): void {

@@ -175,8 +175,10 @@ function nodeOf(seat: Seat | undefined): SimNode {
   return seat.node;
 }
 
-async function nextAt({ core: { operations } }: SimNode): Promise<{ readonly ok: boolean; readonly detail: string }> {
-  return nextNode(await operations.nodes(), operations.tasks());
+async function nextAt({
+  core: { operations, gossip },
+}: SimNode): Promise<{ readonly ok: boolean; readonly detail: string }> {
+  return nextNode(await operations.nodes(), operations.tasks(), gossip.replication);
 }
 
 async function play(world: World, oracle: Oracle): Promise<void> {

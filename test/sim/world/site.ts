@@ -87,8 +87,8 @@ export class Site {
   }
 
   async next(node: SimNode): Promise<NextAnswer> {
-    const { operations } = node.core;
-    return nextNode(await this.result(operations.nodes()), operations.tasks());
+    const { operations, gossip } = node.core;
+    return nextNode(await this.result(operations.nodes()), operations.tasks(), gossip.replication);
   }
 
   /**

@@ -1,6 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { RETURN_MS } from '../../../src/gossip/belonging/belonging.js';
-import { nextNode } from '../../../src/operations/rollout.js';
+import * as rollout from '../../../src/operations/rollout.js';
+
+const nextNode = (nodes, tasks) => rollout.nextNode(nodes, tasks, 3);
 
 const IDS = ['a', 'b', 'c'];
 
@@ -23,11 +25,19 @@ test('yes if all nodes are up, ready and know each other', () => {
 });
 
 test.each([
-  ['is dead', { state: 'dead' }, 'c is dead; restart it or remove it with "repram-node nodes rm"'],
+  [
+    'is dead',
+    { state: 'dead' },
+    'degraded: c is down; writes still work; restart the dead node, or remove it with "repram-node nodes rm --dead"',
+  ],
   ['does not answer', { answer: undefined }, 'c is not answering'],
-  ['is suspected', { state: 'suspect' }, 'c is not answering'],
-  ['is not ready', answering({ waiting: 'draining' }), 'c is not ready: draining'],
-  ['has stalled transfers', answering({ stalled: 'check the MTU' }), 'c cannot replicate: check the MTU'],
+  ['is suspected', { state: 'suspect' }, 'degraded: c is not answering; writes still work'],
+  ['is not ready', answering({ waiting: 'draining' }), 'degraded: c is not ready (draining); writes still work'],
+  [
+    'has stalled transfers',
+    answering({ stalled: 'check the MTU' }),
+    'degraded: c is unable to replicate (check the MTU); writes still work',
+  ],
   ['does not know all others', answering({ peers: ['a'] }), 'c does not know b yet'],
   ['has just stopped', { state: 'left', silentMs: 1000 }, 'c at c.test:8080 has just stopped and is not back yet'],
 ])('no if a node %s', (_, parts, detail) => {
@@ -36,7 +46,7 @@ test.each([
 
 test('an attached node with stalled transfers gives that as the reason', () => {
   const attached = node('a', answering({ role: 'transient', stalled: 'check the MTU' }));
-  expect(nextNode([attached], [])).toEqual({ ok: false, detail: 'a cannot replicate: check the MTU' });
+  expect(nextNode([attached], [])).toEqual({ ok: false, detail: 'stalled: a cannot replicate: check the MTU' });
 });
 
 test("no if a node's storage cap is below what another node in its enclave stores", () => {
@@ -89,7 +99,7 @@ test('no on an attached node, which cannot see the cluster', () => {
 test('no on a removed node, with advice on what to do', () => {
   const removed = node('a', { state: 'removed', answer: { ...node('a').answer, waiting: 'removed by b; restart it' } });
   const answer = nextNode([removed, node('b'), node('c')], [{ id: 'remove-a', kind: 'remove', state: 'running' }]);
-  expect(answer).toEqual({ ok: false, detail: 'a is not ready: removed by b; restart it' });
+  expect(answer).toEqual({ ok: false, detail: 'removed: a serves no clients: removed by b; restart it' });
 });
 
 test('names a node that is alone in its enclave', () => {

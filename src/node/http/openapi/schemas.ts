@@ -66,6 +66,13 @@ const overview: z.ZodType<Overview> = z.object({
   writes: z.object({ quorum: whole, pending: whole, refused: whole, received: whole, waiting: whole }),
   alone: z.string().nullable().describe('Why the node has no peers to replicate to.'),
   unready: z.array(z.string()).describe('Reasons why the node is not ready.'),
+  assessment: z
+    .object({
+      state: z.enum(['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed']),
+      detail: z.string(),
+      advice: z.string().exactOptional(),
+    })
+    .describe('How well the cluster works.'),
   enclaves: z.array(z.object({ name: z.string(), replicas: whole, live: whole, quorum: whole })),
   nodes: z.array(overviewNode),
 });

@@ -79,6 +79,7 @@ export const STATE_PATHS: Paths = {
     get: {
       operationId: 'getStatus',
       summary: 'Get the node’s status',
+      parameters: [verbose('Ask the other nodes and include the `assessment` of the cluster. Takes up to a second.')],
       responses: {
         200: json('The node’s status, including storage usage and whether writes can reach a quorum.', 'Status'),
       },

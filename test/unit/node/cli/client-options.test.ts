@@ -13,7 +13,7 @@ describe('every client command', () => {
     [{}, ['--url', 'h:2', '--timeout=10s'], 'http://h:2', '/v1/status'],
   ] as const)('with environment %j and flags %j requests %s%s', async (env, flags, origin, path) => {
     const { calls } = await run({ env, answer: () => answer(500) }, 'status', ...flags);
-    expect(calls).toMatchObject([{ origin, path, method: 'GET', timeoutMs: 10_000 }]);
+    expect(calls).toMatchObject([{ origin, path: `${path}?verbose`, method: 'GET', timeoutMs: 10_000 }]);
   });
 
   test.each([

@@ -38,6 +38,20 @@ describe('status', () => {
     expect(JSON.parse((await run({ answer: () => jsonAnswer(waiting) }, 'status', '--json')).stdout)).toEqual(waiting);
   });
 
+  test("shows the node's assessment of the cluster, and still exits with 0", async () => {
+    const assessment = { state: 'degraded', detail: 'b is down; writes still work', advice: 'restart it' };
+    const assessed = { answer: () => jsonAnswer({ ...status, assessment }) };
+    const { code, stdout, calls } = await run({ ...assessed, tty: true }, 'status');
+    expect([code, calls[0]?.path]).toEqual([0, '/v1/status?verbose']);
+    expect(stdout).toMatch(/^status +degraded: b is down; writes still work\nadvice +restart it\n/);
+    expect((await run(assessed, 'status')).stdout).toMatch(/^status\tdegraded\n/);
+  });
+
+  test('shows an earlier release with a dead member as "degraded"', async () => {
+    const earlier = { ...status, members: { up: 1, down: 1 }, quorum: { needed: 2, live: 2 } };
+    expect((await run({ answer: () => jsonAnswer(earlier) }, 'status')).stdout).toMatch(/^status\tdegraded\n/);
+  });
+
   test('shows cluster health and human-readable sizes on a terminal', async () => {
     const members = { up: 0, down: 2 };
     const storage = { keys: 3, bytes: 2048, max_bytes: null };

@@ -1,0 +1,37 @@
+import type { Member } from '../../gossip/membership/member.js';
+import { type Assessment, assess, type NodeFacts, standingOf } from '../../operations/assessment.js';
+import { lostMembers, ownFacts } from '../../operations/operations.js';
+import type { Core } from '../core.js';
+import type { Survey } from './survey.js';
+
+/** The cluster as this node sees it, completed by what the other nodes last reported. */
+export interface ClusterView {
+  /** The other nodes, sorted by id. Includes dead nodes that only other nodes know about. Empty on a transient. */
+  readonly members: readonly Member[];
+  /** This node, followed by `members`. */
+  readonly facts: readonly NodeFacts[];
+  readonly assessment: Assessment;
+}
+
+/** @param answer this node's own problems */
+export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Survey, 'answerOf'>): ClusterView {
+  const { self, gossip, tree } = core;
+  const own = { ...ownFacts(self, gossip), answer };
+  if (tree.role === 'transient') {
+    const { parent, isParentCutOff } = tree.transient.status;
+    const attachment = { parent: parent?.id, isCutOff: isParentCutOff };
+    return { members: [], facts: [own], assessment: assess([own], gossip.replication, attachment) };
+  }
+  const answers = gossip.members.live().map(({ id }) => survey.answerOf(id));
+  const members = [...gossip.members.all(), ...lostMembers(gossip, self.id, answers)].sort(byId);
+  const others = members.map((member): NodeFacts => {
+    const { id, enclave, state } = member;
+    return { id, isSelf: false, enclave, state, ...standingOf(member), answer: survey.answerOf(id) };
+  });
+  const facts = [own, ...others];
+  return { members, facts, assessment: assess(facts, gossip.replication) };
+}
+
+export function byId(a: { readonly id: string }, b: { readonly id: string }): number {
+  return a.id < b.id ? -1 : 1;
+}

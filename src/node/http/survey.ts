@@ -1,0 +1,85 @@
+import type { HostPort } from '../../gossip/address.js';
+import type { Clock } from '../../gossip/ports/ports.js';
+import { within } from '../../gossip/timers.js';
+import type { NodeAnswer } from '../../operations/operations.js';
+import type { AskNode } from '../../operations/removal.js';
+
+/** Minimum time between the starts of two polling rounds, in milliseconds. */
+const ROUND_MS = 2000;
+/** A polling round lasts at least this many milliseconds per node, which limits polling to 20 requests per second. */
+const ROUND_PER_NODE_MS = 50;
+/** A node's last response is kept for two polling rounds plus this many milliseconds. */
+const KEPT_MS = 20_000;
+const ANSWER_MS = 1000;
+const AT_A_TIME = 16;
+
+interface Asked {
+  readonly id: string;
+  readonly address: HostPort;
+}
+
+/**
+ * Polls other nodes for their status. It only polls on request, and the rate doesn't depend on the number of requests.
+ */
+export class Survey {
+  readonly #clock: Clock;
+  readonly #askNode: AskNode;
+  /** The latest response from each node, keyed by node id. It only contains nodes that were polled recently. */
+  readonly #answers = new Map<string, { readonly answer: NodeAnswer; readonly atMs: number }>();
+  /** Ids of the nodes that didn't respond to the last poll. */
+  readonly #silent = new Set<string>();
+  #round: Promise<void> | undefined;
+  #nextMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Clock, askNode: AskNode) {
+    this.#clock = clock;
+    this.#askNode = askNode;
+  }
+
+  /**
+   * Returns a node's last response. The response is kept for a while after the node is gone, because it may list the
+   * node's children.
+   */
+  answerOf(id: string): NodeAnswer | undefined {
+    return this.#answers.get(id)?.answer;
+  }
+
+  isSilent(id: string): boolean {
+    return this.#silent.has(id);
+  }
+
+  /** Starts polling `nodes` in the background, unless the last poll is still running or was too recent. */
+  ask(nodes: readonly Asked[]): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (this.#round !== undefined || nowMs < this.#nextMs) return;
+    const roundMs = Math.max(ROUND_MS, nodes.length * ROUND_PER_NODE_MS);
+    this.#nextMs = nowMs + roundMs;
+    for (const [id, { atMs }] of this.#answers) if (nowMs - atMs > 2 * roundMs + KEPT_MS) this.#answers.delete(id);
+    const ids = new Set(nodes.map(({ id }) => id));
+    for (const id of this.#silent) if (!ids.has(id)) this.#silent.delete(id);
+    this.#round = this.#askAll(nodes).finally(() => {
+      this.#round = undefined;
+    });
+  }
+
+  /** Waits for the current poll, but no longer than one node may take to answer. */
+  async answered(): Promise<void> {
+    if (this.#round !== undefined) await within(this.#clock, this.#round, ANSWER_MS);
+  }
+
+  async #askAll(nodes: readonly Asked[]): Promise<void> {
+    const left = [...nodes];
+    const askOneByOne = async (): Promise<void> => {
+      for (let node = left.pop(); node !== undefined; node = left.pop()) {
+        const answer = await this.#askNode(node.address, ANSWER_MS);
+        if (answer === undefined) {
+          this.#silent.add(node.id);
+          continue;
+        }
+        this.#silent.delete(node.id);
+        this.#answers.set(node.id, { answer, atMs: this.#clock.monotonicMs() });
+      }
+    };
+    await Promise.all(Array.from({ length: AT_A_TIME }, askOneByOne));
+  }
+}

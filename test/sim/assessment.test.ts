@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest';
+import { viewOf } from '../../src/node/http/cluster-view.js';
+import { nextNode } from '../../src/operations/rollout.js';
+import type { SimNode } from './world/node.js';
+import { startMany, World } from './world/world.js';
+
+const SETTLED_MS = 15_000;
+
+test('after two machines are replaced, old and new nodes agree on the state until the dead ones are removed', async () => {
+  const world = new World(3);
+  const [a, b, c] = (await startMany(world, 3)) as [SimNode, SimNode, SimNode];
+  const result = <T>(pending: Promise<T>) => world.run(SETTLED_MS).then(() => pending);
+  const replace = async (node: SimNode) => {
+    world.kill(node);
+    await world.run(SETTLED_MS);
+    return result(Promise.resolve(world.startNode({ seeds: [a.address] })));
+  };
+  /** Returns what `status` and the page show, and what `next` says. */
+  const said = async ({ core }: SimNode) => {
+    const nodes = await result(core.operations.nodes());
+    const answerOf = (id: string) => nodes.find((node) => node.id === id)?.answer;
+    const { state, detail } = viewOf(core, {}, { answerOf }).assessment;
+    return [`${state}: ${detail}`, nextNode(nodes, [], core.gossip.replication).detail];
+  };
+  await replace(b);
+  const newest = await replace(c);
+
+  const degraded = 'degraded: n2 and n3 are down; plain writes still work, but quorum reads fail';
+  for (const node of [a, newest]) {
+    expect(await said(node)).toEqual([degraded, expect.stringContaining(degraded)]);
+    expect(await result(node.core.gossip.reader.read('k'))).toMatchObject({
+      why: expect.stringContaining('4 replicas must answer, but only 3 can'),
+    });
+  }
+
+  for (const { id } of [b, c]) await result(newest.core.operations.remove(id, { force: false }));
+  for (const node of [a, newest]) {
+    expect(await said(node)).toEqual(['healthy: all 3 nodes are up', 'all 3 nodes are ready']);
+    expect(await result(node.core.gossip.reader.read('k'))).toMatchObject({ kind: 'absent' });
+  }
+});

@@ -1,0 +1,49 @@
+import { expect, test } from 'vitest';
+import type { MemberState } from '../../../src/gossip/membership/member.js';
+import { assess, type NodeFacts, stopWarning } from '../../../src/operations/assessment.js';
+
+type Other = MemberState | Partial<NodeFacts>;
+
+/** Builds the assessing node `n1`, and the others as `n2`, `n3` and so on. */
+function cluster(...others: readonly Other[]): readonly NodeFacts[] {
+  return (['alive', ...others] satisfies Other[]).map((other, at) => ({
+    ...{ id: `n${at + 1}`, isSelf: at === 0, enclave: 'default', state: 'alive' },
+    ...(typeof other === 'string' ? { state: other } : other),
+  }));
+}
+
+test.each<[readonly Other[], string]>([
+  [[], 'healthy: the only node is up'],
+  [['alive', 'alive'], 'healthy: all 3 nodes are up'],
+  [['alive', 'left', 'removed'], 'healthy: both nodes are up'],
+  [['dead', 'alive'], 'degraded: n2 is down; writes still work'],
+  [['dead', 'suspect'], 'no quorum: n2 is down; n3 is not answering; writes return 202'],
+  [['dead', { standing: 'learner' }], 'no quorum: n2 is down; writes return 202'],
+  [[{ state: 'dead', standing: 'unverified' }], 'degraded: n2 is down; writes still work'],
+  [['alive', { answer: { waiting: 'copying' } }], 'degraded: n3 is not ready (copying); writes still work'],
+  [['alive', 'alive', 'dead', 'dead'], 'degraded: n4 and n5 are down; plain writes still work, but quorum reads fail'],
+  [['alive', { state: 'dead', enclave: 'lab' }], 'degraded: n3 is down; writes still work outside enclave lab'],
+  [['dead', 'dead', 'dead', 'dead', 'dead'], 'no quorum: n2, n3, n4 and 2 more are down; writes return 202'],
+])('assesses a node whose peers are %j as "%s"', (others, text) => {
+  const { state, detail } = assess(cluster(...others), 3);
+  expect(`${state}: ${detail}`).toBe(text);
+});
+
+test("puts the node's own problem before those of the others", () => {
+  const [self, ...others] = cluster('dead', 'dead') as [NodeFacts, ...NodeFacts[]];
+  const stateWith = (parts: Partial<NodeFacts>) => assess([{ ...self, ...parts }, ...others], 3).state;
+  expect(stateWith({ answer: { waiting: 'copying' } })).toBe('not ready');
+  expect(stateWith({ answer: { waiting: 'copying', stalled: 'check the MTU' } })).toBe('stalled');
+  expect(stateWith({ state: 'removed', answer: { waiting: 'removed by n2' } })).toBe('removed');
+});
+
+test.each<[readonly Other[], string | undefined]>([
+  [['alive', 'alive'], undefined],
+  [['alive'], undefined],
+  [['alive', 'dead'], 'n3 is down; no quorum will be left, so writes will return 202'],
+  [['dead', 'dead'], 'n2 and n3 are down; no other node in its enclave is up, so its values may be lost'],
+  [['alive', 'alive', 'dead', 'dead'], 'n4 and n5 are down; too few nodes will be left for quorum reads'],
+  [['left', { enclave: 'lab' }], 'it is the only node in its enclave, so its values will be lost'],
+])('warns before stopping a node whose peers are %j: %s', (others, warning) => {
+  expect(stopWarning(cluster(...others), 3)).toBe(warning);
+});
