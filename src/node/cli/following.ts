@@ -49,15 +49,20 @@ export interface Followed {
   readonly interrupted?: number;
 }
 
+export interface FollowOptions {
+  readonly tries?: number;
+  /** From `endOnSignal`. A command that follows many tasks shares one, because signal handlers are never removed. */
+  readonly signal?: AbortSignal;
+}
+
 /** Polls a task until it finishes, a signal arrives, or no node responds. */
 export async function follow(
   io: CliIo,
   clients: Clients,
   first: ClusterTask,
   view: TaskView,
-  tries: number = TRIES,
+  { tries = TRIES, signal = endOnSignal(io).signal }: FollowOptions = {},
 ): Promise<Followed> {
-  const { signal } = endOnSignal(io);
   const ask = askAgain(io, clients, view, tries);
   const present = async (client: ApiClient): Promise<ClusterTask> => {
     const known = await client.task(first.id);
@@ -96,7 +101,7 @@ export async function followDrain(
   view: TaskView,
   ended?: Promise<ClusterTask>,
 ): Promise<Followed> {
-  const followed = await follow(io, [drained], first, view, 1);
+  const followed = await follow(io, [drained], first, view, { tries: 1 });
   if (followed.lost === undefined) return followed;
   const isStopped = GONE.has(platformCode(followed.lost.cause));
   const task = isStopped ? await ended?.catch(() => undefined) : undefined;

@@ -1,10 +1,11 @@
+import { RepramError } from '../../gossip/error.js';
 import type { ClusterNode } from '../client/answers.js';
-import { quoted } from '../text.js';
-import { askAny, type ClientFlags, MAX_TIMEOUT_MS, print } from './client-options.js';
+import { counted, quoted } from '../text.js';
+import { askAny, type ClientFlags, type Clients, MAX_TIMEOUT_MS, print } from './client-options.js';
 import { EXIT } from './errors.js';
-import { type ChangeFlags, follow, followDrain, report } from './following.js';
-import type { CliIo } from './io.js';
-import { found, isConfirmed, operatorClients, tell } from './operator-options.js';
+import { type ChangeFlags, type FollowOptions, follow, followDrain, report } from './following.js';
+import { type CliIo, endOnSignal, say } from './io.js';
+import { FORCE_HINT, found, isConfirmed, operatorClients, tell, unlessRefused } from './operator-options.js';
 import { addressOf } from './status.js';
 
 const UNITS = [
@@ -63,20 +64,83 @@ export async function runNodesShow(io: CliIo, id: string, flags: ClientFlags): P
 
 export interface RemoveFlags extends ChangeFlags {
   readonly force?: true;
+  readonly dead?: true;
 }
 
-/** `nodes rm`: removes a node from the cluster and waits for the task to finish. */
-export async function runNodesRm(io: CliIo, id: string, flags: RemoveFlags): Promise<number> {
+/** `nodes rm`: removes a node, or all dead nodes, from the cluster and waits for the tasks to finish. */
+export async function runNodesRm(io: CliIo, id: string | undefined, flags: RemoveFlags): Promise<number> {
+  if ((id === undefined) === (flags.dead === undefined)) {
+    throw new RepramError('BAD_USAGE', 'specify either a node ID or --dead');
+  }
   const clients = operatorClients(io, flags);
+  if (id === undefined) return removeDead(io, clients, flags);
   const [client] = clients;
   const question = async (): Promise<string> => {
     const node = await client.node(id);
     return `Remove ${quoted(id)}${node === undefined ? '' : ` (${addressOf(node)}, ${node.state})`} from the cluster?`;
   };
   if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
-  const task = await client.removeNode(id, { force: flags.force });
-  if (task !== 'already-removed') return report(io, task, flags, (view) => follow(io, clients, task, view));
+  return remove(io, clients, id, flags);
+}
+
+async function remove(
+  io: CliIo,
+  clients: Clients,
+  id: string,
+  flags: RemoveFlags,
+  options?: FollowOptions,
+): Promise<number> {
+  const task = await clients[0].removeNode(id, { force: flags.force });
+  if (task !== 'already-removed') return report(io, task, flags, (view) => follow(io, clients, task, view, options));
   return tell(io, flags, { status: 'already_removed' }, `${quoted(id)} was already removed`);
+}
+
+/**
+ * Removes the dead nodes one by one, so that each removal passes the same checks as `nodes rm ID`. A rejection doesn't
+ * stop the others, which may be in another enclave. Returns the highest exit code.
+ */
+async function removeDead(io: CliIo, clients: Clients, flags: RemoveFlags): Promise<number> {
+  const [client] = clients;
+  const nodes = await client.nodes();
+  if (nodes.some(({ self, role }) => self && role === 'transient')) {
+    throw new RepramError(
+      'REQUEST_FAILED',
+      `${client.url} is an attached node and knows only itself; ask another node`,
+    );
+  }
+  const dead = nodes.filter(({ state }) => state === 'dead').sort(inOrder);
+  const silent = nodes.filter((node) => stateText(node) === 'silent');
+  for (const { id } of silent)
+    await say(io, `${quoted(id)} is silent but not dead yet, so it stays; try again shortly`);
+  let code: number = silent.length === 0 ? EXIT.ok : EXIT.failure;
+  if (dead.length === 0) {
+    await tell(io, flags, { status: 'none_dead' }, 'no node is dead');
+    return code;
+  }
+  const names = dead.map((node) => `${quoted(node.id)} (${addressOf(node)})`).join(', ');
+  const question = async (): Promise<string> =>
+    `Remove ${counted(dead.length, 'dead node')} from the cluster: ${names}?`;
+  if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
+  const { signal } = endOnSignal(io);
+  for (const { id } of dead) {
+    if (signal.aborted) return Number(signal.reason);
+    code = Math.max(code, await unlessRefused(io, () => removeIfDead(io, clients, id, flags, signal), FORCE_HINT));
+  }
+  return code;
+}
+
+/** Checks again, because the node may have returned since it was listed, and `--force` would remove it anyway. */
+async function removeIfDead(
+  io: CliIo,
+  clients: Clients,
+  id: string,
+  flags: RemoveFlags,
+  signal: AbortSignal,
+): Promise<number> {
+  const state = (await clients[0].node(id))?.state;
+  if (state === 'dead') return remove(io, clients, id, flags, { signal });
+  await say(io, `skipped ${quoted(id)}, which is ${state === undefined ? 'no longer known' : `now ${state}`}`);
+  return EXIT.ok;
 }
 
 /** `drain`: stops a node gracefully and waits for the task to finish. */
@@ -84,8 +148,10 @@ export async function runDrain(io: CliIo, flags: ChangeFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   const [client] = clients;
   const question = async (): Promise<string> => {
-    const { node_id } = await client.status();
-    return `Drain and stop ${quoted(node_id)} at ${client.url}?`;
+    // Use only admin routes, because the operator may have no client token.
+    const [[own], { stop_warning: warning }] = await Promise.all([client.nodes(), client.next()]);
+    const name = `${own === undefined ? 'the node' : quoted(own.id)} at ${client.url}`;
+    return warning === undefined ? `Drain and stop ${name}?` : `Warning: ${warning}. Drain and stop ${name} anyway?`;
   };
   if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
   // Send two requests: one returns as soon as the drain starts, the other waits for the result. Asking for the result

@@ -4,7 +4,7 @@ import type { ChangeFlags } from './following.js';
 import type { CliIo } from './io.js';
 import type { NextFlags, TokenFlags } from './joining.js';
 import type { RemoveFlags } from './nodes.js';
-import { addOperatorOptions, unlessRefused } from './operator-options.js';
+import { addOperatorOptions, FORCE_HINT, unlessRefused } from './operator-options.js';
 import type { MoveFlags } from './tasks.js';
 
 /** Runs a lazily loaded command. `ifConflict` is a hint appended to the error if the node responds with 409. */
@@ -27,10 +27,11 @@ function addNodes(program: Command, io: CliIo, run: Run): void {
     run(async () => (await load()).runNodesShow(io, id, flags)),
   );
 
-  const rm = nodes.command('rm').description('Remove a dead node from the cluster').argument('<id>', 'Node ID');
+  const rm = nodes.command('rm').description('Remove a dead node from the cluster').argument('[id]', 'Node ID');
+  rm.option('--dead', 'Remove all dead nodes');
   rm.option('-f, --force', 'Remove even if the node may be alive or quorum would be lost');
-  addChangeOptions(rm).action((id: string, flags: RemoveFlags) =>
-    run(async () => (await load()).runNodesRm(io, id, flags), ' (on the command line: --force)'),
+  addChangeOptions(rm).action((id: string | undefined, flags: RemoveFlags) =>
+    run(async () => (await load()).runNodesRm(io, id, flags), FORCE_HINT),
   );
 }
 

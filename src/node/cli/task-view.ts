@@ -1,6 +1,7 @@
 import type { ClusterTask, ClusterTaskStep } from '../client/answers.js';
 import { printable } from '../text.js';
 import type { Output } from './io.js';
+import { titleOf } from './step-titles.js';
 
 interface Line {
   /** Identifies the line, so that it is printed only once. */
@@ -100,7 +101,7 @@ export function textLines(output: Output): TaskView {
   };
   const stepText = ({ kind, target }: ClusterTask, { name, state, detail }: ClusterTaskStep): string => {
     if (!output.isTty) return row(kind, target, name, state, detail);
-    return printable(`  ${MARKS[state] ?? state} ${name}${detail === '' ? '' : `: ${detail}`}`);
+    return printable(`  ${MARKS[state] ?? state} ${titleOf(kind, name)}${detail === '' ? '' : `: ${detail}`}`);
   };
   const linesOf = (task: ClusterTask): readonly Line[] => [
     { key: 'begin', text: taskText(task, 'running') },

@@ -1,4 +1,5 @@
 import { RepramError } from '../../gossip/error.js';
+import { MOVE } from '../../operations/migration/record.js';
 import type { ClusterTask } from '../client/answers.js';
 import type { ApiClient } from '../client/api-client.js';
 import { type ClusterMigration, migrationOf } from '../migration.js';
@@ -8,13 +9,17 @@ import { EXIT } from './errors.js';
 import { askAgain, type ChangeFlags, conclude, type Followed, follow, followDrain, report } from './following.js';
 import { type CliIo, endOnSignal } from './io.js';
 import { found, isConfirmed, operatorClients, tell } from './operator-options.js';
+import { progressOf, titleOf } from './step-titles.js';
 import { jsonLines, type TaskView, textLines } from './task-view.js';
 
 /** `tasks ls`: prints running and finished tasks. */
 export async function runTasksLs(io: CliIo, flags: ClientFlags): Promise<number> {
   const tasks = await askAny(operatorClients(io, flags), (client) => client.tasks());
-  const rows = tasks.map(({ id, kind, target, state, by, began_at }) => [id, kind, target, state, by, began_at]);
-  return print(io, flags, { tasks }, ['ID', 'KIND', 'TARGET', 'STATE', 'BY', 'BEGAN'], rows, 'no tasks found');
+  const rows = tasks.map((task) => {
+    const { id, kind, target, state, by, began_at } = task;
+    return [id, kind, target, state, by, began_at, progressOf(task)];
+  });
+  return print(io, flags, { tasks }, ['ID', 'KIND', 'TARGET', 'STATE', 'BY', 'BEGAN', 'STEPS'], rows, 'no tasks found');
 }
 
 /** Fetches a task from the first node that responds. */
@@ -24,14 +29,20 @@ function findTask(clients: Clients, id: string): Promise<ClusterTask> {
 
 /** `tasks show`: prints a task and its steps. */
 export async function runTasksShow(io: CliIo, id: string, flags: ClientFlags): Promise<number> {
-  return printWithSteps(io, flags, await findTask(operatorClients(io, flags), id));
+  const task = await findTask(operatorClients(io, flags), id);
+  return printWithSteps(io, flags, task.kind, task);
 }
 
-function printWithSteps(io: CliIo, flags: ClientFlags, shown: ClusterTask | ClusterMigration): Promise<number> {
+function printWithSteps(
+  io: CliIo,
+  flags: ClientFlags,
+  kind: string,
+  shown: ClusterTask | ClusterMigration,
+): Promise<number> {
   const { steps, ...facts } = shown;
   return print(io, flags, shown, undefined, [
     ...Object.entries(facts).map(([name, value]) => [name, String(value ?? '-')]),
-    ...steps.map(({ name, state, detail }) => [name, state, detail]),
+    ...steps.map(({ name, state, detail }) => [io.stdout.isTty ? titleOf(kind, name) : name, state, detail]),
   ]);
 }
 
@@ -88,7 +99,7 @@ export async function runMigrateStart(io: CliIo, source: string, target: string,
 /** `migrate status`: prints the progress of one migration or all migrations. */
 export async function runMigrateStatus(io: CliIo, id: string | undefined, flags: ClientFlags): Promise<number> {
   const clients = operatorClients(io, flags);
-  if (id !== undefined) return printWithSteps(io, flags, await askAny(clients, (client) => known(client, id)));
+  if (id !== undefined) return printWithSteps(io, flags, MOVE, await askAny(clients, (client) => known(client, id)));
   const migrations = await askAny(clients, (client) => client.migrations());
   const header = ['ID', 'SOURCE', 'TARGET', 'STATE', 'PHASE', 'PROGRESS'];
   return print(io, flags, { migrations }, header, migrations.map(rowOf), 'no migrations found');

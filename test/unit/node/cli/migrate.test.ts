@@ -73,8 +73,8 @@ test('start follows the migration until it finishes', async () => {
   const world = nodeWith([migration('move-1')], taken('move-1'));
   const ran = await run({ ...world, tty: true, typed: 'y\n' }, 'migrate', 'start', 'c', 'd');
   expect(ran).toMatchObject({ code: 0, stderr: 'Stop "c" and replace it with "d"? [y/N] ' });
-  expect(ran.stdout).toContain(`  … catch-up: ${COPYING}`);
-  expect(ran.stdout).toContain('  ✓ catch-up: equal with a\n');
+  expect(ran.stdout).toContain(`  … Copy the data: ${COPYING}`);
+  expect(ran.stdout).toContain('  ✓ Copy the data: equal with a\n');
   expect(JSON.parse(Buffer.from(ran.calls[0].body).toString())).toEqual({ source: 'c', target: 'd', dry_run: false });
   const json = await run(
     nodeWith([migration('move-1')], taken('move-1')),

@@ -110,8 +110,9 @@ describe('the admin token', () => {
     const ran = await run({ answer: () => answer(status, 'no') }, 'drain', '--yes');
     expect(ran).toMatchObject({ code: 4, stdout: '' });
     expect(ran.stderr).toContain(
-      `returned ${status}: no (set the token in REPRAM_ADMIN_TOKEN or REPRAM_ADMIN_TOKEN_FILE)`,
+      `returned ${status}: no (set the token in REPRAM_ADMIN_TOKEN or REPRAM_ADMIN_TOKEN_FILE`,
     );
+    expect(ran.stderr.includes('--url localhost')).toBe(status === 401);
   });
 });
 
@@ -146,7 +147,7 @@ describe('nodes rm', () => {
     const { stdout } = await run(world, 'nodes', 'rm', 'b', '--yes');
     expect(stdout.split('\n')).toEqual([
       'remove b (task t1)',
-      `  … tell: ${'x'.repeat(88)}…\r\u001b[K  ✓ tell: all of 3`,
+      `  … Notify the other nodes: ${'x'.repeat(70)}…\r\u001b[K  ✓ Notify the other nodes: all of 3`,
       '  … check: 1 of 2\r\u001b[K  ✓ check',
       '  – wipe: not needed',
       'remove b: done',
@@ -204,6 +205,64 @@ describe('nodes rm', () => {
   test.each([['nodes', 'rm', 'b'], ['drain']])('%s requires --yes if stdin is not a terminal', async (...args) => {
     const ran = await run({ stdin: 'yes\n', tty: true }, ...args);
     expect(ran).toMatchObject({ code: 2, calls: [], stderr: expect.stringContaining('use --yes') });
+  });
+});
+
+describe('nodes rm --dead', () => {
+  const own = { ...NODES[0], role: 'substrate' };
+  const other = (id: string, state = 'dead') => ({ ...NODES[0], id, state, self: false });
+  const cluster = (nodes: readonly { readonly id: string }[], query = '') => ({
+    'GET /v1/cluster/nodes': [jsonAnswer({ nodes: [own, ...nodes] })],
+    ...Object.fromEntries(
+      nodes.flatMap((node) => [
+        [`GET /v1/cluster/nodes/${node.id}`, [jsonAnswer(node)]],
+        [`DELETE /v1/cluster/nodes/${node.id}${query}`, [accepted({ ...task('done'), target: node.id })]],
+      ]),
+    ),
+  });
+  const removeDead = async (answers: Parameters<typeof script>[0], ...flags: readonly string[]) => {
+    const ran = await run({ answer: script(answers) }, 'nodes', 'rm', '--dead', '--yes', ...flags);
+    const deleted = ran.calls.filter(({ method }) => method === 'DELETE').map(({ path }) => path.split('/').at(-1));
+    return { ...ran, deleted };
+  };
+
+  test('removes only the dead nodes, without force', async () => {
+    const nodes = [other('b'), other('c', 'left'), other('d'), { ...other('e', 'alive'), role: 'substrate' }];
+    expect(await removeDead(cluster(nodes))).toMatchObject({ code: 0, stderr: '', deleted: ['b', 'd'] });
+  });
+
+  test('asks once, and names the nodes', async () => {
+    const world = { answer: script(cluster([other('b'), other('d')])), tty: true, typed: 'n\n' };
+    const ran = await run(world, 'nodes', 'rm', '--dead');
+    expect(ran.stderr).toContain('Remove 2 dead nodes from the cluster: "b" (10.0.0.1:8080), "d" (10.0.0.1:8080)?');
+    expect([ran.code, ran.calls.length]).toEqual([1, 1]);
+  });
+
+  test('reports a rejection, continues, and exits with 4', async () => {
+    const answers = { ...cluster([other('b'), other('d')]), 'DELETE /v1/cluster/nodes/b': [answer(409, 'partition')] };
+    const stderr = expect.stringContaining('partition (on the command line: --force)');
+    expect(await removeDead(answers)).toMatchObject({ code: 4, stderr, deleted: ['b', 'd'] });
+  });
+
+  test('spares a node that has returned meanwhile, even with --force', async () => {
+    const back = { 'GET /v1/cluster/nodes/b': [jsonAnswer(other('b', 'alive'))] };
+    const ran = await removeDead({ ...cluster([other('b'), other('d')], '?force=true'), ...back }, '--force');
+    expect(ran).toMatchObject({ code: 0, deleted: ['d?force=true'], stderr: expect.stringContaining('skipped "b"') });
+  });
+
+  test('succeeds if no node is dead, unless one is silent', async () => {
+    expect(await removeDead(cluster([]))).toMatchObject({ code: 0, stderr: 'repram-node: no node is dead\n' });
+    const stderr = expect.stringContaining('"b" is silent');
+    expect(await removeDead(cluster([other('b', 'suspect')]))).toMatchObject({ code: 1, stderr, deleted: [] });
+  });
+
+  test('fails on an attached node, which cannot know', async () => {
+    const answers = { 'GET /v1/cluster/nodes': [jsonAnswer({ nodes: [{ ...own, role: 'transient' }] })] };
+    expect(await removeDead(answers)).toMatchObject({ code: 5, stderr: expect.stringContaining('ask another node') });
+  });
+
+  test.each([[[]], [['b', '--dead']]])('needs either an id or --dead: %j', async (args) => {
+    expect(await run({}, 'nodes', 'rm', '--yes', ...args)).toMatchObject({ code: 2, calls: [] });
   });
 });
 
@@ -395,14 +454,16 @@ describe('drain', () => {
     expect(await run({ answer: script(answers) }, 'drain', '--yes')).toMatchObject({ code: 1 });
   });
 
-  test('names the node in the confirmation prompt', async () => {
-    const status = { status: 'healthy', node_id: 'a', network: 'private', enclave: 'e' };
-    const world = { answer: script({ 'GET /v1/status': [jsonAnswer(status)] }), tty: true, typed: 'n\n' };
-    const ran = await run(world, 'drain', '--url', 'h');
-    expect(ran).toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining('Drain and stop "a" at http://h:8080? [y/N]'),
-    });
+  test.each([
+    [undefined, 'Drain and stop "a" at http://h:8080? [y/N]'],
+    ['no quorum will be left', 'Warning: no quorum will be left. Drain and stop "a" at http://h:8080 anyway? [y/N]'],
+  ])('names the node and any harm in the confirmation prompt: %s', async (warning, prompt) => {
+    const answers = {
+      'GET /v1/cluster/nodes': [jsonAnswer({ nodes: NODES })],
+      'GET /v1/cluster/next': [jsonAnswer({ ok: false, detail: '', stop_warning: warning })],
+    };
+    const ran = await run({ answer: script(answers), tty: true, typed: 'n\n' }, 'drain', '--url', 'h');
+    expect(ran).toMatchObject({ code: 1, stderr: expect.stringContaining(prompt) });
   });
 });
 
@@ -416,7 +477,9 @@ describe('tasks', () => {
         'GET /v1/cluster/tasks/t1': [jsonAnswer(failed)],
       }),
     };
-    expect((await run(world, 'tasks', 'ls')).stdout).toBe('t1\tremove\tb\tfailed\ta\t2026-01-01T00:00:00.000Z\n');
+    expect((await run(world, 'tasks', 'ls')).stdout).toBe(
+      't1\tremove\tb\tfailed\ta\t2026-01-01T00:00:00.000Z\t0 done, failed: Notify the other nodes\n',
+    );
     expect((await run(world, 'tasks', 'show', 't1')).stdout).toMatch(
       /state\tfailed\n(?:.*\n)*tell\tfailed\tno node answered\n$/,
     );
