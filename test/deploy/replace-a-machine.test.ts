@@ -1,3 +1,4 @@
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { freePort } from '../../scripts/lib/node-process.js';
@@ -6,7 +7,9 @@ import { commandsIn, GuideFolder } from './support/guide.js';
 
 const SECRET = { REPRAM_CLUSTER_SECRET: 'of the guide' };
 
-const [SETUP = '', ...STEPS] = commandsIn('docs/replace-a-machine.md');
+const ADMIN_TOKEN = 'the-admin-token-of-the-guide';
+
+const [WITH_TOKEN = '', WITHOUT_TOKEN = '', ...STEPS] = commandsIn('docs/replace-a-machine.md');
 const FIRST_OF_MIGRATION = STEPS.findIndex((commands) => commands.includes('node-4'));
 
 let cluster: ProcessCluster;
@@ -22,23 +25,32 @@ afterEach(async () => {
   await folder.end();
 });
 
-/** Adapts the guide's commands to local nodes. The new node runs in the background, followed by `afterStart`. */
-function scriptOf(steps: readonly string[], ports: readonly number[], afterStart = ''): string {
+/**
+ * Adapts the guide's commands to local nodes. The new node runs in the background. As on a real network, a node's name
+ * stands for an address that its admin routes don't accept without a token.
+ */
+function scriptOf(setup: string, steps: readonly string[], ports: readonly number[]): string {
   const portOf = (number: string) => ports[Number(number) - 1];
-  const local = [SETUP, ...steps]
+  const local = [setup, ...steps]
     .join('')
+    .replace('localhost:8080', `localhost:${portOf('1')}`)
+    .replace(/http:\/\/node-(\d):8080/g, (_, n: string) => `http://[::ffff:127.0.0.1]:${portOf(n)}`)
     .replace(/node-(\d):8080/g, (_, n: string) => `127.0.0.1:${portOf(n)}`)
     .replace(/--address node-(\d) --http-port 8080/, (_, n: string) => `--address 127.0.0.1 --http-port ${portOf(n)}`)
     .replace('/var/lib/repram', 'data')
-    .replace(/^(repram-node start .*)$/m, `$1 --host 127.0.0.1 2>start.log &\ntrap "kill $!" EXIT\n${afterStart}`);
+    .replace(/^(repram-node start .*)$/m, `$1 --host 127.0.0.1 2>start.log &\ntrap "kill $!" EXIT`);
   return `set -eu\n${local}`;
 }
 
-test('the guide replaces a lost machine, and a value written there reaches the other nodes', async () => {
-  await cluster.start(3);
+test.each([
+  ['with', WITH_TOKEN, { REPRAM_ADMIN_TOKEN: ADMIN_TOKEN }],
+  ['without', WITHOUT_TOKEN, {}],
+])('the guide replaces a lost machine %s an admin token', async (_, setup, variables) => {
+  writeFileSync(join(folder.path, 'admin-token'), ADMIN_TOKEN);
+  await cluster.start(3, () => variables);
   const ports = cluster.nodes.map(({ port }) => port);
   await cluster.node(2).kill();
-  const script = scriptOf(STEPS.slice(0, FIRST_OF_MIGRATION), ports);
+  const script = scriptOf(setup, STEPS.slice(0, FIRST_OF_MIGRATION), ports);
   expect(script.match(/^repram-node /gm)?.length).toBeGreaterThanOrEqual(7);
   const { code, output } = await folder.run(script, SECRET);
   expect(code, output).toBe(0);
@@ -49,8 +61,7 @@ test('the guide migrates a running machine, and the old node exits', async () =>
   await cluster.start(3, (number) => ({ REPRAM_DATA_DIR: join(folder.path, `data-${number}`) }));
   await cluster.node(0).put('before', 'the migration');
   const ports = [...cluster.nodes.map(({ port }) => port), await freePort()];
-  const untilKnown = 'until repram-node migrate start node-3 node-4 --dry-run; do sleep 0.2; done';
-  const { code, output } = await folder.run(scriptOf(STEPS.slice(FIRST_OF_MIGRATION), ports, untilKnown), SECRET);
+  const { code, output } = await folder.run(scriptOf(WITHOUT_TOKEN, STEPS.slice(FIRST_OF_MIGRATION), ports), SECRET);
   expect(code, output).toBe(0);
   expect(output).toContain('stored on the new node too');
   expect(await cluster.node(2).exited()).toBe(0);
