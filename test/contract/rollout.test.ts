@@ -42,8 +42,8 @@ test('a node in an unknown enclave is not ready and blocks a rollout until an op
   await expect
     .poll(async () => (await operatorOf(first).next()).detail)
     .toMatch(/^degraded: strange is not ready \(.*defualt/);
-  const { status, assessment } = await operatorOf(first).status({ verbose: true });
-  expect([status, assessment?.state]).toEqual(['healthy', 'degraded']);
+  const { status, assessment, quorum } = await operatorOf(first).status({ verbose: true });
+  expect([status, assessment?.state, quorum]).toEqual(['healthy', 'degraded', { needed: 2, live: 2 }]);
   expect(assessment?.detail).toMatch(/^strange is not ready/);
   expect((await operatorOf(strange).next()).stop_warning).toContain('the only node in its enclave');
   expect(await operatorOf(strange).begin()).toEqual({ status: 'begun' });

@@ -5,6 +5,7 @@ import type { Clock } from '../../gossip/ports/ports.js';
 import { quorumSize } from '../../gossip/replication/quorum.js';
 import type { Self } from '../../gossip/self.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
+import { enclavesOf } from '../../operations/assessment.js';
 import type { AskNode } from '../../operations/removal.js';
 import type { ReattachmentStatus, TransientStatus } from '../../tree/transient/transient.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
@@ -12,7 +13,7 @@ import type { NodeConfig } from '../config/node-config.js';
 import type { Core } from '../core.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../wire/paths.js';
-import { viewOf } from './cluster-view.js';
+import { type ClusterView, viewOf } from './cluster-view.js';
 import type { Overview } from './overview-json.js';
 import { readinessOf, waitingOf } from './readiness.js';
 import {
@@ -92,10 +93,8 @@ export function controlRoutes(
   const assessedStatus = async (): Promise<object> => {
     survey.ask(gossip.members.live());
     await survey.answered();
-    const { members, assessment } = viewOf(core, { ...waitingOf(core), ...stalledOf(core) }, survey);
-    // Like the assessment, count the dead nodes that only other nodes know about.
-    const counts = { up: members.filter(isLive).length, down: members.filter(({ state }) => state === 'dead').length };
-    return { ...status(), ...(tree.role === 'substrate' && { members: counts }), assessment };
+    const view = viewOf(core, { ...waitingOf(core), ...stalledOf(core) }, survey);
+    return { ...status(), ...(tree.role === 'substrate' && countsOf(view, replication)), assessment: view.assessment };
   };
   const topologyOf = ({ query }: Target): object => {
     const known =
@@ -184,6 +183,15 @@ function clusterStatus({ members }: Gossip, replication: number): object {
   return {
     members: { up: members.live().length, down: members.dead().length },
     quorum,
+  };
+}
+
+/** Like `clusterStatus`, but counts as the assessment does: with dead nodes that only others know, without suspects. */
+function countsOf({ members, facts }: ClusterView, replication: number): object {
+  const [own] = enclavesOf(facts, replication);
+  return {
+    members: { up: members.filter(isLive).length, down: members.filter(({ state }) => state === 'dead').length },
+    ...(own && { quorum: { needed: own.quorum, live: own.live } }),
   };
 }
 
