@@ -136,9 +136,11 @@ export class Invitations {
       return tree.role === 'substrate' ? { kind: 'joined', members: members.live().length } : { kind: 'attached' };
     }
     const refusal = named.map((seed) => belonging.book.refusalOf(seed)).find((known) => known !== undefined);
+    const odd = named.map((seed) => belonging.book.oddAnswerOf(seed)).find((known) => known !== undefined);
     joiner.token = former;
     belonging.book.keepOnly(belonging.places);
-    if (refusal === undefined) return { kind: 'no-answer', detail: 'none of the members listed in the token answered' };
-    return { kind: 'refused', detail: `a member rejected this node: ${refusal.detail}` };
+    if (refusal !== undefined) return { kind: 'refused', detail: `a member rejected this node: ${refusal.detail}` };
+    if (odd !== undefined) return { kind: 'no-answer', detail: `an address listed in the token ${odd}` };
+    return { kind: 'no-answer', detail: 'none of the members listed in the token answered' };
   }
 }

@@ -279,7 +279,7 @@ describe.each(WORLDS)('HttpTransport over %s connections', (_name, open) => {
     ['success: false', { status: 200, body: Buffer.from('{"success":false}') }, 'Invalid answer: success'],
   ])('fails a bootstrap that returns %s', async (_what, answer, reason) => {
     world.behave(answer);
-    expect(await join()).toEqual({ kind: 'failed', reason });
+    expect(await join()).toEqual({ kind: 'failed', reason, status: answer.status });
   });
 
   it('escapes the reason for a rejected bootstrap, so that it is safe to log', async () => {

@@ -124,6 +124,7 @@ Examples:
   repram-node nodes ls
   repram-node nodes show node-b
   repram-node nodes rm node-b
+  repram-node nodes rm --dead
   repram-node nodes rm node-b --yes --url 10.0.0.1:8080,10.0.0.2:8080
 
 "rm" waits for the removal to finish. It exits with 3 if the task fails, and with 4 if the request is rejected.

@@ -215,13 +215,13 @@ export class HttpTransport implements Transport {
     // 426 means that the seed requires TLS.
     if (status === 403 || status === 426)
       return { kind: 'turned-away', reason: quoted(Buffer.from(result.answer.body).toString()) };
-    if (status !== 200) return { kind: 'failed', reason: `status ${status}` };
+    if (status !== 200) return { kind: 'failed', reason: `status ${status}`, status };
     return this.#welcomeIn(seed, result.answer);
   }
 
   #welcomeIn(seed: Seed, received: PeerAnswer): BootstrapOutcome {
     const decoded = decodeBootstrapAnswer(received.body);
-    if (!decoded.ok) return { kind: 'failed', reason: decoded.error };
+    if (!decoded.ok) return { kind: 'failed', reason: decoded.error, status: received.status };
     this.#skippedPeers.inc(decoded.skipped);
     const { atMs, other, ...answer } = decoded.answer;
     if (other !== undefined) {
