@@ -131,7 +131,7 @@ export class Healer {
     if (elder !== undefined && isHeld) return this.#yieldTo(elder);
     if (group === undefined) return;
     this.#compareSizes(group);
-    this.#provisioning.destroySurplus(group);
+    this.#provisioning.cleanUp(group);
     this.#former.look(group);
     await this.#heal(group);
   }

@@ -4,11 +4,10 @@ import type { Log, Metrics } from '../../gossip/ports/ports.js';
 import type { Seeds } from '../../omega/seeds.js';
 import type { Invitations } from '../invitations.js';
 import { type Step, type StepResult, taskIdOf } from '../task-runner.js';
+import { Cleanup } from './cleanup.js';
 import { type ClusterGroups, type GroupNow, type GroupsParts, START, targetOf } from './cluster-groups.js';
-import { bySeniority, isLiveManager, logicalIdOf } from './managers.js';
+import { logicalIdOf } from './managers.js';
 
-const DESTROY = 'destroy';
-const DESTROY_ATTEMPTS = 3;
 /** Polling interval while waiting for a new manager to take its slot. */
 const LOOK_MS = 500;
 /** Maximum number of seed addresses to pass to a new manager. */
@@ -42,11 +41,13 @@ export interface ProvisioningParts extends GroupsParts {
 export class Provisioning {
   readonly #parts: ProvisioningParts;
   readonly #own: Place;
+  readonly #cleanup: Cleanup;
   #isStopped = false;
 
   constructor(parts: ProvisioningParts, own: Place) {
     this.#parts = parts;
     this.#own = own;
+    this.#cleanup = new Cleanup(parts, own.group, (verb, place, start) => this.#ask(verb, place, start));
   }
 
   /** Prevents further provisioner calls. Calls in progress continue. */
@@ -67,22 +68,9 @@ export class Provisioning {
     runner.begin({ id, kind: START, target: targetOf(group, logicalId) }, steps);
   }
 
-  /**
-   * Destroys the resources of surplus managers. A surplus manager is one that found its slot already taken, and has
-   * since left or died. The manager that started it cleans up, or the slot's holder if that manager is gone. Both are
-   * sure to know about the surplus node.
-   */
-  destroySurplus({ managers, holders }: GroupNow): void {
-    const { gossip, self } = this.#parts;
-    for (const manager of managers) {
-      const { place, start } = manager.seat;
-      const holder = holders.get(place);
-      if (start === undefined || isLiveManager(manager) || holder === undefined) continue;
-      if (bySeniority(holder, manager) > 0) continue;
-      const by = gossip.tasks.get(start)?.by;
-      const isStarterThere = managers.some((other) => other.nodeId === by && isLiveManager(other));
-      if (isStarterThere ? by === self.id : place === this.#own.place) this.#destroySoon(place, start);
-    }
+  /** Destroys the machines that the group doesn't need. */
+  cleanUp(group: GroupNow): void {
+    this.#cleanup.look(group);
   }
 
   /**
@@ -114,32 +102,13 @@ export class Provisioning {
     return this.#givenUp(place, id, `the node did not take its slot within ${healTimeoutMs / 1000} s`);
   }
 
-  /** Fails the start and destroys the node, which may still be running without ever finding the cluster. */
-  #givenUp(place: number, id: string, detail: string): StepResult {
-    this.#destroySoon(place, id);
-    return { state: 'failed', detail };
-  }
-
   /**
-   * Starts a task that destroys a manager. Its id is derived from the id of the start task, so the manager is destroyed
-   * only once even if several nodes try.
+   * Fails the start and destroys the node, which may still be running without ever finding the cluster. If the slot was
+   * taken at the last moment, the holder may be that node.
    */
-  #destroySoon(place: number, start: string): void {
-    const { gossip, runner } = this.#parts;
-    const id = taskIdOf(DESTROY, start);
-    if (gossip.tasks.get(id) !== undefined) return;
-    const target = targetOf(this.#own.group, logicalIdOf(place));
-    runner.begin({ id, kind: DESTROY, target }, [{ name: DESTROY, run: () => this.#destroy(place, start) }]);
-  }
-
-  async #destroy(place: number, start: string): Promise<StepResult> {
-    const { clock, healAfterMs } = this.#parts;
-    for (let attempt = 1; ; attempt++) {
-      const { kind, detail } = await this.#ask('destroy', place, start);
-      if (kind !== 'failed') return { state: 'done', detail };
-      if (attempt === DESTROY_ATTEMPTS || this.#isStopped) return { state: 'failed', detail };
-      await clock.sleep(healAfterMs);
-    }
+  #givenUp(place: number, id: string, detail: string): StepResult {
+    if (!this.#parts.groups.now(this.#own.group)?.holders.has(place)) this.#cleanup.abandon(place, id);
+    return { state: 'failed', detail };
   }
 
   async #ask(verb: ProvisionerVerb, place: number, start: string): Promise<ProvisionerAnswer> {
@@ -191,7 +160,8 @@ const NO_PROVISIONER: ProvisionerAnswer = {
  *
  * - `start`: start a manager for the slot. Also succeeds if the provisioner already has one running.
  * - `describe`: report whether the node from this start is running.
- * - `destroy`: stop that node and delete its resources. The node has left the cluster or never joined it.
+ * - `destroy`: stop that node and delete its resources. The node has left the cluster or never joined it. May be
+ *   repeated.
  */
 export type ProvisionerVerb = 'start' | 'describe' | 'destroy';
 
@@ -207,7 +177,7 @@ export interface ManagerOrder {
   readonly joinToken?: string;
   /**
    * Identifies this attempt to start a manager. Contains only letters, digits and hyphens. The new manager announces it
-   * together with its slot.
+   * together with its slot, optionally with a suffix that names its machine. `destroy` passes that longer id back.
    */
   readonly start: string;
 }

@@ -17,6 +17,7 @@ type Provisioning = (
   ask: () => Promise<ProvisionerAnswer>,
   verb: ProvisionerVerb,
   by: SimNode,
+  order: ManagerOrder,
 ) => Promise<ProvisionerAnswer>;
 
 /** Records that one manager started another. */
@@ -83,7 +84,7 @@ export class SimManagers {
     const provisioner: Provisioner = {
       run: (verb, order) => {
         if (verb === 'start') this.observer.starting?.(node, Number(order.logicalId.slice(1)));
-        return this.provisioning(() => this.#run(node, verb, order), verb, node);
+        return this.provisioning(() => this.#run(node, verb, order), verb, node, order);
       },
     };
     const node: SimNode = world.startNode({

@@ -1,0 +1,180 @@
+import { isGone, type Member } from '../../gossip/membership/member.js';
+import type { Log } from '../../gossip/ports/ports.js';
+import type { Task } from '../../gossip/wire/message.js';
+import { type StepResult, taskIdOf } from '../task-runner.js';
+import {
+  type ClusterGroups,
+  type GroupNow,
+  type GroupsParts,
+  START,
+  startedPlace,
+  targetOf,
+} from './cluster-groups.js';
+import { bySeniority, isLiveManager, logicalIdOf, type Manager } from './managers.js';
+import { quorumOf } from './plan.js';
+import type { ProvisionerAnswer } from './provisioning.js';
+
+const DESTROY = 'destroy';
+/** A well-formed start id that no provisioner has seen. */
+const UNUSED_START = taskIdOf(START, '');
+
+export interface CleanupParts extends GroupsParts {
+  readonly log: Log;
+  readonly groups: ClusterGroups;
+  readonly healTimeoutMs: number;
+}
+
+type Ask = (verb: 'describe' | 'destroy', place: number, start: string) => Promise<ProvisionerAnswer>;
+
+/** A machine that may have to be destroyed. */
+interface Leftover {
+  /** Id of the task that destroys it. */
+  readonly id: string;
+  readonly cleanUp: () => Promise<void> | void;
+}
+
+/**
+ * Destroys the machines that a group doesn't need: surplus managers, and machines from failed starts.
+ *
+ * A provisioner may run one start several times. It can tell the machines apart by adding a suffix to the start id of
+ * each, and `destroy` passes back the id that the manager announced. An id without a suffix means every machine of that
+ * start, so it is never destroyed while one of them is a live member.
+ *
+ * The work is derived from the member table and the task list, so another manager continues if this one dies.
+ */
+export class Cleanup {
+  readonly #parts: CleanupParts;
+  readonly #group: string;
+  readonly #ask: Ask;
+  readonly #createdMs: number;
+  /** The next attempt for each leftover. Bounded by the member table and the task list, which keep a day's history. */
+  readonly #retries = new Map<string, { atMs: number; waitMs: number }>();
+
+  constructor(parts: CleanupParts, group: string, ask: Ask) {
+    this.#parts = parts;
+    this.#group = group;
+    this.#ask = ask;
+    this.#createdMs = parts.clock.monotonicMs();
+  }
+
+  /** Handles the leftovers that are due. The wait doubles after each attempt. */
+  look(group: GroupNow): void {
+    const { clock, gossip, healAfterMs } = this.#parts;
+    const leftovers = [...this.#surplus(group), ...this.#strays(group)];
+    for (const id of this.#retries.keys()) if (!leftovers.some((other) => other.id === id)) this.#retries.delete(id);
+    for (const { id, cleanUp } of leftovers) {
+      const { atMs, waitMs } = this.#retries.get(id) ?? { atMs: Number.NEGATIVE_INFINITY, waitMs: healAfterMs };
+      if (clock.monotonicMs() < atMs || gossip.tasks.get(id)?.state === 'running') continue;
+      const retry = { atMs: Number.POSITIVE_INFINITY, waitMs: 2 * waitMs };
+      this.#retries.set(id, retry);
+      void Promise.resolve(cleanUp()).then(() => {
+        retry.atMs = clock.monotonicMs() + waitMs;
+      });
+    }
+  }
+
+  /** Destroys every machine of a start, unless one of them is a live member. */
+  abandon(place: number, start: string): void {
+    if (!this.#hits(start, this.#parts.gossip.members.live())) this.#destroy(taskIdOf(DESTROY, start), place, start);
+  }
+
+  /**
+   * A surplus manager found its slot already taken, and has since left or died. The manager that started it cleans up,
+   * or the slot's holder if that manager is gone. Both are sure to know about the surplus node.
+   */
+  #surplus(group: GroupNow): readonly Leftover[] {
+    const { gossip, self } = this.#parts;
+    return group.managers.flatMap((manager) => {
+      const { place, start } = manager.seat;
+      const holder = group.holders.get(place);
+      if (start === undefined || isLiveManager(manager) || holder === undefined) return [];
+      // One task per process: a machine can appear after its start was destroyed.
+      const id = taskIdOf(DESTROY, `${start} ${manager.member?.extension?.instance}`);
+      const task = gossip.tasks.get(id);
+      if (task === undefined ? bySeniority(holder, manager) > 0 : task.state === 'done') return [];
+      const by = gossip.tasks.get(startTaskOf(start))?.by;
+      const starter = group.managers.find((other) => other.nodeId === by && isLiveManager(other));
+      if ((starter ?? holder).nodeId !== self.id) return [];
+      if (!this.#hits(start, gossip.members.live())) return [{ id, cleanUp: () => this.#destroy(id, place, start) }];
+      return holder.seat.start === start ? [{ id, cleanUp: () => this.#reportShared(id, manager, holder) }] : [];
+    });
+  }
+
+  /** Tells the operator, once, about a machine that can't be destroyed without the slot's holder. */
+  #reportShared(destroyId: string, { nodeId, seat }: Manager, holder: Manager): void {
+    const { gossip, log } = this.#parts;
+    const id = taskIdOf(DESTROY, destroyId);
+    if (gossip.tasks.get(id) !== undefined) return;
+    const detail = `remove the machine of ${nodeId} by hand: it has the same start id as the slot's holder`;
+    log.warn('not destroying a surplus manager; the provisioner must give each machine its own start id', {
+      peer: nodeId,
+      holder: holder.nodeId,
+      start: seat.start,
+    });
+    this.#begin(id, seat.place, () => Promise.resolve({ state: 'failed', detail }));
+  }
+
+  /** A failed start may still create a machine. If that machine never joins, only the provisioner knows about it. */
+  #strays(group: GroupNow): readonly Leftover[] {
+    return this.#parts.gossip.tasks.all().flatMap((task) => {
+      const place = this.#strayPlace(task, group);
+      if (place === undefined) return [];
+      return [{ id: taskIdOf(DESTROY, task.id), cleanUp: () => this.#destroyIfRunning(task, place) }];
+    });
+  }
+
+  /** Returns the slot of a failed start, if this node is responsible for it and is sure that no manager came of it. */
+  #strayPlace(task: Task, { size, holders }: GroupNow): number | undefined {
+    const { clock, gossip, self } = this.#parts;
+    const started = task.state === 'failed' ? startedPlace(task) : undefined;
+    if (started?.group !== this.#group || this.#hits(task.id, gossip.members.all())) return undefined;
+    // A minority, or a node that is younger than the start, may have missed the manager.
+    if (size === undefined || holders.size < quorumOf(size)) return undefined;
+    if (clock.sinceMs(task.beganMs) > clock.monotonicMs() - this.#createdMs) return undefined;
+    const place = Number(started.logicalId.slice(1));
+    // The provisioner may not pass the start id on, so a holder without one could be that manager.
+    if (holders.has(place) && holders.get(place)?.seat.start === undefined) return undefined;
+    // A starter that is only marked dead may be cut off together with its new manager.
+    const starter = gossip.members.get(task.by);
+    const by = starter !== undefined && isGone(starter) ? [...holders.values()].sort(bySeniority)[0]?.nodeId : task.by;
+    return by === self.id ? place : undefined;
+  }
+
+  async #destroyIfRunning(task: Task, place: number): Promise<void> {
+    const { clock, groups, healTimeoutMs } = this.#parts;
+    const isStray = (): boolean => {
+      const group = groups.now(this.#group);
+      return group !== undefined && this.#strayPlace(task, group) !== undefined;
+    };
+    const describe = async (start: string) => (await this.#ask('describe', place, start)).kind;
+    if ((await describe(task.id)) !== 'done') return;
+    // Like any new manager, it gets time to take its slot.
+    await clock.sleep(healTimeoutMs);
+    if (!isStray() || (await describe(task.id)) !== 'done') return;
+    // A provisioner that ignores the start id is describing the slot's holder, and would destroy it.
+    if ((await describe(UNUSED_START)) === 'absent' && isStray()) this.abandon(place, task.id);
+  }
+
+  /** Whether `destroy` with this start id would hit this node or one of `members`. */
+  #hits(start: string, members: Iterable<Member>): boolean {
+    const seats = [this.#parts.self.seat, ...[...members].map(({ extension }) => extension?.seat)];
+    return seats.some((seat) => seat?.start !== undefined && `${seat.start}-`.startsWith(`${start}-`));
+  }
+
+  #destroy(id: string, place: number, start: string): void {
+    this.#begin(id, place, async () => {
+      const { kind, detail } = await this.#ask('destroy', place, start);
+      return { state: kind === 'failed' ? 'failed' : 'done', detail };
+    });
+  }
+
+  #begin(id: string, place: number, run: () => Promise<StepResult>): void {
+    const target = targetOf(this.#group, logicalIdOf(place));
+    this.#parts.runner.begin({ id, kind: DESTROY, target }, [{ name: DESTROY, run }]);
+  }
+}
+
+/** Strips the provisioner's suffix from a start id. Task ids have the form `kind-hash`. */
+function startTaskOf(start: string): string {
+  return start.split('-', 2).join('-');
+}

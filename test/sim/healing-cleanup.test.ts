@@ -1,0 +1,180 @@
+import { describe, expect, test } from 'vitest';
+import type { ManagerOrder, ProvisionerAnswer } from '../../src/operations/healing/provisioning.js';
+import { SimManagers } from './world/managers.js';
+import type { SimNode } from './world/node.js';
+import { World } from './world/world.js';
+
+const SECOND_MS = 1000;
+const HEAL_AFTER_MS = 5 * SECOND_MS;
+const TIMEOUT_MS = 15 * SECOND_MS;
+
+const DONE: ProvisionerAnswer = { kind: 'done', detail: '' };
+const FAILED: ProvisionerAnswer = { kind: 'failed', detail: 'try again later' };
+
+/** A machine exists until it is destroyed, even if its node has exited. */
+interface Machine {
+  readonly start: string;
+  readonly node: SimNode | undefined;
+}
+
+interface CloudOptions {
+  /** When the machines of each start appear. Later starts create one machine at once. */
+  readonly delaysMs: readonly (readonly number[])[];
+  /** Whether each machine gets a suffix for its start id. */
+  readonly namesMachines?: boolean;
+  /** Whether the machines of the first start never run a node. */
+  readonly isFirstBroken?: boolean;
+  /** Whether `describe` and `destroy` ignore the start id. */
+  readonly ignoresStart?: boolean;
+}
+
+/** Starts three managers whose provisioner really destroys machines, and kills L3. */
+async function healing({ delaysMs, namesMachines, isFirstBroken, ignoresStart }: CloudOptions) {
+  const world = new World(11);
+  const managers = new SimManagers(world, {
+    size: 3,
+    config: { healAfterMs: HEAL_AFTER_MS, healTimeoutMs: TIMEOUT_MS },
+  });
+  const nodes = await managers.start();
+  const cloud = { machines: [] as Machine[], starts: 0, created: 0, destroys: 0, killed: 0, canDestroy: true };
+  const create = (order: ManagerOrder, isBroken: boolean): void => {
+    cloud.created++;
+    const start = namesMachines ? `${order.start}-m${cloud.created}` : order.start;
+    const node = isBroken ? undefined : managers.startOne(Number(order.logicalId.slice(1)), order.peers, start);
+    cloud.machines.push({ start, node });
+  };
+  const destroy = (named: readonly Machine[]): void => {
+    for (const { node } of named) {
+      if (node === undefined || node.process.hasEnded || node.isLeaving) continue;
+      cloud.killed++;
+      world.after(0, () => world.kill(node));
+    }
+    cloud.machines = cloud.machines.filter((machine) => !named.includes(machine));
+  };
+  managers.provisioning = async (_, verb, by, order) => {
+    if (verb === 'start') {
+      const n = cloud.starts++;
+      for (const ms of delaysMs[n] ?? [0]) world.after(ms, () => create(order, n === 0 && isFirstBroken === true));
+      return DONE;
+    }
+    const named = cloud.machines.filter(({ start }) => ignoresStart || start.startsWith(order.start));
+    if (verb === 'describe') return named.length > 0 ? DONE : { kind: 'absent', detail: '' };
+    cloud.destroys++;
+    if (!cloud.canDestroy) return by.clock.sleep(SECOND_MS).then(() => FAILED);
+    destroy(named);
+    return DONE;
+  };
+  world.kill(nodes[2]);
+  const idle = (): readonly Machine[] => cloud.machines.filter(({ node }) => node?.process.hasEnded ?? true);
+  const outcome = () => ({ isComplete: managers.isComplete, killed: cloud.killed, idle: idle().length });
+  const destroyTasks = () => nodes[1].core.operations.tasks().filter(({ kind }) => kind === 'destroy');
+  return { world, nodes, cloud, outcome, destroyTasks };
+}
+
+const CLEAN = { isComplete: true, killed: 0, idle: 0 };
+
+describe.each([
+  ['twice', [0, 0]],
+  ['three times', [0, 0, 0]],
+  ['again much later', [0, 2 * TIMEOUT_MS]],
+])('a start that is delivered %s', (_, delays) => {
+  test('ends with one machine if the provisioner names its machines', async () => {
+    const { world, cloud, outcome } = await healing({ delaysMs: [delays], namesMachines: true });
+    await world.run(4 * TIMEOUT_MS);
+    expect(outcome()).toEqual(CLEAN);
+    expect(cloud).toMatchObject({ starts: 1, destroys: delays.length - 1 });
+  });
+
+  test('is not destroyed if its machines share the start id, and a task names each surplus manager', async () => {
+    const { world, cloud, outcome, destroyTasks } = await healing({ delaysMs: [delays] });
+    await world.run(4 * TIMEOUT_MS);
+    expect(outcome()).toEqual({ ...CLEAN, idle: delays.length - 1 });
+    expect(cloud).toMatchObject({ starts: 1, destroys: 0 });
+    const told = destroyTasks().map(({ state, steps }) => [state, steps[0]?.detail]);
+    expect(told).toEqual(delays.slice(1).map(() => ['failed', expect.stringMatching(/machine of L3\.\d+ by hand/)]));
+  });
+});
+
+describe('a machine that appears after its start was destroyed', () => {
+  test.each([1, 2])('is destroyed once it has stepped down (%i of them)', async (count) => {
+    const { world, cloud, outcome } = await healing({ delaysMs: [Array(count).fill(3 * TIMEOUT_MS)] });
+    await world.run(5 * TIMEOUT_MS);
+    expect([outcome(), cloud.created]).toEqual([CLEAN, count + 1]);
+  });
+
+  test('stays if it takes the empty slot', async () => {
+    const { world, cloud, outcome } = await healing({ delaysMs: [[HEAL_AFTER_MS + 3 * SECOND_MS]] });
+    await world.run(5 * TIMEOUT_MS);
+    expect(outcome()).toEqual(CLEAN);
+    expect(cloud).toMatchObject({ starts: 1, destroys: 1 });
+  });
+
+  test('stays if it takes the empty slot before a failed destroy is retried', async () => {
+    const { world, cloud, outcome } = await healing({ delaysMs: [[HEAL_AFTER_MS + 3 * SECOND_MS]] });
+    cloud.canDestroy = false;
+    await world.runUntil(() => cloud.created === 1, 2 * TIMEOUT_MS);
+    cloud.canDestroy = true;
+    await world.run(5 * TIMEOUT_MS);
+    expect(outcome()).toEqual(CLEAN);
+    expect(cloud).toMatchObject({ starts: 1, destroys: 1 });
+  });
+
+  test('is destroyed if it never joins', async () => {
+    const { world, cloud, outcome } = await healing({ delaysMs: [[3 * TIMEOUT_MS]], isFirstBroken: true });
+    await world.run(10 * TIMEOUT_MS);
+    expect([outcome(), cloud.created]).toEqual([CLEAN, 2]);
+  });
+
+  test('is destroyed if it never joins and the manager that started it has died', async () => {
+    const { world, nodes, cloud, outcome } = await healing({ delaysMs: [[3 * TIMEOUT_MS]], isFirstBroken: true });
+    await world.runUntil(() => cloud.starts === 1, TIMEOUT_MS);
+    await world.run(2 * SECOND_MS);
+    world.kill(nodes[0]);
+    await world.run(10 * TIMEOUT_MS);
+    expect([outcome(), cloud.created]).toEqual([CLEAN, 3]);
+  });
+
+  test("is not confused with the slot's holder if the provisioner ignores start ids", async () => {
+    const { world, cloud, outcome } = await healing({ delaysMs: [[]], ignoresStart: true });
+    await world.run(10 * TIMEOUT_MS);
+    expect([outcome(), cloud.starts]).toEqual([CLEAN, 2]);
+  });
+});
+
+describe('a destroy that fails', () => {
+  const failing = async () => {
+    const started = await healing({ delaysMs: [[0, 0]], namesMachines: true });
+    started.cloud.canDestroy = false;
+    expect(await started.world.runUntil(() => started.cloud.destroys === 1, 2 * TIMEOUT_MS)).toBe(true);
+    return started;
+  };
+
+  test('is retried less and less often, until it succeeds', async () => {
+    const { world, cloud, outcome, destroyTasks } = await failing();
+    await world.run(4 * TIMEOUT_MS);
+    expect(cloud.destroys).toBe(4);
+    cloud.canDestroy = true;
+    await world.run(2 * TIMEOUT_MS);
+    expect(outcome()).toEqual(CLEAN);
+    expect(destroyTasks().map(({ state }) => state)).toEqual(['done']);
+  });
+
+  test('is finished by another manager if its manager dies', async () => {
+    const { world, nodes, cloud, outcome } = await failing();
+    await world.run(SECOND_MS / 2);
+    world.kill(nodes[0]);
+    cloud.canDestroy = true;
+    await world.run(2 * TIMEOUT_MS);
+    expect(outcome()).toEqual(CLEAN);
+  });
+
+  test("is still retried after the slot's holder was replaced", async () => {
+    const { world, cloud } = await failing();
+    const surplus = cloud.machines.find(({ node }) => node?.isLeaving || node?.process.hasEnded);
+    for (const { node } of cloud.machines) if (node !== undefined && node !== surplus?.node) world.kill(node);
+    await world.run(TIMEOUT_MS);
+    cloud.canDestroy = true;
+    await world.run(2 * TIMEOUT_MS);
+    expect([surplus !== undefined, cloud.machines.some((machine) => machine === surplus)]).toEqual([true, false]);
+  });
+});
