@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import { readdirSync, readFileSync } from 'node:fs';
 import { platformCode } from './platform-code.js';
 
 /** Windows has no signals or process groups. Sending any signal there kills the process. */
@@ -31,10 +32,40 @@ export function signalTree(command: ChildProcess, signal: NodeJS.Signals): boole
 
 /** Whether any process in the command's group is still running. Always false on Windows, which can't tell. */
 export function isTreeLeft({ pid }: ChildProcess): boolean {
+  if (!HAS_SIGNALS || pid === undefined) return false;
   try {
-    return HAS_SIGNALS && pid !== undefined && process.kill(-pid, 0);
+    process.kill(-pid, 0);
   } catch (error) {
-    return platformCode(error) === 'EPERM';
+    if (platformCode(error) !== 'EPERM') return false;
+  }
+  return !hasOnlyZombies(pid);
+}
+
+/**
+ * A zombie has exited, but still accepts signals until its parent reaps it. In a container without an init, that never
+ * happens to orphans. Returns false if `/proc` doesn't show the group.
+ */
+function hasOnlyZombies(group: number): boolean {
+  try {
+    const all = readdirSync('/proc').filter((name) => /^\d+$/.test(name));
+    const members = all.map(statOf).filter((stat) => stat?.group === group);
+    return members.length > 0 && members.every((stat) => stat?.isZombie);
+  } catch {
+    return false;
+  }
+}
+
+/** Reads `/proc/PID/stat`, as described in proc(5). Returns `undefined` if the process is gone. */
+function statOf(pid: string): { readonly group: number; readonly isZombie: boolean } | undefined {
+  try {
+    const text = readFileSync(`/proc/${pid}/stat`, 'utf8');
+    // The program's name comes before these fields, and may contain spaces and parentheses.
+    const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
+    const [state, group, threads] = [fields[0], Number(fields[2]), Number(fields[17])];
+    // The state is the main thread's, and other threads can outlive it.
+    return { group, isZombie: state === 'Z' && threads <= 1 };
+  } catch {
+    return undefined;
   }
 }
 

@@ -2,7 +2,8 @@ import childProcess, { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { syncBuiltinESMExports } from 'node:module';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { guardTree } from '../../../src/node/process-tree.js';
+import { guardTree, isTreeLeft } from '../../../src/node/process-tree.js';
+import { zombie } from '../../support/zombie.js';
 
 /** Starts a shell script with a guard, and waits until the script prints something. */
 async function guarded(script: string) {
@@ -35,4 +36,16 @@ test('a dismissed guard leaves the command alone', async () => {
   await once(guard, 'exit');
   command.stdin.end();
   expect(await once(command, 'exit')).toEqual([7, null]);
+});
+
+test('a process group is left if one of its processes is running', async () => {
+  const command = spawn('sh', ['-c', 'read line'], { detached: true });
+  expect(isTreeLeft(command)).toBe(true);
+  command.stdin.end();
+  await once(command, 'exit');
+  expect(isTreeLeft(command)).toBe(false);
+});
+
+test.runIf(process.platform === 'linux')('a process group is not left if it has only zombies', async () => {
+  expect(isTreeLeft({ pid: await zombie() } as ChildProcess)).toBe(false);
 });
