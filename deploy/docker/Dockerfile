@@ -7,6 +7,7 @@ COPY . .
 RUN npm run build && npm prune --omit=dev
 
 FROM node:24-slim
+RUN apt-get update && apt-get install --yes --no-install-recommends tini && rm -rf /var/lib/apt/lists/*
 WORKDIR /opt/repram-node
 COPY --from=build /opt/repram-node/node_modules node_modules
 COPY --from=build /opt/repram-node/package.json /opt/repram-node/LICENSE ./
@@ -22,4 +23,5 @@ ENV REPRAM_URL_FILE=/dev/shm/repram-node.url
 HEALTHCHECK --interval=10s --timeout=5s --start-period=10s \
   CMD ["repram-node", "healthy"]
 # Exec form (no shell), so that SIGTERM reaches the node.
-ENTRYPOINT ["repram-node"]
+# tini reaps the orphans that a heal command leaves behind. -s keeps that working if it isn't process 1.
+ENTRYPOINT ["tini", "-s", "--", "repram-node"]

@@ -13,12 +13,21 @@ function commandOf(instruction: RegExp): readonly string[] {
   return JSON.parse(command);
 }
 
+const ENTRYPOINT = commandOf(/^ENTRYPOINT (\[.+\])$/m);
+/** Only the image is sure to have tini, so the tests start the node without it. */
+const INIT = ['tini', '-s', '--'];
+
 describe('Dockerfile', () => {
   const installation = new Installation();
   afterAll(() => installation.remove());
 
   it('passes the linter', () => {
     expect(validate(TEXT)).toEqual([]);
+  });
+
+  it('installs an init and runs the node under it', () => {
+    expect(TEXT).toMatch(/^RUN .*apt-get install .* tini /m);
+    expect(ENTRYPOINT.slice(0, INIT.length)).toEqual(INIT);
   });
 
   it('copies only files that exist after a build', () => {
@@ -40,11 +49,7 @@ describe('Dockerfile', () => {
     expect(await installation.run(['repram-node', 'tls', 'init', '--nodes', 'a.test', '--out', folder])).toBe(0);
     const tls = ['--tls-cert-file', `${folder}/a.test.crt`, '--tls-key-file', `${folder}/a.test.key`];
     const flags = ['--network', 'private', '--host', '127.0.0.1', ...tls];
-    const node = startGroup(
-      [...commandOf(/^ENTRYPOINT (\[.+\])$/m), ...flags],
-      { ...installation.env, ...env },
-      'ignore',
-    );
+    const node = startGroup([...ENTRYPOINT.slice(INIT.length), ...flags], { ...installation.env, ...env }, 'ignore');
     const exited = once(node, 'exit');
     const check = commandOf(/^ +CMD (\[.+\])$/m);
     await eventually(() => existsSync(path.replace('/dev/shm', folder)), 'the node to write its URL');
