@@ -142,7 +142,7 @@ function cannotWrite(directory: string, code: string): RepramError {
   return cannotStart(unwritable(nameOf(directory), code, otherwise), isTemporaryCode(code));
 }
 
-/** Leaves out denied permissions, because file systems without sockets report those too. */
+/** Leaves out denied permissions, which may last. File systems without sockets report them too. */
 function isDiskFault(code: string): boolean {
   return isTemporaryCode(code) && code !== 'EPERM' && code !== 'EACCES';
 }
@@ -187,6 +187,9 @@ async function remembered(directory: string, nodeId: string): Promise<Remembered
   const path = join(directory, MOVE_FILE);
   const file = await systemFiles.read(path, MAX_RECORD_BYTES);
   if (file.kind === 'failed' && file.reason === 'ENOENT') return undefined;
+  if (file.kind === 'failed' && isDiskFault(file.reason)) {
+    throw cannotStart(`cannot read ${quoted(path)}: ${faultText(file.reason)}`, true);
+  }
   const read = file.kind === 'read' ? readRecord(file.text) : ({ ok: false, reason: file.reason } as const);
   const owner = read.ok ? read.record.payload[read.record.payload.role].id : nodeId;
   if (read.ok && owner === nodeId) return read;

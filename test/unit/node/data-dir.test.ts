@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { openDataDir } from '../../../src/node/data-dir.js';
+import { systemFiles } from '../../../src/node/omega/files.js';
 import { readRecord, recordText } from '../../../src/operations/migration/record.js';
 
 const RECORD = {
@@ -137,6 +138,13 @@ describe('the migration record', () => {
     expect([why, where]).toEqual([reason, aside]);
     expect(await memory.write(RECORD)).toBe(true);
     expect(await readFile(join(directory, aside))).toEqual(Buffer.from(bytes));
+    expect((await again()).moves.remembered).toEqual({ ok: true, record: RECORD });
+  });
+
+  test('is kept for the next start if the disk fails to read it', async () => {
+    await (await open()).moves.memory.write(RECORD);
+    const read = vi.spyOn(systemFiles, 'read').mockResolvedValueOnce({ kind: 'failed', reason: 'EIO' });
+    await expect(again().finally(() => read.mockRestore())).rejects.toMatchObject({ meta: { isTemporary: true } });
     expect((await again()).moves.remembered).toEqual({ ok: true, record: RECORD });
   });
 
