@@ -43,6 +43,9 @@ async function ask<T>(node: SimNode, call: (writer: ConditionalWriter) => Promis
 const claim = (node: SimNode, key = 'lock', ttlSeconds = 50) =>
   ask(node, (writer) => writer.write(key, Buffer.from(node.id), ttlSeconds, IF_ABSENT));
 
+const renewLost = (node: SimNode) =>
+  ask(node, (writer) => writer.write('lock', Buffer.from(node.id), 3600, { ifMatch: '*' }));
+
 describe.each([
   [1, 1],
   [3, 3],
@@ -97,4 +100,51 @@ test('a new voter saves the expiry of the claims that it learns', async () => {
   for (const node of restarted) {
     expect(await claim(node)).toEqual({ kind: 'undecided', why: expect.stringContaining('before the restart') });
   }
+});
+
+test('a renewal of a lost claim is told so while all disks are full', async () => {
+  const nodes = await start(3);
+  setFault(nodes, FULL);
+  expect(await renewLost(nodes[0])).toMatchObject({ kind: 'unmet' });
+});
+
+test("a write whose condition failed doesn't delay claims after a restart", async () => {
+  const [node] = await start(1);
+  expect(await renewLost(node)).toMatchObject({ kind: 'unmet' });
+  world.cutPower(node);
+  const restarted = startOne(node);
+  await world.run(15 * SECOND_MS);
+  expect(await claim(restarted)).toMatchObject({ kind: 'written' });
+});
+
+test.each([FULL, undefined])('a sole voter and its successors never both grant a claim (fault: %s)', async (fault) => {
+  const [first] = await start(1);
+  setFault([first], fault);
+  const later = await start(2);
+  const before = await claim(later[0]);
+  world.cutPower(first);
+  for (const node of later) world.stall(node, 40 * SECOND_MS);
+  setFault([first], undefined);
+  const restarted = startOne(first);
+  await world.run(20 * SECOND_MS);
+  const after = await claim(restarted);
+  expect([before?.kind, after?.kind]).not.toEqual(['written', 'written']);
+});
+
+test('a sole voter adds voters once its disk has room again', async () => {
+  const [first] = await start(1);
+  setFault([first], FULL);
+  await start(2);
+  setFault([first], undefined);
+  await world.run(5 * SECOND_MS);
+  expect(first.core.gossip.voters.report.seats).toBe(3);
+});
+
+test('a sole voter with a full disk stops without waiting for a handover', async () => {
+  const [first] = await start(2);
+  setFault([first], FULL);
+  const beganMs = world.elapsedMs;
+  await ask(first, () => first.core.gossip.voters.leave(new AbortController().signal));
+  expect(world.elapsedMs - beganMs).toBeLessThan(SECOND_MS);
+  expect(first.core.gossip.voters.report.running).toEqual([first.id]);
 });

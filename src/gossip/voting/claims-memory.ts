@@ -70,7 +70,7 @@ export class ClaimsMemory {
   /** Offset of the wall clock from monotonic time when the record was last written. */
   #leadMs = 0;
   #voters: readonly FormerVoter[];
-  #isWriting = false;
+  #writing: Promise<void> | undefined;
   /** Why the last write failed. */
   #fault: string | undefined;
   readonly #retries: Ticker;
@@ -143,16 +143,25 @@ export class ClaimsMemory {
     return untilMs <= this.#coveredMs;
   }
 
-  async #write(): Promise<void> {
-    if (this.#isWriting || this.#file === undefined) return;
-    this.#isWriting = true;
+  /** Rewrites the record to find out whether the disk works. */
+  async canSave(): Promise<boolean> {
+    if (!this.isFailing) await this.#write();
+    return !this.isFailing;
+  }
+
+  #write(): Promise<void> | undefined {
+    this.#writing ??= this.#file && this.#writeTo(this.#file);
+    return this.#writing;
+  }
+
+  async #writeTo(file: ClaimsFile): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     // The new record must also outlast the previous process's votes, because this process may exit before they expire.
     const untilMs = Math.max(this.#wantedMs, nowMs + this.leftMs, this.#coveredMs);
     const voters = this.#voters;
     const leadMs = this.#clock.wallMs() - nowMs;
-    const fault = await this.#file.write({ leftMs: untilMs - nowMs, voters });
-    this.#isWriting = false;
+    const fault = await file.write({ leftMs: untilMs - nowMs, voters });
+    this.#writing = undefined;
     if (fault !== undefined) return this.#failed(fault);
     if (this.isFailing) this.#log.info('the data directory is writable again; this node votes for new claims');
     this.#fault = undefined;

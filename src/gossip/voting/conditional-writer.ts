@@ -169,10 +169,12 @@ export class ConditionalWriter {
       return undecided('no majority of the voters is answering');
     }
     const held = this.#ports.store.get(key);
-    const unmet = held && !this.#holds(condition, held) ? await this.#unmetNow(key, condition) : undefined;
+    const seemsMet = this.#holds(condition, held);
+    const unmet = held && !seemsMet ? await this.#unmetNow(key, condition) : undefined;
     if (unmet !== undefined) return unmet;
     const plan = (present: Present): Plan => (this.#holds(condition, present) ? (value ?? 'nothing') : 'keep');
-    const verdict = await this.#inTurn(key, { plan, ttlSeconds: value?.ttlSeconds });
+    // Voters save an announced TTL and wait that long after a restart. So announce it only if the write is likely.
+    const verdict = await this.#inTurn(key, { plan, ttlSeconds: seemsMet ? value?.ttlSeconds : undefined });
     return this.#outcomeOf(verdict, value === undefined && isEmpty(condition));
   }
 

@@ -30,7 +30,7 @@ export interface Proposal {
    * @param present its `bytes` are empty, unless an older node wrote the value
    */
   plan(present: Present): Plan;
-  /** The TTL of the value that `plan` may choose. */
+  /** The TTL of the value that `plan` is expected to choose. */
   readonly ttlSeconds?: number | undefined;
   /**
    * Whether to announce the existing decision to all nodes, because its proposer may have died before announcing it.

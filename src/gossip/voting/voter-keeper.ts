@@ -210,6 +210,7 @@ export class VoterKeeper {
     if (!isIn(list.voters, this.#peers.self)) return this.#canVote(list);
     const { voters, isLater } = await this.#choice.wanted(list);
     if (voters === undefined) return !isLater || isLate;
+    if (!(await this.#voters.mayHandOver(list))) return true;
     await this.#change(list, { voters });
     return false;
   }
@@ -263,6 +264,7 @@ export class VoterKeeper {
     if (rank === undefined) return this.#isDoubtful ? this.#askAnew() : undefined;
     const { voters, isLater } = await this.#choice.wanted(list);
     if (voters === undefined && !this.#voters.succession.isClosed) return isLater ? AGAIN_MS : undefined;
+    if (!(await this.#voters.mayHandOver(list))) return AGAIN_MS;
     if (rank > 0 && this.#turnMs === undefined) {
       this.#turnMs = this.#ports.clock.monotonicMs() + rank * TURN_MS;
     }

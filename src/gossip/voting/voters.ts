@@ -185,6 +185,14 @@ export class Voters implements VotersView, ElectorView {
     return isIn(this.#list.voters, this.#peers.self) && !this.#knowsAll;
   }
 
+  /**
+   * Whether this node may propose other voters. A sole voter must be able to save them. Otherwise it would decide alone
+   * again after a restart, while the new voters decide too.
+   */
+  async mayHandOver({ voters }: VoterList): Promise<boolean> {
+    return voters.length > 1 || this.#memory.canSave();
+  }
+
   /** Called when an operator declares that no claims are still held and no other voters are running. */
   forgetFormer(): void {
     this.#memory.forget();
