@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { freePort, isAttached, isRunning, peersOf } from './lib/local-nodes.mjs';
 import { whenOrphaned } from './lib/orphan.mjs';
 import { build, CLI, install } from './lib/prepare.mjs';
@@ -15,6 +16,8 @@ const WANTED_PORT = 8080;
 /** Generous, because it only has to catch hangs and a busy machine can be slow. */
 const READY_WITHIN_MS = 60_000;
 const IMPATIENT_AFTER_MS = 1000;
+/** Every node logs this warning. The welcome text says it once instead. */
+const ADMIN_WARNING = 'no admin token:';
 /**
  * Windows has no signals. The terminal delivers Ctrl-C to every process, and `kill` terminates a process immediately.
  */
@@ -41,11 +44,12 @@ const nodes = ports.map((port, i) => startNode(`node-${i + 1}`, port));
 const attachedPort = await freePort(WANTED_PORT + NODES);
 nodes.push(startNode(ATTACHED, attachedPort, { REPRAM_INBOUND: 'false' }));
 let stoppingSinceMs;
+let hasAdminToken = true;
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGBREAK']) process.on(signal, () => stop(0, IS_WINDOWS));
 whenOrphaned(() => stop(0));
 for (const node of nodes) {
-  node.on('exit', (code, signal) => {
+  node.on('close', (code, signal) => {
     if (stoppingSinceMs !== undefined) return;
     process.stderr.write(`node with pid ${node.pid} exited (${signal ?? `exit ${code}`})\n`);
     if (!nodes.some(isRunning)) process.exit(1);
@@ -62,9 +66,15 @@ function startNode(id, port, more = {}) {
   const env = { ...process.env, REPRAM_NODE_ID: id, REPRAM_HTTP_PORT: String(port), REPRAM_PEERS: peers };
   Object.assign(env, { REPRAM_HOST: '127.0.0.1', REPRAM_ADDRESS: '127.0.0.1', REPRAM_NETWORK: 'private' });
   env.REPRAM_LOG_LEVEL ??= 'warn';
+  if (process.stderr.isTTY) env.REPRAM_LOG_FORMAT ??= 'pretty';
   env.REPRAM_DATA_DIR = join(folder, id);
   Object.assign(env, more);
-  return spawn(process.execPath, [CLI], { env, stdio: ['ignore', 'inherit', 'inherit'], detached: !IS_WINDOWS });
+  const node = spawn(process.execPath, [CLI], { env, stdio: ['ignore', 'inherit', 'pipe'], detached: !IS_WINDOWS });
+  createInterface({ input: node.stderr }).on('line', (line) => {
+    if (line.includes(ADMIN_WARNING)) hasAdminToken = false;
+    else process.stderr.write(`${line}\n`);
+  });
+  return node;
 }
 
 async function everyoneSeesEveryone() {
@@ -95,7 +105,7 @@ ${isUsual ? '' : `  ${TYPED.set}'${first}'          # port ${WANTED_PORT} is in 
   ${TYPED.npx} repram-node status
 
 Open http://127.0.0.1:${ports[0]}/ in a browser to see the cluster. Press Ctrl-C to stop it.
-`);
+${hasAdminToken ? '' : 'The demo has no admin token, so any user of this machine can stop its nodes.\n'}`);
 }
 
 /**

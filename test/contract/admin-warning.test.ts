@@ -3,7 +3,8 @@ import { RecordingLog } from '../support/ports.js';
 import { startTestNode } from './support/test-node.js';
 
 test.each([
-  [undefined, [expect.stringContaining('set REPRAM_ADMIN_TOKEN')]],
+  // `npm start` recognises the warning by its first words.
+  [undefined, [expect.stringMatching(/^no admin token:.*set REPRAM_ADMIN_TOKEN/)]],
   ['0123456789abcdef', []],
 ])('a node warns at startup only if it has no admin token (token: %s)', async (adminToken, warnings) => {
   const log = new RecordingLog();
