@@ -1,6 +1,6 @@
 import { RepramError } from '../../gossip/error.js';
 import type { ClusterNode } from '../client/answers.js';
-import { counted, quoted } from '../text.js';
+import { counted, printable, quoted } from '../text.js';
 import { askAny, type ClientFlags, type Clients, MAX_TIMEOUT_MS, print } from './client-options.js';
 import { EXIT } from './errors.js';
 import { type ChangeFlags, type FollowOptions, follow, followDrain, report } from './following.js';
@@ -147,13 +147,17 @@ async function removeIfDead(
 export async function runDrain(io: CliIo, flags: ChangeFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   const [client] = clients;
+  // The warning is only advice, so failing to get it must not prevent the drain.
+  const askWarning = async () => (await client.next().catch(() => undefined))?.stop_warning;
   const question = async (): Promise<string> => {
     // Use only admin routes, because the operator may have no client token.
-    const [[own], { stop_warning: warning }] = await Promise.all([client.nodes(), client.next()]);
+    const [[own], warning] = await Promise.all([client.nodes(), askWarning()]);
     const name = `${own === undefined ? 'the node' : quoted(own.id)} at ${client.url}`;
     return warning === undefined ? `Drain and stop ${name}?` : `Warning: ${warning}. Drain and stop ${name} anyway?`;
   };
   if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
+  const unseen = flags.yes && (await askWarning());
+  if (unseen) await say(io, printable(`warning: ${unseen}`));
   // Send two requests: one returns as soon as the drain starts, the other waits for the result. Asking for the result
   // later could fail, because the node may have closed its port by then.
   const [patient] = operatorClients(io, { ...flags, timeout: MAX_TIMEOUT_MS });

@@ -454,6 +454,15 @@ describe('drain', () => {
     expect(await run({ answer: script(answers) }, 'drain', '--yes')).toMatchObject({ code: 1 });
   });
 
+  test('prints the warning even with --yes', async () => {
+    const answers = {
+      'GET /v1/cluster/next': [jsonAnswer({ ok: false, detail: '', stop_warning: 'no quorum will be left' })],
+      'POST /v1/cluster/drain': [accepted({ ...drained, state: 'done' })],
+    };
+    const ran = await run({ answer: script(answers) }, 'drain', '--yes');
+    expect(ran).toMatchObject({ code: 0, stderr: 'repram-node: warning: no quorum will be left\n' });
+  });
+
   test.each([
     [undefined, 'Drain and stop "a" at http://h:8080? [y/N]'],
     ['no quorum will be left', 'Warning: no quorum will be left. Drain and stop "a" at http://h:8080 anyway? [y/N]'],
