@@ -1,4 +1,5 @@
 import { DEFAULT_ENCLAVE, type NodeInfo } from '../gossip/wire/message.js';
+import type { Problems } from '../operations/assessment.js';
 import type { Storage } from '../operations/operations.js';
 import type { AskNode } from '../operations/removal.js';
 import type { Topology, TopologyPeer } from './client/answers.js';
@@ -37,8 +38,7 @@ export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: 
         dead: (data.dead ?? []).map(infoOf),
         ...(typeof version === 'string' && { version }),
         ...(data.storage && { storage: storageOf(data.storage) }),
-        ...(data.waiting !== undefined && { waiting: data.waiting }),
-        ...stalledIn(data),
+        ...problemsIn(data),
         ...(data.voters && { voters: { ...data.voters, canVote: data.voters.can_vote } }),
       };
     } catch {
@@ -47,8 +47,13 @@ export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: 
   };
 }
 
-function stalledIn({ stalled }: Readonly<Record<string, unknown>>): { readonly stalled?: string } {
-  return typeof stalled === 'string' ? { stalled } : {};
+function problemsIn({ waiting, stalled, full, unwritable }: Topology): Problems {
+  return {
+    ...(waiting !== undefined && { waiting }),
+    ...(stalled !== undefined && { stalled }),
+    ...(full && { full }),
+    ...(unwritable && { unwritable }),
+  };
 }
 
 function infoOf({ id, address, http_port: httpPort, enclave = DEFAULT_ENCLAVE, x = {} }: TopologyPeer): NodeInfo {

@@ -26,8 +26,7 @@ import { createFrameCodec } from '../tree/wire/codecs.js';
 import { HEAL_AFTER_MS, HEAL_TIMEOUT_MS } from './config/group-options.js';
 import type { NodeConfig } from './config/node-config.js';
 import { OPTIONS } from './config/options.js';
-import { stalledOf } from './http/control-routes.js';
-import { waitingOf } from './http/readiness.js';
+import { problemsOf } from './http/control-routes.js';
 import { entityTag } from './store/entry-facts.js';
 import { MemoryStore } from './store/memory-store.js';
 import { HttpTransport } from './transport/http-transport.js';
@@ -149,8 +148,7 @@ export function createCore(
     peers: gossip.members.live().map(({ id }) => id),
     version: VERSION,
     storage: { ...store.held, maxBytes: store.maxBytes },
-    ...waitingOf(core),
-    ...stalledOf(core),
+    ...problemsOf(core),
     voters: gossip.voters.report,
   });
   const operations = new ClusterOperations({

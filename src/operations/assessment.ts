@@ -1,5 +1,6 @@
 import type { Member, MemberState } from '../gossip/membership/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/replication/quorum.js';
+import { majorityOf } from '../gossip/voting/voter-list.js';
 
 /** How well the cluster works, as seen from one node. `status`, `next` and the status page all show it. */
 export interface Assessment {
@@ -11,6 +12,18 @@ export interface Assessment {
   readonly advice?: string;
 }
 
+/** The problems that a node reports about itself. */
+export interface Problems {
+  /** Human-readable reason why the node isn't ready yet. */
+  readonly waiting?: string;
+  /** Set while the node's transfers to or from a peer keep timing out. Human-readable. */
+  readonly stalled?: string;
+  /** Set while the node rejects writes because its storage is full. */
+  readonly full?: boolean;
+  /** Set while the node can't save its votes in its data directory. */
+  readonly unwritable?: boolean;
+}
+
 /** What the assessment needs to know about one node. */
 export interface NodeFacts {
   readonly id: string;
@@ -20,7 +33,7 @@ export interface NodeFacts {
   /** Set if the node's copies don't count towards a quorum. A learner still counts towards the enclave's size. */
   readonly standing?: 'unverified' | 'learner';
   /** What the node reported about itself. */
-  readonly answer?: { readonly waiting?: string; readonly stalled?: string } | undefined;
+  readonly answer?: Problems | undefined;
 }
 
 /** A transient's link to its parent. A transient doesn't track the other nodes. */
@@ -55,16 +68,21 @@ export function assess(nodes: readonly NodeFacts[], replication: number, attachm
   const self = nodes.find(({ isSelf }) => isSelf);
   const own = self && ownProblem(self);
   if (own !== undefined) return own;
-  if (attachment !== undefined) return assessAttachment(attachment);
+  const link = attachment && assessAttachment(attachment);
   const problems = problemsOf(nodes);
+  if (link !== undefined && (link.state !== 'healthy' || problems.length === 0)) return link;
   const enclaves = enclavesOf(nodes, replication);
   const home = enclaves.find(({ name }) => name === self?.enclave);
-  const advice = adviceFor(nodes);
+  const advice = adviceFor(nodes, home);
   if (home !== undefined && home.live < home.quorum) {
     return { state: 'no quorum', detail: [...problems, 'writes return 202'].join('; '), ...advice };
   }
   if (problems.length === 0) return { state: 'healthy', detail: allUp(nodes) };
-  return { state: 'degraded', detail: [...problems, whatWorks(home, enclaves, replication)].join('; '), ...advice };
+  return {
+    state: 'degraded',
+    detail: [...problems, whatWorks(nodes, home, enclaves, replication)].join('; '),
+    ...advice,
+  };
 }
 
 /** Says what would be lost if the assessing node stopped gracefully now. Returns `undefined` if stopping is harmless. */
@@ -113,13 +131,19 @@ function assessAttachment({ parent, isCutOff }: ParentFacts): Assessment {
 function problemsOf(nodes: readonly NodeFacts[]): readonly string[] {
   const inState = (...states: readonly MemberState[]) => nodes.filter(({ state }) => states.includes(state));
   const stalled = inState('alive', 'suspect').filter(({ answer }) => answer?.stalled !== undefined);
-  const waiting = inState('alive').filter(({ answer }) => answer?.waiting !== undefined);
+  const waiting = reporting(nodes, 'waiting');
   return [
     ...clause(stalled, 'unable to replicate', stalled[0]?.answer?.stalled),
     ...clause(inState('dead'), 'down'),
     ...clause(inState('suspect'), 'not answering'),
     ...clause(waiting, 'not ready', waiting[0]?.answer?.waiting),
+    ...clause(reporting(nodes, 'full'), 'out of storage'),
+    ...clause(reporting(nodes, 'unwritable'), 'unable to save votes to disk'),
   ];
+}
+
+function reporting(nodes: readonly NodeFacts[], problem: keyof Problems): readonly NodeFacts[] {
+  return nodes.filter(({ state, answer }) => state === 'alive' && answer?.[problem]);
 }
 
 /** @param reason the first node's reason */
@@ -131,23 +155,35 @@ function clause(nodes: readonly NodeFacts[], condition: string, reason?: string)
   return [`${listed(ids)} are ${condition}${reason === undefined ? '' : ` (${first.id}: ${reason})`}`];
 }
 
-function whatWorks(home: EnclaveCount | undefined, enclaves: readonly EnclaveCount[], replication: number): string {
+function whatWorks(
+  nodes: readonly NodeFacts[],
+  home: EnclaveCount | undefined,
+  enclaves: readonly EnclaveCount[],
+  replication: number,
+): string {
   const lost = enclaves.filter(({ live, quorum }) => live < quorum).map(({ name }) => name);
   const except = lost.length === 0 ? '' : ` outside ${lost.length === 1 ? 'enclave' : 'enclaves'} ${listed(lost)}`;
+  const canReadHome = home === undefined || canRead(home, replication);
+  if (reporting(nodes, 'full').length > 0)
+    return `writes may return 507${canReadHome ? '' : ', and quorum reads fail'}`;
   // Conditional writes have their own voters, which may be among the missing nodes.
-  if (home !== undefined && !canRead(home, replication))
-    return `plain writes still work${except}, but quorum reads fail`;
-  return `writes still work${except}`;
+  if (!canReadHome) return `plain writes still work${except}, but quorum reads fail`;
+  const canVote = reporting(nodes, 'unwritable').length === 0;
+  return canVote ? `writes still work${except}` : `plain writes still work${except}, but claims may fail`;
 }
 
 function canRead({ live, replicas }: EnclaveCount, replication: number): boolean {
   return live >= readQuorumSize(replicas, replication);
 }
 
-function adviceFor(nodes: readonly NodeFacts[]): Pick<Assessment, 'advice'> {
+function adviceFor(nodes: readonly NodeFacts[], home: EnclaveCount | undefined): Pick<Assessment, 'advice'> {
   const dead = nodes.filter(({ state }) => state === 'dead').length;
   if (dead === 0) return {};
   const [subject, them] = dead === 1 ? ['the dead node', 'it'] : ['the dead nodes', 'them'];
+  // Without a majority, a removal is rejected, and forcing it could split the cluster.
+  if (home !== undefined && home.live < majorityOf(home.replicas)) {
+    return { advice: `restart ${subject}, or check the network: this node may be cut off from ${them}` };
+  }
   return { advice: `restart ${subject}, or remove ${them} with "repram-node nodes rm --dead"` };
 }
 

@@ -16,14 +16,14 @@ import type { Self } from '../gossip/self.js';
 import type { VotersReport } from '../gossip/voting/voter-keeper.js';
 import { majorityOf } from '../gossip/voting/voter-list.js';
 import type { NodeInfo, Task, TaskStep } from '../gossip/wire/message.js';
-import { type NodeFacts, standingOf } from './assessment.js';
+import { type NodeFacts, type Problems, standingOf } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { MOVE } from './migration/record.js';
 import { ASK_MS, type AskNode, Removal } from './removal.js';
 import { outcomeOf, type TaskRunner, taskIdOf } from './task-runner.js';
 
 /** The status that a node reports about itself. */
-export interface NodeAnswer {
+export interface NodeAnswer extends Problems {
   readonly role: 'substrate' | 'transient';
   /** Ids of the nodes attached to the reporting node. */
   readonly children: readonly string[];
@@ -35,10 +35,6 @@ export interface NodeAnswer {
   readonly version?: string;
   /** The node's storage usage and limit. Older versions don't report it. */
   readonly storage?: Storage;
-  /** Human-readable reason why the node isn't ready yet. */
-  readonly waiting?: string;
-  /** Set while the node's transfers to or from a peer keep timing out. Human-readable. */
-  readonly stalled?: string;
   /** The node's report on the voters. Earlier releases don't send it. */
   readonly voters?: VotersReport;
 }

@@ -20,7 +20,9 @@ export interface NextAnswer {
  * @param nodes all nodes known to the reporting node, including itself
  */
 export function nextNode(nodes: readonly NodeReport[], tasks: readonly Task[], replication: number): NextAnswer {
-  const { state, detail, advice } = assess(nodes, replication);
+  // Full storage must not block the update, because raising the limit takes a restart.
+  const facts = nodes.map((node) => ({ ...node, answer: { ...node.answer, full: false } }));
+  const { state, detail, advice } = assess(facts, replication);
   const attached = nodes.find(({ isSelf, answer }) => isSelf && answer?.role === 'transient');
   if (attached !== undefined && state !== 'stalled') {
     return { ok: false, detail: `${attached.id} is an attached node and knows only itself; ask another node` };

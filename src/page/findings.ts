@@ -53,9 +53,13 @@ const TOPICS: Readonly<Record<Exclude<OverviewAssessment['state'], 'healthy'>, T
 };
 
 /** Shows the node's assessment in the same words as `repram-node status`. */
-function headline({ assessment: { state, detail }, role }: Overview): Finding {
+function headline({ assessment: { state, detail }, role, nodes }: Overview): Finding {
   const title = state.charAt(0).toUpperCase() + state.slice(1);
   if (state === 'healthy') return { tone: 'good', text: `${title}: ${detail}.` };
+  // The advice for a degraded cluster is about missing nodes, so it doesn't fit a full store or disk.
+  if (state === 'degraded' && role === 'substrate' && !nodes.some((node) => ['dead', 'suspect'].includes(node.state))) {
+    return { tone: 'bad', text: `${title}: ${detail}.` };
+  }
   const topic = TOPICS[state];
   const advice = topic === 'down' && role === 'transient' ? 'adrift' : topic;
   // The reason for being unready contains counters, which a screen reader would announce on every change.

@@ -39,3 +39,18 @@ test('after two machines are replaced, old and new nodes agree on the state unti
     expect(await result(node.core.gossip.reader.read('k'))).toMatchObject({ kind: 'absent' });
   }
 });
+
+test('the small side of a partition neither advises nor allows removing the other side', async () => {
+  const world = new World(3);
+  const nodes = await startMany(world, 5);
+  const [small, large] = [nodes.slice(0, 2), nodes.slice(2)];
+  world.network.partition([small, large].map((side) => side.map(({ address }) => world.network.machineAt(address))));
+  await world.run(4 * SETTLED_MS);
+  const { core } = small[0] as SimNode;
+  expect(viewOf(core, {}, { answerOf: () => undefined }).assessment.advice).toContain('may be cut off');
+  for (const { id } of large) {
+    const answer = core.operations.remove(id, { force: false });
+    await world.run(SETTLED_MS);
+    expect(await answer).toMatchObject({ kind: 'below-quorum' });
+  }
+});

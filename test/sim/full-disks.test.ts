@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { ConditionalWriter } from '../../src/gossip/voting/conditional-writer.js';
 import { IF_ABSENT } from '../../src/gossip/voting/outcomes.js';
+import { assess } from '../../src/operations/assessment.js';
 import { SimDisk, type SimNode } from './world/node.js';
 import { World } from './world/world.js';
 
@@ -61,6 +62,17 @@ describe.each([
     await world.run(2 * SECOND_MS);
     expect(await claim(nodes[0])).toMatchObject({ kind: 'written' });
   });
+});
+
+test('a node that cannot save votes is degraded until it can', async () => {
+  const [node] = await start(1);
+  const state = async () => assess(await node.core.operations.nodes(), 3).state;
+  setFault([node], FULL);
+  await claim(node);
+  expect(await state()).toBe('degraded');
+  setFault([node], undefined);
+  await world.run(2 * SECOND_MS);
+  expect(await state()).toBe('healthy');
 });
 
 test('a claim that was granted despite one full disk survives a power cut', async () => {

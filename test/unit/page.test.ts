@@ -68,6 +68,12 @@ describe("the page's findings", () => {
     ]);
   });
 
+  test('link to no advice about missing nodes if all nodes are up', () => {
+    const assessment = { state: 'degraded', detail: 'b is out of storage; writes may return 507' } as const;
+    const seen = overview([node('a'), node('b')], { assessment });
+    expect(findingsOf(seen, clusterOf(seen), CALM)[0]).not.toHaveProperty('advice');
+  });
+
   test('describe a dead node that leaves a quorum, and its orphaned transient', () => {
     expect(said(overview([node('a'), node('b'), dead]))).toEqual([
       'Degraded: c is down; writes still work.',

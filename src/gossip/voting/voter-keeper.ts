@@ -163,6 +163,11 @@ export class VoterKeeper {
     return { list: `${era.by}-${era.losses}-${number}`, seats: voters.length, running, canVote: mayVote };
   }
 
+  /** True while this node can't save its votes. */
+  get cannotSave(): boolean {
+    return this.#voters.cannotSave;
+  }
+
   /**
    * Finds out whether the enclave has voters. If this node knows none, it asks the members, because it may have just
    * started or its list may be outdated. Never rejects.

@@ -166,6 +166,10 @@ export class Voters implements VotersView, ElectorView {
     return this.#memory.isNew;
   }
 
+  get cannotSave(): boolean {
+    return this.#memory.isFailing;
+  }
+
   /**
    * Whether this node can see a majority of the voters that it knew before it restarted. If so, the missing voters are
    * too few to decide anything on their own.

@@ -36,6 +36,10 @@ export interface Topology {
   readonly waiting?: string | undefined;
   /** Present while transfers to or from a peer keep timing out. Human-readable. */
   readonly stalled?: string | undefined;
+  /** True while the node rejects writes because its storage is full. */
+  readonly full?: boolean | undefined;
+  /** True while the node can't save its votes in its data directory. */
+  readonly unwritable?: boolean | undefined;
   /** This node's view of the voters for conditional writes. Attached nodes and older nodes omit this field. */
   readonly voters?:
     | { readonly list: string; readonly seats: number; readonly running: readonly string[]; readonly can_vote: boolean }
@@ -292,6 +296,8 @@ export const topology: z.ZodType<Topology> = z.looseObject({
   storage: storage.optional(),
   waiting: z.string().optional().describe('Why the node is not ready yet.'),
   stalled: z.string().optional().describe('Present while transfers to or from a peer keep timing out.'),
+  full: z.boolean().optional().describe('True while the node rejects writes because its storage is full.'),
+  unwritable: z.boolean().optional().describe('True while the node cannot save its votes in its data directory.'),
   voters: z
     .looseObject({ list: z.string(), seats: whole, running: z.array(z.string()), can_vote: z.boolean() })
     .optional()

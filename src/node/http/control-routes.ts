@@ -5,7 +5,7 @@ import type { Clock } from '../../gossip/ports/ports.js';
 import { quorumSize } from '../../gossip/replication/quorum.js';
 import type { Self } from '../../gossip/self.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
-import { enclavesOf } from '../../operations/assessment.js';
+import { enclavesOf, type Problems } from '../../operations/assessment.js';
 import type { AskNode } from '../../operations/removal.js';
 import type { ReattachmentStatus, TransientStatus } from '../../tree/transient/transient.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
@@ -93,7 +93,7 @@ export function controlRoutes(
   const assessedStatus = async (): Promise<object> => {
     survey.ask(gossip.members.live());
     await survey.answered();
-    const view = viewOf(core, { ...waitingOf(core), ...stalledOf(core) }, survey);
+    const view = viewOf(core, problemsOf(core), survey);
     return { ...status(), ...(tree.role === 'substrate' && countsOf(view, replication)), assessment: view.assessment };
   };
   const topologyOf = ({ query }: Target): object => {
@@ -101,7 +101,7 @@ export function controlRoutes(
       tree.role === 'substrate'
         ? { peers: topology(gossip, isVerbose(query)), dead: deadOf(gossip), voters: votersOf(gossip) }
         : { peers: parentCandidates(tree) };
-    const own = { storage: storageOf(core.store), ...waitingOf(core), ...stalledOf(core) };
+    const own = { storage: storageOf(core.store), ...problemsOf(core) };
     return { node_id: nodeId, enclave, ...known, ...treeTopology(tree), ...own };
   };
   const json =
@@ -163,8 +163,18 @@ function isVerbose(query: string): boolean {
   return new URLSearchParams(query).has('verbose');
 }
 
+/** Returns what this node reports about itself for the assessment. */
+export function problemsOf(core: Core): Problems {
+  return {
+    ...waitingOf(core),
+    ...stalledOf(core),
+    ...(core.store.isFull && { full: true }),
+    ...(core.gossip.voters.cannotSave && { unwritable: true }),
+  };
+}
+
 /** Returns the `stalled` field, which is present while transfers to or from a peer keep timing out. */
-export function stalledOf({ gossip }: Pick<Core, 'gossip'>): { readonly stalled?: string } {
+function stalledOf({ gossip }: Pick<Core, 'gossip'>): { readonly stalled?: string } {
   const { report } = gossip.repair.stalls;
   return report === undefined ? {} : { stalled: report };
 }

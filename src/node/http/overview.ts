@@ -10,9 +10,9 @@ import type { Core } from '../core.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { VERSION } from '../version.js';
 import { byId, viewOf } from './cluster-view.js';
-import { stalledOf, storageOf } from './control-routes.js';
+import { problemsOf, storageOf } from './control-routes.js';
 import type { Overview, OverviewNode } from './overview-json.js';
-import { readinessOf, waitingOf } from './readiness.js';
+import { readinessOf } from './readiness.js';
 import { Survey } from './survey.js';
 
 export interface OverviewParts {
@@ -42,7 +42,7 @@ export class ClusterOverview {
     const { config, self, core } = this.#parts;
     const { role, transient } = core.tree;
     if (role === 'substrate') this.#survey.ask(core.gossip.members.live());
-    const { members, facts, assessment } = viewOf(core, { ...waitingOf(core), ...stalledOf(core) }, this.#survey);
+    const { members, facts, assessment } = viewOf(core, problemsOf(core), this.#survey);
     const others = role === 'substrate' ? members.map((member) => this.#memberNode(member)) : this.#candidates();
     return {
       node_id: self.id,

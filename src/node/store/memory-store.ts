@@ -252,6 +252,10 @@ export class MemoryStore implements Store {
     return this.#use.maxBytes;
   }
 
+  get isFull(): boolean {
+    return this.#use.isFull;
+  }
+
   get capacity(): number {
     return this.#use.capacity;
   }

@@ -55,6 +55,9 @@ const RELIEVED = 0.8;
 /** Minimum time between log lines about a full store, in milliseconds. */
 const FULL_LOG_PERIOD_MS = 60_000;
 
+/** How long a store counts as full after rejecting a write, even though expiring values have made some room. */
+const FULL_FOR_MS = 60_000;
+
 /** Tracks the store's memory use against its caps, and warns before the store is full. */
 export class StorageUse {
   /** Infinity if there is no cap. */
@@ -68,6 +71,7 @@ export class StorageUse {
   #heapBytes = 0;
   #isNearlyFull = false;
   #fullLoggedMs = Number.NEGATIVE_INFINITY;
+  #lastRefusal: { readonly atMs: number; readonly share: number } | undefined;
 
   constructor({ clock, log, metrics }: Pick<Ports, 'clock' | 'log' | 'metrics'>, caps: StorageCaps) {
     const { maxBytes, maxHeapBytes = heapCap() } = caps;
@@ -85,6 +89,18 @@ export class StorageUse {
 
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** Whether the store is rejecting writes. One oversized value doesn't make a store with plenty of room full. */
+  get isFull(): boolean {
+    const last = this.#lastRefusal;
+    if (last === undefined || Math.min(last.share, this.#share) < RELIEVED) return false;
+    return this.#share >= last.share || this.#clock.monotonicMs() - last.atMs < FULL_FOR_MS;
+  }
+
+  /** The fraction in use of whichever cap is closer to being reached. */
+  get #share(): number {
+    return Math.max(this.#bytes / this.maxBytes, this.#heapBytes / this.#maxHeapBytes);
   }
 
   /** The size of the largest new value that would fit, even with the longest key. */
@@ -110,7 +126,7 @@ export class StorageUse {
     this.#entries += 1;
     this.#bytes += footprint(keyBytes, valueBytes);
     this.#heapBytes += HEAP_OVERHEAD_BYTES + keyBytes;
-    const share = Math.max(this.#bytes / this.maxBytes, this.#heapBytes / this.#maxHeapBytes);
+    const share = this.#share;
     if (share < RELIEVED) this.#isNearlyFull = false;
     if (share < NEARLY_FULL || this.#isNearlyFull) return;
     this.#isNearlyFull = true;
@@ -127,6 +143,7 @@ export class StorageUse {
   refuse(): void {
     this.#rejectedFull.inc();
     const nowMs = this.#clock.monotonicMs();
+    this.#lastRefusal = { atMs: nowMs, share: this.#share };
     if (nowMs - this.#fullLoggedMs < FULL_LOG_PERIOD_MS) return;
     this.#fullLoggedMs = nowMs;
     this.#log.warn('storage is full, rejecting writes', this.#facts());

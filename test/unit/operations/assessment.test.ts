@@ -24,9 +24,22 @@ test.each<[readonly Other[], string]>([
   [['alive', 'alive', 'dead', 'dead'], 'degraded: n4 and n5 are down; plain writes still work, but quorum reads fail'],
   [['alive', { state: 'dead', enclave: 'lab' }], 'degraded: n3 is down; writes still work outside enclave lab'],
   [['dead', 'dead', 'dead', 'dead', 'dead'], 'no quorum: n2, n3, n4 and 2 more are down; writes return 202'],
+  [['alive', { answer: { full: true } }], 'degraded: n3 is out of storage; writes may return 507'],
+  [
+    ['alive', { answer: { unwritable: true } }],
+    'degraded: n3 is unable to save votes to disk; plain writes still work, but claims may fail',
+  ],
 ])('assesses a node whose peers are %j as "%s"', (others, text) => {
   const { state, detail } = assess(cluster(...others), 3);
   expect(`${state}: ${detail}`).toBe(text);
+});
+
+test('advises removing dead nodes only if this node is on the side of the majority', () => {
+  expect(assess(cluster('alive', 'dead'), 3).advice).toContain('nodes rm --dead');
+  // Two of five nodes still make a write quorum.
+  for (const nodes of [cluster('dead', 'dead'), cluster('alive', 'dead', 'dead', 'dead')]) {
+    expect(assess(nodes, 3).advice).toContain('this node may be cut off');
+  }
 });
 
 test("puts the node's own problem before those of the others", () => {

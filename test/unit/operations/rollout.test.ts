@@ -24,7 +24,16 @@ test('yes if all nodes are up, ready and know each other', () => {
   expect(nextNode(three(), [])).toEqual({ ok: true, detail: 'all 3 nodes are ready' });
 });
 
+test('yes if storage is full, because raising the limit takes a restart', () => {
+  expect(nextNode(three(answering({ full: true })), []).ok).toBe(true);
+});
+
 test.each([
+  [
+    'cannot save votes',
+    answering({ unwritable: true }),
+    'degraded: c is unable to save votes to disk; plain writes still work, but claims may fail',
+  ],
   [
     'is dead',
     { state: 'dead' },
