@@ -7,6 +7,7 @@ import { MemberTable } from './membership/member-table.js';
 import type { TaskBook } from './membership/task-book.js';
 import { wordToRemoved } from './membership/tombstones.js';
 import type { UpdateSender } from './membership/update-sender.js';
+import { budgetsOf } from './ports/budgets.js';
 import type { GossipPorts } from './ports/gossip-ports.js';
 import { type Counter, type Metrics, type Rng, sample } from './ports/ports.js';
 import type { SendOutcome } from './ports/transport.js';
@@ -64,9 +65,6 @@ export function countMessages(metrics: Metrics, name: string, help: string): Mes
 /** Maximum number of messages waiting for a retry, per member. */
 export const MAX_WAITING_MESSAGES = 1024;
 
-/** Maximum total size of the values waiting for a retry, per member. Fits a few maximum-size values. */
-const MAX_WAITING_BYTES: number = 64 * 1024 * 1024;
-
 interface Waiting {
   messages: number;
   bytes: number;
@@ -78,6 +76,12 @@ interface Waiting {
  */
 class RetryBudget {
   readonly #waiting = new Map<string, Waiting>();
+  readonly #maxBytes: number;
+
+  /** @param maxBytes maximum total size of the waiting values, per member */
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
 
   /**
    * Returns true if the message fits in the member's budget. The caller must then call `release` when the wait is over.
@@ -85,7 +89,7 @@ class RetryBudget {
   take(memberId: string, message: Message): boolean {
     const waiting = this.#waiting.get(memberId) ?? { messages: 0, bytes: 0 };
     const bytes = waiting.bytes + sizeOf(message);
-    const fits = waiting.messages === 0 || (waiting.messages < MAX_WAITING_MESSAGES && bytes <= MAX_WAITING_BYTES);
+    const fits = waiting.messages === 0 || (waiting.messages < MAX_WAITING_MESSAGES && bytes <= this.#maxBytes);
     if (fits) this.#waiting.set(memberId, { messages: waiting.messages + 1, bytes });
     return fits;
   }
@@ -128,7 +132,7 @@ export class Sender {
   readonly #members: MemberTable;
   readonly #stalls: Stalls;
   readonly #sent: MessageCounters;
-  readonly #retries = new RetryBudget();
+  readonly #retries: RetryBudget;
   readonly #busy: Counter;
   readonly #failed: Counter;
   readonly #overflows: Counter;
@@ -136,6 +140,7 @@ export class Sender {
   constructor(ports: Omit<GossipPorts, 'store'>, members: MemberTable, stalls: Stalls) {
     this.#ports = ports;
     this.#stalls = stalls;
+    this.#retries = new RetryBudget(budgetsOf(ports).peerQueue);
     this.replies = new EventQueue(ports.log, 'replies');
     this.#sent = countMessages(ports.metrics, 'repram_messages_sent_total', 'Gossip messages sent, by type.');
     this.#members = members;

@@ -2,9 +2,10 @@ import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { FULL_BUDGETS } from '../../src/gossip/ports/budgets.js';
 import { MAX_MESSAGE_BYTES, MAX_VALUE_BYTES } from '../../src/gossip/wire/limits.js';
-import { AnswerWriter, MAX_UNREAD_BYTES, MAX_UNREAD_MS, UnreadAnswers } from '../../src/node/http/answers.js';
-import { BodyReader, MAX_LARGE_BODIES_BYTES, MAX_STALL_MS } from '../../src/node/http/bodies.js';
+import { AnswerWriter, MAX_UNREAD_MS, UnreadAnswers } from '../../src/node/http/answers.js';
+import { BodyReader, LARGE_BODIES_SHARE, MAX_STALL_MS } from '../../src/node/http/bodies.js';
 import { replyToBadBody } from '../../src/node/http/data-routes.js';
 import { HttpServer } from '../../src/node/http/http-server.js';
 import type { RunningNode } from '../../src/node/node.js';
@@ -16,6 +17,8 @@ import { ask, metric } from './support/ask.js';
 import { watchEscapes } from './support/escapes.js';
 import { exchange, type RawAnswer, RawConnection, statusOf } from './support/raw-connection.js';
 import { startTestNode } from './support/test-node.js';
+
+const MAX_LARGE_BODIES_BYTES = FULL_BUDGETS.bodies * LARGE_BODIES_SHARE;
 
 /** Returns a distinct loopback address for each number. Nothing listens there. */
 const address = (i: number): string => `127.${1 + (i >> 16)}.${(i >> 8) & 255}.${i & 255}`;
@@ -202,7 +205,7 @@ describe('a node whose clients do not read', () => {
     }
     await put(14);
     expect(await metric(node.port, 'repram_answers_held_bytes')).toBe(12 * MAX_VALUE_BYTES);
-    expect(12 * MAX_VALUE_BYTES).toBeLessThanOrEqual(MAX_UNREAD_BYTES);
+    expect(12 * MAX_VALUE_BYTES).toBeLessThanOrEqual(FULL_BUDGETS.unread);
     expect(await metric(node.port, 'repram_answers_displaced_total')).toBe(2);
     patient.socket.resume();
     const answer = (await patient.answer()) as RawAnswer;

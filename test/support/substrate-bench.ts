@@ -1,6 +1,7 @@
 import { ClusterClock, mostOnItsWayMs } from '../../src/gossip/cluster-clock.js';
 import type { Gossip } from '../../src/gossip/gossip.js';
 import type { Member } from '../../src/gossip/membership/member.js';
+import type { Budgets } from '../../src/gossip/ports/budgets.js';
 import type { OnAck } from '../../src/gossip/ports/ports.js';
 import type { ProxyOutcome } from '../../src/gossip/replication/proxy-writer.js';
 import type { ReadOutcome } from '../../src/gossip/replication/quorum-reader.js';
@@ -79,6 +80,7 @@ export class FakeCluster {
 interface BenchOptions {
   readonly maxChildren?: number;
   readonly seed?: number;
+  readonly budgets?: Budgets;
   readonly cluster?: string;
 }
 
@@ -102,6 +104,7 @@ export class SubstrateBench {
     this.own = new ClusterClock(clock);
     const ports = {
       ...{ clock: this.own, metrics, log, rng: new SeededRng(options.seed ?? 5) },
+      budgets: options.budgets,
       codecs: { json: codec, cbor: codec },
       age: {
         admitsFrom: () => this.isRecent,

@@ -2,6 +2,7 @@ import type { Lineage, Remark } from '../replication/remarks.js';
 import type { Version } from '../version.js';
 import type { Change, ChangeOutcome } from '../voting/outcomes.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';
+import type { Budgets } from './budgets.js';
 import type { Entry } from './store.js';
 
 /** A pending timer. `cancel` does nothing if the timer has already fired or been cancelled. */
@@ -146,4 +147,6 @@ export interface Ports {
   readonly rng: Rng;
   readonly log: Log;
   readonly metrics: Metrics;
+  /** Read them with `budgetsOf`. */
+  readonly budgets?: Budgets | undefined;
 }

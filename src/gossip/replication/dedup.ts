@@ -1,14 +1,14 @@
+import { budgetsOf, FULL_BUDGETS } from '../ports/budgets.js';
 import type { Clock, Counter, Ports } from '../ports/ports.js';
 
 /** Minimum time that a message id is remembered (wire v1). */
 export const DEDUP_WINDOW_MS = 60_000;
 
-/** Memory limit for the ids. `ID_BYTES` is the approximate overhead per id, excluding its text. */
-const MAX_DEDUP_BYTES: number = 32 * 1024 * 1024;
+/** The approximate overhead per id, excluding its text. */
 const ID_BYTES = 64;
 
 /** Upper bound on the number of ids. Only very short ids come close to it. */
-export const MAX_DEDUP_IDS: number = MAX_DEDUP_BYTES / ID_BYTES;
+export const MAX_DEDUP_IDS: number = FULL_BUDGETS.ids / ID_BYTES;
 
 /**
  * Remembers recent message ids in two generations. The newer set replaces the older one when it is a full window old or
@@ -18,7 +18,8 @@ export const MAX_DEDUP_IDS: number = MAX_DEDUP_BYTES / ID_BYTES;
 export class Dedup {
   readonly #clock: Clock;
   readonly #early: Counter;
-  /** Each set is bounded by half of `MAX_DEDUP_BYTES`. */
+  readonly #maxBytes: number;
+  /** Each set is bounded by half of `#maxBytes`. */
   #newer = new Set<string>();
   #older = new Set<string>();
   #newerBytes = 0;
@@ -29,8 +30,9 @@ export class Dedup {
    * @param metric prefix for the metric names
    * @param what the subject of the metrics' help texts
    */
-  constructor(ports: Pick<Ports, 'clock' | 'metrics'>, metric = 'repram_dedup', what = 'Message ids') {
+  constructor(ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>, metric = 'repram_dedup', what = 'Message ids') {
     this.#clock = ports.clock;
+    this.#maxBytes = budgetsOf(ports).ids;
     this.#begunMs = ports.clock.monotonicMs();
     this.#early = ports.metrics.counter(
       `${metric}_forgotten_early_total`,
@@ -48,7 +50,7 @@ export class Dedup {
     if (this.#newer.has(id) || this.#older.has(id)) return false;
     const ageMs = this.#clock.monotonicMs() - this.#begunMs;
     const bytes = ID_BYTES + id.length;
-    if (ageMs >= DEDUP_WINDOW_MS || this.#newerBytes + bytes > MAX_DEDUP_BYTES / 2) this.#turn(ageMs);
+    if (ageMs >= DEDUP_WINDOW_MS || this.#newerBytes + bytes > this.#maxBytes / 2) this.#turn(ageMs);
     this.#newer.add(id);
     this.#newerBytes += bytes;
     return true;

@@ -17,6 +17,7 @@ import { Deadlines, within } from '../timers.js';
 import type { ConditionalWriter } from '../voting/conditional-writer.js';
 import { VOTE_TIMEOUT_MS } from '../voting/polls.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';
+import { PendingValues } from './pending-values.js';
 import { forwards, quorumSize } from './quorum.js';
 import type { Applier } from './receiver.js';
 import { bothRemarks, fateOf, type Remark } from './remarks.js';
@@ -123,7 +124,7 @@ export interface WriterOptions {
  * - `quorum`: a majority of the replicas has the value.
  * - `pending`: this node has the value, but a quorum wasn't reached in time or is impossible.
  * - `full`: the store has no room. Nothing was written.
- * - `overloaded`: too many writes are pending. Nothing was written.
+ * - `overloaded`: too many writes, or too many bytes, are pending. Nothing was written.
  */
 export type WriteOutcome = 'quorum' | 'pending' | 'full' | 'overloaded';
 
@@ -161,6 +162,7 @@ export class Writer {
    * Pending writes by message id, because older nodes acknowledge by id. Only filled if the enclave has older nodes.
    */
   readonly #byId = new Map<string, PendingWrite>();
+  readonly #values: PendingValues;
   #known: Known | undefined;
   /**
    * Number of writes that are waiting for this node to find its peers, or are being checked for loss. Bounded by
@@ -174,7 +176,7 @@ export class Writer {
 
   /** @param belonging decides whether this node's own copy may count as a quorum */
   constructor(
-    ports: Pick<GossipPorts, 'clock' | 'log' | 'metrics'>,
+    ports: Pick<GossipPorts, 'clock' | 'log' | 'metrics' | 'budgets'>,
     options: WriterOptions,
     peers: Peers,
     applier: Applier,
@@ -192,6 +194,7 @@ export class Writer {
     this.#repair = repair;
     this.#spreader = spreader;
     this.#belonging = belonging;
+    this.#values = new PendingValues(ports);
     this.#pending = new Deadlines(ports.clock, options.writeTimeoutMs, (write) => write.settle(false));
     const outcome = (name: WriteOutcome) =>
       ports.metrics.counter('repram_writes_total', 'Client writes, by outcome.', { outcome: name });
@@ -249,7 +252,11 @@ export class Writer {
    * @param onDone called once, possibly synchronously
    */
   begin(key: string, bytes: Uint8Array, ttlSeconds: number, onDone: OnWritten): void {
+    const hasRoom = this.#values.take(bytes.byteLength);
+    let takenBytes = hasRoom ? bytes.byteLength : 0;
     const done: OnWritten = (outcome, entry) => {
+      this.#values.release(takenBytes);
+      takenBytes = 0;
       this.#outcomes[outcome].inc();
       try {
         onDone(outcome, entry);
@@ -258,9 +265,20 @@ export class Writer {
         this.#log.error('a write callback threw an error', faultOf(error));
       }
     };
+    if (!hasRoom) return done('overloaded', undefined);
+    try {
+      this.#begin({ key, bytes, ttlSeconds }, done);
+    } catch (error) {
+      // A failed allocation must not use up the budget for good.
+      this.#values.release(takenBytes);
+      takenBytes = 0;
+      throw error;
+    }
+  }
+
+  #begin(value: Value, done: OnWritten): void {
     if (this.#pending.size + this.#held >= MAX_PENDING_WRITES) return done('overloaded', undefined);
     if (this.#uplink?.hasCapacity === false) return done('overloaded', undefined);
-    const value = { key, bytes, ttlSeconds };
     const onAttempt: OnAttempt = (outcome, entry, remark) => {
       if (outcome === 'quorum' && entry !== undefined && remark !== undefined)
         void this.#confirm(value, entry, remark, done);

@@ -1,14 +1,12 @@
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Counter, Ports } from '../../gossip/ports/ports.js';
 import type { Entry } from '../../gossip/ports/store.js';
 import { Turns } from '../../gossip/timers.js';
 import { BodyWatch } from './bodies.js';
 import { onceClosed } from './connections.js';
 import { clientAddress, networkOf } from './request-admission.js';
-
-/** Maximum bytes held only for unread responses. Clients and peers each get a budget of this size. */
-export const MAX_UNREAD_BYTES: number = 128 * 1024 * 1024;
 
 /** If one address uses more than this share of the memory budget, its responses are aborted first. */
 const MAX_ADDRESS_SHARE = 1 / 2;
@@ -38,7 +36,12 @@ export class UnreadBudget {
   /** Buffers that only responses still hold. The buffer that has gone unread the longest comes first. */
   readonly #unstored = new Set<AnswerBuffer>();
   readonly #byAddress = new Map<string, number>();
+  readonly #maxBytes: number;
   #heldBytes = 0;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
 
   get heldBytes(): number {
     return this.#heldBytes;
@@ -105,7 +108,7 @@ export class UnreadBudget {
   #charge(buffer: AnswerBuffer): void {
     this.#unstored.add(buffer);
     this.#count(buffer.address, buffer.bytes);
-    while (this.#heldBytes > MAX_UNREAD_BYTES) {
+    while (this.#heldBytes > this.#maxBytes) {
       const displaced = this.#oldestUnread() ?? buffer;
       this.#discharge(displaced);
       for (const end of displaced.readers) end();
@@ -114,7 +117,7 @@ export class UnreadBudget {
 
   /** Picks the buffer to free next, preferring addresses that are over their share. */
   #oldestUnread(): AnswerBuffer | undefined {
-    const most = MAX_UNREAD_BYTES * MAX_ADDRESS_SHARE;
+    const most = this.#maxBytes * MAX_ADDRESS_SHARE;
     for (const buffer of this.#unstored) if ((this.#byAddress.get(buffer.address) ?? 0) > most) return buffer;
     const [first] = this.#unstored;
     return first;
@@ -155,13 +158,12 @@ export class UnreadAnswers {
   readonly #displaced: Counter;
   readonly #slow: Counter;
   readonly #watch: BodyWatch;
-  readonly #budgets: Readonly<Record<Reader, UnreadBudget>> = {
-    clients: new UnreadBudget(),
-    peers: new UnreadBudget(),
-  };
+  readonly #budgets: Readonly<Record<Reader, UnreadBudget>>;
 
-  constructor(ports: Pick<Ports, 'clock' | 'metrics'>, options: { readonly trustProxy: boolean }) {
+  constructor(ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>, options: { readonly trustProxy: boolean }) {
     const { metrics } = ports;
+    const { unread } = budgetsOf(ports);
+    this.#budgets = { clients: new UnreadBudget(unread), peers: new UnreadBudget(unread) };
     this.#trustProxy = options.trustProxy;
     this.#watch = new BodyWatch(ports, MAX_UNREAD_MS);
     this.#displaced = metrics.counter(

@@ -1,7 +1,9 @@
 import type { IncomingMessage } from 'node:http';
 import { Node, Yallist } from 'yallist';
+import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/timers.js';
+import { MAX_REPLICA_BYTES } from '../../gossip/wire/limits.js';
 import { clientAddress } from './request-admission.js';
 
 /**
@@ -45,11 +47,8 @@ export class Chunks {
   }
 }
 
-/** Maximum bytes of request bodies held at once. Clients and peers each get a budget of this size. */
-export const MAX_BODIES_BYTES: number = 128 * 1024 * 1024;
-
-/** How much of `MAX_BODIES_BYTES` large bodies may use. The rest is reserved for small bodies. */
-export const MAX_LARGE_BODIES_BYTES: number = 96 * 1024 * 1024;
+/** The share of the budget that large bodies may use. The rest is reserved for small bodies. */
+export const LARGE_BODIES_SHARE: number = 3 / 4;
 
 /** Bodies above this size count as large. Probes, membership updates and small writes stay below it. */
 export const SMALL_BODY_BYTES: number = 64 * 1024;
@@ -60,7 +59,7 @@ export const SMALL_BODY_BYTES: number = 64 * 1024;
  */
 export const SAFE_MS = 2000;
 
-/** The share of `MAX_BODIES_BYTES` and `MAX_LARGE_BODIES_BYTES` that one address may use. */
+/** The share of the budget that one address may use, unless that is too little for the largest value. */
 const MAX_ADDRESS_SHARE = 1 / 2;
 
 /**
@@ -93,6 +92,8 @@ interface Body extends Usage {
  */
 export class BodyBudget {
   readonly #clock: Clock;
+  readonly #max: Readonly<Usage>;
+  readonly #maxOfAddress: Readonly<Usage>;
   readonly #total: Usage = { bytes: 0, largeBytes: 0 };
   /** Addresses that hold bytes, plus up to `MAX_IDLE_ADDRESSES` idle ones. Bounded by the number of connections. */
   readonly #byAddress = new Map<string, Usage>();
@@ -102,8 +103,18 @@ export class BodyBudget {
    */
   readonly #small = new Yallist<Body>();
 
-  constructor(ports: Pick<Ports, 'clock'>) {
+  constructor(ports: Pick<Ports, 'clock' | 'budgets'>) {
     this.#clock = ports.clock;
+    const bytes = budgetsOf(ports).bodies;
+    const largeBytes = Math.floor(bytes * LARGE_BODIES_SHARE);
+    const largest = Math.max(Math.floor(largeBytes * MAX_ADDRESS_SHARE), MAX_REPLICA_BYTES);
+    this.#max = { bytes, largeBytes };
+    this.#maxOfAddress = { bytes: largest + (bytes - largeBytes) * MAX_ADDRESS_SHARE, largeBytes: largest };
+  }
+
+  /** The size of the largest body that fits if no others are being received. */
+  get largestBytes(): number {
+    return this.#maxOfAddress.largeBytes;
   }
 
   get heldBytes(): number {
@@ -162,7 +173,7 @@ export class BodyBudget {
   #resize(body: Body, bytes: number, isLarge: boolean): boolean {
     const largeBytes = isLarge ? bytes : 0;
     const [added, addedLarge] = [bytes - body.bytes, largeBytes - body.largeBytes];
-    if (!hasCapacity(this.#total, added, addedLarge, 1) || !this.#hasRoomAt(body.address, added, addedLarge))
+    if (!hasCapacity(this.#total, added, addedLarge, this.#max) || !this.#hasRoomAt(body.address, added, addedLarge))
       return false;
     const ofAddress = this.#byAddress.get(body.address) ?? { ...NO_USAGE };
     for (const usage of [this.#total, ofAddress, body]) {
@@ -175,7 +186,7 @@ export class BodyBudget {
   }
 
   #hasRoomAt(address: string, added: number, addedLarge: number): boolean {
-    return hasCapacity(this.#byAddress.get(address) ?? NO_USAGE, added, addedLarge, MAX_ADDRESS_SHARE);
+    return hasCapacity(this.#byAddress.get(address) ?? NO_USAGE, added, addedLarge, this.#maxOfAddress);
   }
 }
 
@@ -185,10 +196,8 @@ export interface BodyShare {
   readonly release: () => void;
 }
 
-function hasCapacity(usage: Readonly<Usage>, added: number, addedLarge: number, share: number): boolean {
-  return (
-    usage.bytes + added <= MAX_BODIES_BYTES * share && usage.largeBytes + addedLarge <= MAX_LARGE_BODIES_BYTES * share
-  );
+function hasCapacity(usage: Readonly<Usage>, added: number, addedLarge: number, max: Readonly<Usage>): boolean {
+  return usage.bytes + added <= max.bytes && usage.largeBytes + addedLarge <= max.largeBytes;
 }
 
 /** How long a body may go without progress, in milliseconds. Detection can take up to 2 s longer. */
@@ -283,7 +292,7 @@ export class BodyReader {
   readonly #beforeReading = new WeakMap<IncomingMessage, () => void>();
   readonly #budgets: Readonly<Record<Sender, BodyBudget>>;
 
-  constructor(ports: Pick<Ports, 'clock' | 'metrics'>, options: { readonly trustProxy: boolean }) {
+  constructor(ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>, options: { readonly trustProxy: boolean }) {
     const { metrics } = ports;
     this.#trustProxy = options.trustProxy;
     this.#watch = new BodyWatch(ports);
@@ -304,6 +313,11 @@ export class BodyReader {
       const { clients, peers } = this.#budgets;
       return clients.heldBytes + peers.heldBytes;
     });
+  }
+
+  /** The size of the largest body that the budget can ever admit. Retrying a larger one is pointless. */
+  get largestBytes(): number {
+    return this.#budgets.clients.largestBytes;
   }
 
   /** Registers `callback` to run just before the body of `req` is read. It doesn't run if the body is never read. */

@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import { MAX_MESSAGE_BYTES, SESSION_PATH } from '../../client/session-format.js';
+import { type Budgets, budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Counter, Log, Metrics } from '../../gossip/ports/ports.js';
 import type { AccessRefusal } from '../http/admin-access.js';
 import { clientAddress, type RequestAdmission } from '../http/request-admission.js';
@@ -150,9 +151,6 @@ export class Session {
  */
 const MAX_SESSIONS = 512;
 
-/** Maximum unread response bytes across all sessions. Above this, the session with the largest backlog is closed. */
-const MAX_ALL_UNREAD_BYTES: number = 64 * 1024 * 1024;
-
 /** A session with no calls for this many milliseconds may be closed to make room for a new one. */
 export const UNUSED_MS = 10_000;
 
@@ -175,6 +173,7 @@ interface SessionPorts {
   readonly clock: EncodingClock;
   readonly log: Log;
   readonly metrics: Metrics;
+  readonly budgets?: Budgets | undefined;
 }
 
 /**
@@ -186,6 +185,8 @@ export class SessionServer extends WebSocketEndpoint {
   readonly #calls: SessionCalls;
   readonly #parts: CallParts;
   readonly #trustProxy: boolean;
+  /** Maximum unread response bytes across all sessions. Above this, the session with the largest backlog is closed. */
+  readonly #maxUnreadBytes: number;
   readonly #faults: Counter;
   readonly #displaced: Counter;
   /** Bounded by `MAX_SESSIONS`. */
@@ -194,7 +195,7 @@ export class SessionServer extends WebSocketEndpoint {
   #answered: Session[] = [];
 
   constructor(
-    { clock, log, metrics }: SessionPorts,
+    { clock, log, metrics, budgets }: SessionPorts,
     parts: CallParts & { readonly admission: Pick<RequestAdmission, 'refusalOfSession'> },
     options: { readonly trustProxy: boolean },
   ) {
@@ -206,6 +207,7 @@ export class SessionServer extends WebSocketEndpoint {
     this.#clock = clock;
     this.#calls = new SessionCalls({ log, metrics }, parts);
     this.#parts = parts;
+    this.#maxUnreadBytes = budgetsOf({ budgets }).sessions;
     this.#trustProxy = options.trustProxy;
     this.#faults = metrics.counter(
       'repram_session_faults_total',
@@ -252,7 +254,7 @@ export class SessionServer extends WebSocketEndpoint {
   };
 
   /**
-   * Enforces `MAX_ALL_UNREAD_BYTES`. Backpressure limits local reads, but quorum reads that are already in progress can
+   * Enforces `#maxUnreadBytes`. Backpressure limits local reads, but quorum reads that are already in progress can
    * all finish at once.
    */
   #limitUnread(): void {
@@ -262,7 +264,7 @@ export class SessionServer extends WebSocketEndpoint {
       all += session.unreadBytes;
       if (session.unreadBytes > (most?.unreadBytes ?? 0)) most = session;
     }
-    if (all <= MAX_ALL_UNREAD_BYTES) return;
+    if (all <= this.#maxUnreadBytes) return;
     this.#displaced.inc();
     most?.cut();
   }

@@ -184,7 +184,8 @@ export function dialPeer(
   onLost: () => void,
   attemptMs: number = ATTEMPT_MS.lan,
   tls?: DialTls,
+  maxQueuedBytes?: number,
 ): PeerLink {
-  const requests = new PeerConnections(address, onLost, attemptMs, tls);
+  const requests = new PeerConnections(address, onLost, attemptMs, tls, maxQueuedBytes);
   return new MuxedLink(requests, () => openMux(address, onLost, { attemptMs, tls, agent: requests.idle }));
 }

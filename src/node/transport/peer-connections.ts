@@ -44,16 +44,24 @@ export class PeerConnections implements PeerLink {
    * was upgraded to a WebSocket.
    */
   readonly #states = new WeakMap<Socket, 'opening' | 'open' | 'ending'>();
+  readonly #maxBytes: number;
   #bytes = 0;
   #closed = false;
 
-  constructor(address: Seed, onLost: () => void, attemptMs: number, tls?: DialTls) {
+  constructor(
+    address: Seed,
+    onLost: () => void,
+    attemptMs: number,
+    tls?: DialTls,
+    maxBytes: number = MAX_QUEUED_BYTES,
+  ) {
     const url = `http://${formatHostPort(address)}`;
     this.#address = address;
     this.#host = mayDial(address.host) && URL.canParse(url) ? new URL(url).host : undefined;
     this.#onLost = onLost;
     this.#attemptMs = attemptMs;
     this.#tls = tls;
+    this.#maxBytes = maxBytes;
   }
 
   post(post: PeerRequest, keepBytes = 0): Promise<PeerResult> {
@@ -61,7 +69,7 @@ export class PeerConnections implements PeerLink {
     if (this.#host === undefined) return Promise.resolve({ failure: { kind: 'refused', unreachable: true } });
     const { size } = this.#exchanges;
     const bytes = post.body.byteLength;
-    if (size >= MAX_QUEUED_REQUESTS || (size > 0 && this.#bytes + bytes > MAX_QUEUED_BYTES)) {
+    if (size >= MAX_QUEUED_REQUESTS || (size > 0 && this.#bytes + bytes > this.#maxBytes)) {
       return Promise.resolve({ failure: { kind: 'overflow' } });
     }
     let opened: ClientRequest;

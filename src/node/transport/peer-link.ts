@@ -1,5 +1,6 @@
 import type { HostPort } from '../../gossip/address.js';
 import type { ProfileName } from '../../gossip/membership/timing.js';
+import { FULL_BUDGETS } from '../../gossip/ports/budgets.js';
 import type { Patience, SendOutcome } from '../../gossip/ports/transport.js';
 import { platformCode } from '../platform-code.js';
 
@@ -13,8 +14,8 @@ export const ATTEMPT_MS: Readonly<Record<ProfileName, number>> = { lan: 250, wan
 /** Maximum number of requests to one peer, queued or in progress. */
 export const MAX_QUEUED_REQUESTS = 4096;
 
-/** Maximum total size of the requests to one peer, queued or in progress. Fits a few of the largest messages. */
-export const MAX_QUEUED_BYTES: number = 64 * 1024 * 1024;
+/** Maximum total size of the requests to one peer, queued or in progress. Small nodes have a lower limit. */
+export const MAX_QUEUED_BYTES: number = FULL_BUDGETS.peerQueue;
 
 /**
  * Maximum connections to one peer for each kind of traffic. A connection carries one request at a time.

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import { faultOf } from '../../gossip/error.js';
+import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Counter, Log, Ports } from '../../gossip/ports/ports.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
 import { CBOR_SUBPROTOCOL, type ChildLink, CLOSE, type CloseCode, type LinkCodec } from '../../tree/ports.js';
@@ -195,8 +196,6 @@ function truncated(reason: string): string {
   return text;
 }
 
-const MAX_HELD_BYTES: number = 256 * 1024 * 1024;
-
 export interface WsLinksOptions {
   /**
    * Maximum total bytes of incomplete messages across all links. Above that, the link that buffers the most is closed.
@@ -215,9 +214,9 @@ export class WsLinks {
   readonly #maxHeldBytes: number;
   #heldBytes = 0;
 
-  constructor(ports: Pick<Ports, 'log' | 'metrics'>, options: WsLinksOptions = {}) {
+  constructor(ports: Pick<Ports, 'log' | 'metrics' | 'budgets'>, options: WsLinksOptions = {}) {
     const { log, metrics } = ports;
-    this.#maxHeldBytes = options.maxHeldBytes ?? MAX_HELD_BYTES;
+    this.#maxHeldBytes = options.maxHeldBytes ?? budgetsOf(ports).frames;
     const faults = metrics.counter('repram_link_faults_total', 'Tree links closed because of a protocol violation.');
     const failures = metrics.counter(
       'repram_link_failures_total',

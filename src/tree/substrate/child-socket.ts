@@ -86,6 +86,7 @@ export class ChildSocket {
   #sinceMs: number;
   /** Pings the child while it is attached. */
   readonly #heartbeat: Heartbeat;
+  #ownBytes = 0;
   /** Either the hello timeout, or the delay between rejecting a child and closing its socket. */
   #timer: Timer | undefined;
   /** The number of this child's requests in flight. Maintained by `QuestionHandler`. */
@@ -134,6 +135,11 @@ export class ChildSocket {
     return { id, enclave, codec: this.#link.codec, ours, sinceMs: this.#sinceMs, remote: this.#link.remote };
   }
 
+  /** An upper bound for the part of `bytesQueued` that isn't shared with other children. */
+  get ownBytesQueued(): number {
+    return this.#ownBytes === 0 ? 0 : Math.min(this.#ownBytes, this.bytesQueued);
+  }
+
   get bytesQueued(): number {
     return this.#link.bytesQueued;
   }
@@ -160,6 +166,8 @@ export class ChildSocket {
    * Like `send`, but for several frames in one write. An array that is sent to several children is encoded only once.
    */
   sendAll(frames: readonly Frame[]): void {
+    // Forget the frames that have left the buffer, or these shared ones would be mistaken for them.
+    this.#ownBytes = this.ownBytesQueued;
     if (this.#maySend()) this.#link.sendAll(this.#codec.encodeAll(frames));
   }
 
@@ -251,7 +259,9 @@ export class ChildSocket {
   }
 
   #transmit(frame: Frame): void {
-    this.#link.send(this.#codec.encode(frame));
+    const encoded = this.#codec.encode(frame);
+    this.#ownBytes = this.ownBytesQueued + encoded.length;
+    this.#link.send(encoded);
   }
 
   #end(): void {

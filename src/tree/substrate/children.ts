@@ -1,24 +1,35 @@
 import type { Clock, Counter, Metrics, Timer } from '../../gossip/ports/ports.js';
 import type { ChildSocket } from './child-socket.js';
 
-/** Maximum total size of all children's send buffers, in bytes. */
+/**
+ * Maximum total size of all children's send buffers, in bytes. It doesn't depend on the memory limit, because it counts
+ * a write once per child although the children share one copy.
+ */
 export const MAX_QUEUED_BYTES_OF_ALL: number = 256 * 1024 * 1024;
+
+type Measure = (child: ChildSocket) => number;
+
+const allBytes: Measure = (child) => child.bytesQueued;
+const ownBytes: Measure = (child) => child.ownBytesQueued;
 
 /** The attached children, including those that were asked to leave. */
 export class Children {
   /** Keyed by node id. Admission limits the size to `#max`, and a child that reconnects replaces its old socket. */
   readonly #byId = new Map<string, ChildSocket>();
   readonly #max: number;
+  readonly #maxOwnBytes: number;
   readonly #dropped: Counter;
   #isClosed = false;
 
-  constructor(metrics: Metrics, max: number) {
+  /** @param maxOwnBytes the limit for the queued frames that children don't share */
+  constructor(metrics: Metrics, max: number, maxOwnBytes: number) {
+    this.#maxOwnBytes = maxOwnBytes;
     this.#max = max;
     this.#dropped = metrics.counter(
       'repram_tree_queues_relieved_total',
       'Slow children disconnected because the send buffers of all children exceeded the total limit.',
     );
-    metrics.gauge('repram_tree_queued_bytes', 'Bytes queued for children.', () => this.#bytesQueued);
+    metrics.gauge('repram_tree_queued_bytes', 'Bytes queued for children.', () => this.#sum(allBytes));
     metrics.gauge('repram_tree_children', 'Attached children.', () => this.size);
   }
 
@@ -66,23 +77,28 @@ export class Children {
     this.#byId.clear();
   }
 
-  /** Drops the slowest children until the remaining send buffers fit in `MAX_QUEUED_BYTES_OF_ALL`. */
+  /** Drops the slowest children until the remaining send buffers fit their limits. */
   dropSlowest(): void {
-    let total = this.#bytesQueued;
-    if (total <= MAX_QUEUED_BYTES_OF_ALL) return;
-    const queued = this.all().map((child): [ChildSocket, number] => [child, child.bytesQueued]);
+    this.#dropAbove(MAX_QUEUED_BYTES_OF_ALL, allBytes);
+    this.#dropAbove(this.#maxOwnBytes, ownBytes);
+  }
+
+  #dropAbove(maxBytes: number, bytesOf: Measure): void {
+    let total = this.#sum(bytesOf);
+    if (total <= maxBytes) return;
+    const queued = this.all().map((child): [ChildSocket, number] => [child, bytesOf(child)]);
     for (const [child, bytes] of queued.sort(([, a], [, b]) => b - a)) {
-      if (total <= MAX_QUEUED_BYTES_OF_ALL) return;
+      if (total <= maxBytes) return;
       total -= bytes;
       this.#dropped.inc();
       child.feed('overfull');
     }
   }
 
-  /** The total size of all send buffers. Runs on every send, so it avoids allocations. */
-  get #bytesQueued(): number {
+  /** Runs on every send, so it avoids allocations. */
+  #sum(bytesOf: Measure): number {
     let bytes = 0;
-    for (const socket of this.#byId.values()) bytes += socket.bytesQueued;
+    for (const socket of this.#byId.values()) bytes += bytesOf(socket);
     return bytes;
   }
 }

@@ -1,6 +1,7 @@
 import { Composer } from '../../gossip/composer.js';
 import type { Gossip } from '../../gossip/gossip.js';
 import { type MemberEvent, memberInfo } from '../../gossip/membership/member.js';
+import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Counter, Log, Metrics } from '../../gossip/ports/ports.js';
 import { type Self, selfInfo } from '../../gossip/self.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
@@ -58,7 +59,7 @@ export class Substrate implements ChildListener {
 
   constructor(ports: SubstratePorts, self: Self, options: SubstrateOptions, gossip: Gossip) {
     const { clock, metrics } = ports;
-    const children = new Children(metrics, options.maxChildren);
+    const children = new Children(metrics, options.maxChildren, budgetsOf(ports).children);
     this.#ports = ports;
     this.#log = ports.log;
     this.#self = self;

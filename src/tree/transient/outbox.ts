@@ -1,4 +1,5 @@
 import type { ClusterClock } from '../../gossip/cluster-clock.js';
+import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Clock, Counter, Timer, UplinkWrite } from '../../gossip/ports/ports.js';
 import { Bandwidth } from '../../gossip/replication/bandwidth.js';
 import { quorumSize } from '../../gossip/replication/quorum.js';
@@ -64,9 +65,8 @@ export class QuorumView {
   }
 }
 
-/** The outbox is full when it reaches either limit. */
+/** The outbox is full when it has this many writes, or has used up its memory budget. */
 export const MAX_OUTBOX_WRITES = 16_384;
-export const MAX_OUTBOX_BYTES: number = 64 * 1024 * 1024;
 
 /** The minimum interval between scans of a full outbox for expired writes, in milliseconds. */
 const SWEEP_PERIOD_MS = 1000;
@@ -98,7 +98,8 @@ interface Pending {
 export class Outbox {
   readonly #clock: ClusterClock;
   readonly #options: OutboxOptions;
-  /** The pending writes, keyed by message id, oldest first. Bounded by `MAX_OUTBOX_WRITES` and `MAX_OUTBOX_BYTES`. */
+  readonly #maxBytes: number;
+  /** The pending writes, keyed by message id, oldest first. Bounded by `MAX_OUTBOX_WRITES` and `#maxBytes`. */
   readonly #writes = new Map<string, Pending>();
   /** Ids of the writes that at least one substrate has stored, ordered by first ACK. A subset of `#writes`. */
   readonly #held = new Set<string>();
@@ -113,10 +114,11 @@ export class Outbox {
   readonly #evicted: Counter;
   readonly #resent: Counter;
 
-  constructor(ports: Pick<TreePorts, 'clock' | 'metrics'>, options: OutboxOptions) {
+  constructor(ports: Pick<TreePorts, 'clock' | 'metrics' | 'budgets'>, options: OutboxOptions) {
     const { metrics } = ports;
     this.#clock = ports.clock;
     this.#options = options;
+    this.#maxBytes = budgetsOf(ports).outbox;
     const dropped = (reason: string): Counter =>
       metrics.counter('repram_tree_outbox_dropped_total', 'Writes dropped from the outbox before reaching a quorum.', {
         reason,
@@ -258,7 +260,7 @@ export class Outbox {
   }
 
   get #isFull(): boolean {
-    return this.#writes.size >= MAX_OUTBOX_WRITES || this.#bytes >= MAX_OUTBOX_BYTES;
+    return this.#writes.size >= MAX_OUTBOX_WRITES || this.#bytes >= this.#maxBytes;
   }
 
   /** The largest possible quorum. Each write keeps one more ACK than this, because an ACK may be revoked. */

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { SEND_TIMEOUT_MS } from '../../../../src/gossip/peers.js';
+import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
 import type { SendOutcome } from '../../../../src/gossip/ports/transport.js';
 import { quorumSize } from '../../../../src/gossip/replication/quorum.js';
 import { MAX_PENDING_WRITES, PendingWrite, type WriteOutcome } from '../../../../src/gossip/replication/writer.js';
@@ -122,6 +123,17 @@ describe('Writer', () => {
     expect(await bench.gossip.writer.write('one too many', bytes(), 600)).toBe('overloaded');
     await bench.clock.run(1000);
     expect(bench.store.get('k0')).toBeDefined();
+  });
+
+  it('returns overloaded while large values fill the budget, but still takes small ones', async () => {
+    searching();
+    const large = new Uint8Array(FULL_BUDGETS.writes / 12);
+    const writeLarge = () => bench.gossip.writer.write('large', large, 600);
+    for (let i = 0; i < 9; i++) void writeLarge();
+    expect(await writeLarge()).toBe('overloaded');
+    const small = write();
+    await bench.clock.run(1000);
+    expect([small.outcome, await writeLarge()]).toEqual(['pending', 'pending']);
   });
 
   it('reaches a quorum with an ACK in the response', async () => {

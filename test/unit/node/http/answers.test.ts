@@ -1,12 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import { beforeEach, describe, expect, test } from 'vitest';
-import {
-  AnswerWriter,
-  MAX_UNREAD_BYTES,
-  UnreadAnswers,
-  UnreadBudget,
-  type UnreadShare,
-} from '../../../../src/node/http/answers.js';
+import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
+import { AnswerWriter, UnreadAnswers, UnreadBudget, type UnreadShare } from '../../../../src/node/http/answers.js';
 import { MemoryStore } from '../../../../src/node/store/memory-store.js';
 import { entry } from '../../../support/entries.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
@@ -14,11 +9,11 @@ import { VirtualClock } from '../../../support/virtual-clock.js';
 import { fakeRequest, fakeResponse } from './exchange.js';
 
 describe('unread budget', () => {
-  const TENTH = Math.floor(MAX_UNREAD_BYTES / 10);
+  const TENTH = Math.floor(FULL_BUDGETS.unread / 10);
 
   /** `open` starts a response that takes a tenth of the budget. `displaced` collects the names of evicted responses. */
   function budgetOfTenths() {
-    const budget = new UnreadBudget();
+    const budget = new UnreadBudget(FULL_BUDGETS.unread);
     const displaced: string[] = [];
     const open = (name: string, address = name): UnreadShare => budget.open(address, TENTH, () => displaced.push(name));
     return { budget, displaced, open };
@@ -45,7 +40,7 @@ describe('unread budget', () => {
   });
 
   test('counts a value only after the store releases it, and only once for all its readers', () => {
-    const budget = new UnreadBudget();
+    const budget = new UnreadBudget(FULL_BUDGETS.unread);
     const [value, other] = [new ArrayBuffer(1000), new ArrayBuffer(10)];
     const shares = ['a', 'b'].map((address) => budget.openStored(address, value, () => undefined));
     budget.openStored('c', other, () => undefined).release();
@@ -60,7 +55,7 @@ describe('unread budget', () => {
   });
 
   test('stops tracking a stored value when its last reader finishes', () => {
-    const budget = new UnreadBudget();
+    const budget = new UnreadBudget(FULL_BUDGETS.unread);
     const value = new ArrayBuffer(1000);
     const shares = ['a', 'b'].map((address) => budget.openStored(address, value, () => undefined));
     for (const share of shares) {
@@ -104,8 +99,8 @@ describe('unread responses', () => {
   test('to clients never evict responses to peers', () => {
     const [ofPeer, ofClient] = [answerOf(1000), answerOf(0)];
     unread.count(ofPeer, 'peers');
-    unread.follow(ofClient, MAX_UNREAD_BYTES);
-    unread.follow(answerOf(0), MAX_UNREAD_BYTES);
+    unread.follow(ofClient, FULL_BUDGETS.unread);
+    unread.follow(answerOf(0), FULL_BUDGETS.unread);
     expect([ofPeer.req.socket.destroyed, ofClient.req.socket.destroyed]).toEqual([false, true]);
     expect(metrics.value('repram_answers_displaced_total')).toBe(1);
   });

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
+import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
 import {
   BodyBudget,
   BodyReader,
   type BodyShare,
   BodyWatch,
   Chunks,
-  MAX_BODIES_BYTES,
+  LARGE_BODIES_SHARE,
   MAX_IDLE_ADDRESSES,
-  MAX_LARGE_BODIES_BYTES,
   MAX_STALL_MS,
   MIN_PROGRESS_BYTES,
   SAFE_MS,
@@ -16,6 +16,9 @@ import {
 import { ReadableMetrics } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 import { fakeRequest } from './exchange.js';
+
+const MAX_BODIES_BYTES = FULL_BUDGETS.bodies;
+const MAX_LARGE_BODIES_BYTES = MAX_BODIES_BYTES * LARGE_BODIES_SHARE;
 
 test('collects a body that arrives byte by byte into few buffers, in order', () => {
   const chunks = new Chunks();

@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
+import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
 import { MAX_QUEUED_BYTES } from '../../../../src/tree/substrate/child-socket.js';
 import { MAX_QUEUED_BYTES_OF_ALL } from '../../../../src/tree/substrate/children.js';
 import { infoOf, putOf } from '../../../support/gossip-bench.js';
@@ -122,6 +123,17 @@ describe('a slow child', () => {
     expect(links.map((link) => link.code ?? 'open')).toEqual([...Array(18).fill('open'), 1013, 1013]);
     expect(bench.metrics.value('repram_tree_queues_relieved_total')).toBe(2);
     expect(bench.metrics.value('repram_tree_queued_bytes')).toBeLessThanOrEqual(MAX_QUEUED_BYTES_OF_ALL);
+  });
+
+  it('is disconnected on a small node for frames queued for it alone, but not for shared writes', () => {
+    bench = new SubstrateBench({ budgets: { ...FULL_BUDGETS, children: 1 } });
+    const [reading, stalled] = [bench.greet('reading'), bench.greet('stalled')];
+    // The first child has read its welcome by the time this write is sent, and the second hasn't.
+    stalled.bytesQueued = MAX_QUEUED_BYTES;
+    bench.sendDown(PUT);
+    reading.bytesQueued = MAX_QUEUED_BYTES;
+    bench.sendDown(putOf('member', 'm2'));
+    expect(bench.ids).toEqual(['reading']);
   });
 
   it('stays attached while the per-child and total limits are met', () => {

@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
 import { MAX_WELCOME_MEMBERS } from '../../../../src/tree/frame.js';
-import { MAX_OUTBOX_BYTES, MAX_OUTBOX_WRITES, WRITES_PER_SECOND } from '../../../../src/tree/transient/outbox.js';
+import { MAX_OUTBOX_WRITES, WRITES_PER_SECOND } from '../../../../src/tree/transient/outbox.js';
 import { candidate, type FakeSubstrate, TransientBench } from '../../../support/transient-bench.js';
 import { settle } from '../../../support/virtual-clock.js';
 
@@ -299,11 +300,11 @@ describe('Outbox', () => {
     it('accepts writes until the byte limit is reached', async () => {
       await detach();
       const megabyte = 1024 * 1024;
-      for (let i = 0; i < MAX_OUTBOX_BYTES / megabyte - 1; i++) bench.write(`k${i}`, { bytes: megabyte });
+      for (let i = 0; i < FULL_BUDGETS.outbox / megabyte - 1; i++) bench.write(`k${i}`, { bytes: megabyte });
       expect(bench.transient.hasCapacity).toBe(true);
       bench.write('last', { bytes: megabyte });
       expect(bench.transient.hasCapacity).toBe(false);
-      expect(bench.transient.status.outbox.bytes).toBeGreaterThanOrEqual(MAX_OUTBOX_BYTES);
+      expect(bench.transient.status.outbox.bytes).toBeGreaterThanOrEqual(FULL_BUDGETS.outbox);
     });
 
     it('frees up soon after an overloaded parent starts acknowledging again', async () => {

@@ -1,0 +1,29 @@
+import { type Budgets, budgetsOf } from '../ports/budgets.js';
+import { LARGE_VALUE_BYTES } from './arrivals.js';
+
+/** Large values are admitted only up to this share of the budget, so that they can't block small writes. */
+const LARGE_SHARE = 3 / 4;
+
+/**
+ * Limits the bytes of the client writes that haven't been answered yet. Such a write keeps its value and an encoded
+ * copy in memory, even if the key has been overwritten since.
+ */
+export class PendingValues {
+  readonly #maxBytes: number;
+  #bytes = 0;
+
+  constructor(ports: { readonly budgets?: Budgets | undefined }) {
+    this.#maxBytes = budgetsOf(ports).writes;
+  }
+
+  /** Returns true if a value of this size fits. The caller must then call `release` once the write is answered. */
+  take(bytes: number): boolean {
+    const fits = this.#bytes + bytes <= this.#maxBytes * (bytes > LARGE_VALUE_BYTES ? LARGE_SHARE : 1);
+    if (fits) this.#bytes += bytes;
+    return fits;
+  }
+
+  release(bytes: number): void {
+    this.#bytes -= bytes;
+  }
+}

@@ -1,0 +1,77 @@
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import type { Counter, Ports } from '../../gossip/ports/ports.js';
+import { Ticker } from '../../gossip/timers.js';
+import type { MemoryLimit } from './memory-limit.js';
+import { GARBAGE_BYTES, isTight } from './memory-plan.js';
+
+/** How often memory is checked, in milliseconds. Large values can leave tens of MiB of garbage in this time. */
+export const CHECK_MS = 20;
+
+/** A collection is only worth its pause if buffers have grown by this many bytes. */
+export const GROWTH_BYTES: number = 16 * 1024 * 1024;
+
+export interface ProcessMemory {
+  residentBytes(): number;
+  /** Memory outside the V8 heap, including buffers that are no longer used. */
+  bufferBytes(): number;
+  collect(): void;
+}
+
+let gc: (() => void) | undefined;
+
+export const processMemory: ProcessMemory = {
+  residentBytes: () => process.memoryUsage.rss(),
+  bufferBytes: () => getHeapStatistics().external_memory,
+  collect: () => {
+    if (gc === undefined) {
+      // The flag only affects contexts that are created while it is set.
+      setFlagsFromString('--expose-gc');
+      gc = runInNewContext('globalThis.gc');
+      setFlagsFromString('--no-expose-gc');
+    }
+    gc?.();
+  },
+};
+
+/**
+ * Runs the garbage collector when a small node nears its memory limit. V8 doesn't apply that limit to buffers, and lets
+ * about 100 MiB of unused ones pile up.
+ */
+export class Collector {
+  readonly #limit: MemoryLimit;
+  readonly #memory: ProcessMemory;
+  readonly #ticker: Ticker;
+  readonly #collections: Counter;
+  /** The lowest `bufferBytes` since the last collection. V8 frees buffers in the background, a moment later. */
+  #lowestBytes = Number.POSITIVE_INFINITY;
+
+  constructor(ports: Pick<Ports, 'clock' | 'metrics'>, limit: MemoryLimit, memory: ProcessMemory = processMemory) {
+    this.#limit = limit;
+    this.#memory = memory;
+    this.#ticker = new Ticker(ports.clock, CHECK_MS, () => this.#check());
+    this.#collections = ports.metrics.counter(
+      'repram_memory_collections_total',
+      'Garbage collections forced because the process was close to its memory limit.',
+    );
+  }
+
+  /** @param storageCap in bytes, or 0 if there is none */
+  start(storageCap: number): void {
+    if (isTight(this.#limit, storageCap)) this.#ticker.start();
+  }
+
+  stop(): void {
+    this.#ticker.stop();
+  }
+
+  #check(): void {
+    const bytes = this.#memory.bufferBytes();
+    this.#lowestBytes = Math.min(this.#lowestBytes, bytes);
+    if (bytes - this.#lowestBytes < GROWTH_BYTES) return;
+    if (this.#memory.residentBytes() < this.#limit.bytes - GARBAGE_BYTES) return;
+    this.#memory.collect();
+    this.#collections.inc();
+    this.#lowestBytes = this.#memory.bufferBytes();
+  }
+}
