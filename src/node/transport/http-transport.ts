@@ -146,7 +146,9 @@ export class HttpTransport implements Transport {
    */
   async #sendCbor(to: HostPort, message: PutsMessage, timeoutMs: number): Promise<SendOutcome | undefined> {
     const link = this.#peers.get(formatHostPort(to));
-    const signed = link?.takesCbor ? this.#encodedCbor.of(message) : undefined;
+    // A large value takes several times its size in memory as JSON, so try CBOR even if the connection has closed.
+    const triesCbor = link?.takesCbor || (link?.tookCbor && largeWriteIn(message) !== undefined);
+    const signed = triesCbor ? this.#encodedCbor.of(message) : undefined;
     if (link === undefined || signed === undefined) return undefined;
     const request: PeerRequest = { path: MESSAGE_PATH, ...signed, timeoutMs, lane: 'bulk', followsProgress: true };
     const result = await link.post(request, MAX_REPLY_BYTES.message);

@@ -65,6 +65,7 @@ export class MuxedLink implements PeerLink {
   #mux: Mux | undefined;
   /** Whether the peer's last response offered a WebSocket. */
   #isOffered = false;
+  #tookCbor = false;
   /**
    * Whether the peer accepts replica requests over the WebSocket. Earlier releases mistake them for gossip messages and
    * reject them.
@@ -91,6 +92,8 @@ export class MuxedLink implements PeerLink {
   }
 
   post(request: PeerRequest, keepBytes = 0): Promise<PeerResult> {
+    // Large writes don't use the WebSocket, but only its handshake tells us that the peer accepts CBOR.
+    if (request.lane === 'bulk' && request.body.byteLength > MAX_POST_BYTES && !this.#mux?.isOpen) this.keepConnected();
     if (!isSmallMessage(request) || (request.isQuestion && !this.#takesQuestions))
       return this.#postRequest(request, keepBytes);
     if (this.#mux?.isOpen) return this.#postSmall(request, keepBytes);
@@ -103,6 +106,10 @@ export class MuxedLink implements PeerLink {
 
   get takesCbor(): boolean {
     return this.#mux?.isOpen === true && this.#mux.takesCbor;
+  }
+
+  get tookCbor(): boolean {
+    return this.#tookCbor && this.#isOffered;
   }
 
   keepConnected(): void {
@@ -167,6 +174,7 @@ export class MuxedLink implements PeerLink {
     const mux = await this.#open();
     this.#isOpening = false;
     this.#wasSlowToFail = mux === undefined && performance.now() - sinceMs >= HOLD_MS;
+    this.#tookCbor = mux?.takesCbor ?? this.#tookCbor;
     if (this.#closed) mux?.close();
     else this.#mux = mux;
     this.#hold?.release();

@@ -84,6 +84,8 @@ export interface PeerLink {
    * while that connection stays open.
    */
   readonly takesCbor?: boolean;
+  /** Whether the peer accepted CBOR when a connection was last open. It may have been downgraded since. */
+  readonly tookCbor?: boolean;
   /** Opens the multiplexed WebSocket if necessary, and keeps it from being closed as idle. */
   keepConnected?(): void;
   /** Closes the connections. Requests in progress and later ones fail as `aborted`. */

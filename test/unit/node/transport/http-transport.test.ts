@@ -93,6 +93,7 @@ describe('writes to a peer', () => {
       get takesCbor() {
         return link.takesCbor;
       },
+      tookCbor: true,
       post: async ({ body }) => {
         link.bodies.push(body);
         const isCbor = isPutsCbor(body);
@@ -120,6 +121,13 @@ describe('writes to a peer', () => {
     link.takesCbor = false;
     expect(await sender.send(PEER, PUTS, 1000)).toEqual({ kind: 'ok' });
     expect(forms()).toEqual(['json']);
+  });
+
+  test('use CBOR for a large value even if the connection that announced it has closed', async () => {
+    await connect();
+    link.takesCbor = false;
+    await sender.send(PEER, { ...PUTS, puts: [PUT, { ...PUT, data: new Uint8Array(100_000) }] }, 1000);
+    expect(forms()).toEqual(['cbor']);
   });
 
   test('are resent as JSON if the peer was replaced by an earlier release', async () => {
