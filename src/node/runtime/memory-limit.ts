@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { access, readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 
 /** A memory limit and its source. */
@@ -74,7 +74,11 @@ function upwards(path: string): readonly string[] {
 }
 
 function ulimits(read: Read): readonly number[] {
-  const [limits, status] = [read('/proc/self/limits'), read('/proc/self/status')];
+  const limits = read('/proc/self/limits');
+  if (ULIMITS.every(([limit]) => !limit.test(limits))) return [];
+  // The first asynchronous file call starts libuv's threads. Start them now, as their stacks take 32 MiB of the limit.
+  access('/', () => undefined);
+  const status = read('/proc/self/status');
   const [residentKiB = 0] = numberIn(status, /^VmRSS:\s+(\d+)/m);
   return ULIMITS.flatMap(([limit, counted]) => {
     const [countedKiB = 0] = numberIn(status, counted);
