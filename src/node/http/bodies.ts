@@ -16,6 +16,7 @@ const MAX_LOOSE = 256;
 export class Chunks {
   readonly #joined: Buffer[] = [];
   #loose: Buffer[] = [];
+  #whole: Buffer | undefined;
   #size = 0;
 
   get size(): number {
@@ -27,7 +28,27 @@ export class Chunks {
     return this.#joined.length + this.#loose.length;
   }
 
+  /**
+   * Collects the body in one buffer of its final size from now on. The chunks are then freed at once, instead of
+   * doubling the memory at the end. Returns false if the buffer can't be allocated.
+   */
+  allocate(bytes: number): boolean {
+    if (this.#whole !== undefined) return true;
+    try {
+      this.#whole = this.#copyInto(Buffer.allocUnsafeSlow(bytes));
+    } catch {
+      return false;
+    }
+    this.#joined.length = 0;
+    this.#loose.length = 0;
+    return true;
+  }
+
   add(chunk: Buffer): void {
+    if (this.#whole !== undefined) {
+      this.#size += chunk.copy(this.#whole, this.#size);
+      return;
+    }
     this.#size += chunk.length;
     this.#loose.push(chunk);
     if (this.#loose.length < MAX_LOOSE) return;
@@ -37,12 +58,22 @@ export class Chunks {
 
   /** Returns the whole body. Unless `isOwned` is set, it may share memory with a larger buffer. */
   join(isOwned: boolean): Buffer {
-    const chunks = [...this.#joined, ...this.#loose];
-    const [first] = chunks;
-    if (!isOwned && first !== undefined && chunks.length === 1) return first;
-    const bytes = Buffer.allocUnsafeSlow(this.#size);
+    if (this.#whole !== undefined) return this.#whole.subarray(0, this.#size);
+    const first = this.#joined[0] ?? this.#loose[0];
+    if (!isOwned && first !== undefined && this.count === 1) return first;
+    return this.#copyInto(Buffer.allocUnsafeSlow(this.#size));
+  }
+
+  clear(): void {
+    this.#joined.length = 0;
+    this.#loose.length = 0;
+    this.#whole = undefined;
+    this.#size = 0;
+  }
+
+  #copyInto(bytes: Buffer): Buffer {
     let offset = 0;
-    for (const chunk of chunks) offset += chunk.copy(bytes, offset);
+    for (const chunk of [...this.#joined, ...this.#loose]) offset += chunk.copy(bytes, offset);
     return bytes;
   }
 }
@@ -52,6 +83,12 @@ export const LARGE_BODIES_SHARE: number = 3 / 4;
 
 /** Bodies above this size count as large. Probes, membership updates and small writes stay below it. */
 export const SMALL_BODY_BYTES: number = 64 * 1024;
+
+/**
+ * Once this share of a large body has arrived, it gets room for its whole Content-Length or is rejected. Otherwise many
+ * bodies would fill the budget together and be rejected when nearly complete. A header alone reserves nothing.
+ */
+const RESERVE_AT_SHARE = 1 / 8;
 
 /**
  * How long a small body is protected from being displaced by newer ones, in milliseconds. Well-behaved clients finish
@@ -83,8 +120,8 @@ interface Body extends Usage {
 }
 
 /**
- * Tracks the memory used by incoming request bodies, in total and per address. It counts received bytes, not
- * Content-Length.
+ * Tracks the memory used by incoming request bodies, in total and per address. A body counts with its received
+ * bytes until it reaches `RESERVE_AT_SHARE`.
  *
  * If a small body doesn't fit, we abort small bodies older than `SAFE_MS` to make room. To block small requests, an
  * attacker would have to refill the whole budget every two seconds. Large bodies are never aborted for each other,
@@ -346,6 +383,8 @@ export class BodyReader {
         endWatch();
         share.release();
         req.removeListener('data', onData);
+        // The other listeners keep `chunks` alive for as long as the request, even while a rejected body is discarded.
+        chunks.clear();
         resolve(result);
       };
       const refuse = (reason: BodyFault, counter: Counter): void => {
@@ -355,14 +394,16 @@ export class BodyReader {
       const onData = (chunk: Buffer): void => {
         const size = chunks.size + chunk.length;
         if (size > maxBytes) return refuse('too-large', this.#tooLarge);
-        if (!share.grow(size)) return refuse('busy', this.#busy);
+        const reserves = announcedBytes > SMALL_BODY_BYTES && size >= announcedBytes * RESERVE_AT_SHARE;
+        const fits = reserves ? share.grow(announcedBytes) && chunks.allocate(announcedBytes) : share.grow(size);
+        if (!fits) return refuse('busy', this.#busy);
         chunks.add(chunk);
       };
       const tooSlow = (): void => refuse('slow', this.#slow);
       const share = this.#budgets[sender].open(address, announcedBytes, tooSlow);
       const endWatch = this.#watch.begin(() => chunks.size, tooSlow);
       req.on('data', onData);
-      req.once('end', () => finish({ ok: true, bytes: chunks.join(sender === 'clients') }));
+      req.once('end', () => done || finish({ ok: true, bytes: chunks.join(sender === 'clients') }));
       req.once('close', () => finish({ ok: false, reason: 'gone' }));
       req.once('error', () => finish({ ok: false, reason: 'gone' }));
     });

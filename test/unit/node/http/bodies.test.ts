@@ -174,6 +174,22 @@ describe('body reader', () => {
     expect(result.bytes.toString()).toBe('nnnnn');
   });
 
+  test('reserves the whole length of a large body once an eighth has arrived', async () => {
+    const sent = Buffer.alloc(800_000, 'abcdefg');
+    const req = fakeRequest({ 'content-length': String(sent.length) });
+    const reading = bodies.read(req, sent.length, 'clients');
+    const heldAfter = async (from: number, to: number): Promise<number> => {
+      req.push(sent.subarray(from, to));
+      await new Promise((resolve) => setImmediate(resolve));
+      return metrics.value('repram_bodies_held_bytes');
+    };
+    expect([await heldAfter(0, 99_999), await heldAfter(99_999, 100_000)]).toEqual([99_999, sent.length]);
+    req.push(sent.subarray(100_000));
+    req.push(null);
+    const result = await reading;
+    expect(result.ok && result.bytes.equals(sent)).toBe(true);
+  });
+
   test('evicts a slow small body when the budget is full and another arrives', async () => {
     const slow = Array.from({ length: MAX_BODIES_BYTES / SMALL_BODY_BYTES }, (_, i) => {
       const req = fakeRequest({}, `192.0.2.${i % 2}`);
