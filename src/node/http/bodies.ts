@@ -1,7 +1,9 @@
 import type { IncomingMessage } from 'node:http';
 import { Node, Yallist } from 'yallist';
+import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/timers.js';
+import { MAX_REPLICA_BYTES } from '../../gossip/wire/limits.js';
 import { clientAddress } from './request-admission.js';
 
 /**
@@ -14,6 +16,7 @@ const MAX_LOOSE = 256;
 export class Chunks {
   readonly #joined: Buffer[] = [];
   #loose: Buffer[] = [];
+  #whole: Buffer | undefined;
   #size = 0;
 
   get size(): number {
@@ -25,7 +28,27 @@ export class Chunks {
     return this.#joined.length + this.#loose.length;
   }
 
+  /**
+   * Collects the body in one buffer of its final size from now on. The chunks are then freed at once, instead of
+   * doubling the memory at the end. Returns false if the buffer can't be allocated.
+   */
+  allocate(bytes: number): boolean {
+    if (this.#whole !== undefined) return true;
+    try {
+      this.#whole = this.#copyInto(Buffer.allocUnsafeSlow(bytes));
+    } catch {
+      return false;
+    }
+    this.#joined.length = 0;
+    this.#loose.length = 0;
+    return true;
+  }
+
   add(chunk: Buffer): void {
+    if (this.#whole !== undefined) {
+      this.#size += chunk.copy(this.#whole, this.#size);
+      return;
+    }
     this.#size += chunk.length;
     this.#loose.push(chunk);
     if (this.#loose.length < MAX_LOOSE) return;
@@ -35,24 +58,37 @@ export class Chunks {
 
   /** Returns the whole body. Unless `isOwned` is set, it may share memory with a larger buffer. */
   join(isOwned: boolean): Buffer {
-    const chunks = [...this.#joined, ...this.#loose];
-    const [first] = chunks;
-    if (!isOwned && first !== undefined && chunks.length === 1) return first;
-    const bytes = Buffer.allocUnsafeSlow(this.#size);
+    if (this.#whole !== undefined) return this.#whole.subarray(0, this.#size);
+    const first = this.#joined[0] ?? this.#loose[0];
+    if (!isOwned && first !== undefined && this.count === 1) return first;
+    return this.#copyInto(Buffer.allocUnsafeSlow(this.#size));
+  }
+
+  clear(): void {
+    this.#joined.length = 0;
+    this.#loose.length = 0;
+    this.#whole = undefined;
+    this.#size = 0;
+  }
+
+  #copyInto(bytes: Buffer): Buffer {
     let offset = 0;
-    for (const chunk of chunks) offset += chunk.copy(bytes, offset);
+    for (const chunk of [...this.#joined, ...this.#loose]) offset += chunk.copy(bytes, offset);
     return bytes;
   }
 }
 
-/** Maximum bytes of request bodies held at once. Clients and peers each get a budget of this size. */
-export const MAX_BODIES_BYTES: number = 128 * 1024 * 1024;
-
-/** How much of `MAX_BODIES_BYTES` large bodies may use. The rest is reserved for small bodies. */
-export const MAX_LARGE_BODIES_BYTES: number = 96 * 1024 * 1024;
+/** The share of the budget that large bodies may use. The rest is reserved for small bodies. */
+export const LARGE_BODIES_SHARE: number = 3 / 4;
 
 /** Bodies above this size count as large. Probes, membership updates and small writes stay below it. */
 export const SMALL_BODY_BYTES: number = 64 * 1024;
+
+/**
+ * Once this share of a large body has arrived, it gets room for its whole Content-Length or is rejected. Otherwise many
+ * bodies would fill the budget together and be rejected when nearly complete. A header alone reserves nothing.
+ */
+const RESERVE_AT_SHARE = 1 / 8;
 
 /**
  * How long a small body is protected from being displaced by newer ones, in milliseconds. Well-behaved clients finish
@@ -60,7 +96,7 @@ export const SMALL_BODY_BYTES: number = 64 * 1024;
  */
 export const SAFE_MS = 2000;
 
-/** The share of `MAX_BODIES_BYTES` and `MAX_LARGE_BODIES_BYTES` that one address may use. */
+/** The share of the budget that one address may use, unless that is too little for the largest value. */
 const MAX_ADDRESS_SHARE = 1 / 2;
 
 /**
@@ -84,8 +120,8 @@ interface Body extends Usage {
 }
 
 /**
- * Tracks the memory used by incoming request bodies, in total and per address. It counts received bytes, not
- * Content-Length.
+ * Tracks the memory used by incoming request bodies, in total and per address. A body counts with its received
+ * bytes until it reaches `RESERVE_AT_SHARE`.
  *
  * If a small body doesn't fit, we abort small bodies older than `SAFE_MS` to make room. To block small requests, an
  * attacker would have to refill the whole budget every two seconds. Large bodies are never aborted for each other,
@@ -93,6 +129,8 @@ interface Body extends Usage {
  */
 export class BodyBudget {
   readonly #clock: Clock;
+  readonly #max: Readonly<Usage>;
+  readonly #maxOfAddress: Readonly<Usage>;
   readonly #total: Usage = { bytes: 0, largeBytes: 0 };
   /** Addresses that hold bytes, plus up to `MAX_IDLE_ADDRESSES` idle ones. Bounded by the number of connections. */
   readonly #byAddress = new Map<string, Usage>();
@@ -102,8 +140,18 @@ export class BodyBudget {
    */
   readonly #small = new Yallist<Body>();
 
-  constructor(ports: Pick<Ports, 'clock'>) {
+  constructor(ports: Pick<Ports, 'clock' | 'budgets'>) {
     this.#clock = ports.clock;
+    const bytes = budgetsOf(ports).bodies;
+    const largeBytes = Math.floor(bytes * LARGE_BODIES_SHARE);
+    const largest = Math.max(Math.floor(largeBytes * MAX_ADDRESS_SHARE), MAX_REPLICA_BYTES);
+    this.#max = { bytes, largeBytes };
+    this.#maxOfAddress = { bytes: largest + (bytes - largeBytes) * MAX_ADDRESS_SHARE, largeBytes: largest };
+  }
+
+  /** The size of the largest body that fits if no others are being received. */
+  get largestBytes(): number {
+    return this.#maxOfAddress.largeBytes;
   }
 
   get heldBytes(): number {
@@ -162,7 +210,7 @@ export class BodyBudget {
   #resize(body: Body, bytes: number, isLarge: boolean): boolean {
     const largeBytes = isLarge ? bytes : 0;
     const [added, addedLarge] = [bytes - body.bytes, largeBytes - body.largeBytes];
-    if (!hasCapacity(this.#total, added, addedLarge, 1) || !this.#hasRoomAt(body.address, added, addedLarge))
+    if (!hasCapacity(this.#total, added, addedLarge, this.#max) || !this.#hasRoomAt(body.address, added, addedLarge))
       return false;
     const ofAddress = this.#byAddress.get(body.address) ?? { ...NO_USAGE };
     for (const usage of [this.#total, ofAddress, body]) {
@@ -175,7 +223,7 @@ export class BodyBudget {
   }
 
   #hasRoomAt(address: string, added: number, addedLarge: number): boolean {
-    return hasCapacity(this.#byAddress.get(address) ?? NO_USAGE, added, addedLarge, MAX_ADDRESS_SHARE);
+    return hasCapacity(this.#byAddress.get(address) ?? NO_USAGE, added, addedLarge, this.#maxOfAddress);
   }
 }
 
@@ -185,10 +233,8 @@ export interface BodyShare {
   readonly release: () => void;
 }
 
-function hasCapacity(usage: Readonly<Usage>, added: number, addedLarge: number, share: number): boolean {
-  return (
-    usage.bytes + added <= MAX_BODIES_BYTES * share && usage.largeBytes + addedLarge <= MAX_LARGE_BODIES_BYTES * share
-  );
+function hasCapacity(usage: Readonly<Usage>, added: number, addedLarge: number, max: Readonly<Usage>): boolean {
+  return usage.bytes + added <= max.bytes && usage.largeBytes + addedLarge <= max.largeBytes;
 }
 
 /** How long a body may go without progress, in milliseconds. Detection can take up to 2 s longer. */
@@ -283,7 +329,7 @@ export class BodyReader {
   readonly #beforeReading = new WeakMap<IncomingMessage, () => void>();
   readonly #budgets: Readonly<Record<Sender, BodyBudget>>;
 
-  constructor(ports: Pick<Ports, 'clock' | 'metrics'>, options: { readonly trustProxy: boolean }) {
+  constructor(ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>, options: { readonly trustProxy: boolean }) {
     const { metrics } = ports;
     this.#trustProxy = options.trustProxy;
     this.#watch = new BodyWatch(ports);
@@ -304,6 +350,11 @@ export class BodyReader {
       const { clients, peers } = this.#budgets;
       return clients.heldBytes + peers.heldBytes;
     });
+  }
+
+  /** The size of the largest body that the budget can ever admit. Retrying a larger one is pointless. */
+  get largestBytes(): number {
+    return this.#budgets.clients.largestBytes;
   }
 
   /** Registers `callback` to run just before the body of `req` is read. It doesn't run if the body is never read. */
@@ -332,6 +383,8 @@ export class BodyReader {
         endWatch();
         share.release();
         req.removeListener('data', onData);
+        // The other listeners keep `chunks` alive for as long as the request, even while a rejected body is discarded.
+        chunks.clear();
         resolve(result);
       };
       const refuse = (reason: BodyFault, counter: Counter): void => {
@@ -341,14 +394,16 @@ export class BodyReader {
       const onData = (chunk: Buffer): void => {
         const size = chunks.size + chunk.length;
         if (size > maxBytes) return refuse('too-large', this.#tooLarge);
-        if (!share.grow(size)) return refuse('busy', this.#busy);
+        const reserves = announcedBytes > SMALL_BODY_BYTES && size >= announcedBytes * RESERVE_AT_SHARE;
+        const fits = reserves ? share.grow(announcedBytes) && chunks.allocate(announcedBytes) : share.grow(size);
+        if (!fits) return refuse('busy', this.#busy);
         chunks.add(chunk);
       };
       const tooSlow = (): void => refuse('slow', this.#slow);
       const share = this.#budgets[sender].open(address, announcedBytes, tooSlow);
       const endWatch = this.#watch.begin(() => chunks.size, tooSlow);
       req.on('data', onData);
-      req.once('end', () => finish({ ok: true, bytes: chunks.join(sender === 'clients') }));
+      req.once('end', () => done || finish({ ok: true, bytes: chunks.join(sender === 'clients') }));
       req.once('close', () => finish({ ok: false, reason: 'gone' }));
       req.once('error', () => finish({ ok: false, reason: 'gone' }));
     });

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
+import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
 import {
   BodyBudget,
   BodyReader,
   type BodyShare,
   BodyWatch,
   Chunks,
-  MAX_BODIES_BYTES,
+  LARGE_BODIES_SHARE,
   MAX_IDLE_ADDRESSES,
-  MAX_LARGE_BODIES_BYTES,
   MAX_STALL_MS,
   MIN_PROGRESS_BYTES,
   SAFE_MS,
@@ -16,6 +16,9 @@ import {
 import { ReadableMetrics } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 import { fakeRequest } from './exchange.js';
+
+const MAX_BODIES_BYTES = FULL_BUDGETS.bodies;
+const MAX_LARGE_BODIES_BYTES = MAX_BODIES_BYTES * LARGE_BODIES_SHARE;
 
 test('collects a body that arrives byte by byte into few buffers, in order', () => {
   const chunks = new Chunks();
@@ -169,6 +172,22 @@ describe('body reader', () => {
     expect(result.bytes.buffer.byteLength).toBe(5);
     network.fill('x');
     expect(result.bytes.toString()).toBe('nnnnn');
+  });
+
+  test('reserves the whole length of a large body once an eighth has arrived', async () => {
+    const sent = Buffer.alloc(800_000, 'abcdefg');
+    const req = fakeRequest({ 'content-length': String(sent.length) });
+    const reading = bodies.read(req, sent.length, 'clients');
+    const heldAfter = async (from: number, to: number): Promise<number> => {
+      req.push(sent.subarray(from, to));
+      await new Promise((resolve) => setImmediate(resolve));
+      return metrics.value('repram_bodies_held_bytes');
+    };
+    expect([await heldAfter(0, 99_999), await heldAfter(99_999, 100_000)]).toEqual([99_999, sent.length]);
+    req.push(sent.subarray(100_000));
+    req.push(null);
+    const result = await reading;
+    expect(result.ok && result.bytes.equals(sent)).toBe(true);
   });
 
   test('evicts a slow small body when the budget is full and another arrives', async () => {
