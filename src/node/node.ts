@@ -25,7 +25,10 @@ import { type Omega, refusalOf } from './omega/create-omega.js';
 import { createHttpGet } from './omega/list-sources.js';
 import { ownUrl } from './own-url.js';
 import { createProvisioner } from './provisioner/create-provisioner.js';
+import { Collector } from './runtime/collector.js';
 import { createLog } from './runtime/log.js';
+import { type MemoryLimit, memoryLimit } from './runtime/memory-limit.js';
+import { planBudgets } from './runtime/memory-plan.js';
 import { PrometheusMetrics } from './runtime/metrics.js';
 import { OpenFiles } from './runtime/resources.js';
 import { Standstill } from './runtime/standstill.js';
@@ -110,6 +113,8 @@ export interface Replaced {
   readonly env?: Environment;
   /** Whether simple requests bypass node:http. Defaults to true. */
   readonly hasFastLane?: boolean;
+  /** Defaults to the memory limit of this process. */
+  readonly memory?: MemoryLimit;
 }
 
 /**
@@ -158,7 +163,9 @@ function assemble(
   const self = createSelf({ ...config, nodeId: dataDir?.nodeId ?? config.nodeId }, port, { clock, rng });
   const log = replaced.log ?? createLog({ level: config.logLevel, format: config.logFormat }, self.id, metrics);
   const peerTls = tls && new PeerTls({ clock, log, metrics }, tls);
-  const ports = { clock, rng, log, metrics, peerCertificates: peerTls };
+  const { memory = memoryLimit() } = replaced;
+  const budgets = planBudgets(memory, config.maxStorageBytes);
+  const ports = { clock, rng, log, metrics, budgets, peerCertificates: peerTls };
   const links = new WsLinks(ports);
   const attemptMs = ATTEMPT_MS[config.profile];
   const isSeed = (host: string): boolean => core.seeds.current().some((seed) => seed.host === host);
@@ -167,7 +174,8 @@ function assemble(
   const dialTls = tls?.mode === 'allow' ? undefined : peerTls;
   const dialer = new WsDialer(links, attemptMs, dialTls, proxy);
   const proxyCheck: ProxyCheck = new ProxyCheck(ports, dialer, () => core.belonging.reachability);
-  const dial: DialPeer = (address, onLost) => proxyCheck.watch(address, dialPeer(address, onLost, attemptMs, dialTls));
+  const dial: DialPeer = (address, onLost) =>
+    proxyCheck.watch(address, dialPeer(address, onLost, attemptMs, dialTls, budgets.peerQueue));
   const { seedDomains = [] } = config;
   const domains = seedDomains.length > 0 ? new SeedDomains(ports, seedDomains) : undefined;
   const tokenSource = joinToken && new JoinTokenSource(log, joinToken.place);
@@ -203,6 +211,7 @@ function assemble(
   observeCore(core, events);
   const stop: NodeStop = new NodeStop((onStep) => {
     parts.openFiles.stop();
+    parts.collector.stop();
     clientTokens.stop();
     proxyCheck.stop();
     tls?.stop();
@@ -265,6 +274,7 @@ function assemble(
     omega,
     self,
     openFiles,
+    collector: new Collector(ports, memory),
     standstill,
     server,
     events,
@@ -319,6 +329,7 @@ function run(config: NodeConfig, node: NodeParts): RunningNode {
   store.start();
   gossip.start();
   openFiles.start();
+  node.collector.start(config.maxStorageBytes);
   standstill.start();
   clientTokens.start(node);
   tls?.start(node, config.inbound === 'false' ? undefined : config.address);

@@ -1,6 +1,8 @@
 import type { ClusterClock } from '../cluster-clock.js';
+import type { Budgets } from '../ports/budgets.js';
 import type { Counter, Metrics, Uplink } from '../ports/ports.js';
 import type { Entry, Store } from '../ports/store.js';
+import { PendingValues } from '../replication/pending-values.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
 import { CONCLUDE, type Decider, type Plan, type Present, type Proposal, RECALL, type Verdict } from './decider.js';
 import type { Change, ChangeOutcome, Condition, PresentValue } from './outcomes.js';
@@ -42,11 +44,17 @@ export class ConditionalWriter {
   readonly #turns = new Map<string, Promise<unknown>>();
   /** The queued `CONCLUDE` proposal for each key. Bounded by `MAX_PENDING_WRITES`. */
   readonly #conclusions = new Map<string, Promise<Verdict>>();
+  readonly #values: PendingValues;
   #pending = 0;
   #uplink: Uplink | undefined;
 
   constructor(
-    ports: { readonly clock: ClusterClock; readonly store: Store; readonly metrics: Metrics },
+    ports: {
+      readonly clock: ClusterClock;
+      readonly store: Store;
+      readonly metrics: Metrics;
+      readonly budgets?: Budgets | undefined;
+    },
     options: ConditionalOptions,
     voters: Pick<Voters, 'list' | 'isLost' | 'waitsMs'>,
     keeper: Pick<VoterKeeper, 'allow' | 'search'>,
@@ -57,6 +65,7 @@ export class ConditionalWriter {
     this.#voters = voters;
     this.#keeper = keeper;
     this.#decider = decider;
+    this.#values = new PendingValues(ports);
     const outcome = (name: ChangeOutcome['kind']): Counter =>
       ports.metrics.counter(
         'repram_conditional_writes_total',
@@ -94,10 +103,12 @@ export class ConditionalWriter {
 
   /** Applies a write or delete if its condition holds. */
   async make(change: Change): Promise<ChangeOutcome> {
-    const isTooMuch = this.#pending >= MAX_PENDING_CHANGES;
+    const bytes = change.value?.bytes.byteLength ?? 0;
+    const isTooMuch = this.#pending >= MAX_PENDING_CHANGES || !this.#values.take(bytes);
     this.#pending++;
     const outcome = isTooMuch ? ({ kind: 'overloaded' } as const) : await this.#make(change);
     this.#pending--;
+    if (!isTooMuch) this.#values.release(bytes);
     this.#outcomes[outcome.kind].inc();
     return outcome;
   }

@@ -2,6 +2,7 @@ import { PROFILES } from '../../gossip/membership/timing.js';
 import { sizeText } from '../../operations/migration/progress.js';
 import { platformCode } from '../platform-code.js';
 import { type MemoryLimit, memoryLimit } from '../runtime/memory-limit.js';
+import { defaultStorageCap, PROGRAM_BYTES } from '../runtime/memory-plan.js';
 import { isAwaited, isTemporaryCode } from '../start-faults.js';
 import { printable, quoted, type ReadFile, refuse } from '../text.js';
 import { crossFieldProblems, likelyMistakes, missingSecretProblems } from './checks.js';
@@ -21,22 +22,6 @@ import {
   type Settings,
   textOf,
 } from './value-types.js';
-
-const MIB = 1024 * 1024;
-
-/** Memory used by an empty node, in bytes. */
-const PROGRAM_BYTES = 50 * MIB;
-
-/**
- * Share of the remaining memory that values may use. The rest covers requests, garbage, and fragmentation from expired
- * values. The share is smaller without a process limit, because the machine runs other programs and often other nodes.
- */
-const SHARES: Readonly<Record<MemoryLimit['from'], number>> = { cgroup: 1 / 2, ulimit: 1 / 2, machine: 1 / 4 };
-
-/** Returns the default storage limit in bytes, rounded down to whole MiB. Never 0, which would mean unlimited. */
-function defaultStorageCap({ bytes, from }: MemoryLimit): number {
-  return Math.max(1, Math.floor(((bytes - PROGRAM_BYTES) * SHARES[from]) / MIB)) * MIB;
-}
 
 function limitText({ bytes, from }: MemoryLimit): string {
   return `${sizeText(bytes)} of memory (${from})`;

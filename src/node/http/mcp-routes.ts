@@ -26,7 +26,7 @@ interface Parts {
   /** Returns a client that reads and writes through this node. */
   readonly notes: () => Repram;
   readonly access: Pick<ClientAccess, 'refusalOf'>;
-  readonly bodies: Pick<BodyReader, 'read'>;
+  readonly bodies: Pick<BodyReader, 'read' | 'largestBytes'>;
 }
 
 /** Serves MCP over HTTP, so that an agent only needs the node's URL. The MCP code is loaded on the first request. */
@@ -70,8 +70,9 @@ export class McpRoutes {
   /** Reads and parses the body of a POST. If that fails, sends the error response. */
   async #messageOf(req: IncomingMessage, res: ServerResponse, bodies: Parts['bodies']): Promise<unknown> {
     if (req.method !== 'POST') return undefined;
-    const body = await bodies.read(req, MAX_MESSAGE_BYTES, 'clients');
-    if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_MESSAGE_BYTES);
+    const maxBytes = Math.min(MAX_MESSAGE_BYTES, bodies.largestBytes);
+    const body = await bodies.read(req, maxBytes, 'clients');
+    if (!body.ok) return replyToBadBody(req, res, body.reason, maxBytes);
     try {
       return JSON.parse(Buffer.from(body.bytes).toString());
     } catch {
