@@ -6,7 +6,8 @@ id=$REPRAM_LOGICAL_ID-$REPRAM_HEAL_START
 
 # Checks the command line, because kill -0 also finds zombies and reused pids.
 runs() {
-  pid=$(cat "$1") && { tr '\0' ' ' <"/proc/$pid/cmdline" || ps -ww -o args= -p "$pid"; } | grep -qF "${1%.pid}"
+  pid=$(cat "$1") && { tr '\0' ' ' <"/proc/$pid/cmdline" || ps -ww -o args= -p "$pid"; } |
+    grep -qF -e "--node-id ${1%.pid} "
 } 2>/dev/null
 
 case $2 in

@@ -54,8 +54,12 @@ test.runIf(existsSync('/proc/self/stat'))('reports a zombie as not running', asy
   expect(run('describe', 'start-1')).toBe(NOT_RUNNING);
 });
 
-test("leaves another program alone that has reused a manager's pid", async () => {
-  const other = spawn('sh', ['-c', 'read line; exit 7']);
+test.each([
+  ['another program', ['other']],
+  ['a program that reads its log', ['tail', 'L2-start-1.log']],
+  ['a manager with a longer id', ['repram-node', '--node-id', 'L2-start-12', '--http-port', '0']],
+])("doesn't stop %s that has reused a manager's pid", async (_, args) => {
+  const other = spawn('sh', ['-c', 'read line; exit 7', ...args]);
   onTestFinished(() => void other.kill());
   writeFileSync(join(folder, 'L2-start-1.pid'), String(other.pid));
   expect([run('describe', 'start-1'), run('destroy', 'start-1')]).toEqual([NOT_RUNNING, 0]);

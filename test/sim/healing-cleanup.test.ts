@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { MAX_TASKS } from '../../src/gossip/membership/task-book.js';
 import type { ManagerOrder, ProvisionerAnswer } from '../../src/operations/healing/provisioning.js';
 import { SimManagers } from './world/managers.js';
 import type { SimNode } from './world/node.js';
@@ -68,7 +69,7 @@ async function healing({ delaysMs, namesMachines, isFirstBroken, ignoresStart }:
   const idle = (): readonly Machine[] => cloud.machines.filter(({ node }) => node?.process.hasEnded ?? true);
   const outcome = () => ({ isComplete: managers.isComplete, killed: cloud.killed, idle: idle().length });
   const destroyTasks = () => nodes[1].core.operations.tasks().filter(({ kind }) => kind === 'destroy');
-  return { world, nodes, cloud, outcome, destroyTasks };
+  return { world, managers, nodes, cloud, outcome, destroyTasks };
 }
 
 const CLEAN = { isComplete: true, killed: 0, idle: 0 };
@@ -176,5 +177,79 @@ describe('a destroy that fails', () => {
     cloud.canDestroy = true;
     await world.run(2 * TIMEOUT_MS);
     expect([surplus !== undefined, cloud.machines.some((machine) => machine === surplus)]).toEqual([true, false]);
+  });
+});
+
+describe('a manager that is only cut off', () => {
+  test('is not destroyed by a retry for an earlier machine of its start', async () => {
+    const { world, managers, nodes, cloud } = await healing({ delaysMs: [[]] });
+    const [first, second] = nodes;
+    const join = (id?: string) => managers.startOne(3, [first.address], id);
+    await world.runUntil(() => cloud.starts === 1, TIMEOUT_MS);
+    const start = first.core.operations.tasks().find(({ kind }) => kind === 'start')?.id ?? '';
+    cloud.canDestroy = false;
+    const elder = join();
+    await world.run(2 * SECOND_MS);
+    join(start);
+    expect(await world.runUntil(() => cloud.destroys === 1, TIMEOUT_MS)).toBe(true);
+    void world.leave(elder);
+    await world.runUntil(() => elder.process.hasEnded, TIMEOUT_MS);
+    const holder = join(start);
+    cloud.machines.push({ start, node: holder });
+    await world.run(2 * SECOND_MS);
+    cloud.canDestroy = true;
+    // Without a majority to remove it, the cut-off manager gets its slot back when the partition ends.
+    world.kill(second);
+    const { provisioning } = managers;
+    managers.provisioning = async (ask, verb, by, order) => {
+      if (by === holder) return FAILED;
+      return verb === 'start' ? ask() : provisioning(ask, verb, by, order);
+    };
+    world.network.partition([[holder.machine], [first.machine]]);
+    await world.run(4 * TIMEOUT_MS);
+    expect([first.core.groups.now(managers.name)?.holders.size, cloud.killed]).toEqual([3, 0]);
+  });
+
+  test('is not destroyed as a late machine by a minority that has filled its slots', async () => {
+    const { world, managers, nodes, cloud } = await healing({ delaysMs: [[]] });
+    const [first, second] = nodes;
+    const { provisioning } = managers;
+    let lateStart: string | undefined;
+    managers.provisioning = async (ask, verb, by, order) => {
+      if (by !== first && verb === 'start' && !managers.starts.some(({ node }) => node === by)) return FAILED;
+      lateStart ??= order.start;
+      return order.start === lateStart ? provisioning(ask, verb, by, order) : ask();
+    };
+    await world.runUntil(() => cloud.destroys === 1, 2 * TIMEOUT_MS);
+    world.network.partition([[first.machine], [second.machine]]);
+    const late = managers.startOne(3, [second.address], lateStart);
+    world.network.partition([[first.machine], [late.machine]]);
+    cloud.machines.push({ start: lateStart ?? '', node: late });
+    await world.run(10 * TIMEOUT_MS);
+    expect([first.core.groups.now(managers.name)?.holders.size, cloud.killed]).toEqual([3, 0]);
+  });
+});
+
+describe('a surplus manager', () => {
+  test('is reported once, however often its machine restarts it', async () => {
+    const { world, nodes, cloud, destroyTasks } = await healing({ delaysMs: [[0, 0]] });
+    await world.run(2 * TIMEOUT_MS);
+    const surplus = cloud.machines.find(({ node }) => node?.process.hasEnded)?.node;
+    if (surplus === undefined) throw new Error('no manager stepped down');
+    const again = world.startNode({ address: surplus.address, seeds: [nodes[0].address], config: surplus.config });
+    await world.run(TIMEOUT_MS);
+    expect([again.process.hasEnded, destroyTasks().length]).toEqual([true, 1]);
+  });
+
+  test('is not destroyed again when the task list drops its task', async () => {
+    const { world, nodes, cloud, destroyTasks } = await healing({ delaysMs: [[0, 0]], namesMachines: true });
+    await world.run(2 * TIMEOUT_MS);
+    const [task] = destroyTasks();
+    if (task === undefined) throw new Error('nothing was destroyed');
+    const changedMs = task.changedMs + SECOND_MS;
+    for (const { core } of world.nodes)
+      for (let i = 0; i < MAX_TASKS; i++) core.gossip.tasks.set({ ...task, id: `other-${i}`, changedMs });
+    await world.run(TIMEOUT_MS);
+    expect([nodes[0].core.gossip.tasks.get(task.id), cloud.destroys]).toEqual([undefined, 1]);
   });
 });

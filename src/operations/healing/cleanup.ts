@@ -10,7 +10,7 @@ import {
   startedPlace,
   targetOf,
 } from './cluster-groups.js';
-import { bySeniority, isLiveManager, logicalIdOf, type Manager } from './managers.js';
+import { bySeniority, isLiveManager, logicalIdOf, type Manager, replacedIn } from './managers.js';
 import { quorumOf } from './plan.js';
 import type { ProvisionerAnswer } from './provisioning.js';
 
@@ -49,6 +49,8 @@ export class Cleanup {
   readonly #createdMs: number;
   /** The next attempt for each leftover. Bounded by the member table and the task list, which keep a day's history. */
   readonly #retries = new Map<string, { atMs: number; waitMs: number }>();
+  /** Ids of finished destroy tasks, which a full task list may drop. Bounded by the member table. */
+  #done: ReadonlySet<string> = new Set();
 
   constructor(parts: CleanupParts, group: string, ask: Ask) {
     this.#parts = parts;
@@ -84,26 +86,28 @@ export class Cleanup {
    */
   #surplus(group: GroupNow): readonly Leftover[] {
     const { gossip, self } = this.#parts;
+    const isDone = (id: string): boolean => this.#done.has(id) || gossip.tasks.get(id)?.state === 'done';
+    this.#done = new Set(group.managers.map(destroyIdOf).filter(isDone));
     return group.managers.flatMap((manager) => {
       const { place, start } = manager.seat;
       const holder = group.holders.get(place);
       if (start === undefined || isLiveManager(manager) || holder === undefined) return [];
-      // One task per process: a machine can appear after its start was destroyed.
-      const id = taskIdOf(DESTROY, `${start} ${manager.member?.extension?.instance}`);
-      const task = gossip.tasks.get(id);
-      if (task === undefined ? bySeniority(holder, manager) > 0 : task.state === 'done') return [];
+      const id = destroyIdOf(manager);
+      if (this.#done.has(id) || (gossip.tasks.get(id) === undefined && bySeniority(holder, manager) > 0)) return [];
       const by = gossip.tasks.get(startTaskOf(start))?.by;
       const starter = group.managers.find((other) => other.nodeId === by && isLiveManager(other));
       if ((starter ?? holder).nodeId !== self.id) return [];
-      if (!this.#hits(start, gossip.members.live())) return [{ id, cleanUp: () => this.#destroy(id, place, start) }];
-      return holder.seat.start === start ? [{ id, cleanUp: () => this.#reportShared(id, manager, holder) }] : [];
+      const needed = [...gossip.members.live(), ...deadElders(group, holder)];
+      if (!this.#hits(start, needed)) return [{ id, cleanUp: () => this.#destroy(id, place, start) }];
+      return holder.seat.start === start ? [{ id, cleanUp: () => this.#reportShared(manager, holder) }] : [];
     });
   }
 
   /** Tells the operator, once, about a machine that can't be destroyed without the slot's holder. */
-  #reportShared(destroyId: string, { nodeId, seat }: Manager, holder: Manager): void {
+  #reportShared({ nodeId, address, seat }: Manager, holder: Manager): void {
     const { gossip, log } = this.#parts;
-    const id = taskIdOf(DESTROY, destroyId);
+    // One task per machine, because a machine may restart its surplus manager again and again.
+    const id = taskIdOf(DESTROY, `${seat.start} on ${address.host}`);
     if (gossip.tasks.get(id) !== undefined) return;
     const detail = `remove the machine of ${nodeId} by hand: it has the same start id as the slot's holder`;
     log.warn('not destroying a surplus manager; the provisioner must give each machine its own start id', {
@@ -124,13 +128,16 @@ export class Cleanup {
   }
 
   /** Returns the slot of a failed start, if this node is responsible for it and is sure that no manager came of it. */
-  #strayPlace(task: Task, { size, holders }: GroupNow): number | undefined {
+  #strayPlace(task: Task, group: GroupNow): number | undefined {
     const { clock, gossip, self } = this.#parts;
+    const { size, holders } = group;
     const started = task.state === 'failed' ? startedPlace(task) : undefined;
     if (started?.group !== this.#group || this.#hits(task.id, gossip.members.all())) return undefined;
     // A minority, or a node that is younger than the start, may have missed the manager.
     if (size === undefined || holders.size < quorumOf(size)) return undefined;
     if (clock.sinceMs(task.beganMs) > clock.monotonicMs() - this.#createdMs) return undefined;
+    // A cut-off minority fills its empty slots too, but it can't remove the managers that it replaced.
+    if (replacedIn(group, self.enclave).length > 0) return undefined;
     const place = Number(started.logicalId.slice(1));
     // The provisioner may not pass the start id on, so a holder without one could be that manager.
     if (holders.has(place) && holders.get(place)?.seat.start === undefined) return undefined;
@@ -172,6 +179,17 @@ export class Cleanup {
     const target = targetOf(this.#group, logicalIdOf(place));
     this.#parts.runner.begin({ id, kind: DESTROY, target }, [{ name: DESTROY, run }]);
   }
+}
+
+/** There is one task per process, because a machine can appear after its start was destroyed. */
+function destroyIdOf({ seat, member }: Manager): string {
+  return taskIdOf(DESTROY, `${seat.start} ${member?.extension?.instance}`);
+}
+
+/** Returns the dead managers that would get the holder's slot back if they were only cut off. */
+function deadElders({ managers }: GroupNow, holder: Manager): readonly Member[] {
+  const elders = managers.filter((other) => other.seat.place === holder.seat.place && bySeniority(other, holder) < 0);
+  return elders.flatMap(({ member }) => (member?.state === 'dead' ? [member] : []));
 }
 
 /** Strips the provisioner's suffix from a start id. Task ids have the form `kind-hash`. */
