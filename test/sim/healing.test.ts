@@ -301,7 +301,10 @@ describe('two sides of a partition that have each restored the group', () => {
     world.network.heal();
     expect(await world.runUntil(() => alone.process.hasEnded, 2 * MINUTE_MS)).toBe(true);
     expect(managers.isComplete).toBe(true);
-    for (const node of managers.live) expect(node.get('default/alone')).toBeDefined();
+    // The manager stops once a quorum has the value. Repair takes it to the others.
+    const holders = () => managers.live.filter((node) => node.get('default/alone') !== undefined);
+    expect(holders().length).toBeGreaterThanOrEqual(2);
+    expect(await world.runUntil(() => holders().length === managers.live.length, MINUTE_MS)).toBe(true);
   });
 
   test('reunite if each side concluded that the other had exited and replaced it', async () => {
