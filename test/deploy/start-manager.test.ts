@@ -21,7 +21,7 @@ afterEach(() => rmSync(folder, { recursive: true }));
 
 function run(verb: string, start: string): number | null {
   const env = { PATH: `${folder}:${process.env['PATH']}`, REPRAM_LOGICAL_ID: 'L2', REPRAM_HEAL_START: start };
-  return spawnSync('deploy/start-manager.sh', [folder, verb], { env, stdio: 'ignore' }).status;
+  return spawnSync(join('deploy', 'start-manager.sh'), [folder, verb], { env, stdio: 'ignore' }).status;
 }
 
 /** Delivers one start twice, and returns the start ids of the two processes. */
