@@ -1,12 +1,14 @@
 import type { ClusterClock } from '../cluster-clock.js';
-import type { Budgets } from '../ports/budgets.js';
+import { type Budgets, budgetsOf } from '../ports/budgets.js';
 import type { Counter, Metrics, Uplink } from '../ports/ports.js';
 import type { Entry, Store } from '../ports/store.js';
+import { LARGE_VALUE_BYTES } from '../replication/arrivals.js';
 import { PendingValues } from '../replication/pending-values.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
 import { CONCLUDE, type Decider, type Plan, type Present, type Proposal, RECALL, type Verdict } from './decider.js';
 import type { Change, ChangeOutcome, Condition, PresentValue } from './outcomes.js';
 import { entryOf, isLive } from './register.js';
+import type { Registers } from './registers.js';
 import type { VoterKeeper } from './voter-keeper.js';
 import type { Voters } from './voters.js';
 
@@ -45,6 +47,8 @@ export class ConditionalWriter {
   /** The queued `CONCLUDE` proposal for each key. Bounded by `MAX_PENDING_WRITES`. */
   readonly #conclusions = new Map<string, Promise<Verdict>>();
   readonly #values: PendingValues;
+  readonly #registers: Pick<Registers, 'unsharedBytes'>;
+  readonly #maxUnsharedBytes: number;
   #pending = 0;
   #uplink: Uplink | undefined;
 
@@ -59,6 +63,7 @@ export class ConditionalWriter {
     voters: Pick<Voters, 'list' | 'isLost' | 'waitsMs'>,
     keeper: Pick<VoterKeeper, 'allow' | 'search'>,
     decider: Decider,
+    registers: Pick<Registers, 'unsharedBytes'>,
   ) {
     this.#ports = ports;
     this.#options = options;
@@ -66,6 +71,8 @@ export class ConditionalWriter {
     this.#keeper = keeper;
     this.#decider = decider;
     this.#values = new PendingValues(ports);
+    this.#registers = registers;
+    this.#maxUnsharedBytes = budgetsOf(ports).writes;
     const outcome = (name: ChangeOutcome['kind']): Counter =>
       ports.metrics.counter(
         'repram_conditional_writes_total',
@@ -104,13 +111,21 @@ export class ConditionalWriter {
   /** Applies a write or delete if its condition holds. */
   async make(change: Change): Promise<ChangeOutcome> {
     const bytes = change.value?.bytes.byteLength ?? 0;
-    const isTooMuch = this.#pending >= MAX_PENDING_CHANGES || !this.#values.take(bytes);
+    // Voters keep a value until it reaches their store, even after its write has been answered or has timed out.
+    const isBehind = bytes > LARGE_VALUE_BYTES && this.#registers.unsharedBytes() > this.#maxUnsharedBytes;
+    if (isBehind || this.#pending >= MAX_PENDING_CHANGES || !this.#values.take(bytes)) {
+      this.#outcomes.overloaded.inc();
+      return { kind: 'overloaded' };
+    }
     this.#pending++;
-    const outcome = isTooMuch ? ({ kind: 'overloaded' } as const) : await this.#make(change);
-    this.#pending--;
-    if (!isTooMuch) this.#values.release(bytes);
-    this.#outcomes[outcome.kind].inc();
-    return outcome;
+    try {
+      const outcome = await this.#make(change);
+      this.#outcomes[outcome.kind].inc();
+      return outcome;
+    } finally {
+      this.#pending--;
+      this.#values.release(bytes);
+    }
   }
 
   /** Routes all further requests for the voters through the uplink. Called when this node stops being a member. */

@@ -19,6 +19,12 @@ import {
 /** Backoff between attempts, since other proposers may be competing for the key. */
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
 
+/**
+ * The backoff grows by a millisecond for this many bytes of the value. Each attempt encodes the value again for every
+ * voter, so quick retries would fill memory and the queues to the voters.
+ */
+const PAUSE_BYTES_PER_MS = 32 * 1024;
+
 /** The key's current value according to a majority of the voters. */
 export type Present = Entry | undefined;
 
@@ -121,7 +127,9 @@ export class Decider {
       const verdict = await attempt.run();
       if (typeof verdict === 'object') return this.#told(attempt, verdict);
       if (this.#ports.clock.monotonicMs() >= deadlineMs) return { kind: attempt.isOpen ? 'unknown' : 'undecided' };
-      if (verdict !== 'at-once') await this.#ports.clock.sleep(backoffMs(this.#ports.rng, attempts, PAUSE));
+      if (verdict === 'at-once') continue;
+      const sizeMs = Math.floor(attempt.valueBytes / PAUSE_BYTES_PER_MS);
+      await this.#ports.clock.sleep(backoffMs(this.#ports.rng, attempts, PAUSE) + sizeMs);
     }
   }
 
@@ -160,6 +168,8 @@ interface Asked {
 class Attempt {
   /** Another proposer's unfinished write, if this proposal completed one. */
   finished: Entry | undefined;
+  /** The size of the value that the voters were last asked to accept. */
+  valueBytes = 0;
   readonly #ports: DeciderPorts;
   readonly #self: Self;
   readonly #polls: Polls;
@@ -253,7 +263,7 @@ class Attempt {
       : { kind: 'kept', present, version, lineage: lineageOf(decided) };
     if (isCertain && !this.isOpen && !isToBeTold && !isConcluding) return verdict;
     if (gone === undefined) return (await this.#finish(ballot, decided)) ?? verdict;
-    const votes = this.#heard(await this.#polls.ask({ kind: 'accept', key: this.#key, ballot, decided: gone }));
+    const votes = await this.#accept(ballot, gone);
     return votes.kind === 'majority' ? verdict : votes.kind;
   }
 
@@ -276,7 +286,7 @@ class Attempt {
       this.#needsValue = true;
       return 'at-once';
     }
-    const votes = this.#heard(await this.#polls.ask({ kind: 'accept', key: this.#key, ballot, decided: whole }));
+    const votes = await this.#accept(ballot, whole);
     if (votes.kind !== 'majority') return votes.kind;
     if (whole !== undefined && own === undefined && (whole.bytes !== undefined || isDeletion(whole.version)))
       this.finished = entryOf(this.#key, whole);
@@ -304,7 +314,7 @@ class Attempt {
     const decided = plan === 'nothing' ? this.#deletion(ballot, newest) : this.#value(ballot, newest, plan);
     const asked = { decided, former: present };
     this.#asked.push(asked);
-    const votes = this.#heard(await this.#polls.ask({ kind: 'accept', key: this.#key, ballot, decided }));
+    const votes = await this.#accept(ballot, decided);
     if (votes.kind === 'majority') return changed(this.#key, asked);
     this.#isFull = votes.kind === 'full';
     return votes.kind;
@@ -330,6 +340,11 @@ class Attempt {
       expiresAtMs: untilMs,
       untilMs,
     };
+  }
+
+  async #accept(ballot: Ballot, decided: Decided | undefined): Promise<PollOutcome> {
+    this.valueBytes = decided?.bytes?.byteLength ?? 0;
+    return this.#heard(await this.#polls.ask({ kind: 'accept', key: this.#key, ballot, decided }));
   }
 
   #heard(outcome: PollOutcome): PollOutcome {

@@ -1,5 +1,6 @@
 import type { ClusterClock } from '../cluster-clock.js';
 import type { Peers } from '../peers.js';
+import { LARGE_VALUE_BYTES } from '../replication/arrivals.js';
 import type { QuestionOf, ReplicaAnswer } from '../replication/requests.js';
 import { type Deadline, Deadlines } from '../timers.js';
 import { compareVersions } from '../version.js';
@@ -234,6 +235,9 @@ class VoteSender {
   }
 
   add(item: Item): void {
+    // A large value goes alone and at once. In a round it would delay the small steps. Behind a slow voter, such values
+    // would also pile up in the queue and then be encoded all together.
+    if ((item.step.decided?.bytes?.byteLength ?? 0) > LARGE_VALUE_BYTES) return void this.#sendBatch([item]);
     this.#queue.push(item);
     this.#arm();
   }

@@ -2,6 +2,7 @@ import { Node, Yallist } from 'yallist';
 import type { ClusterClock } from '../cluster-clock.js';
 import type { Metrics, Timer } from '../ports/ports.js';
 import type { Store } from '../ports/store.js';
+import { LARGE_VALUE_BYTES } from '../replication/arrivals.js';
 import { compareReadings, compareVersions, isShareable, type Version } from '../version.js';
 import {
   type Ballot,
@@ -65,7 +66,7 @@ interface Register {
 export class Registers {
   readonly #clock: ClusterClock;
   readonly #store: Store;
-  readonly #onUnshared: (key: string) => void;
+  readonly #onUnshared: (key: string, valueBytes: number) => void;
   /** One register per key. Bounded by `MAX_REGISTERS`. */
   readonly #registers = new Map<string, Node<Register>>();
   /** The same registers, ordered by last change, oldest first. */
@@ -74,6 +75,8 @@ export class Registers {
   #serials = 1;
   /** Registers whose accepted value hasn't reached the store yet. Bounded by `#registers`. */
   #unshared: Register[] = [];
+  /** The unshared registers that hold a large value. */
+  readonly #large = new Set<Register>();
   #forgetting: Timer | undefined;
   #sharing: Timer | undefined;
 
@@ -82,12 +85,20 @@ export class Registers {
    */
   constructor(
     ports: { readonly clock: ClusterClock; readonly store: Store; readonly metrics: Metrics },
-    onUnshared: (key: string) => void,
+    onUnshared: (key: string, valueBytes: number) => void,
   ) {
     this.#clock = ports.clock;
     this.#store = ports.store;
     this.#onUnshared = onUnshared;
     ports.metrics.gauge('repram_registers', 'Keys for which this voter stores decisions.', () => this.#registers.size);
+  }
+
+  /** Returns the total size of the large values that were accepted but haven't reached the store. */
+  unsharedBytes(): number {
+    this.#dropShared();
+    let bytes = 0;
+    for (const { decided } of this.#large) bytes += sizeOf(decided);
+    return bytes;
   }
 
   take(step: Step): StepResult {
@@ -125,7 +136,7 @@ export class Registers {
       if (records.length >= PAGE.records || bytes >= PAGE.bytes)
         return { records, next: last, isLast: false, floor: this.#floor };
       records.push({ key, accepted, decided });
-      bytes += decided?.bytes?.byteLength ?? 0;
+      bytes += sizeOf(decided);
       last = serial;
     }
     return { records, next: last, isLast: true, floor: this.#floor };
@@ -174,7 +185,7 @@ export class Registers {
   }
 
   #accept({ key, ballot, decided }: Step, known: Node<Register> | undefined): StepResult {
-    const hasRoom = (decided?.bytes?.byteLength ?? 0) <= this.#store.capacity || isSame(known?.value.decided, decided);
+    const hasRoom = sizeOf(decided) <= this.#store.capacity || isSame(known?.value.decided, decided);
     if (!hasRoom || (known === undefined && this.#registers.size >= MAX_REGISTERS)) return { kind: 'full' };
     this.#set(known ?? this.#add(key, ballot), ballot, decided);
     return { kind: 'accepted' };
@@ -211,6 +222,24 @@ export class Registers {
     if (!register.isUnshared) this.#unshared.push(register);
     register.isUnshared = true;
     this.#sharing ??= this.#clock.setTimer(SHARED_MS, this.#share);
+    if (sizeOf(decided) <= LARGE_VALUE_BYTES) return;
+    this.#dropShared();
+    this.#large.add(register);
+  }
+
+  /** Drops the large values that the store has. Waiting for `#share` would keep a second's worth of writes in memory. */
+  #dropShared(): void {
+    for (const register of this.#large) if (this.#isShared(register)) this.#dropValue(register);
+  }
+
+  #dropValue(register: Register): void {
+    register.decided = register.decided && withoutValue(register.decided);
+    this.#large.delete(register);
+  }
+
+  #isShared({ key, decided }: Register): boolean {
+    const known = this.#store.lastVersion(key);
+    return !decided || (known !== undefined && compareVersions(known, decided.version) >= 0);
   }
 
   #tell({ key, withValue }: Step, register: Register | undefined): StepResult {
@@ -261,18 +290,16 @@ export class Registers {
     this.#unshared = [];
     for (const register of unshared) {
       const { key, decided, steppedMs } = register;
-      const known = this.#store.lastVersion(key);
-      const isShared = !decided || (known !== undefined && compareVersions(known, decided.version) >= 0);
       const isOver = (decided?.untilMs ?? 0) <= this.#clock.nowMs();
-      register.isUnshared = !isShared && !isOver;
+      register.isUnshared = !this.#isShared(register) && !isOver;
       if (!register.isUnshared) {
-        register.decided = decided && withoutValue(decided);
+        this.#dropValue(register);
         continue;
       }
       this.#unshared.push(register);
       if (monotonicMs - steppedMs < SHARED_MS) continue;
       register.steppedMs = monotonicMs;
-      this.#onUnshared(key);
+      this.#onUnshared(key, sizeOf(decided));
     }
     if (this.#unshared.length > 0) this.#sharing ??= this.#clock.setTimer(SHARED_MS, this.#share);
   };
@@ -294,6 +321,10 @@ export class Registers {
 
 function isSame(a: Decided | undefined, b: Decided | undefined): boolean {
   return a !== undefined && b !== undefined && compareVersions(a.version, b.version) === 0;
+}
+
+function sizeOf(decided: Decided | undefined): number {
+  return decided?.bytes?.byteLength ?? 0;
 }
 
 function withoutValue(decided: Decided): Decided {

@@ -2,6 +2,7 @@ import type { Belonging } from '../belonging/belonging.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Entry } from '../ports/store.js';
+import { PendingValues } from '../replication/pending-values.js';
 import type { Repair } from '../replication/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import { type ClaimsFile, ClaimsMemory } from './claims-memory.js';
@@ -41,7 +42,11 @@ export class Voting {
     options: VotingOptions,
     spread: (entry: Entry, isOnlyCopy: boolean) => Promise<unknown> | undefined,
   ) {
-    this.registers = new Registers(ports, (key) => void this.decider.decide(key, RECALL));
+    const recalls = new PendingValues(ports);
+    // A recall sends the value to every voter again. If it doesn't fit now, the registers report the key again later.
+    this.registers = new Registers(ports, (key, bytes) => {
+      if (recalls.take(bytes)) void this.decider.decide(key, RECALL).finally(() => recalls.release(bytes));
+    });
     this.voters = new Voters(
       ports,
       peers,
@@ -56,6 +61,6 @@ export class Voting {
     this.decider = new Decider(ports, peers.self, polls, options.timeoutMs, (entry) =>
       spread(entry, this.voters.list?.voters.length === 1),
     );
-    this.writer = new ConditionalWriter(ports, options, this.voters, this.keeper, this.decider);
+    this.writer = new ConditionalWriter(ports, options, this.voters, this.keeper, this.decider, this.registers);
   }
 }

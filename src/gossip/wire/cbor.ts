@@ -1,4 +1,5 @@
 import { Encoder } from 'cbor-x/index-no-eval';
+import { HEAD_BYTES } from './cbor-stream.js';
 import { isJsonObject, type JsonObject, textOf } from './fields.js';
 
 /**
@@ -33,16 +34,32 @@ const library = new Encoder({
 }) as Encoder & { useBuffer(buffer: Uint8Array): void };
 
 /**
- * After encoding an item larger than this, we replace the library's buffer. Otherwise the library would retain four
- * times the item's size.
+ * An item larger than this gets a buffer of its own. Otherwise the library would allocate four times the item's size,
+ * and keep that buffer.
  */
 const MAX_KEPT_BYTES = 64 * 1024;
 
+/** The library grows its buffer a little before it is full. */
+const SLACK_BYTES = 4096;
+
 /** Encodes a value into a buffer that the library won't reuse. */
 export function encodeCbor(value: CborValue): Uint8Array {
-  const bytes = Buffer.from(library.encode(value));
-  if (bytes.byteLength > MAX_KEPT_BYTES) library.useBuffer(Buffer.allocUnsafeSlow(MAX_KEPT_BYTES));
+  const maxBytes = maxSizeOf(value);
+  if (maxBytes <= MAX_KEPT_BYTES) return Buffer.from(library.encode(value));
+  const next = Buffer.allocUnsafeSlow(MAX_KEPT_BYTES);
+  library.useBuffer(Buffer.allocUnsafeSlow(maxBytes + SLACK_BYTES));
+  const bytes = library.encode(value);
+  library.useBuffer(next);
   return bytes;
+}
+
+/** Returns an upper bound on the encoded size. Strings are ASCII. */
+function maxSizeOf(value: CborValue): number {
+  if (typeof value === 'string' || value instanceof Uint8Array) return HEAD_BYTES + value.length;
+  let size = HEAD_BYTES;
+  if (Array.isArray(value)) for (const item of value) size += maxSizeOf(item);
+  else if (isJsonObject(value)) for (const name in value) size += maxSizeOf(name) + maxSizeOf(value[name] as CborValue);
+  return size;
 }
 
 /**

@@ -2,7 +2,7 @@ import { PROFILES } from '../../gossip/membership/timing.js';
 import { sizeText } from '../../operations/migration/progress.js';
 import { platformCode } from '../platform-code.js';
 import { type MemoryLimit, memoryLimit } from '../runtime/memory-limit.js';
-import { defaultStorageCap, PROGRAM_BYTES } from '../runtime/memory-plan.js';
+import { defaultStorageCap, MIN_MEMORY_BYTES, PROGRAM_BYTES } from '../runtime/memory-plan.js';
 import { isAwaited, isTemporaryCode } from '../start-faults.js';
 import { printable, quoted, type ReadFile, refuse } from '../text.js';
 import { crossFieldProblems, likelyMistakes, missingSecretProblems } from './checks.js';
@@ -247,8 +247,18 @@ export function resolveConfig(input: ConfigInput, defaults: Partial<Settings> = 
     ok: true,
     config,
     origins,
-    warnings: [...warnings, ...storageWarnings(config, origins, memory), ...likelyMistakes(config)],
+    warnings: [
+      ...warnings,
+      ...memoryWarnings(memory),
+      ...storageWarnings(config, origins, memory),
+      ...likelyMistakes(config),
+    ],
   };
+}
+
+function memoryWarnings(memory: MemoryLimit): readonly string[] {
+  if (memory.bytes >= MIN_MEMORY_BYTES) return [];
+  return [`${limitText(memory)} is less than ${sizeText(MIN_MEMORY_BYTES)}; the node may run out of memory under load`];
 }
 
 function storageWarnings({ maxStorageBytes }: NodeConfig, origins: Origins, memory: MemoryLimit): readonly string[] {

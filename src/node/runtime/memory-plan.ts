@@ -6,6 +6,9 @@ const MIB = 1024 * 1024;
 /** Memory used by an empty node, in bytes. */
 export const PROGRAM_BYTES: number = 50 * MIB;
 
+/** The lowest memory limit that a node survives under load, in bytes. */
+export const MIN_MEMORY_BYTES: number = 256 * MIB;
+
 /** Memory that is no longer used but not yet freed, in bytes. */
 export const GARBAGE_BYTES: number = 96 * MIB;
 
@@ -27,7 +30,8 @@ export const LEAST_BUDGETS: Budgets = {
   unread: 21 * MIB,
   sessions: 4 * MIB,
   writes: 16 * MIB,
-  peerQueue: 16 * MIB,
+  // A decided value is announced while the slower voters are still receiving it for the vote.
+  peerQueue: 21 * MIB,
   frames: 25 * MIB,
   children: 21 * MIB,
   outbox: 11 * MIB,

@@ -83,9 +83,17 @@ test.each<[MemoryLimit['from'], number, string, string]>([
   ['cgroup', 300, '125', '300.0 MiB of memory (cgroup)'],
   ['ulimit', 1074, '512', '1.0 GiB of memory (ulimit)'],
   ['machine', 1074, '256', '1.0 GiB of memory (machine)'],
-  ['cgroup', 20, '1', '20.0 MiB of memory (cgroup)'],
+  ['cgroup', 256, '103', '256.0 MiB of memory (cgroup)'],
 ])('derives the default storage cap from the memory limit: %s, %i MiB', (from, mebibytes, cap, source) => {
   expect(capOf({ memory: { bytes: mebibytes * MIB, from } })).toEqual([cap, source, []]);
+});
+
+test('warns about a memory limit below the supported minimum', () => {
+  expect(capOf({ memory: { bytes: 20 * MIB, from: 'cgroup' } })).toEqual([
+    '1',
+    '20.0 MiB of memory (cgroup)',
+    ['20.0 MiB of memory (cgroup) is less than 256.0 MiB; the node may run out of memory under load'],
+  ]);
 });
 
 test('uses an explicit storage cap, and warns if it does not fit in memory', () => {

@@ -48,6 +48,7 @@ describe('budgets', () => {
     const values = new PendingValues({ budgets });
     const sizes = [MAX_VALUE_BYTES, 2 * MIB, MIB, SMALL_BODY_BYTES];
     expect(sizes.map((bytes) => values.take(bytes))).toEqual([true, true, false, true]);
+    expect(budgets.peerQueue).toBeGreaterThan(2 * MAX_VALUE_BYTES);
     expect(budgets.frames).toBeGreaterThan(MAX_FRAME_BYTES);
     expect(Math.min(budgets.unread, budgets.peerQueue, budgets.children)).toBeGreaterThan(MAX_MESSAGE_BYTES);
   });
