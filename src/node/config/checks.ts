@@ -1,3 +1,4 @@
+import { BLOCKED_PORTS } from './blocked-ports.js';
 import type { NodeConfig, Origins, ShownField } from './node-config.js';
 import { OPTIONS } from './options.js';
 import { flagOf, formatValue, type SettingName, variableOf } from './value-types.js';
@@ -142,6 +143,12 @@ export function likelyMistakes(config: NodeConfig): readonly string[] {
         ]
       : []),
     ...(unreachable ? [loopbackAdvice(config)] : []),
+    ...(BLOCKED_PORTS.has(config.httpPort)
+      ? [
+          `browsers and fetch() refuse to connect to port ${config.httpPort}, so the status page, the JavaScript client, ` +
+            'MCP and some commands will fail on it; set --http-port (REPRAM_HTTP_PORT) to another port',
+        ]
+      : []),
     ...groupWarnings(config),
   ];
 }

@@ -1,4 +1,6 @@
+import { createRequire } from 'node:module';
 import { describe, expect, test } from 'vitest';
+import { BLOCKED_PORTS } from '../../../../src/node/config/blocked-ports.js';
 import { defaultConfig } from '../../../../src/node/config/resolve.js';
 import { memoryLimit } from '../../../../src/node/runtime/memory-limit.js';
 import { configOf, problemsOf, resolve } from './input.js';
@@ -154,6 +156,15 @@ describe('warnings', () => {
     ['10.0.0.2', 0],
   ])('for the address %s with remote peers: expects %i', (address, count) => {
     expect(warningsOf({ REPRAM_ADDRESS: address, REPRAM_PEERS: '10.0.0.1:8080' })).toHaveLength(count);
+  });
+
+  test('include every port that fetch blocks', () => {
+    const { badPorts } = createRequire(import.meta.url)('undici/lib/web/fetch/constants.js') as { badPorts: string[] };
+    expect([...BLOCKED_PORTS]).toEqual(badPorts.map(Number).filter((port) => port > 0));
+    expect(warningsOf({ REPRAM_HTTP_PORT: '10080' })).toEqual([
+      expect.stringMatching(/refuse to connect to port 10080.*set --http-port/),
+    ]);
+    expect(warningsOf({ REPRAM_HTTP_PORT: '0', REPRAM_GOSSIP_PORT: '6000' })).toEqual([]);
   });
 
   test('include a token join policy without seeds', () => {
