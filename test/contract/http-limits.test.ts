@@ -40,6 +40,16 @@ describe('the rate limit', () => {
     expectBaseHeaders(limited.headers);
   });
 
+  test.each([
+    [undefined, [], null],
+    [undefined, ['X-Forwarded-For: 127.0.0.1'], 10_000],
+    [50, [], 50],
+  ])('with the setting %s and the headers %j, is reported as %s', async (rateLimit, headers, shown) => {
+    const port = await start({ rateLimit, trustProxy: true });
+    const { body } = await ask(port, 'GET', '/v1/status', { headers });
+    expect(JSON.parse(body.toString()).rate_limit).toBe(shown);
+  });
+
   test('allows one request even at a very low rate, and says when to retry', async () => {
     const port = await start({ rateLimit: SLOW_RATE });
     expect((await health(port)).status).toBe(200);

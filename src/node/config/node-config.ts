@@ -94,8 +94,11 @@ export interface NodeConfig {
   readonly tlsCaFile?: string | undefined;
   /** Defaults to `require` if a certificate is set. */
   readonly tlsMode?: TlsMode | undefined;
-  /** Requests per second per client address. Bursts of twice this rate are allowed. */
-  readonly rateLimit: number;
+  /**
+   * Requests per second per client address, including loopback. Bursts of twice this rate are allowed. If not set,
+   * loopback has no limit and other addresses get 10,000.
+   */
+  readonly rateLimit?: number | undefined;
   /** Read the client address from a proxy's forwarding headers. */
   readonly trustProxy: boolean;
   /** Disable the status page at `/`. */

@@ -27,6 +27,12 @@ type SecuritySetting =
   | 'tlsCaFile'
   | 'tlsMode';
 
+/**
+ * Requests per second per address if `--rate-limit` isn't set. It is far more than a normal program sends, and still
+ * less than a small cluster can write.
+ */
+export const DEFAULT_RATE_LIMIT = 10_000;
+
 /** Options for authentication, rate limiting and TLS. */
 export const SECURITY_OPTIONS: OptionsOf<SecuritySetting> = inGroup('Limits and security', {
   clusterSecret: {
@@ -104,7 +110,7 @@ export const SECURITY_OPTIONS: OptionsOf<SecuritySetting> = inGroup('Limits and 
     name: 'rate-limit',
     summary: 'Requests per second per client address; bursts may be twice that',
     type: positiveNumber(1_000_000),
-    fallback: 100,
+    unset: `${DEFAULT_RATE_LIMIT}, and no limit on loopback`,
   },
   trustProxy: {
     name: 'trust-proxy',

@@ -25,6 +25,7 @@ import {
   replyText,
   TO_WEBSOCKET,
 } from './replies.js';
+import { rateLimitFor } from './request-admission.js';
 import type { Target } from './request-target.js';
 import { Survey } from './survey.js';
 
@@ -52,12 +53,13 @@ export function controlRoutes(
     metrics,
     askNode,
   }: { readonly clock: Clock; readonly metrics: PrometheusMetrics; readonly askNode: AskNode },
-  { network, replication }: Pick<NodeConfig, 'network' | 'replication'>,
+  config: Pick<NodeConfig, 'network' | 'replication' | 'rateLimit' | 'trustProxy'>,
   { id: nodeId, enclave }: Self,
   core: Core,
   description: Handler,
   omega?: { status(): OmegaStatus },
 ): ControlRoutes {
+  const { network, replication } = config;
   const { gossip, tree, belonging } = core;
   const startedMs = clock.monotonicMs();
   const health = (): object => {
@@ -125,7 +127,7 @@ export function controlRoutes(
       STATUS_PATH,
       async (req, res, target) => {
         const body = isVerbose(target.query) ? await assessedStatus() : status();
-        return json(() => body)(req, res, target);
+        return json(() => ({ ...body, rate_limit: rateLimitFor(req, config) }))(req, res, target);
       },
     ],
     [TOPOLOGY_PATH, json(topologyOf)],

@@ -4,6 +4,8 @@ import { LRUCache } from 'lru-cache';
 import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
 import type { Serving } from '../../gossip/serving.js';
 import { fullBucket, type TokenBucket, type TokenLimit, takeToken } from '../../gossip/timers.js';
+import { isLoopback } from '../config/checks.js';
+import { DEFAULT_RATE_LIMIT } from '../config/security-options.js';
 import { type PeerReply, rawResponse, replyText } from './replies.js';
 
 /**
@@ -12,11 +14,16 @@ import { type PeerReply, rawResponse, replyText } from './replies.js';
  *
  * Behind a trusted proxy we use the last entry of `X-Forwarded-For`, which the proxy wrote itself. `X-Real-IP` is only
  * a fallback, because a proxy that sets `X-Forwarded-For` may pass on a forged `X-Real-IP`.
+ *
+ * A forwarded request never gets a loopback address, so a forged or broken header can't escape the default rate limit.
  */
 export function clientAddress(req: IncomingMessage, trustProxy: boolean): string {
   const { 'x-forwarded-for': forwarded, 'x-real-ip': real } = req.headers;
-  const named = trustProxy ? lastAddress(String(forwarded ?? real ?? '')) : '';
-  return named === '' ? networkOf(req.socket) : network(named);
+  const entries = trustProxy ? (forwarded ?? real) : undefined;
+  if (entries === undefined) return networkOf(req.socket);
+  const named = lastAddress(String(entries));
+  const address = named === '' ? networkOf(req.socket) : network(named);
+  return isLoopback(address) ? `forwarded ${address}` : address;
 }
 
 /** Like `clientAddress`, for a direct connection without a proxy. */
@@ -38,7 +45,7 @@ function lastAddress(entries: string): string {
 
 function network(address: string): string {
   if (address.startsWith('::ffff:') && address.includes('.')) return address.slice('::ffff:'.length);
-  if (!address.includes(':')) return address;
+  if (!address.includes(':') || address === '::1') return address;
   const [head = '', tail] = address.split('::');
   const front = head === '' ? [] : head.split(':');
   const back = tail === undefined || tail === '' ? [] : tail.split(':');
@@ -57,14 +64,19 @@ export interface RateLimitCounters {
   readonly forgotten: Counter;
 }
 
+export interface RateLimit extends TokenLimit {
+  /** Requests from loopback cost no token. They are only rejected while a `penalize` is being paid off. */
+  readonly isLoopbackFree?: boolean;
+}
+
 /** Rate limits requests with one token bucket per address. */
 export class RateLimiter {
   readonly #clock: Clock;
-  readonly #limit: TokenLimit;
+  readonly #limit: RateLimit;
   readonly #limited: Counter;
   readonly #buckets: LRUCache<string, TokenBucket>;
 
-  constructor(clock: Clock, limit: TokenLimit, counters: RateLimitCounters) {
+  constructor(clock: Clock, limit: RateLimit, counters: RateLimitCounters) {
     this.#clock = clock;
     this.#limit = limit;
     this.#limited = counters.limited;
@@ -98,7 +110,20 @@ export class RateLimiter {
       bucket = fullBucket(this.#limit, nowMs);
       this.#buckets.set(address, bucket);
     }
-    return takeToken(bucket, this.#limit, nowMs);
+    if (!takeToken(bucket, this.#limit, nowMs)) return false;
+    if (this.#isFree(address)) bucket.tokens++;
+    return true;
+  }
+
+  /** Raises the cost of the request that was just admitted, so that only `perSecond` such requests fit in the limit. */
+  penalize(address: string, perSecond: number): void {
+    const bucket = this.#buckets.get(address);
+    const paid = this.#isFree(address) ? 0 : 1;
+    if (bucket !== undefined) bucket.tokens -= this.#limit.perSecond / perSecond - paid;
+  }
+
+  #isFree(address: string): boolean {
+    return this.#limit.isLoopbackFree === true && isLoopback(address);
   }
 }
 
@@ -111,10 +136,30 @@ const PEER_LIMIT = { perSecond: 50_000, burst: 100_000 } as const;
 /** The limit that a request counts against. Each address has both, so busy clients can't lock out an operator. */
 export type Allowance = 'clients' | 'operators';
 
+/** Requests per second without `--rate-limit`. Operators get fewer, because metrics and status cost more to serve. */
+const DEFAULT_RATES: Readonly<Record<Allowance, number>> = { clients: DEFAULT_RATE_LIMIT, operators: 100 };
+
+/**
+ * Rejected tokens per second per address without `--rate-limit`. The default limit alone would allow fast guessing.
+ * This applies to loopback too, because a tunnel makes strangers look local.
+ */
+const GUESSES_PER_SECOND = 100;
+
 export interface AdmissionOptions {
-  /** Requests per second per address, for each `Allowance`. Bursts of twice as many are allowed. */
-  readonly rateLimit: number;
+  /** Requests per second per address, for each `Allowance`. If set, it replaces all defaults, also on loopback. */
+  readonly rateLimit?: number | undefined;
   readonly trustProxy: boolean;
+}
+
+function limitOf({ rateLimit }: AdmissionOptions, allowance: Allowance): RateLimit {
+  const perSecond = rateLimit ?? DEFAULT_RATES[allowance];
+  return { perSecond, burst: Math.max(1, perSecond * 2), isLoopbackFree: rateLimit === undefined };
+}
+
+/** Returns how many client requests per second the sender of `req` may make, or `null` if it has no limit. */
+export function rateLimitFor(req: IncomingMessage, options: AdmissionOptions): number | null {
+  const { perSecond, isLoopbackFree } = limitOf(options, 'clients');
+  return isLoopbackFree && isLoopback(clientAddress(req, options.trustProxy)) ? null : perSecond;
 }
 
 /** Authorizes peers by their TLS certificate. Each method returns the reason for rejection, or `undefined`. */
@@ -130,10 +175,10 @@ export interface PeerCertificates {
  */
 export class RequestAdmission {
   readonly serving: Pick<Serving, 'isDraining'>;
-  readonly #clients: RateLimiter;
-  readonly #operators: RateLimiter;
+  readonly #limiters: Readonly<Record<Allowance, RateLimiter>>;
   readonly #peers: RateLimiter;
   readonly #trustProxy: boolean;
+  readonly #hasDefaultLimits: boolean;
   readonly #certificates: PeerCertificates | undefined;
 
   constructor(
@@ -146,17 +191,19 @@ export class RequestAdmission {
     this.#certificates = certificates;
     const { clock, metrics } = ports;
     this.#trustProxy = options.trustProxy;
+    this.#hasDefaultLimits = options.rateLimit === undefined;
     const forgotten = metrics.counter(
       'repram_rate_limit_addresses_forgotten_total',
       'Addresses evicted from the rate limiter to make room for others.',
     );
-    const limit = { perSecond: options.rateLimit, burst: Math.max(1, options.rateLimit * 2) };
     const limited = metrics.counter(
       'repram_rate_limited_requests_total',
       'Client requests rejected by the rate limit.',
     );
-    this.#clients = new RateLimiter(clock, limit, { limited, forgotten });
-    this.#operators = new RateLimiter(clock, limit, { limited, forgotten });
+    this.#limiters = {
+      clients: new RateLimiter(clock, limitOf(options, 'clients'), { limited, forgotten }),
+      operators: new RateLimiter(clock, limitOf(options, 'operators'), { limited, forgotten }),
+    };
     this.#peers = new RateLimiter(clock, PEER_LIMIT, {
       limited: metrics.counter('repram_rate_limited_peer_requests_total', 'Peer requests rejected by the rate limit.'),
       forgotten,
@@ -177,12 +224,22 @@ export class RequestAdmission {
    * falls through to the router, which rejects it.
    */
   admitsPlain(socket: Socket): boolean {
-    return this.#clients.takeIfAny(networkOf(socket));
+    return this.#limiters.clients.takeIfAny(networkOf(socket));
   }
 
   /** Like `admitClient`, but also admits requests during a drain. */
   admitEvenIfDraining(req: IncomingMessage, res: ServerResponse, allowance: Allowance): boolean {
-    return this.#admit(allowance === 'clients' ? this.#clients : this.#operators, req, res);
+    return this.#admit(this.#limiters[allowance], req, res);
+  }
+
+  /** Call this after an admitted request was answered. A 403 counts as a guess at a token. */
+  countGuess(req: IncomingMessage, res: ServerResponse, allowance: Allowance): void {
+    if (res.statusCode === 403) this.countGuessOf(clientAddress(req, this.#trustProxy), allowance);
+  }
+
+  /** Charges a rejected token. Once the limit is used up, the right token gets 429 too, so guesses reveal nothing. */
+  countGuessOf(address: string, allowance: Allowance = 'clients'): void {
+    if (this.#hasDefaultLimits) this.#limiters[allowance].penalize(address, GUESSES_PER_SECOND);
   }
 
   /**
@@ -193,7 +250,7 @@ export class RequestAdmission {
     const refusal =
       this.#certificates?.refusalOf(req.socket) ?? (isJoining ? this.#certificates?.refusalOfJoiner(req) : undefined);
     if (refusal === undefined) return true;
-    if (this.#admit(this.#clients, req, res)) replyText(req, res, 403, refusal);
+    if (this.#admit(this.#limiters.clients, req, res)) replyText(req, res, 403, refusal);
     return false;
   }
 
@@ -221,12 +278,12 @@ export class RequestAdmission {
 
   /** Charges one session call to the client's rate limit. Returns false if the limit is exceeded. */
   admitCall(address: string): boolean {
-    return this.#clients.take(address);
+    return this.#limiters.clients.take(address);
   }
 
   /** The longest a rate-limited client has to wait before retrying. */
   get retryAfterSeconds(): number {
-    return this.#clients.retryAfterSeconds;
+    return this.#limiters.clients.retryAfterSeconds;
   }
 
   /** Returns a 429 reply if the peer address exceeds its rate limit, or `undefined` otherwise. */
