@@ -100,6 +100,13 @@ function row(name: string, { per_second, p50_ms, p99_ms, answers }: Figures): st
   return [name, String(per_second), String(p50_ms), String(p99_ms), counts.join(', ')];
 }
 
+/** Describes the `rate_limit` in a node's status. Earlier releases and older nodes don't send it. */
+function limitText(limit: unknown): string {
+  if (limit === null) return 'has no rate limit for this client';
+  if (typeof limit !== 'number') return "doesn't report its rate limit";
+  return `has a rate limit of ${limit} requests a second for this client, with bursts of twice that (--rate-limit)`;
+}
+
 /** `bench`: announces the planned load, writes and reads values, and prints throughput and latency. */
 export async function runBench(io: CliIo, flags: BenchFlags): Promise<number> {
   const calls = trusting(io, flags);
@@ -116,7 +123,12 @@ export async function runBench(io: CliIo, flags: BenchFlags): Promise<number> {
   ) {
     return EXIT.failure;
   }
-  for (const client of clientsOf(io, flags)) await client.status();
+  const limits: Record<string, unknown> = {};
+  for (const client of clientsOf(io, flags)) {
+    const { rate_limit: limit } = await client.status();
+    limits[client.url] = limit;
+    await say(io, `${client.url} ${limitText(limit)}`);
+  }
 
   const body = randomBytes(flags.size);
   const headers = authorization(clientTokenOf(io));
@@ -133,8 +145,9 @@ export async function runBench(io: CliIo, flags: BenchFlags): Promise<number> {
   const reads = await load(calls, flags, written, (key, index) => ({ method: 'GET', ...requestOf(key, index + 1) }));
 
   if (TOO_MANY in writes.answers || TOO_MANY in reads.answers) {
-    await say(io, 'requests were rate limited (429), so the results reflect the --rate-limit of the nodes');
+    await say(io, 'requests were rate limited (429), so the results show the limit and not the speed of the nodes');
   }
   const header = ['', 'PER SECOND', 'P50 MS', 'P99 MS', 'ANSWERS'];
-  return print(io, flags, { prefix, writes, reads }, header, [row('writes', writes), row('reads', reads)]);
+  const result = { prefix, rate_limits: limits, writes, reads };
+  return print(io, flags, result, header, [row('writes', writes), row('reads', reads)]);
 }

@@ -88,10 +88,10 @@ export async function runWait(io: CliIo, key: string, flags: WaitFlags): Promise
   const client = await clusterClient(io, { ...flags, timeout: DEFAULT_TIMEOUT_MS });
   const entry = await client.wait(key, { for: flags.timeout === undefined ? undefined : flags.timeout / 1000 });
   if (entry === undefined) {
-    throw new RepramError(
-      'NOT_FOUND',
-      `timed out after ${(flags.timeout ?? 0) / 1000} s waiting for key ${quoted(key)}`,
-    );
+    const why = flags.timeout
+      ? `timed out after ${flags.timeout / 1000} s waiting for key ${quoted(key)}`
+      : `key ${quoted(key)} not found`;
+    throw new RepramError('NOT_FOUND', why);
   }
   const { createdAt, ttl, expiresIn, version } = entry;
   const times = { createdAt: createdAt.toISOString(), originalTtlSeconds: ttl, remainingTtlSeconds: expiresIn };

@@ -24,6 +24,7 @@ function seconds(text: string): number {
   return value;
 }
 
+/** Parses how long to wait for something. Unlike a request timeout, it may be 0. */
 function waitingMs(text: string): number {
   const ms = parseDuration(text);
   if (ms === undefined) throw new InvalidArgumentError('Expected 0 or a duration such as 500ms, 2s or 10m.');
@@ -52,8 +53,8 @@ function addWait(program: Command, io: CliIo, finish: Finish): void {
   wait.argument('<key>', 'Key to wait for');
   addShowOptions(wait);
   addUrlOption(wait, ANY_NODE);
-  const timeout = new Option('--timeout <duration>', 'How long to wait (default: no limit)');
-  wait.addOption(timeout.argParser(timeoutMs));
+  const timeout = new Option('--timeout <duration>', 'How long to wait; 0 reads once (default: no limit)');
+  wait.addOption(timeout.argParser(waitingMs));
   wait.option('--json', 'Print JSON');
   wait.action(async (key: string, flags: WaitFlags) =>
     finish(await (await import('./data-commands.js')).runWait(io, key, flags)),
@@ -117,7 +118,8 @@ function addLs(program: Command, io: CliIo, finish: Finish): void {
 
 function addBench(program: Command, io: CliIo, finish: Finish): void {
   const bench = program.command('bench').description('Measure the throughput and latency of your nodes');
-  bench.option('-n, --count <count>', 'Number of values to write and read', upTo(MAX_LIMIT), 1000);
+  // A much shorter run would mostly measure the JIT compiler's warm-up.
+  bench.option('-n, --count <count>', 'Number of values to write and read', upTo(MAX_LIMIT), 10_000);
   const most = new Option('--for <duration>', 'Time limit for the writes, and again for the reads').argParser(
     timeoutMs,
   );

@@ -250,6 +250,21 @@ describe('wait, exists and watch --keys', () => {
   });
 
   test.each([
+    ['exists', entry, { code: 0, stdout: 'v' }],
+    ['is missing', undefined, { code: 1, stderr: 'repram-node: key "k" not found\n' }],
+  ])('wait --timeout 0 answers at once if the key %s', async (_, found, expected) => {
+    const asked: unknown[] = [];
+    const wait = async (_key: string, options: unknown) => {
+      asked.push(options);
+      return found;
+    };
+    expect(await run({ ...answered, client: { wait } as Repram }, 'wait', 'k', '--timeout', '0')).toMatchObject(
+      expected,
+    );
+    expect(asked).toEqual([{ for: 0 }]);
+  });
+
+  test.each([
     [true, [], 0, 'yes\n'],
     [false, [], 1, 'no\n'],
     [false, ['--quiet'], 1, ''],
@@ -289,6 +304,18 @@ describe('bench', () => {
     const puts = ran.calls.filter(({ method }) => method === 'PUT').map(({ path }) => path);
     expect(puts).toHaveLength(3);
     for (const path of puts) expect(path).toMatch(/^\/v1\/data\/bench%2F\w{8}%2F\d\?ttl=1$/);
+  });
+
+  test.each([
+    [null, 'has no rate limit for this client'],
+    [250, 'has a rate limit of 250 requests a second'],
+    [undefined, "doesn't report its rate limit"],
+  ])('names the rate limit %j, even if the run never reaches it', async (limit, text) => {
+    const status = { status: 'healthy', node_id: 'a', network: 'private', enclave: 'e', rate_limit: limit };
+    const world = { answer: ({ path }: HttpCall) => (path === '/v1/status' ? jsonAnswer(status) : answer(200)) };
+    const ran = await run(world, 'bench', '--count', '1', '--json', '--url', '127.0.0.1:1');
+    expect(ran.stderr).toContain(`http://127.0.0.1:1 ${text}`);
+    expect(JSON.parse(ran.stdout).rate_limits).toEqual({ 'http://127.0.0.1:1': limit });
   });
 
   test('requires confirmation for a node on another machine', async () => {
