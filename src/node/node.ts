@@ -223,8 +223,9 @@ function assemble(
     ownClient ??= connect(ownUrl(config, port), {
       token: clientTokens.own,
       WebSocket: OwnSocket,
-      // Skip verification: we are connecting to ourselves, and the certificate is for our public name.
-      ...(tls && { fetch: fetchOver(() => createAgent({ rejectUnauthorized: false })) }),
+      // The built-in `fetch` would go through HTTP_PROXY if NODE_USE_ENV_PROXY is set. With TLS, skip verification: we
+      // are connecting to ourselves, and the certificate is for our public name.
+      fetch: fetchOver(() => createAgent({ rejectUnauthorized: tls === undefined })),
     });
     return ownClient;
   };
