@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { ask, json } from './support/ask.js';
 import { silentLog } from './support/test-node.js';
 import { TreeNodes } from './support/tree-nodes.js';
@@ -20,7 +20,11 @@ function rpc({ port }, method: string, params = {}, headers: readonly string[] =
   return ask(port, 'POST', '/mcp', { headers: [...HEADERS, ...headers], body });
 }
 
-async function call({ url }, params, authorization?: string) {
+function call(node, params, authorization?: string) {
+  return resultOf(node, 'tools/call', params, authorization);
+}
+
+async function resultOf({ url }, method: string, params: unknown, authorization?: string) {
   const response = await fetch(`${url}/mcp`, {
     method: 'POST',
     headers: {
@@ -28,7 +32,7 @@ async function call({ url }, params, authorization?: string) {
       accept: 'application/json, text/event-stream',
       ...(authorization && { authorization }),
     },
-    body: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params }),
+    body: JSON.stringify({ jsonrpc: '2.0', id: 1, method, params }),
   });
   const [, data] = /^data: (.*)$/m.exec(await response.text()) ?? [];
   return data === undefined ? { status: response.status } : JSON.parse(data).result;
@@ -40,8 +44,62 @@ test('every node serves the MCP tools at /mcp unless they are disabled', async (
     content: [{ text: expect.stringContaining('"ttl_seconds": 3600') }],
   });
   expect(await call(node, READ)).toMatchObject({ content: [{ text: expect.stringContaining('"data": "text"') }] });
-  expect(await ask(node.port, 'GET', '/mcp')).toMatchObject({ status: 405 });
+  const get = await ask(node.port, 'GET', '/mcp');
+  expect([get.status, get.body.toString()]).toEqual([
+    405,
+    expect.stringContaining('use the Streamable HTTP transport'),
+  ]);
   expect(await rpc(await nodes.start({ noMcp: true }), 'tools/list')).toMatchObject({ status: 404 });
+});
+
+test('the tools bypass the built-in fetch, which may be set up to use a proxy', async () => {
+  const node = await nodes.start({});
+  const builtIn = vi.spyOn(globalThis, 'fetch');
+  onTestFinished(() => builtIn.mockRestore());
+  expect(await call(node, STORE)).not.toHaveProperty('isError');
+  expect(builtIn.mock.calls.map(([url]) => url)).toEqual([`${node.url}/mcp`]);
+});
+
+test('a client only has to accept event streams', async () => {
+  const { port } = await nodes.start({});
+  const body = '{"jsonrpc":"2.0","id":1,"method":"ping"}';
+  for (const [accept, status] of [
+    [undefined, 200],
+    ['*/*', 200],
+    ['text/*;q=0.5', 200],
+    ['text/event-stream', 200],
+    ['Application/JSON, Text/Event-Stream', 200],
+    ['application/json', 406],
+    ['*/*, text/event-stream; q=0', 406],
+  ]) {
+    const headers = ['Content-Type: application/json', ...(accept ? [`Accept: ${accept}`] : [])];
+    expect([accept, (await ask(port, 'POST', '/mcp', { headers, body })).status]).toEqual([accept, status]);
+  }
+});
+
+test.each([
+  ['tools/list', null],
+  ['tools/list', { cursor: null, _meta: null }],
+  ['tools/call', { name: 'repram_list_keys', arguments: null }],
+  ['tools/call', { name: 'repram_list_keys', arguments: [] }],
+])('empty fields of a message count as omitted: %s %j', async (method, params) => {
+  const result = await resultOf(await nodes.start({}), method, params);
+  expect(result).toHaveProperty(method === 'tools/list' ? 'tools' : 'content');
+  expect(result).not.toHaveProperty('isError');
+});
+
+test('a request that no web page started is accepted under any host name', async () => {
+  const node = await nodes.start({});
+  for (const [headers, status] of [
+    [['Sec-Fetch-Site: none'], 200],
+    [['Sec-Fetch-Site: none', 'Origin: http://notes.example'], 403],
+    [['Sec-Fetch-Site: none', 'Origin: null'], 403],
+    [['Sec-Fetch-Site: same-origin'], 403],
+    [['Sec-Fetch-Site: cross-site'], 403],
+  ] as const) {
+    const answer = await rpc(node, 'tools/list', {}, ['Host: notes.example', ...headers]);
+    expect([headers, answer.status]).toEqual([headers, status]);
+  }
 });
 
 test('an invalid message is rejected with a reason, and the next message is answered', async () => {

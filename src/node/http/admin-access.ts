@@ -82,7 +82,8 @@ function whyNotLocal(req: IncomingMessage): string | undefined {
  */
 export function whyForeignPage(req: IncomingMessage, ownHost: string): string | undefined {
   const { headers } = req;
-  if (headers.origin === undefined && headers['sec-fetch-site'] === undefined) return undefined;
+  // Browsers add Origin to every POST from a page. `none` marks a request that no page started, as in Electron apps.
+  if (headers.origin === undefined && (headers['sec-fetch-site'] ?? 'none') === 'none') return undefined;
   const host = headers.host ?? '';
   const name = host.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
   const isOwn = LOOPBACK_HOST.test(host) || isIP(name) > 0 || name.toLowerCase() === ownHost.toLowerCase();

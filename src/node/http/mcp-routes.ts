@@ -20,6 +20,13 @@ export const MAX_MESSAGE_BYTES: number = 6 * MAX_VALUE_BYTES + 1024 * 1024;
 /** The "parse error" response (JSON-RPC 2.0 section 5.1). */
 const NO_JSON = '{"jsonrpc":"2.0","id":null,"error":{"code":-32700,"message":"the body is not valid JSON"}}';
 
+/** Clients that use the HTTP+SSE transport start with a GET, so the error names the transport they need. */
+const ONLY_POST = JSON.stringify({
+  jsonrpc: '2.0',
+  id: null,
+  error: { code: -32_000, message: 'only POST is allowed: use the Streamable HTTP transport, not HTTP+SSE' },
+});
+
 interface Parts {
   readonly log: Log;
   readonly host: string;
@@ -51,6 +58,8 @@ export class McpRoutes {
         403,
         `The MCP server does not accept requests from other websites. This request ${why}`,
       );
+    if (req.method !== 'POST')
+      return reply(req, res, 405, Buffer.from(ONLY_POST), ['Content-Type', 'application/json', 'Allow', 'POST']);
     const message = await this.#messageOf(req, res, bodies);
     if (res.writableEnded || res.destroyed) return;
     // The shutdown may have started while the body was arriving.
@@ -69,7 +78,6 @@ export class McpRoutes {
 
   /** Reads and parses the body of a POST. If that fails, sends the error response. */
   async #messageOf(req: IncomingMessage, res: ServerResponse, bodies: Parts['bodies']): Promise<unknown> {
-    if (req.method !== 'POST') return undefined;
     const maxBytes = Math.min(MAX_MESSAGE_BYTES, bodies.largestBytes);
     const body = await bodies.read(req, maxBytes, 'clients');
     if (!body.ok) return replyToBadBody(req, res, body.reason, maxBytes);

@@ -4,11 +4,12 @@ import { createMcpHandler } from '@modelcontextprotocol/server';
 import type { Repram } from '../../client/index.js';
 import type { Log } from '../../gossip/ports/ports.js';
 import { reasonOf } from '../text.js';
+import { withoutEmptyFields } from './placeholders.js';
 import { createMcpServer } from './server.js';
 
 /** Handles MCP requests over the Streamable HTTP transport. */
 export interface McpHttp {
-  /** @param message the parsed request body, if any */
+  /** @param message the parsed request body */
   answer(req: IncomingMessage, res: ServerResponse, message: unknown, token: string | undefined): Promise<void>;
   /** Waits for the tool calls in progress, then closes streams that would otherwise stay open forever. */
   close(): Promise<void>;
@@ -43,7 +44,10 @@ export function createMcpHttp(
   return {
     answer: (req, res, message, token) => {
       const auth = token === undefined ? {} : { auth: { token, clientId: 'client', scopes: [] } };
-      const answered = nodeHandler(Object.assign(req, auth) as Parameters<typeof nodeHandler>[0], res, message);
+      // The SDK wants both types spelled out, although it answers every call with an event stream.
+      if (acceptsEventStream(req.headers.accept)) req.headers.accept = 'application/json, text/event-stream';
+      const request = Object.assign(req, auth) as Parameters<typeof nodeHandler>[0];
+      const answered = nodeHandler(request, res, withoutEmptyFields(message));
       if ((message as { readonly method?: unknown } | null | undefined)?.method === 'tools/call') calls.add(answered);
       return answered.finally(() => calls.delete(answered));
     },
@@ -53,4 +57,13 @@ export function createMcpHttp(
       await handler.close();
     },
   };
+}
+
+/** The most specific matching range decides, and no header accepts everything (RFC 9110 section 12.5.1). */
+function acceptsEventStream(accept = '*/*'): boolean {
+  const ranges = accept.split(',').map((range) => range.split(';').map((part) => part.trim().toLowerCase()));
+  const match = ['text/event-stream', 'text/*', '*/*']
+    .map((wanted) => ranges.find(([type]) => type === wanted))
+    .find((range) => range !== undefined);
+  return match !== undefined && !match.some((part) => /^q=0(\.0*)?$/.test(part));
 }

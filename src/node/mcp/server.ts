@@ -73,7 +73,7 @@ export function createMcpServer({ notes, complete, refusalOf, stopping }: NotesA
       if (refusal !== undefined) throw new Error(refusal);
       const context = { notes: await notes, signal: AbortSignal.any([mcpReq.signal, read.signal]) };
       if (tool.isReadOnly) await complete;
-      return resultOf(await tool.run(givenOf(params.arguments), context));
+      return resultOf(await tool.run(params.arguments ?? {}, context));
     } catch (error) {
       return { ...resultOf({ error: faultOf(error) }), isError: true };
     } finally {
@@ -93,11 +93,6 @@ function infoOf([name, { description, schema, isReadOnly }]: [string, Tool]): To
     inputSchema: inputSchema as ToolInfo['inputSchema'],
     annotations: { readOnlyHint: isReadOnly },
   };
-}
-
-/** Drops `null` arguments, which models send for the options they mean to omit. */
-function givenOf(args: Readonly<Record<string, unknown>> = {}): Readonly<Record<string, unknown>> {
-  return Object.fromEntries(Object.entries(args).filter(([, value]) => value !== null));
 }
 
 function resultOf(answer: ToolAnswer): CallToolResult {

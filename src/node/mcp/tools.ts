@@ -3,6 +3,8 @@ import { z } from 'zod';
 import type { Decided, Entry, Repram } from '../../client/index.js';
 import { didYouMean } from '../config/sources.js';
 import { partOf } from './parts.js';
+import { isPlaceholder } from './placeholders.js';
+import { waitForKey, waitForPrefix } from './waits.js';
 
 export interface ToolContext {
   readonly notes: Repram;
@@ -25,6 +27,7 @@ export interface Tool {
 export const MAX_KEYS = 1000;
 const MAX_WAIT_S = 300;
 const DEFAULT_WAIT_S = 30;
+const DEFAULT_TTL_S = 3600;
 
 const key: z.ZodString = z.string().describe('The key of the value.');
 const offset = z.coerce
@@ -34,15 +37,27 @@ const offset = z.coerce
   .default(0)
   .describe('Byte offset to continue reading a long value from. Pass next_offset from the previous result.');
 
+/**
+ * Defines a tool. A placeholder for an optional argument counts as omitted. The schema of each optional argument must
+ * allow the empty value of its type, because frameworks validate calls against it. It can't also list `null`: some
+ * models reject union types.
+ *
+ * @param meaningful the placeholders that have a meaning of their own, by argument
+ */
 function tool<Shape extends z.ZodRawShape>(
   isReadOnly: boolean,
   description: string,
   shape: Shape,
   run: (args: z.output<z.ZodObject<Shape>>, context: ToolContext) => Promise<ToolAnswer>,
+  meaningful: { readonly [Name in keyof Shape]?: unknown } = {},
 ): Tool {
   const schema = z.object(shape);
   const names = Object.keys(shape);
-  const checked = (args: Readonly<Record<string, unknown>>) => {
+  const optional = Object.entries(shape).flatMap(([name, type]) => (z.safeParse(type, undefined).success ? name : []));
+  const isOmitted = (name: string, value: unknown): boolean =>
+    value === null || (optional.includes(name) && isPlaceholder(value) && value !== meaningful[name]);
+  const checked = (sent: Readonly<Record<string, unknown>>) => {
+    const args = Object.fromEntries(Object.entries(sent).filter(([name, value]) => !isOmitted(name, value)));
     const unknown = Object.keys(args).find((name) => !names.includes(name));
     if (unknown === undefined) return schema.parse(args);
     const hint = didYouMean(unknown, names) || `; valid arguments: ${names.join(', ')}`;
@@ -65,11 +80,23 @@ function readingOf(entry: Entry, from = 0): ToolAnswer {
   };
 }
 
+/** Describes when a stored note expires, and says so if the node changed the TTL. */
+function expiryOf(ttl: number, asked: number): Readonly<Record<string, unknown>> {
+  const limit = ttl > asked ? 'minimum' : 'maximum';
+  return {
+    expires_at: expiresAt(ttl),
+    ttl_seconds: ttl,
+    ...(ttl !== asked && {
+      ttl_warning: `This note expires after ${ttl} s, not ${asked} s: that is the node's ${limit} TTL.`,
+    }),
+  };
+}
+
 /** Builds the result of a conditional write. `reason` is used if nothing was written. */
-function outcomeOf(written: Decided | undefined, reason: string): ToolAnswer {
+function outcomeOf(written: Decided | undefined, askedTtl: number, reason: string): ToolAnswer {
   if (written === undefined) return { stored: false, reason };
   const { key, ttl, version } = written;
-  return { stored: true, key, expires_at: expiresAt(ttl), ttl_seconds: ttl, version };
+  return { stored: true, key, ...expiryOf(ttl, askedTtl), version };
 }
 
 const CHANGED = 'the value has changed or no longer exists: read it again';
@@ -80,18 +107,6 @@ const NO_QUORUM = {
   warning:
     'This note has not reached a quorum yet and may be lost if a node fails. If it is important, store it again in a few seconds.',
 } as const;
-
-/** Waits for a value under `prefix` and returns the first in key order, or `undefined` on timeout. */
-async function firstUnder(prefix: string, seconds: number, { notes, signal }: ToolContext): Promise<Entry | undefined> {
-  const inTime = AbortSignal.any([signal, AbortSignal.timeout(seconds * 1000)]);
-  for await (const change of notes.watch(prefix, { existing: true, signal: inTime })) {
-    // The value may have been deleted or expired since the event.
-    const entry = change.kind === 'written' ? await notes.getEntry(change.key, { signal }) : undefined;
-    if (entry !== undefined) return entry;
-  }
-  signal.throwIfAborted();
-  return undefined;
-}
 
 /** Tools by name. The first four have the same names, arguments and results as in the MCP server of older nodes. */
 export const TOOLS: Readonly<Record<string, Tool>> = {
@@ -104,10 +119,15 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
       data: z.string().describe('The text to store, at most 10 MiB.'),
       ttl_seconds: z.coerce
         .number()
-        .min(1)
-        .default(3600)
-        .describe('Time to live in seconds, usually 300 to 86400. The result contains the TTL that the node applied.'),
-      key: z.string().optional().describe('The key to store it under, such as "team/plan". Defaults to a new UUID.'),
+        .min(0)
+        .default(DEFAULT_TTL_S)
+        .describe(
+          `Time to live in seconds, usually 300 to 86400. 0 means ${DEFAULT_TTL_S}. The result contains the TTL that the node applied.`,
+        ),
+      key: z
+        .string()
+        .optional()
+        .describe('The key to store it under, such as "team/plan". Leave empty for a new UUID.'),
       only_if_absent: z
         .boolean()
         .default(false)
@@ -115,18 +135,23 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
       only_if_version: z
         .string()
         .optional()
-        .describe('Store the note only if the current value has this version, as returned by repram_retrieve.'),
+        .describe(
+          'Store the note only if the current value has this version, as returned by repram_retrieve. Leave empty for no condition.',
+        ),
     },
     async ({ data, ttl_seconds, key: given, only_if_absent, only_if_version: etag }, { notes, signal }) => {
       if (given === undefined && etag !== undefined) throw new Error('only_if_version requires key');
       const key = given ?? randomUUID();
-      const options = { ttl: Math.ceil(ttl_seconds), signal };
+      // The string "0" is not a placeholder, but is converted to 0.
+      const asked = Math.ceil(ttl_seconds) || DEFAULT_TTL_S;
+      const options = { ttl: asked, signal };
       if (only_if_absent && etag !== undefined)
         throw new Error('only_if_absent and only_if_version cannot be used together');
-      if (only_if_absent) return outcomeOf(await notes.create(key, data, options), 'the key already has a value');
-      if (etag !== undefined) return outcomeOf(await notes.replace(key, data, { ...options, etag }), CHANGED);
+      if (only_if_absent)
+        return outcomeOf(await notes.create(key, data, options), asked, 'the key already has a value');
+      if (etag !== undefined) return outcomeOf(await notes.replace(key, data, { ...options, etag }), asked, CHANGED);
       const { ttl, quorum } = await notes.put(key, data, options);
-      return { key, expires_at: expiresAt(ttl), ttl_seconds: ttl, ...(!quorum && NO_QUORUM) };
+      return { key, ...expiryOf(ttl, asked), ...(!quorum && NO_QUORUM) };
     },
   ),
   repram_retrieve: tool(
@@ -152,8 +177,11 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     true,
     `List keys in sorted order, up to ${MAX_KEYS} at a time. Use a prefix to find the notes on a topic.`,
     {
-      prefix: z.string().default('').describe('Only list keys that start with this prefix. Defaults to all keys.'),
-      cursor: z.string().optional().describe('To get the next page, pass next_cursor from the previous result.'),
+      prefix: z.string().default('').describe('Only list keys that start with this prefix. Leave empty for all keys.'),
+      cursor: z
+        .string()
+        .optional()
+        .describe('To get the next page, pass next_cursor from the previous result. Leave empty for the first page.'),
     },
     async ({ prefix, cursor }, { notes, signal }) => {
       const keys: string[] = [];
@@ -169,43 +197,54 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'Wait until a key has a value, then read it. Use this instead of polling when you expect a reply from another agent. ' +
       'For an inbox, wait on a prefix such as "inbox/ada/" and delete each note after handling it.',
     {
-      key: z.string().optional().describe('The key to wait for.'),
+      key: z.string().optional().describe('The key to wait for. Leave empty if you use prefix.'),
       prefix: z
         .string()
         .optional()
-        .describe('Use instead of key to wait for any key that starts with this prefix. The result includes the key.'),
+        .describe(
+          'Use instead of key to wait for any key that starts with this prefix. The result includes the key. Leave empty if you use key.',
+        ),
       after: z
         .string()
         .optional()
         .describe(
-          'With key: wait for a value whose version differs from this one. Pass the version from the previous result.',
+          'With key: wait for a value whose version differs from this one. Pass the version from the previous result, or leave empty for any value.',
         ),
       timeout_seconds: z.coerce
         .number()
         .min(0)
         .max(MAX_WAIT_S)
         .default(DEFAULT_WAIT_S)
-        .describe('How long to wait, in seconds.'),
+        .describe('How long to wait, in seconds. 0 checks once and does not wait.'),
     },
-    async ({ key, prefix, after, timeout_seconds }, context) => {
+    async ({ key, prefix: given, after, timeout_seconds }, { notes, signal }) => {
+      // An empty prefix matches every key, but next to a key it is a placeholder.
+      const prefix = key !== undefined && given === '' ? undefined : given;
       if ((key === undefined) === (prefix === undefined)) throw new Error('specify either key or prefix, but not both');
       if (prefix !== undefined && after !== undefined)
         throw new Error('after can only be used with key; with prefix, delete the notes you have read instead');
-      const { notes, signal } = context;
+      const ms = Math.round(timeout_seconds * 1000);
       if (prefix !== undefined) {
-        const entry = await firstUnder(prefix, timeout_seconds, context);
+        const entry = await waitForPrefix(notes, prefix, ms, signal);
         if (entry === undefined) return `null — no value under this prefix after ${timeout_seconds} s`;
         return { key: entry.key, ...(readingOf(entry) as object) };
       }
-      const entry = await notes.wait(key as string, { for: timeout_seconds, after, signal });
+      const entry = await waitForKey(notes, key as string, after, ms, signal);
       if (entry !== undefined) return readingOf(entry);
       return `null — no ${after === undefined ? '' : 'new '}value for this key after ${timeout_seconds} s`;
     },
+    { prefix: '', timeout_seconds: 0 },
   ),
   repram_delete: tool(
     false,
     'Delete a value before it expires. Only delete values that you stored yourself or were asked to delete.',
-    { key, only_if_version: z.string().optional().describe('Delete the value only if it still has this version.') },
+    {
+      key,
+      only_if_version: z
+        .string()
+        .optional()
+        .describe('Delete the value only if it still has this version. Leave empty for no condition.'),
+    },
     async ({ key, only_if_version: etag }, { notes, signal }) => {
       const deleted = await notes.delete(key, { signal, ...(etag !== undefined && { etag }) });
       return deleted ? { deleted } : { deleted, reason: etag === undefined ? 'the key has no value' : CHANGED };

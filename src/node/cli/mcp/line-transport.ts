@@ -7,6 +7,7 @@ import {
   type Transport,
 } from '@modelcontextprotocol/server';
 import { MAX_VALUE_BYTES } from '../../../gossip/wire/limits.js';
+import { withoutEmptyFields } from '../../mcp/placeholders.js';
 import type { CliIo } from '../io.js';
 
 /**
@@ -134,7 +135,7 @@ function parsed(line: string): unknown {
 
 function messageIn(json: unknown): JSONRPCMessage | undefined {
   try {
-    return parseJSONRPCMessage(json);
+    return parseJSONRPCMessage(withoutEmptyFields(json));
   } catch {
     return undefined;
   }

@@ -35,6 +35,12 @@ describe('mcp on stdin and stdout', () => {
     expect(answers.find(({ id }) => id === 4).result.isError).toBe(true);
   });
 
+  test('accepts null in place of the arguments', async () => {
+    const stdin = '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"repram_exists","arguments":null}}';
+    const { stdout } = await run({ env: { REPRAM_URL: '127.0.0.1:1' }, stdin }, 'mcp');
+    expect(JSON.parse(stdout).result.content[0].text).toContain('"error": "key: ');
+  });
+
   test('answers before its node has started, and reports why the start failed', async () => {
     const world: FakeWorld = new FakeWorld({
       stdin: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'ping' }),

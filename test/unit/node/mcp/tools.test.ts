@@ -1,0 +1,133 @@
+import { once } from 'node:events';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { z } from 'zod';
+import type { Repram } from '../../../../src/client/index.js';
+import { TOOLS } from '../../../../src/node/mcp/tools.js';
+
+const PLACEHOLDERS = [null, '', 0, false, [], {}];
+
+/** A client that holds the given keys, records its calls, and grants TTLs from 300 s to a day. */
+function clientWith(...keys: readonly string[]) {
+  const entryOf = async (key: string) =>
+    keys.includes(key) ? { key, bytes: () => Buffer.from('text'), expiresIn: 600, version: '"1"' } : undefined;
+  const write = async (key: string, _data: string, { ttl }) => ({
+    key,
+    ttl: Math.min(Math.max(ttl, 300), 86_400),
+    quorum: true,
+  });
+  return {
+    put: vi.fn(write),
+    create: vi.fn(write),
+    delete: vi.fn(async () => true),
+    getEntry: vi.fn(entryOf),
+    wait: vi.fn(entryOf),
+    keys: vi.fn(async function* (prefix: string) {
+      yield* keys.filter((key) => key.startsWith(prefix));
+    }),
+    watch: vi.fn(async function* (_prefix: string, { signal }) {
+      await once(signal, 'abort');
+      yield* [];
+    }),
+  };
+}
+
+function call(name: string, args: Record<string, unknown>, notes = clientWith('a/1')) {
+  return TOOLS[name].run(args, { notes: notes as unknown as Repram, signal: new AbortController().signal });
+}
+
+describe('placeholders', () => {
+  /** Returns what a tool call asks of the client. */
+  async function requestsOf(name: string, args: Record<string, unknown>) {
+    const notes = clientWith('a/1');
+    await call(name, args, notes);
+    return JSON.stringify(Object.values(notes).map(({ mock }) => mock.calls));
+  }
+
+  test.each([
+    ['repram_store', { key: 'k', data: 'x' }, ['ttl_seconds', 'only_if_absent', 'only_if_version']],
+    ['repram_store', { key: 'k', data: 'x', only_if_absent: true }, ['only_if_version']],
+    ['repram_retrieve', { key: 'a/1' }, ['offset']],
+    ['repram_list_keys', {}, ['prefix', 'cursor']],
+    ['repram_wait', { key: 'a/1' }, ['prefix', 'after']],
+    ['repram_wait', { prefix: 'a/' }, ['key', 'after']],
+    ['repram_delete', { key: 'k' }, ['only_if_version']],
+  ])('count as omitted in %s %j: %j', async (name, args, optional) => {
+    const expected = await requestsOf(name, args);
+    for (const value of PLACEHOLDERS) {
+      const filled = { ...args, ...Object.fromEntries(optional.map((each) => [each, value])) };
+      expect([value, await requestsOf(name, filled)]).toEqual([value, expected]);
+    }
+  });
+
+  test.each(PLACEHOLDERS.map((value) => [value]))('%j as the key to store under means a new UUID', async (key) => {
+    expect(await call('repram_store', { key, data: 'x' })).toMatchObject({
+      key: expect.stringMatching(/^[\da-f-]{36}$/),
+    });
+  });
+
+  test('a timeout other than 0 means the default', async () => {
+    for (const timeout_seconds of PLACEHOLDERS.filter((value) => value !== 0))
+      expect(await call('repram_wait', { key: 'none', timeout_seconds })).toContain('after 30 s');
+  });
+
+  test('an empty string is stored, and other placeholders are not data', async () => {
+    const notes = clientWith();
+    for (const data of PLACEHOLDERS) await call('repram_store', { key: 'k', data }, notes).catch(() => undefined);
+    expect(notes.put.mock.calls).toEqual([['k', '', expect.anything()]]);
+  });
+
+  test('an empty prefix without a key matches every key', async () => {
+    expect(await call('repram_wait', { key: '', prefix: '' })).toMatchObject({ key: 'a/1' });
+  });
+
+  test('a misspelled argument is reported even if it is empty', async () => {
+    await expect(call('repram_wait', { key: 'k', timeout: 0 })).rejects.toThrow('did you mean timeout_seconds?');
+  });
+
+  test('the schemas allow the empty value of each optional argument', () => {
+    const empty = { string: '', number: 0, integer: 0, boolean: false };
+    for (const { schema } of Object.values(TOOLS)) {
+      const published = z.toJSONSchema(schema, { io: 'input' });
+      const properties = published.properties as Record<string, { type: string }>;
+      const args = Object.entries(properties).map(([name, { type }]) => [name, empty[type]]);
+      expect(z.fromJSONSchema(published).safeParse(Object.fromEntries(args)).error).toBeUndefined();
+    }
+  });
+});
+
+describe('a wait', () => {
+  test.each([
+    [{ key: 'a/1' }, { data: 'text' }],
+    [{ key: 'a/1', after: '"0"' }, { data: 'text' }],
+    [{ key: 'a/1', after: '"1"' }, 'null — no new value for this key after 0 s'],
+    [{ key: 'none' }, 'null — no value for this key after 0 s'],
+    [{ prefix: 'a/' }, { key: 'a/1', data: 'text' }],
+    [{ prefix: 'none/' }, 'null — no value under this prefix after 0 s'],
+  ])('of 0 s reads once: %j', async (args, result) => {
+    const notes = clientWith('a/1');
+    expect([await call('repram_wait', { ...args, timeout_seconds: 0 }, notes)]).toMatchObject([result]);
+    expect([notes.wait.mock.calls, notes.watch.mock.calls]).toEqual([[], []]);
+  });
+
+  test.each([0.0001, 0.001, 1.1])('of %d s finds a value that is already there', async (timeout_seconds) => {
+    expect(await call('repram_wait', { prefix: 'a/', timeout_seconds })).toMatchObject({ key: 'a/1' });
+  });
+
+  test('on a prefix ends after its timeout', async () => {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    const result = call('repram_wait', { prefix: 'none/', timeout_seconds: 300 });
+    await vi.advanceTimersByTimeAsync(300_000);
+    expect(await result).toBe('null — no value under this prefix after 300 s');
+  });
+});
+
+test.each([
+  [{ ttl_seconds: 60 }, 'expires after 300 s, not 60 s'],
+  [{ ttl_seconds: 100_000, only_if_absent: true }, 'expires after 86400 s, not 100000 s'],
+  [{ ttl_seconds: 600 }, undefined],
+  [{ ttl_seconds: '0' }, undefined],
+])('a store says if the node changed the TTL: %j', async (args, warning) => {
+  const { ttl_warning } = (await call('repram_store', { data: 'x', ...args })) as Record<string, unknown>;
+  expect(ttl_warning).toEqual(warning && expect.stringContaining(warning));
+});
