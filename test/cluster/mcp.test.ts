@@ -70,7 +70,12 @@ test("agents read, list and wait for each other's values, through an embedded or
     const key = writer === embedded ? 'notes/ü 1' : 'notes/2';
     const awaited = reader.call('wait', { key });
     const stored = await writer.call('store', { key, data: 'a "note"', ttl_seconds: 5 });
-    expect(stored).toEqual({ key, ttl_seconds: 300, expires_at: expect.any(String) });
+    expect(stored).toEqual({
+      key,
+      ttl_seconds: 300,
+      expires_at: expect.any(String),
+      ttl_warning: expect.stringContaining('not 5 s'),
+    });
     const times = { remaining_ttl_seconds: expect.any(Number), expires_at: expect.any(String) };
     const value = { data: 'a "note"', ...times, created_at: expect.any(String), version: expect.any(String) };
     expect(await awaited).toEqual(value);
