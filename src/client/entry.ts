@@ -1,4 +1,5 @@
 import { NotReadable } from './errors.js';
+import { originalTag } from './http-api.js';
 import type { Entry } from './types.js';
 
 /** A node's response, received over HTTP or a session. */
@@ -29,11 +30,11 @@ export interface Facts {
 export function factsIn(headers: Headers): Facts {
   const created = headers.get('x-created-at');
   return {
-    size: wholeIn(headers, 'content-length') ?? 0,
+    size: wholeIn(headers, 'x-value-size') ?? wholeIn(headers, 'content-length') ?? 0,
     ttl: wholeIn(headers, 'x-original-ttl'),
     expiresIn: wholeIn(headers, 'x-remaining-ttl') ?? 0,
     createdMs: Date.parse(created ?? ''),
-    version: headers.get('etag') ?? created ?? '',
+    version: originalTag(headers.get('etag') ?? created ?? ''),
     fence: wholeIn(headers, 'x-fencing-number'),
   };
 }

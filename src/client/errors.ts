@@ -1,4 +1,5 @@
-import { FAILURES, NODE_HEADER, refusalText, retryAfterMs } from './http-api.js';
+import { FAILURES, NODE_HEADER, PROXY_HINT, refusalText, retryAfterMs } from './http-api.js';
+import { unsendableKeyText } from './key-paths.js';
 import { secondsText, TimeUp } from './time.js';
 
 /** Base class of all errors that this client throws. */
@@ -89,24 +90,32 @@ export function refusal(url: string, response: Response, body: Uint8Array): Clie
   if (isFromNode(response)) return refusalOf(url, status, body, againMs);
   const place = redirected ? `${url} (redirected to ${response.url.replace(/[?#].*/s, '')})` : url;
   const who = `${place} is not a REPRAM node: it`;
-  const refused = refusalOf(who, status, status < 400 ? NOTHING : body, againMs);
-  if (status < 400) return new NotReachable(refused.message);
-  return Object.assign(refused, { isFromNode: false });
+  if (status < 400) return new NotReachable(refusalText(who, status, NOTHING));
+  const message = refusalText(who, status, body) + (pathHelp(url, status) || PROXY_HINT);
+  return Object.assign(refusedWith(message, status, againMs), { isFromNode: false });
+}
+
+/** Builds the error for a key that can't reach this node intact. Another URL may still work. */
+export function unsendableKey(url: string): Refused {
+  return Object.assign(new Refused(unsendableKeyText(url), 400), { isFromNode: false });
 }
 
 const NOTHING = new Uint8Array(0);
 
 /** @param againMs delay before a retry, in milliseconds; `Infinity` if the node did not send one */
 export function refusalOf(who: string, status: number, body: Uint8Array, againMs: number): Refused {
-  const message = refusalText(who, status, body) + helpFor(who, status);
+  const help = status === 401 || status === 403 ? ' (set REPRAM_CLIENT_TOKEN to a valid token)' : pathHelp(who, status);
+  return refusedWith(refusalText(who, status, body) + help, status, againMs);
+}
+
+function refusedWith(message: string, status: number, againMs: number): Refused {
   if (status === 413) return new TooLarge(message, status);
   if (status === 507) return new Full(message, status);
   if (status !== 429 && status !== 503) return new Refused(message, status);
   return new Busy(message, status, againMs);
 }
 
-function helpFor(who: string, status: number): string {
-  if (status === 401 || status === 403) return ' (set REPRAM_CLIENT_TOKEN to a valid token)';
+function pathHelp(who: string, status: number): string {
   return status === 404 && /\/v1\b/.test(who) ? ' (leave /v1 out of the node URL)' : '';
 }
 

@@ -10,6 +10,11 @@ export const NODE_HEADER = 'x-repram-node';
  */
 export const CUT_OFF_HEADER = 'x-repram-cut-off';
 
+/** A node sends this header if it took the key from the query string. Earlier releases and older nodes can't. */
+export const KEY_HEADER = 'x-repram-key';
+
+export const DATA_PREFIX = '/v1/data/';
+
 /** Returns 200 if the node is ready for clients. It needs no token and isn't rate limited. */
 export const READY_PATH = '/readyz';
 
@@ -78,6 +83,17 @@ export const FAILURES: Readonly<Record<string, string>> = {
 export function refusalText(who: string, status: number, body: Uint8Array): string {
   const words = new TextDecoder().decode(body.subarray(0, 600)).trim();
   return `${who} returned ${status}${words === '' || words.startsWith('<') ? '' : `: ${words}`}`;
+}
+
+/** Ends the error message for a rejection without `NODE_HEADER`. */
+export const PROXY_HINT = ' (a proxy may have answered instead of the node)';
+
+/** Our ETag as a compressing proxy passes it on: nginx makes it weak, and Apache and Caddy append the encoding. */
+const ALTERED_TAG = /^(?:W\/)?"([0-9a-z]+-[0-9a-z]+)(?:[-;][^"]*)?"$/;
+
+/** Returns the ETag that the node sent. The tag names a write, so compression doesn't change what it stands for. */
+export function originalTag(header: string): string {
+  return header.replace(ALTERED_TAG, '"$1"');
 }
 
 /** Returns the delay before a retry in milliseconds, or `Infinity` if the response doesn't suggest one. */

@@ -12,8 +12,10 @@ import {
   refusalOf,
   stillBusy,
   unreachable,
+  unsendableKey,
 } from './errors.js';
 import { CUT_OFF_HEADER, MAX_MOVES, mayMove, parseNodeUrl, READY_PATH } from './http-api.js';
+import { KeyPaths } from './key-paths.js';
 import { MajoritySearch } from './majority.js';
 import { Pulse } from './pulse.js';
 import { OPERATIONS } from './session-format.js';
@@ -64,6 +66,9 @@ const NONE = Promise.resolve(undefined);
 /** Without this, frameworks and HTTP caches would cache responses from older nodes. */
 const UNCACHED = { cache: 'no-store' } as const;
 
+/** A proxy that compresses drops Content-Length, and only that header gives the size on earlier releases. */
+const UNCOMPRESSED = { 'accept-encoding': 'identity' } as const;
+
 /** Statuses that are returned to the caller instead of being treated as errors. */
 const EXPECTED = { GET: [200, 304, 404], HEAD: [200, 304, 404], PUT: [201, 202], DELETE: [200, 404, 412] } as const;
 const EXPECTED_OF_CHANGE: readonly number[] = [200, 201, 412];
@@ -97,6 +102,7 @@ export class Nodes {
   readonly #sessions: Sessions | undefined;
   readonly #pulse: Pulse;
   readonly #majority = new MajoritySearch((url) => this.#isWithMajority(url));
+  readonly #keyPaths = new KeyPaths();
   /** Base URLs, starting with the node that last responded. */
   #urls: readonly string[];
 
@@ -325,7 +331,8 @@ export class Nodes {
   }
 
   #request(url: string, call: Call, startMs: number, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
-    const { method, path, headers = {}, body, signal } = call;
+    const { method, path, body, signal } = call;
+    const headers = method === 'HEAD' ? { ...call.headers, ...UNCOMPRESSED } : (call.headers ?? {});
     const ask = async (limited: AbortSignal, giveUp: (reason: Error) => void): Promise<ClientAnswer | Error> => {
       const endWatch = this.#pulse.watch(url, hangsMs, () =>
         giveUp(new TimeUp(`the node has been unresponsive for ${hangsMs / 1000} s`)),
@@ -334,23 +341,40 @@ export class Nodes {
         // `fetch` can resend a blob after a redirect, but not raw bytes. It rejects jsdom's `Blob`, so `Response`
         // creates the blob.
         const content = body === undefined || typeof body === 'string' ? body : await new Response(body).blob();
-        const response = await this.fetch(url, path, { method, headers, body: content ?? null, signal: limited });
-        const bytes = new Uint8Array(await response.arrayBuffer());
-        this.#pulse.heard(url);
-        const facts = factsIn(response.headers);
-        // A 404 with a body means that the path is unknown, not that the key is missing. DELETE is the exception.
-        const isAnswer =
-          isFromNode(response) &&
-          isExpected(call, response.status) &&
-          !(response.status === 404 && call.method !== 'DELETE' && facts.size + bytes.length > 0);
-        const isCutOff = response.headers.has(CUT_OFF_HEADER);
-        return isAnswer ? { status: response.status, isCutOff, facts, bytes } : refusal(url, response, bytes);
+        const reply = await this.#keyPaths.send<HttpReply>(url, path, {
+          send: (sent) => this.#read(url, sent, { method, headers, body: content ?? null, signal: limited }),
+          get: (sent) => this.#read(url, sent, { signal: limited }),
+          hasHeader: ({ response }, name) => response.headers.has(name),
+        });
+        return reply === undefined ? unsendableKey(url) : answerIn(url, call, reply);
       } finally {
         endWatch();
       }
     };
     return within(ms, signal, ask, startMs);
   }
+
+  async #read(url: string, path: string, init: RequestInit): Promise<HttpReply> {
+    const response = await this.fetch(url, path, init);
+    const body = new Uint8Array(await response.arrayBuffer());
+    this.#pulse.heard(url);
+    return { status: response.status, body, response };
+  }
+}
+
+interface HttpReply {
+  readonly status: number;
+  readonly body: Uint8Array<ArrayBuffer>;
+  readonly response: Response;
+}
+
+function answerIn(url: string, call: Call, { status, body, response }: HttpReply): ClientAnswer | Error {
+  const facts = factsIn(response.headers);
+  // A 404 with a body means that the path is unknown, not that the key is missing. DELETE is the exception.
+  const size = call.method === 'HEAD' ? facts.size : body.length;
+  const isUnknownPath = status === 404 && call.method !== 'DELETE' && size > 0;
+  if (!isFromNode(response) || !isExpected(call, status) || isUnknownPath) return refusal(url, response, body);
+  return { status, isCutOff: response.headers.has(CUT_OFF_HEADER), facts, bytes: body };
 }
 
 /** The nodes to try next, each with its earliest start on the `performance.now()` clock. */

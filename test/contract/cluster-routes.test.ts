@@ -36,7 +36,7 @@ describe('nodes', () => {
     const answer = await askLocally(node.port, 'GET', '/v1/cluster/nodes');
     expect(answer).toMatchObject({
       status: 200,
-      headers: { 'content-type': 'application/json', 'cache-control': 'no-store' },
+      headers: { 'content-type': 'application/json', 'cache-control': 'no-store, no-transform' },
     });
     expectBaseHeaders(answer.headers);
     const common = { address: '10.0.0.2', http_port: 8080, enclave: 'default' };

@@ -60,7 +60,7 @@ describe('GET /v1/events', () => {
     expect(reader.answer.statusCode).toBe(200);
     expect(reader.answer.headers).toMatchObject({
       'content-type': 'text/event-stream',
-      'cache-control': 'no-store',
+      'cache-control': 'no-store, no-transform',
       'x-content-type-options': 'nosniff',
     });
     const hello = await reader.next();

@@ -83,7 +83,7 @@ describe('CORS', () => {
     expect(answer.headers).toMatchObject({
       'access-control-allow-origin': 'https://app.example',
       'access-control-expose-headers':
-        'ETag, Retry-After, X-Created-At, X-Fencing-Number, X-Original-TTL, X-Remaining-TTL, X-REPRAM-Cut-Off, X-REPRAM-Node',
+        'ETag, Retry-After, X-Created-At, X-Fencing-Number, X-Original-TTL, X-Remaining-TTL, X-REPRAM-Cut-Off, X-REPRAM-Key, X-REPRAM-Node, X-Value-Size',
       vary: 'Origin',
     });
     const without = await ask(node.port, method, target);

@@ -42,7 +42,7 @@ describe('a value', () => {
     const [full, head] = [await get('headed'), await ask(node.port, 'HEAD', '/v1/data/headed')];
     const comparable = ({ headers }: typeof full) => ({ ...headers, date: '', 'x-remaining-ttl': '' });
     expect(head.status).toBe(200);
-    expect(comparable(head)).toEqual(comparable(full));
+    expect(comparable(head)).toEqual({ ...comparable(full), 'x-value-size': '5' });
     expect(head.body).toHaveLength(0);
   });
 

@@ -97,7 +97,7 @@ test("a rejection by a proxy keeps its error class and includes the proxy's mess
     name: 'TooLarge',
     status: 413,
     isFromNode: false,
-    message: `${url} is not a REPRAM node: it returned 413: too large for me`,
+    message: `${url} is not a REPRAM node: it returned 413: too large for me (a proxy may have answered instead of the node)`,
   });
   await expect(connect(await serve((_req, res) => res.end())).get('k')).rejects.toBeInstanceOf(NotReachable);
 });

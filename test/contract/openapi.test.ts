@@ -75,6 +75,8 @@ describe('responses match the description for', () => {
     await api.call(port, 'headValue', 304, { with: { 'If-None-Match': tag, wait: '1s' } });
     await api.call(port, 'putValue', 412, { with: { 'If-None-Match': '*' } });
     await api.call(port, 'putValue', 200, { with: { 'If-Match': tag, 'X-TTL': '600' } });
+    await api.call(port, 'getValue', 412, { with: { 'If-Match': tag } });
+    await api.call(port, 'headValue', 412, { with: { 'If-Match': tag } });
     await api.call(port, 'deleteValue', 412, { with: { 'If-Match': tag } });
     await api.call(port, 'deleteValue', 200);
     await api.call(port, 'putValue', 201, { with: { 'If-None-Match': '*' } });

@@ -31,7 +31,10 @@ describe('an entity tag', () => {
     expect(await get('tagged')).toMatchObject({ status: 200, headers: { etag: tag } });
     for (const known of [tag, `W/${tag}`, `"a", "b,c" ,${tag}`, '*']) {
       const same = await get('tagged', [`If-None-Match: ${known}`, 'Origin: https://page.test']);
-      expect(same).toMatchObject({ status: 304, headers: { etag: tag, 'cache-control': 'no-store', vary: 'Origin' } });
+      expect(same).toMatchObject({
+        status: 304,
+        headers: { etag: tag, 'cache-control': 'no-store, no-transform', vary: 'Origin' },
+      });
       expect(same.headers).not.toHaveProperty('content-length');
     }
     await put('tagged', 'one');

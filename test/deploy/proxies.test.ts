@@ -17,6 +17,8 @@ import { Certificates } from '../support/certificates.js';
 import { PROXIES, type ReverseProxy } from './support/proxies.js';
 
 const KEYS = ['a//b', '/a/', 'inbox%2F1', 'inbox/1', 'a/./b', 'a/../b', '../cluster/nodes', '100%', 'ü ?#+;&\\.txt'];
+/** nginx rejects these in a path. */
+const REJECTED_KEYS = ['nul\0', '../../../up'];
 const CLOSED = ['/v1/cluster/nodes', '/v1/gossip/mux', '/v1/bootstrap', '/v1/replica', '/v1/metrics', '/metrics'];
 /** A proxy and a node could read each of these differently. */
 const ODD = [
@@ -145,7 +147,7 @@ for (const proxy of PROXIES) {
     });
 
     it('passes keys unchanged', async () => {
-      for (const key of KEYS) {
+      for (const key of [...KEYS, ...REJECTED_KEYS]) {
         await client.put(key, proxy.name + key);
         expect(await node.client.get(key)).toBe(proxy.name + key);
       }

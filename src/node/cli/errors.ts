@@ -104,7 +104,9 @@ export function messageOf(error: unknown): string {
 /** Converts an error from the client library to a `RepramError`. */
 function translated(error: unknown): unknown {
   if (!(error instanceof ClientError)) return error;
-  const status = error instanceof OutcomeUnknown ? UNKNOWN : error instanceof Refused ? error.status : undefined;
+  // A proxy's 4xx counts as no answer. Otherwise its 404 would exit like a missing key.
+  const isRefusal = error instanceof Refused && (error.isFromNode || error.status === 429 || error.status >= 500);
+  const status = error instanceof OutcomeUnknown ? UNKNOWN : isRefusal ? error.status : undefined;
   const meta = status === undefined ? {} : { status };
   return new RepramError(error instanceof BadUsage ? 'BAD_USAGE' : 'REQUEST_FAILED', error.message, { meta });
 }

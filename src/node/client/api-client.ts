@@ -6,10 +6,12 @@ import {
   eventsIn,
   NODE_HEADER,
   type NodeUrl,
+  originalTag,
   parseNodeUrl,
   READY_PATH,
   retryAfterMs,
 } from '../../client/http-api.js';
+import { KeyPaths, unsendableKeyText } from '../../client/key-paths.js';
 import { RepramError } from '../../gossip/error.js';
 import type { KeyPage } from '../../gossip/ports/store.js';
 import { MAX_VALUE_BYTES } from '../../gossip/wire/limits.js';
@@ -74,6 +76,8 @@ const MAX_JSON_BYTES = 256 * 1024 * 1024;
 /** A stream times out after three missed heartbeats. Nodes send a heartbeat every 15 seconds. */
 const MAX_SILENCE_MS = 45_000;
 
+type ClientCall = Pick<HttpCall, 'method' | 'path' | 'maxBytes' | 'body'>;
+
 /** Selects the schema for a response. The schemas are loaded lazily, when the first response arrives. */
 type FormOf<T> = (forms: typeof import('./answers.js')) => z.ZodType<T>;
 
@@ -92,6 +96,7 @@ export class ApiClient {
   readonly #authorization: Readonly<Record<string, string>>;
   /** The header that carries the client token, if one is set. */
   readonly #shown: Pick<HttpCall, 'headers'>;
+  readonly #keyPaths = new KeyPaths();
   #isCutOff = false;
 
   constructor(ports: ApiClientPorts, options: ApiClientOptions) {
@@ -139,14 +144,16 @@ export class ApiClient {
   ): Promise<StoredValue | undefined> {
     const query = options.consistency === undefined ? '' : `?consistency=${options.consistency}`;
     const answer = await this.#call({ method: 'GET', path: dataPath(key) + query, maxBytes: MAX_VALUE_BYTES });
-    if (answer.status === 404) return undefined;
+    // A 404 with a body means that the path is unknown, not that the key is missing.
+    if (answer.status === 404 && answer.body.length === 0) return undefined;
     if (answer.status !== 200) throw refused(this.url, answer);
+    const tag = headerText(answer, 'etag');
     return {
       bytes: answer.body,
       createdAt: headerText(answer, 'x-created-at'),
       originalTtlSeconds: headerSeconds(answer, 'x-original-ttl'),
       remainingTtlSeconds: headerSeconds(answer, 'x-remaining-ttl'),
-      etag: headerText(answer, 'etag'),
+      etag: tag && originalTag(tag),
     };
   }
 
@@ -365,10 +372,23 @@ export class ApiClient {
     return this.#ask(path, (place, timeoutMs) => this.#ports.request({ ...call, ...place, timeoutMs }));
   }
 
-  #call({ path, ...call }: Pick<HttpCall, 'method' | 'path' | 'maxBytes' | 'body'>): Promise<HttpAnswer> {
-    const request = (place: Place, timeoutMs: number) =>
-      this.#ports.request({ ...call, ...place, ...this.#shownAt(place, path), timeoutMs });
-    return this.#ask(path, (place, timeoutMs) => followRedirects(place, timeoutMs, request));
+  #call(call: ClientCall): Promise<HttpAnswer> {
+    return this.#ask(call.path, async (_place, timeoutMs) => {
+      const answer = await this.#keyPaths.send<HttpAnswer>(this.url, call.path, {
+        send: (path) => this.#send({ ...call, path }, timeoutMs),
+        get: (path) => this.#send({ method: 'GET', path, maxBytes: MAX_VALUE_BYTES }, timeoutMs),
+        hasHeader: (reply, name) => headerText(reply, name) !== undefined,
+      });
+      if (answer !== undefined) return answer;
+      throw new RepramError('REQUEST_FAILED', unsendableKeyText(this.url), { meta: { url: this.url } });
+    });
+  }
+
+  #send({ path, ...call }: ClientCall, timeoutMs: number): Promise<HttpAnswer> {
+    const { origin, prefix } = this.#node;
+    const request = (place: Place, leftMs: number) =>
+      this.#ports.request({ ...call, ...place, ...this.#shownAt(place, path), timeoutMs: leftMs });
+    return followRedirects({ origin, path: prefix + path }, timeoutMs, request);
   }
 
   /**
@@ -381,20 +401,19 @@ export class ApiClient {
   }
 
   /** Sends a request. After a 429, waits as long as the node asks and retries, unless that would exceed the timeout. */
-  async #ask<T extends Pick<HttpStream, 'status' | 'headers'>>(
+  async #ask<T extends Pick<HttpStream, 'status' | 'headers'> & { readonly body: unknown }>(
     path: string,
     ask: (place: Place, timeoutMs: number) => Promise<T>,
     signal: AbortSignal = new AbortController().signal,
   ): Promise<T> {
-    const { request, pause = (ms, ended) => sleep(ms, undefined, { signal: ended }).catch(() => undefined) } =
-      this.#ports;
+    const { pause = (ms, ended) => sleep(ms, undefined, { signal: ended }).catch(() => undefined) } = this.#ports;
     const { origin, prefix } = this.#node;
     try {
       for (let leftMs = this.#timeoutMs; ; ) {
         const answer = await ask({ origin, path: prefix + path }, leftMs);
         const pauseMs = retryAfterMs(answer.status, headerText(answer, 'retry-after')) || 1000;
         if (answer.status !== 429 || pauseMs >= leftMs) {
-          await expectNode(request, this.#node, this.#timeoutMs, answer);
+          expectNode(this.url, answer);
           this.#isCutOff = headerText(answer, CUT_OFF_HEADER) !== undefined;
           return answer;
         }

@@ -1,9 +1,10 @@
 import {
+  DATA_PREFIX,
   FAILURES,
   MAX_MOVES,
   mayMove,
   NODE_HEADER,
-  type NodeUrl,
+  PROXY_HINT,
   parseNodeUrl,
   refusalText,
 } from '../../client/http-api.js';
@@ -16,7 +17,7 @@ import { platformCode } from '../platform-code.js';
 import { printable, quoted } from '../text.js';
 import { certificateFault, isTlsFault } from '../tls/certificate-faults.js';
 import { pathSegment } from '../wire/paths.js';
-import type { HttpAnswer, HttpCall, HttpRequest, HttpStream } from './http.js';
+import type { HttpAnswer, HttpCall, HttpStream } from './http.js';
 
 /** The status and headers of a response. Its body may still be unread. */
 type Head = Pick<HttpStream, 'status' | 'headers'>;
@@ -27,7 +28,7 @@ export function dataPath(key: string): string {
   if (bytes === 0 || bytes > MAX_KEY_BYTES || Buffer.from(key).toString() !== key) {
     throw new RepramError('BAD_USAGE', `key must be 1 to ${MAX_KEY_BYTES} bytes of valid Unicode`);
   }
-  return `/v1/data/${pathSegment(key)}`;
+  return DATA_PREFIX + pathSegment(key);
 }
 
 /** Returns the URL path for a node, task or group. Throws `BAD_USAGE` if the id is invalid. */
@@ -91,25 +92,17 @@ export function notANode(url: string, path: string): RepramError {
   });
 }
 
-/** Maximum size of a `/v1/health` response. */
-const MAX_HEALTH_BYTES = 64 * 1024;
-
 /**
- * Throws if the response did not come from a REPRAM node. Go nodes omit the node header for unknown paths, so a 4xx
- * without the header is checked against `/v1/health`. A 429 or 5xx may come from a proxy and is left for the caller to
- * report.
+ * Throws if the response did not come from a REPRAM node. The error has a status only for 429 and 5xx, which mean the
+ * same from a proxy. A proxy's 403 or 404 says nothing about a token or a key, so it counts as no answer.
  */
-export async function expectNode(request: HttpRequest, node: NodeUrl, timeoutMs: number, answer: Head): Promise<void> {
-  const { status } = answer;
-  const isNode = (head: Head): boolean => headerText(head, NODE_HEADER) !== undefined;
-  if (isNode(answer) || status === 429 || status >= 500) return;
-  const { origin, prefix } = node;
-  const health = { method: 'GET', origin, path: `${prefix}/v1/health`, timeoutMs, maxBytes: MAX_HEALTH_BYTES } as const;
-  if (status >= 400 && isNode(await request(health))) return;
-  const url = origin + prefix;
-  throw new RepramError('REQUEST_FAILED', `${url} is not a REPRAM node: it returned ${status}`, {
-    meta: { url },
-  });
+export function expectNode(url: string, answer: Head & { readonly body: unknown }): void {
+  if (headerText(answer, NODE_HEADER) !== undefined) return;
+  const { status, body } = answer;
+  const who = `${url} is not a REPRAM node: it`;
+  const words = refusalText(who, status, status >= 400 && body instanceof Uint8Array ? body : new Uint8Array(0));
+  const meta = status === 429 || status >= 500 ? { url, status } : { url };
+  throw new RepramError('REQUEST_FAILED', printable(words) + (status >= 400 ? PROXY_HINT : ''), { meta });
 }
 
 export type Place = Pick<HttpCall, 'origin' | 'path'>;

@@ -46,7 +46,7 @@ export function answerToChange(outcome: ChangeOutcome): ChangeAnswer {
 
 const UNKNOWN = 'Outcome unknown: read the key with ?consistency=quorum to see whether the change was applied';
 
-function unmetText(present: PresentValue | undefined): string {
+export function unmetText(present: Pick<PresentValue, 'tag'> | undefined): string {
   const found = present === undefined ? 'the key has no value' : `the current ETag is ${present.tag}`;
   return `Precondition failed: ${found}`;
 }
@@ -74,6 +74,12 @@ function tagsOf(name: keyof typeof MATCHES_WEAKLY, text: string): Parsed<string>
 export function ifMatching(text: string): Parsed<Condition> {
   const tags = tagsOf('If-Match', text);
   return tags.ok ? accept({ ifMatch: tags.value }) : tags;
+}
+
+/** Whether a read may return the value with this tag. Like a write, it needs a strong match. */
+export function isMatched(ifMatch: string | undefined, tag: string): Parsed<boolean> {
+  const tags = ifMatch === undefined ? accept('*') : tagsOf('If-Match', ifMatch);
+  return tags.ok ? accept(tags.value === '*' || tags.value.split(', ').includes(tag)) : tags;
 }
 
 /** Parses the request's condition. The value is `undefined` if the request is unconditional. */

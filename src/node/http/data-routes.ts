@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { DATA_PREFIX } from '../../client/http-api.js';
 import type { Counter, Metrics } from '../../gossip/ports/ports.js';
 import type { Entry } from '../../gossip/ports/store.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
@@ -11,7 +12,7 @@ import { entityTag, hasNews, isoTime, remainingSeconds } from '../store/entry-fa
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 import type { AnswerWriter } from './answers.js';
 import type { BodyFault, BodyReader } from './bodies.js';
-import { answerToChange, conditionOf, refusalOfChange, WRITE_ANSWERS } from './conditions.js';
+import { answerToChange, conditionOf, isMatched, refusalOfChange, unmetText, WRITE_ANSWERS } from './conditions.js';
 import { InFlight, onceClosed, onceHalfClosed } from './connections.js';
 import {
   BASE_HEADERS,
@@ -27,10 +28,8 @@ import {
   replyText,
 } from './replies.js';
 import { clientAddress } from './request-admission.js';
-import { countMalformed, flagIn, parameterIn, percentDecode, type Target } from './request-target.js';
+import { countMalformed, encodedValuesIn, flagIn, parameterIn, percentDecode, type Target } from './request-target.js';
 import { Waits } from './waits.js';
-
-export const DATA_PREFIX = '/v1/data/';
 
 /** TTL for writes that don't specify one, in seconds (wire v1). */
 export const DEFAULT_TTL_SECONDS = 3600;
@@ -46,6 +45,9 @@ const EMPTY = new Uint8Array(0);
 
 const TEXT: RawHeaders = ['Content-Type', 'text/plain'];
 const VALUE_TYPE = 'application/octet-stream';
+
+/** Tells clients that a 400 or 404 is about the key in `?key=`. Earlier releases send those for the empty path. */
+const KEY_IN_QUERY = ['X-REPRAM-Key', 'query'] as const;
 
 const ABSENT: HttpReply = { status: 404, headers: [], body: EMPTY };
 
@@ -126,9 +128,9 @@ export class DataRoutes {
   }
 
   async handle(req: IncomingMessage, res: ServerResponse, target: Target): Promise<void> {
-    const key = percentDecode(target.path.slice(DATA_PREFIX.length));
-    if (key === undefined) return this.#refuse(req, res, 'Invalid key: must be percent-encoded UTF-8');
-    if (!isKey(key)) return this.#refuse(req, res, `Invalid key: must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`);
+    const found = keyOf(res, target);
+    if (!found.ok) return this.#refuse(req, res, found.detail ?? 'Invalid key');
+    const key = found.value;
     if (req.method === 'GET' || req.method === 'HEAD') {
       if (target.query !== '') return this.#readWithQuery(req, res, key, target);
       return this.#answer(req, res, this.#core.store.get(key));
@@ -234,11 +236,19 @@ export class DataRoutes {
   #answer(req: IncomingMessage, res: ServerResponse, entry: Entry | undefined, isStored = true): void {
     if (res.headersSent || res.destroyed) return;
     if (entry === undefined) return reply(req, res, 404, EMPTY, []);
-    const headers = [...BASE_HEADERS, ...this.#headersOf(entry, entityTag(entry))];
+    const tag = entityTag(entry);
+    const facts = this.#headersOf(entry, tag);
+    const matched = isMatched(req.headers['if-match'], tag);
+    if (!matched.ok) return this.#refuse(req, res, matched.detail ?? 'Invalid If-Match');
+    if (!matched.value) return replyText(req, res, 412, unmetText({ tag }), facts);
+    const headers = [...BASE_HEADERS, ...facts];
     const { origin } = req.headers;
     if (origin !== undefined) headers.push(...corsHeaders(origin));
     if (!isNews(req, entry)) return void res.writeHead(304, headers).end();
-    headers.push('Content-Type', VALUE_TYPE, 'Content-Length', String(entry.bytes.byteLength));
+    const size = String(entry.bytes.byteLength);
+    headers.push('Content-Type', VALUE_TYPE, 'Content-Length', size);
+    // A proxy that compresses drops Content-Length, and browsers can't ask it not to.
+    if (req.method === 'HEAD') headers.push('X-Value-Size', size);
     res.writeHead(200, headers);
     if (req.method === 'HEAD') res.end();
     else this.#writer.endWithValue(res, entry.bytes, isStored);
@@ -273,6 +283,16 @@ export class DataRoutes {
     if (status === 503) headers.push(...RETRY);
     return { status, headers, body: text };
   }
+}
+
+/** Reads the key from the path. If the path has none, reads it from `?key=` and says so in the response's headers. */
+function keyOf(res: ServerResponse, { path, query }: Target): Parsed<string> {
+  const inQuery = path === DATA_PREFIX ? encodedValuesIn(query, 'key') : [];
+  if (inQuery.length > 0) res.setHeader(...KEY_IN_QUERY);
+  if (inQuery.length > 1) return refuse('Invalid key: must be given only once');
+  const key = percentDecode(inQuery[0] ?? path.slice(DATA_PREFIX.length));
+  if (key === undefined) return refuse('Invalid key: must be percent-encoded UTF-8');
+  return isKey(key) ? accept(key) : refuse(`Invalid key: must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`);
 }
 
 /** Returns true if the entry differs from what the client says it has in `If-None-Match`. */

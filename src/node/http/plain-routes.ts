@@ -1,10 +1,11 @@
 import type { Socket } from 'node:net';
+import { DATA_PREFIX } from '../../client/http-api.js';
 import type { Log } from '../../gossip/ports/ports.js';
 import { isKey } from '../../gossip/wire/fields.js';
 import type { Core } from '../core.js';
 import type { UnreadAnswers } from './answers.js';
 import type { ClientAccess } from './client-access.js';
-import { DATA_PREFIX, type DataRoutes, ttlOf } from './data-routes.js';
+import { type DataRoutes, ttlOf } from './data-routes.js';
 import type { OnAnswer, PlainHandler } from './fast-lane.js';
 import type { PlainFields, PlainRequest } from './plain-requests.js';
 import { CUT_OFF, type HttpReply, logFailure } from './replies.js';

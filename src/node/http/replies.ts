@@ -49,8 +49,9 @@ export const BASE_HEADERS: RawHeaders = [
   'Content-Security-Policy',
   "default-src 'self'",
   // A response is only valid for one node at one moment. Without this header, caches would even store a 404.
+  // `no-transform` asks proxies not to compress, which would alter ETags and hold back the events of a stream.
   'Cache-Control',
-  'no-store',
+  'no-store, no-transform',
   'X-REPRAM-Node',
   VERSION,
 ];
@@ -70,7 +71,7 @@ export const TO_WEBSOCKET: RawHeaders = ['Connection', 'Upgrade', 'Upgrade', 'we
 
 /** Response headers that cross-origin pages may read. As in wire v1, every origin is allowed. */
 const EXPOSED =
-  'ETag, Retry-After, X-Created-At, X-Fencing-Number, X-Original-TTL, X-Remaining-TTL, X-REPRAM-Cut-Off, X-REPRAM-Node';
+  'ETag, Retry-After, X-Created-At, X-Fencing-Number, X-Original-TTL, X-Remaining-TTL, X-REPRAM-Cut-Off, X-REPRAM-Key, X-REPRAM-Node, X-Value-Size';
 
 /** Request headers that cross-origin pages may always send. */
 const ALLOWED = 'Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID, X-TTL, X-Repram-Signature';

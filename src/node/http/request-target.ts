@@ -94,6 +94,15 @@ export function parameterIn(search: URLSearchParams, name: string): string | und
   return texts.size === 0 ? undefined : [...texts].join();
 }
 
+/**
+ * Returns every value of a query parameter, still percent-encoded. `URLSearchParams` would silently replace malformed
+ * UTF-8.
+ */
+export function encodedValuesIn(query: string, name: string): string[] {
+  const fields = query.split('&').filter((field) => field.startsWith(`${name}=`));
+  return fields.map((field) => field.slice(name.length + 1).replaceAll('+', '%20'));
+}
+
 /** Parses a boolean query parameter, which defaults to false. */
 export function flagIn(query: string, name: string): Parsed<boolean> {
   const text = parameterIn(new URLSearchParams(query), name) ?? 'false';

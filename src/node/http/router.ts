@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { DATA_PREFIX } from '../../client/http-api.js';
 import type { Repram } from '../../client/index.js';
 import { SESSION_PATH } from '../../client/session-format.js';
 import type { Clock, Counter, Log } from '../../gossip/ports/ports.js';
@@ -26,7 +27,7 @@ import {
   READY_PATH,
   STATUS_PATH,
 } from './control-routes.js';
-import { DATA_PREFIX, DataRoutes } from './data-routes.js';
+import { DataRoutes } from './data-routes.js';
 import { descriptionRoute } from './description-route.js';
 import { EVENTS_PATH, EventRoutes } from './event-routes.js';
 import { GroupRoutes } from './group-routes.js';

@@ -7,7 +7,7 @@ const BASE_HEADERS: Readonly<Record<string, string>> = {
   'x-frame-options': 'DENY',
   'referrer-policy': 'strict-origin-when-cross-origin',
   'content-security-policy': "default-src 'self'",
-  'cache-control': 'no-store',
+  'cache-control': 'no-store, no-transform',
   'x-repram-node': VERSION,
 };
 

@@ -90,6 +90,7 @@ type HeaderName =
   | 'X-Original-TTL'
   | 'X-Remaining-TTL'
   | 'X-Fencing-Number'
+  | 'X-Value-Size'
   | 'Retry-After'
   | 'Location'
   | 'WWW-Authenticate';
@@ -101,6 +102,7 @@ export const HEADERS: Readonly<Record<HeaderName, Json>> = {
   'X-Original-TTL': { description: 'The TTL that the node applied, in seconds.', schema: seconds },
   'X-Remaining-TTL': { description: 'Seconds until the value expires.', schema: seconds },
   'X-Fencing-Number': { description: 'Increases with each conditional write to the key.', schema: seconds },
+  'X-Value-Size': { description: 'The size of the value in bytes, even if a proxy compresses.', schema: seconds },
   'Retry-After': { description: 'Seconds to wait before retrying.', schema: seconds },
   Location: { description: 'The URL to request next.', schema: { ...TEXT, format: 'uri-reference' } },
   'WWW-Authenticate': { description: 'The required authentication scheme.', schema: { ...TEXT, const: 'Bearer' } },

@@ -1,7 +1,8 @@
+import { DATA_PREFIX } from '../../../client/http-api.js';
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../../gossip/wire/limits.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import { formatDuration, LIFETIME_FORM } from '../../config/value-types.js';
-import { CONSISTENCIES, DATA_PREFIX, DEFAULT_TTL_SECONDS, WAIT_FORM } from '../data-routes.js';
+import { CONSISTENCIES, DEFAULT_TTL_SECONDS, WAIT_FORM } from '../data-routes.js';
 import { KEYS_PATH } from '../key-routes.js';
 import { WATCH_PATH } from '../watch-routes.js';
 import {
@@ -22,7 +23,8 @@ const inWords = (seconds: number): string => formatDuration(seconds * 1000);
 
 const KEY = inPath(
   'key',
-  `1 to ${MAX_KEY_BYTES} bytes of UTF-8, percent-encoded. May contain slashes, encoded or not.`,
+  `1 to ${MAX_KEY_BYTES} bytes of UTF-8, percent-encoded. May contain slashes, encoded or not. ` +
+    `If a proxy would rewrite the key, send it as \`${DATA_PREFIX}?key=KEY\` instead.`,
   MAX_KEY_BYTES,
   'notes/1',
 );
@@ -67,12 +69,14 @@ const READ = [
     FLAG,
   ),
   KNOWN,
+  optional('header', 'If-Match', 'Only return the value if it has this `ETag`, or one from a comma-separated list.'),
 ];
 
 const READ_ANSWERS = {
   304: { description: 'The value has not changed.', ...withHeaders(VALUE_HEADERS) },
   400: text('Invalid key or parameter.'),
   404: { description: 'The key does not exist or has expired.' },
+  412: text('The value does not match `If-Match`. The headers describe the current value.', ...VALUE_HEADERS),
 };
 
 /** Responses shared by conditional writes and deletes. */
@@ -163,7 +167,7 @@ export function valuePaths(config: NodeConfig): Paths {
         parameters: READ,
         responses: {
           ...READ_ANSWERS,
-          200: { ...withHeaders(VALUE_HEADERS), description: 'The value exists.' },
+          200: { ...withHeaders([...VALUE_HEADERS, 'X-Value-Size']), description: 'The value exists.' },
         },
       },
       put: putValue(config),

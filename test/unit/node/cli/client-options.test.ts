@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { connect } from '../../../../src/client/index.js';
 import type { HttpCall } from '../../../../src/node/client/http.js';
 import { answer, failing, jsonAnswer, run } from './harness.js';
 
@@ -63,9 +64,16 @@ describe('every client command', () => {
     },
   );
 
-  test('recognizes an older node, although its 404 has no version header', async () => {
+  test('does not mistake a proxy’s 404 for a missing key if the health check reaches a node', async () => {
     const health = jsonAnswer({ status: 'healthy', node_id: 'old' });
     const world = { answer: ({ path }: HttpCall) => (path === '/v1/health' ? health : page) };
-    expect((await run(world, 'get', 'k')).code).toBe(1);
+    expect((await run(world, 'get', 'k')).code).toBe(5);
+  });
+
+  test.each([403, 404])('exits with 5 if the client library reports a proxy’s %i', async (status) => {
+    const fetch = async () => new Response('<html>', { status });
+    const ran = await run({ client: connect('h:1', { fetch, WebSocket: false }) }, 'rm', 'k');
+    expect(ran).toMatchObject({ code: 5, stderr: expect.stringContaining('a proxy may have answered') });
+    expect(ran.stderr).not.toContain('TOKEN');
   });
 });

@@ -110,9 +110,9 @@ describe('a redirected client', () => {
     bench(({ origin }) => (origin in places ? { status: 307, headers: { location: places[origin] } } : {}), options);
 
   test('repeats the request, with its body, within the remaining timeout', async () => {
-    const { client, calls } = sentOn({ 'http://a:1': 'http://b:2/v1/data/%2E%2E?ttl=600' });
+    const { client, calls } = sentOn({ 'http://a:1': 'http://b:2/v1/data/?key=%2E%2E&ttl=600' });
     expect(await client.put('..', Buffer.from('x'), { ttl: '10m' })).toBe('stored');
-    const call = { method: 'PUT', path: '/v1/data/%2E%2E?ttl=600', body: Buffer.from('x') };
+    const call = { method: 'PUT', path: '/v1/data/?key=%2E%2E&ttl=600', body: Buffer.from('x') };
     expect(calls).toMatchObject([
       { ...call, origin: 'http://a:1' },
       { ...call, origin: 'http://b:2' },
