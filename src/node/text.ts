@@ -32,6 +32,12 @@ export function printable(text: string): string {
   });
 }
 
+/** Serializes `value` as one line. It also escapes the line breaks that JSON allows, because Python splits at them. */
+export function jsonLine(value: object): string {
+  const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return JSON.stringify(value).replace(/[\x85\u2028\u2029]/g, escaped);
+}
+
 /** Quotes and escapes `text`, truncating it after `limit` characters. */
 export function quoted(text: string, limit = 100): string {
   return `"${printable(text.length > limit ? `${text.slice(0, limit)}…` : text)}"`;

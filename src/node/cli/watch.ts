@@ -2,7 +2,7 @@ import type { Change } from '../../client/types.js';
 import { backoffMs } from '../../gossip/timers.js';
 import { type EventMember, NODE_EVENT_KINDS, type NodeEventKind, type StreamEvent } from '../events/node-event.js';
 import { systemRng } from '../runtime/system-clock.js';
-import { counted, printable } from '../text.js';
+import { counted, jsonLine, printable } from '../text.js';
 import { type ClientFlags, clientOf, clusterClient } from './client-options.js';
 import { EXIT, isTransient } from './errors.js';
 import { type CliIo, endOnSignal, say } from './io.js';
@@ -74,7 +74,7 @@ export async function runWatch(io: CliIo, { kinds, ...flags }: WatchFlags): Prom
   const client = clientOf(io, flags);
   const ended = endOnSignal(io);
   const { signal } = ended;
-  const lineOf = flags.json || !io.stdout.isTty ? (event: StreamEvent) => `${JSON.stringify(event)}\n` : eventLine;
+  const lineOf = flags.json || !io.stdout.isTty ? (event: StreamEvent) => `${jsonLine(event)}\n` : eventLine;
   /** Id of the last event received. A reconnect resumes from there. */
   let lastId: number | undefined;
   /** Number of failures since the last event. `reported` keeps the same error from being printed repeatedly. */
@@ -115,9 +115,9 @@ function changeLine(at: string, change: Change): string {
 /** Formats a key change as JSON, with the same field names as the HTTP API. */
 function changeJson(at: string, change: Change): string {
   const { kind, key } = change;
-  if (change.kind !== 'written') return `${JSON.stringify({ at, kind, key })}\n`;
+  if (change.kind !== 'written') return `${jsonLine({ at, kind, key })}\n`;
   const { size, ttl, expiresIn, version } = change;
-  return `${JSON.stringify({ at, kind, key, size, original_ttl: ttl, remaining_ttl: expiresIn, etag: version })}\n`;
+  return `${jsonLine({ at, kind, key, size, original_ttl: ttl, remaining_ttl: expiresIn, etag: version })}\n`;
 }
 
 /**

@@ -146,13 +146,17 @@ export class EventStreams<Filter> {
 const WHOLE = /^\d{1,15}$/;
 
 /**
- * Returns the event id to resume after, if the client sent one. `Last-Event-ID` takes precedence over `since`, because
- * a client that reconnects automatically reuses its original URL.
+ * Returns the event id to resume after, if the client sent one. `since` comes last, because a client that reconnects
+ * automatically reuses its original URL. Browsers add the `Last-Event-ID` header to it. EventSource polyfills add
+ * `lastEventId`, which may be empty on the first connection.
  */
 export function positionOf(req: IncomingMessage, search: URLSearchParams): Parsed<number | undefined> {
-  const header = req.headers['last-event-id'];
-  const [name, position] =
-    header === undefined ? ['since', parameterIn(search, 'since')] : ['Last-Event-ID', String(header)];
+  const positions = {
+    'Last-Event-ID': req.headers['last-event-id']?.toString(),
+    lastEventId: parameterIn(search, 'lastEventId') || undefined,
+    since: parameterIn(search, 'since'),
+  };
+  const [name, position] = Object.entries(positions).find(([, text]) => text !== undefined) ?? [];
   if (position === undefined) return accept(undefined);
   if (WHOLE.test(position)) return accept(Number(position));
   return refuse(`Invalid ${name} ${quoted(position)}: expected an event id, or 0 for all retained events`);
