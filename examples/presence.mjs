@@ -1,9 +1,8 @@
-// Ten workers announce their presence, then nine stop. Their keys disappear when the TTL runs out (5 minutes by
-// default).
+// Ten workers announce their presence, then nine stop. Their keys disappear when the TTL runs out.
 import { connect } from 'repram-node/client';
 
 const repram = connect();
-const ttl = process.argv[2] ?? '5m';
+const ttl = process.argv[2] ?? '5s';
 const names = Array.from({ length: 10 }, (_, i) => `workers/${i}`);
 const workers = await Promise.all(names.map((name) => repram.keep(name, 'at work', { ttl })));
 let present = await repram.keys('workers/');

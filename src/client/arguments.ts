@@ -4,18 +4,25 @@ import { BEARER_TOKEN, parseDuration } from './http-api.js';
 
 /** Converts a duration to milliseconds. Throws `BadUsage` if it is invalid or zero. */
 export function milliseconds(name: string, duration: unknown): number {
-  const isTime = typeof duration === 'number' || typeof duration === 'string';
-  const found = isTime ? parseDuration(String(duration)) : undefined;
-  if (found) return found;
+  return durationMs(duration) || notADuration(name, duration);
+}
+
+/** Converts a time to wait to milliseconds. `undefined` means wait forever, and 0 means don't wait. */
+export function waitingMs(name: string, duration: unknown): number {
+  if (duration === undefined) return Number.POSITIVE_INFINITY;
+  return durationMs(duration) ?? notADuration(name, duration);
+}
+
+function durationMs(duration: unknown): number | undefined {
+  if (typeof duration === 'string') return parseDuration(duration);
+  const isSeconds = typeof duration === 'number' && Number.isFinite(duration) && duration >= 0;
+  return isSeconds ? Math.round(duration * 1000) : undefined;
+}
+
+function notADuration(name: string, duration: unknown): never {
   throw new BadUsage(
     `option '${name}' must be a duration such as '30s', '10m' or '1h', or a number of seconds; got ${shown(duration)}`,
   );
-}
-
-/** Converts the `wait` option to milliseconds. `undefined` means wait forever, and 0 means don't wait. */
-export function waitingMs(duration: unknown): number {
-  if (duration === undefined) return Number.POSITIVE_INFINITY;
-  return parseDuration(String(duration)) === 0 ? 0 : milliseconds('wait', duration);
 }
 
 /** Converts a TTL to whole seconds, the only form older nodes accept. Throws `BadUsage` if it is invalid. */
@@ -56,7 +63,7 @@ export function checkOptions(method: string, options: unknown, allowed: readonly
 }
 
 export function checkPrefix(method: string, prefix: unknown): void {
-  if (typeof prefix === 'string') return;
+  if (typeof prefix === 'string') return void wellFormed('prefix', prefix);
   throw new BadUsage(
     `the first argument of ${method} must be a prefix string, as in ${method}('notes/'); got ${shown(prefix)}`,
   );
@@ -74,11 +81,13 @@ export function dataPath(key: unknown): string {
   // A UTF-16 code unit needs at most three bytes in UTF-8.
   if (3 * key.length > MAX_KEY_BYTES && new TextEncoder().encode(key).length > MAX_KEY_BYTES)
     throw new BadUsage(`key must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`);
-  try {
-    return `/v1/data/${encodeURIComponent(key)}`;
-  } catch {
-    throw new BadUsage('key must be valid Unicode, but contains an unpaired surrogate');
-  }
+  return `/v1/data/${encodeURIComponent(wellFormed('key', key))}`;
+}
+
+/** Rejects half a surrogate pair, which UTF-8 encoders silently replace with U+FFFD. */
+function wellFormed(name: string, text: string): string {
+  if (text.isWellFormed()) return text;
+  throw new BadUsage(`${name} must be valid Unicode, but contains an unpaired surrogate; toWellFormed() replaces it`);
 }
 
 /** A request body. Bytes are copied, so the caller cannot change them while the request is in flight. */
@@ -87,7 +96,7 @@ export type Body = string | Uint8Array<ArrayBuffer>;
 /** Strings and bytes are sent unchanged. Everything else is encoded as JSON. */
 export async function bodyOf(value: unknown): Promise<Body> {
   const bytes = isBlob(value) ? new Uint8Array(await readBlob(value)) : bytesOf(value);
-  const body = bytes ?? (typeof value === 'string' ? value : jsonOf(value));
+  const body = bytes ?? (typeof value === 'string' ? wellFormed('value', value) : jsonOf(value));
   const size = sizeOf(body);
   if (size <= MAX_VALUE_BYTES) return body;
   throw new TooLarge(`value must be at most ${MAX_VALUE_BYTES} bytes; got ${size}`, 413);
@@ -144,13 +153,22 @@ function sizeOf(body: Body): number {
 
 /** @param form describes the allowed values in the error message */
 export function jsonOf(value: unknown, form = 'value must be a string, bytes or JSON-serializable'): string {
-  const json = JSON.stringify(value) as string | undefined;
+  const json = stringify(value, form);
   // JSON would silently turn a promise or a Map into `{}`, and bytes into a map of numbers.
   const isEmptied = json === '{}' && !['Object', undefined].includes((value as object).constructor?.name);
   const isLost = isEmptied || ArrayBuffer.isView(value);
   if (json !== undefined && !isLost) return json;
   const hint = value instanceof Promise ? ' (did you forget to await it?)' : '';
   throw new BadUsage(`${form}; got ${shown(value)}${hint}`);
+}
+
+function stringify(value: unknown, form: string): string | undefined {
+  try {
+    return JSON.stringify(value);
+  } catch (cause) {
+    // For example, the value contains a BigInt or refers to itself.
+    throw new BadUsage(`${form}: ${cause instanceof Error ? cause.message : shown(cause)}`, { cause });
+  }
 }
 
 function shown(value: unknown): string {

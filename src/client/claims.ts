@@ -1,7 +1,7 @@
 import { dataPath, jsonOf, lifetime, waitingMs } from './arguments.js';
 import { AGAIN_MS } from './conditional.js';
 import { ClaimLost, OutcomeUnknown } from './errors.js';
-import { ATTEMPTS, RENEWALS } from './lasting-calls.js';
+import { ATTEMPTS, RENEWALS } from './keep.js';
 import type { Nodes } from './nodes.js';
 import { later, laterOn, onAbort, pause, type Stopwatch, stopwatch, within } from './time.js';
 import { knownOf, type Turn, type Turns } from './turns.js';
@@ -45,7 +45,7 @@ export async function claim(
 ): Promise<Claim | undefined> {
   dataPath(key);
   const claimant = { repram, nodes, key, ttl: lifetime(ttl), text: textOf(value) };
-  const endMs = performance.now() + waitingMs(wait);
+  const endMs = performance.now() + waitingMs('wait', wait);
   signal?.throwIfAborted();
   return unlessAborted(
     turns.take(key, () => take(claimant), { endMs, signal }),
@@ -146,6 +146,10 @@ class HeldName implements Claim {
     // Check the clock too: the expiry timer is late if the event loop was blocked or the machine slept.
     if (this.#leftMs <= 0) this.#expire();
     return this.#lost.signal;
+  }
+
+  get ttl(): number {
+    return this.#ttlMs / 1000;
   }
 
   get #leftMs(): number {

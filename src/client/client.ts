@@ -1,9 +1,9 @@
-import { bodyOf, checkOptions, checkPrefix, dataPath, lifetime, milliseconds, tagOf } from './arguments.js';
+import { type Body, bodyOf, checkOptions, checkPrefix, dataPath, lifetime, tagOf, waitingMs } from './arguments.js';
 import { claim } from './claims.js';
 import { change, decided } from './conditional.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
+import { type Kept, keep } from './keep.js';
 import { askInfo, headInfo, listing, listKeys } from './keys.js';
-import { keep, waitFor } from './lasting-calls.js';
 import type { Call, Nodes } from './nodes.js';
 import { IF_ABSENT } from './session-format.js';
 import { Turns } from './turns.js';
@@ -26,51 +26,82 @@ import type {
   WatchOptions,
   Written,
 } from './types.js';
-import { Watch } from './watch.js';
+import { waitFor } from './wait.js';
+import { watch } from './watch.js';
 
 /** Default TTL for `keep`. It matches the default minimum TTL of a node. */
 const PRESENCE_TTL = '5m';
 
 /**
  * Implements the public `Repram` interface. It validates arguments and turns each method into calls to `Nodes`, which
- * handles transport and failover. Claims, watches and conditional writes have their own modules.
+ * handles transport and failover. Claims, conditional writes, `keep`, `wait` and `watch` have their own modules.
  */
 export class Client implements Repram {
   readonly #nodes: Nodes;
   readonly #turns: Turns;
+  /** Cleared after the first warning. */
+  #warn: ((message: string) => void) | undefined;
 
-  constructor(nodes: Nodes) {
+  constructor(nodes: Nodes, warn: (message: string) => void) {
+    this.#warn = warn;
     this.#nodes = nodes;
     this.#turns = new Turns(nodes);
   }
 
   async put(key: string, value: unknown, options: PutOptions = {}): Promise<Written> {
     checkOptions('put', options, ['ttl', 'signal']);
-    return this.#write(key, value, options.ttl, { signal: options.signal });
+    const asked = options.ttl === undefined ? undefined : lifetime(options.ttl);
+    const written = await this.#write(key, await bodyOf(value), asked, { signal: options.signal });
+    this.#checkTtl(key, asked, written.ttl);
+    return written;
   }
 
   async keep(key: string, value: unknown, options: PutOptions = {}): Promise<Presence> {
     checkOptions('keep', options, ['ttl', 'signal']);
-    const { ttl = PRESENCE_TTL, signal } = options;
-    const current = () => (typeof value === 'function' ? value() : value);
-    return keep((stop, timeoutMs) => this.#write(key, current(), ttl, { signal: stop, timeoutMs }), signal);
+    const { ttl: asked = PRESENCE_TTL, signal } = options;
+    const ttl = lifetime(asked);
+    const kept: Kept = {
+      ttl,
+      body: () => bodyOf(typeof value === 'function' ? value() : value),
+      put: async (body, limits) => (await this.#write(key, body, ttl, limits)).ttl,
+      overwrite: (body, limited) => this.#overwrite(key, body, ttl, limited),
+      granted: (given) => this.#checkTtl(key, options.ttl === undefined ? undefined : ttl, given),
+    };
+    return keep(kept, signal);
+  }
+
+  /** Writes conditionally, whether or not the key exists, and returns the TTL. Only `signal` limits the attempts. */
+  async #overwrite(key: string, body: Body, ttl: number, signal: AbortSignal): Promise<number> {
+    for (;;) {
+      const written =
+        (await this.#decide(key, body, ttl, '*', signal)) ?? (await this.#decide(key, body, ttl, IF_ABSENT, signal));
+      if (written !== undefined) return written.ttl;
+    }
+  }
+
+  /** Warns about a changed TTL, because few programs look at the result of a write. */
+  #checkTtl(key: string, asked: number | undefined, given: number): void {
+    const warn = this.#warn;
+    if (warn === undefined || asked === undefined || asked === given) return;
+    this.#warn = undefined;
+    const limit = given > asked ? '--min-ttl' : '--max-ttl';
+    warn(`the node stored ${JSON.stringify(key)} for ${given} s instead of ${asked} s because of its ${limit}`);
   }
 
   async #write(
     key: string,
-    value: unknown,
-    ttl: PutOptions['ttl'],
+    body: Body,
+    asked: number | undefined,
     limits: Pick<Call, 'signal' | 'timeoutMs'>,
   ): Promise<Written> {
     const path = dataPath(key);
-    const asked = ttl === undefined ? undefined : lifetime(ttl);
     const query = asked === undefined ? '' : `?ttl=${asked}`;
     const { status, facts: told } = await this.#nodes.ask({
       ...limits,
       method: 'PUT',
       path: path + query,
       value: { key, ttl: asked },
-      body: await bodyOf(value),
+      body,
     });
     // Older nodes report the TTL only on reads.
     const facts = told.ttl === undefined ? (await this.#nodes.ask({ ...limits, method: 'HEAD', path })).facts : told;
@@ -101,13 +132,20 @@ export class Client implements Repram {
     condition: string,
   ): Promise<Decided | undefined> {
     const asked = ttl === undefined ? undefined : lifetime(ttl);
+    const written = await this.#decide(key, await bodyOf(value), asked, condition, signal);
+    if (written !== undefined) this.#checkTtl(key, asked, written.ttl);
+    return written;
+  }
+
+  async #decide(
+    key: string,
+    body: Body,
+    ttl: number | undefined,
+    condition: string,
+    signal: AbortSignal | undefined,
+  ): Promise<Decided | undefined> {
     const path = dataPath(key);
-    const body = await bodyOf(value);
-    return decided(
-      key,
-      asked,
-      await change(this.#nodes, { method: 'PUT', key, path, condition, ttl: asked, body, signal }),
-    );
+    return decided(key, ttl, await change(this.#nodes, { method: 'PUT', key, path, condition, ttl, body, signal }));
   }
 
   async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
@@ -171,7 +209,7 @@ export class Client implements Repram {
       key,
       path: dataPath(key),
       after: typeof after === 'object' ? after.version : after,
-      forMs: options.for === undefined ? Number.POSITIVE_INFINITY : milliseconds('for', options.for),
+      forMs: waitingMs('for', options.for),
       signal,
     });
   }
@@ -202,6 +240,6 @@ export class Client implements Repram {
   watch(prefix = '', options: WatchOptions = {}): AsyncGenerator<Change, void, undefined> {
     checkPrefix('watch', prefix);
     checkOptions('watch', options, ['existing', 'signal']);
-    return new Watch(this.#nodes, prefix, options.existing === true, options.signal).changes();
+    return watch(this.#nodes, prefix, options.existing === true, options.signal);
   }
 }

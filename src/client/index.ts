@@ -1,6 +1,8 @@
 import { bearerToken, checkOptions, milliseconds } from './arguments.js';
 import { Client } from './client.js';
+import { BadUsage } from './errors.js';
 import { Nodes } from './nodes.js';
+import { canShareWork } from './platform.js';
 import type { ConnectOptions, Repram, WebSocketClass } from './types.js';
 
 export {
@@ -16,6 +18,7 @@ export {
   TooLarge,
 } from './errors.js';
 export type {
+  Bytes,
   CallOptions,
   Change,
   Claim,
@@ -52,11 +55,23 @@ export function connect(
   nodes: string | readonly string[] = ofEnvironment('REPRAM_URL') ?? DEFAULT_URL,
   options: ConnectOptions = {},
 ): Repram {
-  checkOptions('connect', options, ['timeout', 'token', 'fetch', 'WebSocket']);
-  const { timeout = DEFAULT_TIMEOUT, token = ofEnvironment('REPRAM_CLIENT_TOKEN') } = options;
+  checkOptions('connect', options, ['timeout', 'token', 'fetch', 'WebSocket', 'onWarning']);
+  const { timeout = DEFAULT_TIMEOUT, token = ofEnvironment('REPRAM_CLIENT_TOKEN'), onWarning = warn } = options;
+  if (typeof onWarning !== 'function') throw new BadUsage("option 'onWarning' must be a function");
   const urls = typeof nodes === 'string' ? nodes.split(',') : nodes;
   const shown = token && bearerToken(token);
-  return new Client(new Nodes(urls, milliseconds('timeout', timeout), shown, options.fetch, webSocketOf(options)));
+  const send = options.fetch ?? globalFetch();
+  return new Client(new Nodes(urls, milliseconds('timeout', timeout), shown, send, webSocketOf(options)), onWarning);
+}
+
+function warn(message: string): void {
+  // biome-ignore lint/suspicious/noConsole: the console is the only log that every platform has.
+  console.warn(`repram: ${message}`);
+}
+
+/** Looks `fetch` up for each request, because mocks and tracing libraries may replace it after `connect`. */
+function globalFetch(): typeof fetch | undefined {
+  return typeof fetch === 'function' ? (input, init) => fetch(input, init) : undefined;
 }
 
 /** With a custom `fetch`, the built-in WebSocket is not used because it may be unable to reach the same nodes. */
@@ -65,7 +80,7 @@ function webSocketOf({ fetch, WebSocket }: ConnectOptions): WebSocketClass | und
   const platform = globalThis as { WebSocket?: WebSocketClass; navigator?: { userAgent?: string } };
   // jsdom's WebSocket crashes test runners whose event classes differ from jsdom's.
   const isJsdom = platform.navigator?.userAgent?.includes('jsdom/');
-  return fetch === undefined && !isJsdom ? platform.WebSocket : undefined;
+  return fetch === undefined && !isJsdom && canShareWork() ? platform.WebSocket : undefined;
 }
 
 function ofEnvironment(name: string): string | undefined {

@@ -1,3 +1,4 @@
+import { canShareWork } from './platform.js';
 import { onAbort } from './time.js';
 
 /** After a search that found no node, the next one starts no sooner than this, in milliseconds. */
@@ -28,7 +29,7 @@ export class MajoritySearch {
     signal?.throwIfAborted();
     const agoMs = performance.now() - this.#failedMs;
     if (agoMs < REST_MS) return undefined;
-    this.#running ??= this.#search(urls);
+    if (this.#running === undefined || !canShareWork()) this.#running = this.#search(urls);
     const running = this.#running;
     if (agoMs < DOUBT_MS) return undefined;
     return new Promise((resolve, reject) => {

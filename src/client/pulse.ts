@@ -1,3 +1,4 @@
+import { canShareWork } from './platform.js';
 import { within } from './time.js';
 
 /**
@@ -41,7 +42,7 @@ export class Pulse {
   }
 
   #check(url: string, ms: number): void {
-    if (this.#asked.has(url)) return;
+    if (this.#asked.has(url) && canShareWork()) return;
     this.#asked.add(url);
     const answer = within(ms, undefined, (signal) => this.#ask(url, signal));
     const ended = () => this.#asked.delete(url);

@@ -54,6 +54,11 @@ class Session {
   readonly #owner: SessionOwner;
   /** Pending calls, oldest first. Needs no limit, since each entry has a caller waiting for it. */
   readonly #asked = new Map<number, Asked>();
+  /**
+   * The long polls that the node hasn't answered. This includes aborted polls, which the node can't know about. Bounded
+   * by `MAX_HELD`.
+   */
+  readonly #held = new Set<number>();
   readonly #batch = new CallBatch();
   readonly #looking: ReturnType<typeof setInterval>;
   #isOpen = false;
@@ -86,6 +91,10 @@ class Session {
     return this.#isOpen;
   }
 
+  get canHoldMore(): boolean {
+    return this.#held.size < MAX_HELD;
+  }
+
   /**
    * Resolves with the answer, or with `undefined` if the session closes first. Rejects with `TimeUp` after `ms`, or
    * with the abort reason if `signal` aborts.
@@ -100,6 +109,7 @@ class Session {
       const forget = onAbort(signal, () => this.#settle(id)?.reject(signal?.reason));
       const isHeld = call.operation === OPERATIONS.WAIT || call.operation === OPERATIONS.WATCH;
       this.#asked.set(id, { sinceMs, endMs: sinceMs + ms, resolve, reject, forget, isHeld });
+      if (isHeld) this.#held.add(id);
       this.#send(id, call);
     });
   }
@@ -122,7 +132,10 @@ class Session {
 
   #receive(data: unknown): void {
     this.#heardMs = performance.now();
-    const take = (id: number, answer: SessionAnswer) => this.#settle(id)?.resolve(answer);
+    const take = (id: number, answer: SessionAnswer) => {
+      this.#held.delete(id);
+      this.#settle(id)?.resolve(answer);
+    };
     if (!isArrayBuffer(data) || !readAnswers(data, take)) this.#end();
   }
 
@@ -238,11 +251,10 @@ export class Sessions {
   async hold(url: string, told: SessionCall, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
     const line = this.#lineOf(url);
     const ms = 1000 * (told.ttl ?? 0) + ANSWER_MS;
-    for (let attempts = 0; attempts < 2 && line.holds && line.held < MAX_HELD; attempts++) {
+    for (let attempts = 0; attempts < 2 && line.holds; attempts++) {
       const session = await this.#openedWith(url, line, signal);
-      if (session === undefined) return undefined;
-      line.held++;
-      const answer = await session.ask(told, ms, signal).finally(() => line.held--);
+      if (!session?.canHoldMore) return undefined;
+      const answer = await session.ask(told, ms, signal);
       if (answer === undefined) continue;
       line.holds = answer.status !== UNKNOWN;
       return line.holds && answer.status !== BY_HTTP ? answer : undefined;
@@ -319,13 +331,11 @@ interface Line {
   hasOpened: boolean;
   /** Whether the node supports long polls. Assumed true until it rejects one. */
   holds: boolean;
-  /** Number of long polls in flight. */
-  held: number;
 }
 
 const NEW_LINE: Line = {
   ...{ sinceMs: 0, calls: 0, restsUntilMs: 0, session: undefined, opening: Promise.resolve() },
-  ...{ hasOpened: false, holds: true, held: 0 },
+  ...{ hasOpened: false, holds: true },
 };
 
 /** Converts a call to session format. Returns `undefined` if the call needs HTTP. */

@@ -1,6 +1,6 @@
 import { ClientError, isFromNode, refusal, unreachable } from './errors.js';
 import { dataIn, eventsIn } from './http-api.js';
-import { within } from './time.js';
+import { onAbort, within } from './time.js';
 
 /** Nodes send a heartbeat every 15 s. A stream that is idle for this long is considered dead. */
 const MAX_SILENCE_MS = 45_000;
@@ -43,6 +43,8 @@ export async function* streamEvents<T>(
       time.addEventListener('abort', () => connection.abort(time.reason));
       return task();
     });
+  // The signal may also abort between two reads, while the consumer is busy or gone.
+  const forget = onAbort(signal, () => connection.abort(signal?.reason));
   try {
     const response = await limited(timeoutMs, () => open(connection.signal));
     if (response.status !== 200 || response.body === null || !isFromNode(response)) {
@@ -56,6 +58,7 @@ export async function* streamEvents<T>(
     signal?.throwIfAborted();
     throw error instanceof ClientError ? error : unreachable(url, error);
   } finally {
+    forget();
     // Also closes the connection if the consumer breaks out of its loop.
     connection.abort();
   }

@@ -48,8 +48,10 @@ export async function within<T>(
   signal?.throwIfAborted();
   const controller = new AbortController();
   const timeUp = () => controller.abort(noAnswerWithin(ms));
+  // Node.js 24 prints a warning if a delay is negative.
+  const leftMs = Math.max(0, sinceMs + ms - performance.now());
   // Treat a delay too long for a timer as unlimited. Clamping it would cause a timeout after a few weeks.
-  const timer = ms > MAX_TIMER_MS ? undefined : setTimeout(timeUp, sinceMs + ms - performance.now());
+  const timer = ms > MAX_TIMER_MS ? undefined : setTimeout(timeUp, leftMs);
   const forget = onAbort(signal, () => controller.abort(signal?.reason));
   try {
     return await task(controller.signal, (reason) => controller.abort(reason));

@@ -2,6 +2,7 @@ import { dataPath } from './arguments.js';
 import type { ClientAnswer } from './entry.js';
 import { isPassing } from './errors.js';
 import type { Nodes } from './nodes.js';
+import { canShareWork } from './platform.js';
 import { onAbort, pause, TimeUp, within } from './time.js';
 import type { KeyInfo } from './types.js';
 
@@ -71,7 +72,7 @@ export class Turns {
       end = resolve;
     });
     const last = before.then(() => own);
-    this.#last.set(key, last);
+    if (canShareWork()) this.#last.set(key, last);
     try {
       // Try right away, so the call fails fast if no node is reachable. Later failures are retried.
       const first = await attempt();

@@ -3,6 +3,9 @@
 /** A duration such as `'300s'`, `'10m'` or `'1h'`, or a number of seconds. */
 export type Duration = string | number;
 
+/** `Uint8Array<ArrayBuffer>`, written so that TypeScript before 5.7 accepts it too. */
+export type Bytes = ReturnType<Uint8Array['slice']>;
+
 export interface ConnectOptions {
   /**
    * Timeout for a call, including retries on other nodes. Defaults to 30 s. Time spent waiting for a value doesn't
@@ -18,6 +21,8 @@ export interface ConnectOptions {
    * Node.js 20 has no built-in WebSocket, but the `ws` package works. Pass `false` to send every call with `fetch`.
    */
   readonly WebSocket?: WebSocketClass | false | undefined;
+  /** Called the first time a node grants a different TTL than a call asked for. Defaults to `console.warn`. */
+  readonly onWarning?: ((message: string) => void) | undefined;
 }
 
 /** The part of the `WebSocket` interface that the client uses. */
@@ -27,7 +32,7 @@ export interface WebSocketLike {
   onmessage: unknown;
   onclose: unknown;
   onerror: unknown;
-  send(data: Uint8Array<ArrayBuffer>): void;
+  send(data: Bytes): void;
   close(): void;
 }
 
@@ -74,7 +79,7 @@ export interface ClaimOptions extends CallOptions {
 }
 
 export interface WaitOptions extends CallOptions {
-  /** How long to wait before returning `undefined`. By default there is no limit. */
+  /** How long to wait before returning `undefined`. 0 reads once. By default there is no limit. */
   readonly for?: Duration | undefined;
   /** Waits for a version other than this one. Pass the result of `put`, `getEntry` or `wait`, or its `version`. */
   readonly after?: string | { readonly version: string } | undefined;
@@ -126,6 +131,8 @@ export interface Claim {
    * it has seen.
    */
   readonly fence: number;
+  /** The TTL that the node applied, in seconds. */
+  readonly ttl: number;
   /** Aborts with `ClaimLost` if the claim is lost. From then on, another client may hold it. */
   readonly signal: AbortSignal;
   /** Releases the claim. If no node responds, the claim becomes free when its TTL runs out. */
@@ -150,7 +157,7 @@ export interface KeyInfo {
 /** A value and its metadata. */
 export interface Entry extends KeyInfo {
   readonly createdAt: Date;
-  bytes(): Uint8Array<ArrayBuffer>;
+  bytes(): Bytes;
   /** Throws `NotReadable` if the value is not valid UTF-8. */
   text(): string;
   /** Throws `NotReadable` if the value is not valid JSON. */
@@ -166,6 +173,8 @@ export type Change =
 
 /** A value that `keep` renews in the background. */
 export interface Presence {
+  /** The TTL that the node applied to the last write, in seconds. */
+  readonly ttl: number;
   /** Stops renewing the value, so that it expires. */
   stop(): void;
   /** Supports `using`. */
@@ -206,7 +215,7 @@ export interface Repram {
   /** Returns the value as a string, or `undefined` if the key doesn't exist. */
   get(key: string, options?: ReadOptions): Promise<string | undefined>;
   getJson<T = unknown>(key: string, options?: ReadOptions): Promise<T | undefined>;
-  getBytes(key: string, options?: ReadOptions): Promise<Uint8Array<ArrayBuffer> | undefined>;
+  getBytes(key: string, options?: ReadOptions): Promise<Bytes | undefined>;
   /** Returns the value with its TTL and version. */
   getEntry(key: string, options?: ReadOptions): Promise<Entry | undefined>;
   /** Returns the size, TTL and version without downloading the value. */
@@ -219,7 +228,8 @@ export interface Repram {
 
   /**
    * Writes a value and keeps renewing it until you call `stop()` or the program exits. Renewals don't keep the process
-   * alive. If `value` is a function, it is called for each write. The TTL defaults to 5 minutes.
+   * alive. If `value` is a function, it is called for each write. The TTL defaults to 5 minutes, and may be as short as
+   * one second.
    */
   keep(key: string, value: unknown, options?: PutOptions): Promise<Presence>;
 
@@ -230,7 +240,7 @@ export interface Repram {
 
   /**
    * Reports every write, expiry and delete under `prefix` at least once, starting when the loop starts. Continues on
-   * another node if one fails.
+   * another node if one fails. `return()` ends it at once, even while it waits for a change.
    */
   watch(prefix?: string, options?: WatchOptions): AsyncGenerator<Change, void, undefined>;
 }

@@ -1,9 +1,9 @@
 import { dataPath, isSendable } from './arguments.js';
-import { Busy, ClientError, isPassing, Refused, refusalOf, unreachable } from './errors.js';
+import { Busy, ClientError, isPassing, Refused, refusalOf, stillBusy, unreachable } from './errors.js';
 import { askInfo, infoOf, listKeys } from './keys.js';
 import type { Nodes } from './nodes.js';
 import { eventIn, streamEvents, type WatchEvent } from './stream.js';
-import { pause, TimeUp } from './time.js';
+import { onAbort, pause, TimeUp } from './time.js';
 import type { Change, KeyInfo } from './types.js';
 
 /** Minimum interval between connection attempts to the same node. */
@@ -25,15 +25,45 @@ const MAX_FIRST_KEYS = 10_000;
 const CONFIRM_MS = 5000;
 
 /**
+ * Starts a watch that `return()` and `throw()` end at once. A plain generator would queue them behind a pending
+ * `next()`, and stay connected until the next change.
+ */
+export function watch(
+  nodes: Nodes,
+  prefix: string,
+  existing: boolean,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<Change, void, undefined> {
+  const ended = new AbortController();
+  const watcher = new Watch(nodes, prefix, existing, ended.signal);
+  const changes = (async function* () {
+    if (signal?.aborted) return;
+    const forget = onAbort(signal, () => ended.abort());
+    try {
+      yield* watcher.changes();
+    } finally {
+      forget();
+    }
+  })();
+  const finish = changes.return.bind(changes);
+  changes.return = (value) => {
+    ended.abort();
+    return finish(value);
+  };
+  changes.throw = (error) => changes.return().then(() => Promise.reject(error));
+  return changes;
+}
+
+/**
  * Reports each change under a prefix at least once, across reconnects. On the same node it resumes from the last event
  * id. After a gap or a switch to another node, it lists the keys and compares them with the versions it has seen. Older
  * nodes have no event stream, so it polls them with the same comparison. It leaves a node that is cut off from its
  * cluster if there is a better one.
  */
-export class Watch {
+class Watch {
   readonly #nodes: Nodes;
   readonly #prefix: string;
-  readonly #signal: AbortSignal | undefined;
+  readonly #signal: AbortSignal;
   /** Values written before this time are not reported. */
   readonly #sinceMs: number;
   /**
@@ -43,13 +73,15 @@ export class Watch {
   readonly #known = new Map<string, { readonly version?: string; readonly endMs: number }>();
   /** The earliest time to retry each node. Has at most one entry per configured node. */
   readonly #readyMs = new Map<string, number>();
+  /** The nodes whose last response at the start told us to retry. Has at most one entry per configured node. */
+  readonly #busy = new Map<string, Busy>();
   /** The last event that was reported, and the node that sent it. */
   #last: { readonly url: string; readonly id: number } | undefined;
   /** Whether we may have missed changes that a new connection won't replay. */
   #isBehind: boolean;
   #hasAnswer = false;
 
-  constructor(nodes: Nodes, prefix: string, existing: boolean, signal: AbortSignal | undefined) {
+  constructor(nodes: Nodes, prefix: string, existing: boolean, signal: AbortSignal) {
     this.#nodes = nodes;
     this.#prefix = prefix;
     this.#signal = signal;
@@ -59,6 +91,7 @@ export class Watch {
 
   /** Returns when the signal aborts. Throws if no node responds at the start, or on an error that is not retryable. */
   async *changes(): AsyncGenerator<Change, void, undefined> {
+    const startEndMs = performance.now() + this.#nodes.timeoutMs;
     let better: string | undefined;
     try {
       for (;;) {
@@ -71,18 +104,28 @@ export class Watch {
           if (url === better && url !== this.#last?.url) this.#nodes.wasNoBetter();
           better = undefined;
           this.#backOff(url, error);
+          if (!this.#hasAnswer) this.#checkStart(url, error, startEndMs);
         }
       }
     } catch (error) {
-      if (!this.#signal?.aborted) throw error;
+      if (!this.#signal.aborted) throw error;
     }
   }
 
   /** Delays the next attempt on a node that failed. Throws the error if the watch can't continue. */
   #backOff(url: string, error: unknown): void {
-    const isTried = this.#nodes.urls.every((other) => this.#readyMs.has(other));
-    if (!isPassing(error) || (isTried && !this.#hasAnswer)) throw error;
+    if (!isPassing(error)) throw error;
     this.#readyMs.set(url, performance.now() + Math.max(this.#waitMs(url), restMs(error)));
+  }
+
+  /** Throws once every node has failed at the start. Like other calls, it waits for a busy node until `endMs`. */
+  #checkStart(url: string, error: unknown, endMs: number): void {
+    if (error instanceof Busy && Number.isFinite(error.retryAfterMs)) this.#busy.set(url, error);
+    else this.#busy.delete(url);
+    if (!this.#nodes.urls.every((other) => this.#readyMs.has(other))) return;
+    if ([...this.#busy.keys()].some((other) => performance.now() + this.#waitMs(other) < endMs)) return;
+    const [busy] = this.#busy.values();
+    throw busy === undefined ? error : stillBusy(busy, this.#nodes.timeoutMs);
   }
 
   #waitMs(url: string): number {

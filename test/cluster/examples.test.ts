@@ -9,7 +9,7 @@ const run = promisify(execFile);
 let node: RunningNode;
 
 beforeAll(async () => {
-  node = await startTestNode({ minTtlSeconds: 1 });
+  node = await startTestNode();
 });
 afterAll(() => node.stop());
 
@@ -22,11 +22,11 @@ async function outputOf(command: string, ...args: string[]): Promise<string> {
 test('the handover and presence examples work with the built client', async () => {
   const [handover, presence] = await Promise.all([
     outputOf(process.execPath, 'examples/handover.mjs'),
-    outputOf(process.execPath, 'examples/presence.mjs', '4s'),
+    outputOf(process.execPath, 'examples/presence.mjs', '3s'),
   ]);
   expect(handover).toBe("received { title: 'What I found', pages: 3 }\n");
   expect(presence).toBe(
-    "present: 10\nnine workers stopped; waiting for their keys to expire in 4s\npresent: [ 'workers/0' ]\n",
+    "present: 10\nnine workers stopped; waiting for their keys to expire in 3s\npresent: [ 'workers/0' ]\n",
   );
   expect(await node.client.exists('handover/report')).toBe(true);
 });

@@ -32,7 +32,7 @@ async function story(repram: Repram): Promise<unknown[]> {
   const results: unknown[] = [];
   const take = async (call: PromiseLike<unknown>) => results.push(plain(await outcomeOf(call)));
   const bytes = new Uint8Array([0, 255, 10]);
-  await take(repram.put('a/../b', 'text: ü\ud800', { ttl: '10m' }));
+  await take(repram.put('a/../b', 'text: ü😀', { ttl: '10m' }));
   await take(repram.get('a/../b'));
   await take(repram.getEntry('a/../b'));
   await take(repram.getInfo('a/../b'));
@@ -80,9 +80,9 @@ describe('a client with a session', () => {
     ['undici', PlatformWebSocket],
   ])('gets the same results as over HTTP, using the WebSocket from %s', async (_name, Socket) => {
     const before = await callsBySession(node.port);
-    const byRequests = await story(connect(node.url, { WebSocket: false }));
+    const byRequests = await story(connect(node.url, { WebSocket: false, onWarning() {} }));
     expect(await callsBySession(node.port)).toBe(before);
-    const repram = await connectBySession(node.port, { WebSocket: Socket });
+    const repram = await connectBySession(node.port, { WebSocket: Socket, onWarning() {} });
     // Keep calling, because an idle session is closed and a busy machine can cause long gaps.
     let isOver = false;
     const keepOpen = async () => {

@@ -130,7 +130,7 @@ test.each([
 
 test('put reports the TTL, quorum and version of the write', async () => {
   answerWith(() => new Response('OK', { status: 202, headers: FACTS }));
-  const repram = connect('a');
+  const repram = connect('a', { onWarning: () => {} });
   const written = { key: 'a b/../ü%#?', ttl: 300, quorum: false, version: '"1"' };
   expect(await repram.put(written.key, 'v', { ttl: 60 })).toEqual({ ...written, adjusted: 'raised' });
   expect(await repram.put(written.key, 'v', { ttl: '2h' })).toEqual({ ...written, adjusted: 'cut' });
@@ -158,6 +158,8 @@ test('reads a value as text, JSON or bytes, and returns undefined for a missing 
 
 test('rejects bad arguments with a helpful message and sends nothing', async () => {
   const repram = connect('a');
+  const ring: object[] = [];
+  ring.push(ring);
   const mistakes: readonly [unknown, RegExp][] = [
     [repram.put('k', 'v', { tll: 60 } as object), /^unknown option 'tll' for put; valid options are ttl, signal$/],
     [repram.put('k', 'v', 60 as unknown as object), /^options for put must be an object, got 60/],
@@ -172,12 +174,17 @@ test('rejects bad arguments with a helpful message and sends nothing', async () 
     [repram.get(undefined as unknown as string), /^key must be a non-empty string; got undefined$/],
     [repram.get('..'), /fetch treats it as a relative path/],
     [repram.get('\ud800'), /an unpaired surrogate/],
+    [repram.put('k', 'a\ud83d'), /^value must be valid Unicode/],
+    [repram.put('k', { n: 1n }), /^value must be a string, bytes or JSON-serializable: .*BigInt/],
+    [repram.claim('k', { value: ring }), /^the value of a claim must be .*: .*circular/],
     [repram.get('ü'.repeat(513)), /^key must be 1 to 1024 bytes/],
   ];
   for (const [call, message] of mistakes) await expect(call).rejects.toThrow(message);
   expect(() => repram.keys({ prefix: 'a' } as unknown as string)).toThrow(
     /^the first argument of keys must be a prefix string/,
   );
+  expect(() => repram.watch('a\ud83d')).toThrow(/^prefix must be valid Unicode/);
+  expect(() => connect('a', { onWarning: true as never })).toThrow(BadUsage);
   expect(() => connect('ftp://a')).toThrow(BadUsage);
   expect(() => connect([])).toThrow(/at least one node/);
   expect(asked).toEqual([]);

@@ -69,6 +69,28 @@ test('wait throws if the node keeps rejecting waiting requests', async () => {
   await waiting;
 });
 
+test.each([0, '0s', 0.0004, 5e-7])('wait for %s reads once', async (left) => {
+  const repram = connect('a');
+  answerWith(() => found('"1"', 'there'));
+  expect((await repram.wait('k', { for: left }))?.text()).toBe('there');
+  expect(await repram.wait('k', { for: left, after: '"1"' })).toBeUndefined();
+  answerWith(notFound);
+  expect(await repram.wait('k', { for: left })).toBeUndefined();
+  expect(paths()).toEqual(Array(3).fill('a /v1/data/k'));
+});
+
+test.each([-1, Number.NaN, '', 'soon'])('wait rejects the duration %j', async (left) => {
+  await expect(connect('a').wait('k', { for: left })).rejects.toThrow(/^option 'for' must be a duration/);
+});
+
+test('wait ends on time although nodes wait for whole seconds', async () => {
+  answerWith((call) => (call.path.includes('wait=') ? hang(call) : notFound()));
+  const waiting = connect('a').wait('k', { for: '200ms' });
+  await vi.advanceTimersByTimeAsync(200);
+  expect(asked.map(({ ms }) => ms)).toEqual([0, 0, 200]);
+  expect(await waiting).toBeUndefined();
+});
+
 test('keep renews three times per TTL until stopped, and retries sooner after a failure', async () => {
   let count = 0;
   answerWith(({ ms }) => (ms === 10_000 ? unreached() : found('"1"', 'OK', 30, 201)));
@@ -284,6 +306,64 @@ test('watch polls older nodes every two seconds, and detects rewritten keys', as
   abort.abort();
   await done;
   expect(seen).toEqual(['written new', 'written k', 'expired k']);
+});
+
+/** A node without keys whose stream stays open. */
+function quietNode(call: Asked, events: readonly object[] = []): Response {
+  return call.path.startsWith('/v1/keys') ? Response.json({ keys: [] }) : stream(call, [hello(1), ...events], 'stays');
+}
+
+test.each(['return', 'throw'] as const)('%s() ends a waiting watch and closes its connection', async (how) => {
+  answerWith(quietNode);
+  const changes = connect('a').watch();
+  const next = changes.next();
+  await vi.advanceTimersByTimeAsync(100);
+  const ended = how === 'return' ? changes.return() : expect(changes.throw('gone')).rejects.toBe('gone');
+  expect(asked[0]?.signal.aborted).toBe(true);
+  expect(await next).toEqual({ done: true, value: undefined });
+  await ended;
+});
+
+test('a signal closes the connection of a watch that nobody reads', async () => {
+  answerWith((call) => quietNode(call, [written(2, 'k', '"1"')]));
+  const abort = new AbortController();
+  await connect('a').watch('', abort).next();
+  abort.abort();
+  expect(asked[0]?.signal.aborted).toBe(true);
+});
+
+test('watch reports keys with unescaped Unicode line breaks, as earlier releases send them', async () => {
+  const key = 'a\u2028b\u2029data: c\x85';
+  answerWith((call) => quietNode(call, [written(2, key, '"1"')]));
+  const [seen, abort] = [[] as string[], new AbortController()];
+  const done = collect(connect('a').watch('', abort), seen);
+  await vi.advanceTimersByTimeAsync(100);
+  abort.abort();
+  await done;
+  expect(seen).toEqual([`written ${key}`]);
+});
+
+const busy = (status: number) => new Response('Slow down', { status, headers: { 'retry-after': '3' } });
+
+test.each([429, 503])('watch waits out a %i at its start, even if another node is down', async (status) => {
+  answerWith((call) => {
+    if (call.host === 'b:8080') return unreached();
+    return call.ms < 6000 ? busy(status) : quietNode(call, [written(2, 'k', '"1"')]);
+  });
+  const [seen, abort] = [[] as string[], new AbortController()];
+  const done = collect(connect(['a', 'b']).watch('', abort), seen);
+  await vi.advanceTimersByTimeAsync(6000);
+  abort.abort();
+  await done;
+  expect(seen).toEqual(['written k']);
+});
+
+test('watch throws Busy if the node stays busy for the whole timeout', async () => {
+  answerWith(() => busy(429));
+  const next = expect(connect('a', { timeout: 7 }).watch().next()).rejects.toThrow(/429.*within the 7 s timeout/);
+  await vi.advanceTimersByTimeAsync(6000);
+  await next;
+  expect(asked.map(({ ms }) => ms)).toEqual([0, 3000, 6000]);
 });
 
 test("calls reject with the signal's reason on abort", async () => {

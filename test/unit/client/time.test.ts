@@ -20,3 +20,10 @@ test('a finite timeout aborts slow work, and an infinite one never fires', async
   end.abort('enough');
   await unlimited;
 });
+
+test('an overdue timeout sets no negative delay, which Node.js 24 warns about', async () => {
+  const timers = vi.spyOn(globalThis, 'setTimeout');
+  onTestFinished(() => timers.mockRestore());
+  await within(0, undefined, async () => {}, performance.now() - 5);
+  expect(timers).toHaveBeenCalledWith(expect.any(Function), 0);
+});

@@ -1,0 +1,88 @@
+import { readFileSync } from 'node:fs';
+import { describe, expect, test, vi } from 'vitest';
+import { connect, OutcomeUnknown } from '../../../src/client/index.js';
+import { MajoritySearch } from '../../../src/client/majority.js';
+import type { Nodes } from '../../../src/client/nodes.js';
+import { Pulse } from '../../../src/client/pulse.js';
+import { Turns } from '../../../src/client/turns.js';
+import { answerWith, useScriptedFetch } from './scripted-fetch.js';
+
+useScriptedFetch();
+
+test('uses a fetch that was replaced after connect', async () => {
+  const repram = connect('a');
+  vi.stubGlobal('fetch', async () => new Response('mocked', { headers: { 'x-repram-node': '1.0.0' } }));
+  expect(await repram.get('k')).toBe('mocked');
+});
+
+test('the public types avoid the generic Uint8Array of TypeScript 5.7', () => {
+  const types = readFileSync(new URL('../../../src/client/types.ts', import.meta.url), 'utf8');
+  expect(types.replace(/\/\*.*?\*\//gs, '')).not.toContain('Uint8Array<');
+});
+
+describe('on Deno', () => {
+  const failing = (error: Error) =>
+    answerWith(({ host, method }) => {
+      if (method === 'GET') return new Response('healthy');
+      if (host === 'a:8080') throw error;
+      return new Response('OK', { status: 201, headers: { etag: '"1"', 'x-fencing-number': '7' } });
+    });
+  const refused = 'error sending request for url (http://a/): client error (Connect): tcp connect error';
+
+  test.each([new TypeError(refused), new TypeError('fetch failed', { cause: new Error(refused) })])(
+    'a conditional write fails over if the connection was refused (%#)',
+    async (error) => {
+      failing(error);
+      expect(await connect(['a', 'b']).create('k', 'v')).toMatchObject({ fence: 7 });
+    },
+  );
+
+  test('a conditional write is not repeated if the connection broke', async () => {
+    failing(new TypeError('error sending request for url (http://a/): client error (SendRequest): connection closed'));
+    await expect(connect(['a', 'b']).create('k', 'v')).rejects.toBeInstanceOf(OutcomeUnknown);
+  });
+});
+
+describe('on Cloudflare Workers, where the work of a finished request never completes', () => {
+  const useWorkers = () => vi.stubGlobal('WebSocketPair', class {});
+  const never = () => new Promise<never>(() => {});
+
+  test('a busy client opens no session', async () => {
+    useWorkers();
+    const Socket = vi.fn();
+    vi.stubGlobal('WebSocket', Socket);
+    answerWith(() => new Response('x'));
+    const repram = connect('a');
+    await Promise.all(Array.from({ length: 20 }, () => repram.get('k')));
+    expect(Socket).not.toHaveBeenCalled();
+  });
+
+  test('a call makes its own health check', async () => {
+    useWorkers();
+    const pulse = new Pulse(vi.fn().mockImplementationOnce(never).mockResolvedValue(undefined));
+    const onHung = vi.fn();
+    const endFirst = pulse.watch('a', 1000, onHung);
+    await vi.advanceTimersByTimeAsync(500);
+    endFirst();
+    pulse.watch('a', 1000, onHung);
+    await vi.advanceTimersByTimeAsync(1000);
+    expect(onHung).not.toHaveBeenCalled();
+  });
+
+  test('a call makes its own search for a majority', async () => {
+    useWorkers();
+    const search = new MajoritySearch(vi.fn().mockImplementationOnce(never).mockResolvedValue(true));
+    void search.find(['b'], undefined);
+    expect(await search.find(['b'], undefined)).toBe('b');
+  });
+
+  test("a claim doesn't queue behind another call", async () => {
+    useWorkers();
+    const turns = new Turns({ ask: async () => ({ status: 404 }) } as unknown as Nodes);
+    const patience = { endMs: performance.now() + 1000, signal: undefined };
+    void turns.take('k', never, patience);
+    const taking = turns.take('k', vi.fn().mockResolvedValueOnce({}).mockResolvedValue({ taken: 'mine' }), patience);
+    await vi.advanceTimersByTimeAsync(1000);
+    expect(await taking).toBe('mine');
+  });
+});
