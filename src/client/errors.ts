@@ -143,10 +143,13 @@ const UNCHANGED: readonly number[] = [501, 503, 507];
 /** Error codes that mean the request was never sent. */
 const UNSENT = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused)$/;
 
+/** Deno's errors have no code. This text means that it couldn't connect. */
+const UNSENT_IN_DENO = 'client error (Connect)';
+
 /** Whether the node may have applied the request despite this error. Accepts errors from a node or from `fetch`. */
 export function mayHaveHappened(error: unknown): boolean {
   if (error instanceof Refused) return error.status >= 500 && !(error.isFromNode && UNCHANGED.includes(error.status));
   if (error instanceof ClientError) return false;
   const { code, cause } = error as { code?: string; cause?: { code?: string } };
-  return !UNSENT.test(cause?.code ?? code ?? '');
+  return !UNSENT.test(cause?.code ?? code ?? '') && !reasonOf(error).includes(UNSENT_IN_DENO);
 }

@@ -120,7 +120,8 @@ const MAX_EVENT_CHARS = 16 * 1024 * 1024;
  * data.
  */
 export function dataIn(event: string): string | undefined {
-  return /^data: ?(.*)$/m.exec(event)?.[1];
+  // `.` and `$` would stop at U+2028 and U+2029, which earlier releases don't escape.
+  return /(?:^|\n)data: ?([^\r\n]*)/.exec(event)?.[1];
 }
 
 /** Splits a server-sent event stream into events. An incomplete event at the end is dropped. */

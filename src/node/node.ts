@@ -221,6 +221,7 @@ function assemble(
   let ownClient: Repram | undefined;
   const client = (): Repram => {
     ownClient ??= connect(ownUrl(config, port), {
+      onWarning: (message) => ports.log.warn(message),
       token: clientTokens.own,
       WebSocket: OwnSocket,
       // The built-in `fetch` would go through HTTP_PROXY if NODE_USE_ENV_PROXY is set. With TLS, skip verification: we

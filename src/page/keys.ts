@@ -1,4 +1,5 @@
-import { parseDuration } from '../client/http-api.js';
+import { isFromNode } from '../client/errors.js';
+import { originalTag, parseDuration } from '../client/http-api.js';
 import { callNode } from './call.js';
 import { byId, html, set, setText } from './dom.js';
 import { bytes, count, duration } from './format.js';
@@ -129,20 +130,19 @@ export class KeyForm {
   }
 
   async #run(action: () => Promise<unknown>): Promise<void> {
-    // Browsers treat `.` and `..` as relative paths, even if percent-encoded.
-    if (/^\.\.?$/.test(this.#key.value)) return this.#say('Browsers cannot request this key.');
     await action().catch(() => this.#say('The node is not responding.'));
   }
 
+  /** The key goes in the query, because a proxy may rewrite it in the path. */
   get #path(): string {
-    return `v1/data/${encodeURIComponent(this.#key.value)}`;
+    return `v1/data/?key=${encodeURIComponent(this.#key.value)}`;
   }
 
   async #write(): Promise<void> {
     const body = new TextEncoder().encode(this.#value.value);
-    const path = `${this.#path}?ttl=${encodeURIComponent(this.#ttl.value)}`;
+    const path = `${this.#path}&ttl=${encodeURIComponent(this.#ttl.value)}`;
     const response = await callNode(path, { method: 'PUT', body, redirect: 'manual' });
-    if (!response.ok) return this.#refused(response);
+    if (!isFromNode(response) || !response.ok) return this.#refused(response);
     this.#show(body, response);
     const where = response.status === 201 ? 'stored on a quorum (201)' : 'no quorum yet (202)';
     this.#say(`Written: ${where}.${changedLifetime(this.#ttl.value, Number(response.headers.get('X-Original-TTL')))}`);
@@ -167,7 +167,7 @@ export class KeyForm {
   async #read(wait = '', headers: HeadersInit = {}, signal: AbortSignal | null = null): Promise<string | undefined> {
     const response = await callNode(this.#path + wait, { redirect: 'manual', headers, signal });
     if (response.status === 304) return response.headers.get('ETag') ?? undefined;
-    if (response.status !== 404 && !response.ok) {
+    if (!isFromNode(response) || (response.status !== 404 && !response.ok)) {
       await this.#refused(response);
       throw new Error('refused');
     }
@@ -206,9 +206,9 @@ export class KeyForm {
   async #follow(signal: AbortSignal): Promise<void> {
     let tag = await this.#read('', {}, signal).catch(() => undefined);
     while (!signal.aborted) {
-      const known: HeadersInit = tag === undefined ? {} : { 'If-None-Match': tag };
+      const known: HeadersInit = tag === undefined ? {} : { 'If-None-Match': originalTag(tag) };
       try {
-        tag = await this.#read(`?wait=${WAIT_S}`, known, signal);
+        tag = await this.#read(`&wait=${WAIT_S}`, known, signal);
       } catch {
         await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
       }

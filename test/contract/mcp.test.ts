@@ -60,6 +60,16 @@ test('the tools bypass the built-in fetch, which may be set up to use a proxy', 
   expect(builtIn.mock.calls.map(([url]) => url)).toEqual([`${node.url}/mcp`]);
 });
 
+test('a trailing slash leads to the same server, with the same guards', async () => {
+  const { port } = await nodes.start({});
+  const body = '{"jsonrpc":"2.0","id":1,"method":"ping"}';
+  const page = 'Origin: https://page.example';
+  expect(await ask(port, 'POST', '/mcp/', { headers: HEADERS, body })).toMatchObject({ status: 200 });
+  expect(await ask(port, 'POST', '/mcp/', { headers: [...HEADERS, page], body })).toMatchObject({ status: 403 });
+  const { headers } = await ask(port, 'OPTIONS', '/mcp/', { headers: [page, 'Access-Control-Request-Method: POST'] });
+  expect(headers).not.toHaveProperty('access-control-allow-origin');
+});
+
 test('a client only has to accept event streams', async () => {
   const { port } = await nodes.start({});
   const body = '{"jsonrpc":"2.0","id":1,"method":"ping"}';

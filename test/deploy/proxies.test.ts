@@ -173,8 +173,10 @@ for (const proxy of PROXIES) {
 
     it('serves agents, browsers and the status page', async () => {
       const json = { 'content-type': 'application/json', accept: 'application/json, text/event-stream' };
-      const tools = await ask(port, '/mcp', 'POST', json, '{"jsonrpc":"2.0","id":1,"method":"tools/list"}');
-      expect(tools.text).toContain('repram_store');
+      for (const path of ['/mcp', '/mcp/']) {
+        const tools = await ask(port, path, 'POST', json, '{"jsonrpc":"2.0","id":1,"method":"tools/list"}');
+        expect(tools.text).toContain('repram_store');
+      }
       const origin = 'https://app.example';
       const preflight = await ask(port, '/v1/data/k', 'OPTIONS', { origin, 'access-control-request-method': 'PUT' });
       expect(preflight).toMatchObject({ status: 200, headers: { 'access-control-allow-origin': origin } });

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { retryAfterMs } from '../../client/http-api.js';
+import { DATA_PREFIX, NODE_HEADER, retryAfterMs } from '../../client/http-api.js';
 import { normaliseHost } from '../../gossip/address.js';
-import { authorization, dataPath, headerText } from '../client/exchange.js';
+import { authorization, headerText } from '../client/exchange.js';
 import type { HttpAnswer, HttpCall } from '../client/http.js';
 import { isLoopback } from '../config/checks.js';
 import {
@@ -68,7 +68,7 @@ async function load(
         .request(call)
         .catch(() => ({ status: 0, headers: {} }));
       answers[answer.status] = (answers[answer.status] ?? 0) + 1;
-      if (answer.status >= 200 && answer.status < 300) {
+      if (answer.status >= 200 && answer.status < 300 && headerText(answer, NODE_HEADER) !== undefined) {
         timesMs.push(performance.now() - beganMs);
         done.push(key);
       }
@@ -134,7 +134,7 @@ export async function runBench(io: CliIo, flags: BenchFlags): Promise<number> {
   const headers = authorization(clientTokenOf(io));
   const requestOf = (key: string, index: number, query = ''): Omit<HttpCall, 'method'> => {
     const node = nodes[index % nodes.length] ?? nodes[0];
-    const path = `${node.prefix}${dataPath(key)}${query}`;
+    const path = `${node.prefix}${DATA_PREFIX}${key}${query}`;
     return { origin: node.origin, path, headers, timeoutMs: flags.timeout, maxBytes: flags.size + 1024 };
   };
   const keys = Array.from({ length: flags.count }, (_, index) => prefix + index);

@@ -8,6 +8,7 @@ import { platformCode } from '../platform-code.js';
 import { guardTree, HAS_SIGNALS, isTreeLeft, signalTree } from '../process-tree.js';
 import { printable, quoted, reasonOf } from '../text.js';
 import { type ClientFlags, clusterClient } from './client-options.js';
+import { sayLifetime } from './data-commands.js';
 import { EXIT } from './errors.js';
 import { type CliIo, onEachSignal, SIGNAL_EXIT, type StopSignal, say } from './io.js';
 
@@ -73,6 +74,7 @@ export async function runClaim(
       `${quoted(name)} is still claimed by another client${after}; the command was not run`,
     );
   }
+  void sayLifetime(io, ttl, claim.ttl);
   const code = await run(io, claim, command, (running) => {
     // On Windows the command gets the terminal's signals directly, so there is nothing to forward.
     if (HAS_SIGNALS) pass = (signal) => pressOn(io, running, signal);

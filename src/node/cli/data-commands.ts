@@ -166,7 +166,7 @@ export async function runPut(io: CliIo, key: string, value: string | undefined, 
 }
 
 /** Warns if the node applied a different TTL than requested. */
-async function sayLifetime(io: CliIo, asked: number | undefined, given: number | undefined): Promise<void> {
+export async function sayLifetime(io: CliIo, asked: number | undefined, given: number | undefined): Promise<void> {
   if (asked === undefined || given === undefined || given === asked) return;
   await say(io, `the node ${given > asked ? 'raised' : 'lowered'} the TTL from ${asked} s to ${given} s`);
 }

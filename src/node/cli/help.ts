@@ -68,10 +68,9 @@ Exits with 0 if the key exists, and with 1 if it doesn't.`,
   bench: `
 Examples:
   repram-node bench
-  repram-node bench --count 10000 --size 1024 --url localhost:8080,localhost:8081,localhost:8082
+  repram-node bench --count 50000 --size 1024 --url localhost:8080,localhost:8081,localhost:8082
 
-The test values are left to expire. By default a node accepts 100 requests per second from each address.
-Raise --rate-limit on the nodes first, or you will only measure that limit.`,
+The test values are left to expire. Each node's rate limit for this client is printed first.`,
   put: `
 Examples:
   repram-node put greeting hello --ttl 10m

@@ -49,7 +49,7 @@ export async function runNext(io: CliIo, flags: NextFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   const isOver = AbortSignal.timeout(flags.wait ?? 0);
   let verdict = await ask(clients);
-  while (!verdict.ok && flags.wait !== undefined && !isOver.aborted) {
+  while (!verdict.ok && flags.wait && !isOver.aborted) {
     await io.pause(AGAIN_MS, isOver);
     verdict = await ask(clients);
   }

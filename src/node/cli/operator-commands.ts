@@ -1,5 +1,6 @@
-import { type Command, Option } from 'commander';
-import { type ClientFlags, timeoutMs } from './client-options.js';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { parseDuration } from '../../client/http-api.js';
+import { type ClientFlags, MAX_TIMEOUT_MS } from './client-options.js';
 import type { ChangeFlags } from './following.js';
 import type { CliIo } from './io.js';
 import type { NextFlags, TokenFlags } from './joining.js';
@@ -9,6 +10,12 @@ import type { MoveFlags } from './tasks.js';
 
 /** Runs a lazily loaded command. `ifConflict` is a hint appended to the error if the node responds with 409. */
 type Run = (command: () => Promise<number>, ifConflict?: string) => Promise<void>;
+
+function waitMs(text: string): number {
+  const ms = parseDuration(text);
+  if (ms !== undefined && ms <= MAX_TIMEOUT_MS) return ms;
+  throw new InvalidArgumentError('Expected 0 or a duration up to 1h, such as 500ms, 2s or 10m.');
+}
 
 function addChangeOptions(command: Command): Command {
   command.option('-y, --yes', 'Skip the confirmation prompt');
@@ -118,7 +125,7 @@ function addJoining(program: Command, io: CliIo, run: Run): void {
   );
 
   const next = program.command('next').description('Check whether it is safe to stop the next node');
-  next.addOption(new Option('-w, --wait <duration>', 'How long to wait until it is safe').argParser(timeoutMs));
+  next.addOption(new Option('-w, --wait <duration>', 'How long to wait until it is safe').argParser(waitMs));
   addOperatorOptions(next, 'Comma-separated node URLs; all nodes must agree');
   next.action((flags: NextFlags) => run(async () => (await load()).runNext(io, flags)));
 

@@ -122,7 +122,9 @@ export function processIo(): CliIo {
     env: process.env,
     request: createHttpRequest(),
     openStream: createHttpStreams(),
-    connect: async (nodes, options) => (await import('../../client/index.js')).connect(nodes, options),
+    // Commands and MCP tools report a changed TTL themselves, so the client's warning would only repeat it.
+    connect: async (nodes, options) =>
+      (await import('../../client/index.js')).connect(nodes, { onWarning: () => undefined, ...options }),
     startNode: async (config) => (await import('../node.js')).startNode(config),
     checkStart: async (config) => (await import('../inputs.js')).checkStart(config),
     onSignal: (signal, handler) => {

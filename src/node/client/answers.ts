@@ -105,6 +105,8 @@ export interface NodeStatus {
   readonly waiting?: string | undefined;
   /** Present while transfers to or from a peer keep timing out. Human-readable. */
   readonly stalled?: string | undefined;
+  /** Requests per second that the asking client may send, or `null` for no limit. Earlier releases omit this field. */
+  readonly rate_limit?: number | null | undefined;
   /** The state of the signed root list. Omitted if no list is configured. Older nodes never send this field. */
   readonly omega?: RootListStatus | undefined;
   /** `substrate` or `transient`. Each field below is sent for only one of these roles. */
@@ -345,6 +347,10 @@ export const nodeStatus: z.ZodType<NodeStatus> = z.looseObject({
   belonging: z.string().optional().describe('Whether the node has found its cluster and can reach a majority of it.'),
   waiting: z.string().optional().describe('Why the node is not ready.'),
   stalled: z.string().optional().describe('Present while transfers to or from a peer keep timing out.'),
+  rate_limit: z
+    .number()
+    .nullish()
+    .describe('Requests per second that the asking client may send. Null means no limit.'),
   omega: rootListStatus.optional().describe('The signed root list that the node uses.'),
   role: z.string().optional().describe('`substrate` or `transient`.'),
   children: whole.optional().describe('Number of nodes attached to this node.'),

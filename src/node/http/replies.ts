@@ -2,6 +2,7 @@ import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:ht
 import { formatHostPort, type HostPort } from '../../gossip/address.js';
 import { faultOf } from '../../gossip/error.js';
 import type { Log } from '../../gossip/ports/ports.js';
+import { jsonLine } from '../text.js';
 import { VERSION } from '../version.js';
 import { schemeOf, type Target } from './request-target.js';
 
@@ -141,7 +142,7 @@ export const HEARTBEAT: Buffer = Buffer.from(': heartbeat\n\n');
 
 /** Serializes a server-sent event. The JSON contains no line breaks, so it fits on one `data` line. */
 export function formatEvent(event: { readonly id: number; readonly kind: string }): Buffer {
-  return Buffer.from(`id: ${event.id}\nevent: ${event.kind}\ndata: ${JSON.stringify(event)}\n\n`);
+  return Buffer.from(`id: ${event.id}\nevent: ${event.kind}\ndata: ${jsonLine(event)}\n\n`);
 }
 
 /** Tells the client how many milliseconds to wait before reconnecting. */

@@ -66,12 +66,13 @@ function allowanceOf(path: string): Allowance {
 }
 
 /**
- * Aliases for the paths that load balancers and Prometheus request by default. Each alias has the same access rules as
- * the path it maps to.
+ * Aliases for the paths that load balancers, Prometheus and some MCP clients request by default. Each alias has the
+ * same access rules as the path it maps to.
  */
 export const MEANT: ReadonlyMap<string, string> = new Map([
   ['/metrics', METRICS_PATH],
   [PAGE_PATH, READY_PATH],
+  [`${MCP_PATH}/`, MCP_PATH],
 ]);
 
 /** Resolves an alias. Browsers that request `/` get the status page instead. */
@@ -230,6 +231,7 @@ export class Router {
       // The operator has to be able to follow a drain.
       if (!this.admission.admitEvenIfDraining(req, res, 'operators')) return;
       await this.#cluster.handle(req, res, target);
+      this.admission.countGuess(req, res, 'operators');
       return this.#unread.count(res, 'clients');
     }
     markCutOff(res, this.#tree.isCutOff);
@@ -244,7 +246,7 @@ export class Router {
       ? this.admission.admitEvenIfDraining(req, res, 'clients')
       : this.admission.admitClient(req, res, allowanceOf(path));
     if (!isAdmitted) return;
-    if (!this.#access.admit(req, res, path)) return;
+    if (!this.#access.admit(req, res, path)) return this.admission.countGuess(req, res, allowanceOf(path));
     if (successor !== undefined) return redirect(req, res, successor, target);
     if (this.#serving.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH)
       return replyRemoved(req, res);
@@ -284,7 +286,7 @@ export class Router {
   /** Allows any origin to call the client routes, and none to call the admin routes or the MCP server. */
   #replyOptions(req: IncomingMessage, res: ServerResponse, status: number, target: Target | undefined): void {
     const { origin, 'access-control-request-headers': asked } = req.headers;
-    const isClosed = target?.path.startsWith(CLUSTER_PREFIX) || target?.path === MCP_PATH;
+    const isClosed = target?.path.startsWith(CLUSTER_PREFIX) || (target && meantBy(req, target).path) === MCP_PATH;
     const headers = isClosed ? [] : preflightHeaders(origin, asked);
     res.writeHead(status, [...BASE_HEADERS, ...headers, 'Content-Length', '0']);
     res.end();

@@ -27,7 +27,7 @@ const WATCH_QUERY = /^(\d{0,15})\n(.*)$/s;
 
 export interface CallParts {
   readonly core: Pick<Core, 'store' | 'gossip' | 'serving' | 'tree'>;
-  readonly admission: Pick<RequestAdmission, 'admitCall' | 'retryAfterSeconds'>;
+  readonly admission: Pick<RequestAdmission, 'admitCall' | 'countGuessOf' | 'retryAfterSeconds'>;
   readonly access: Pick<ClientAccess, 'refusalOf' | 'revision'>;
   /** Client writes in progress, over both HTTP and sessions. */
   readonly writes: Pick<InFlight, 'begin' | 'end'>;
@@ -88,6 +88,7 @@ export class SessionCalls {
     if (!admission.admitCall(session.address))
       return refuse(call, 429, 'Rate limit exceeded', admission.retryAfterSeconds);
     const refusal = this.#rightsOf(session)[WRITES.has(call.operation) ? 'write' : 'read'];
+    if (refusal?.status === 403) admission.countGuessOf(session.address);
     if (refusal !== undefined) return refuse(call, refusal.status, refusal.text);
     if (departure !== undefined) return departure;
     if (call.body.length > MAX_BODY_BYTES) return { id: call.id, status: BY_HTTP };

@@ -135,7 +135,7 @@ test('put reports the TTL, quorum and version of the write', async () => {
   expect(await repram.put(written.key, 'v', { ttl: 60 })).toEqual({ ...written, adjusted: 'raised' });
   expect(await repram.put(written.key, 'v', { ttl: '2h' })).toEqual({ ...written, adjusted: 'cut' });
   expect(await repram.put(written.key, 'v', { ttl: '5m' })).toEqual(written);
-  expect(asked[0]?.path).toBe('/v1/data/a%20b%2F..%2F%C3%BC%25%23%3F?ttl=60');
+  expect(asked[0]?.path).toBe('/v1/data/?key=a%20b%2F..%2F%C3%BC%25%23%3F&ttl=60');
 });
 
 test('reads a value as text, JSON or bytes, and returns undefined for a missing key', async () => {

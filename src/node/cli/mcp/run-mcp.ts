@@ -29,8 +29,6 @@ const DEFAULTS: Partial<Settings> = {
   maxStorageBytes: 50 * 1024 * 1024,
   logLevel: 'warn',
   drainTimeoutMs: 3000,
-  // The limit is high because almost all requests come from this process itself.
-  rateLimit: 10_000,
 };
 
 /**

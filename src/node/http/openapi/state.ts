@@ -132,6 +132,7 @@ export const STATE_PATHS: Paths = {
     summary: 'Tools for agents',
     description: 'A Model Context Protocol (MCP) server. Connect to it with an MCP client.',
   },
+  [`${MCP_PATH}/`]: { summary: 'Tools for agents', description: `The same as \`${MCP_PATH}\`.` },
   [OPENAPI_PATH]: {
     get: {
       operationId: 'getDescription',

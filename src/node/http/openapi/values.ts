@@ -137,6 +137,7 @@ export const POSITION: readonly Json[] = [
     'Last-Event-ID',
     'The header that browsers send to resume a stream. Takes precedence over `since`.',
   ),
+  optional('query', 'lastEventId', 'The same as `Last-Event-ID`, for `EventSource` polyfills.'),
 ];
 
 const WATCHED = `id: 7

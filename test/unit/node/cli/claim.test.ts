@@ -21,7 +21,7 @@ function giving() {
   const asked: [string, ClaimOptions | undefined][] = [];
   const claim = async (key: string, options?: ClaimOptions): Promise<Claim> => {
     asked.push([key, options]);
-    return { key, fence: 17, signal: lost.signal, release: released, [Symbol.asyncDispose]: released };
+    return { key, ttl: 10, fence: 17, signal: lost.signal, release: released, [Symbol.asyncDispose]: released };
   };
   return { client: { claim } as Partial<Repram>, lost, released, asked };
 }
@@ -39,6 +39,11 @@ describe('claim', () => {
     expect(JSON.parse(await readFile(file, 'utf8'))).toEqual(['17', ...words]);
     expect(asked).toEqual([['my name', expect.objectContaining({ ttl: 10, wait: 0 })]]);
     expect(released).toHaveBeenCalledOnce();
+  });
+
+  test('warns if the node changed the TTL', async () => {
+    const ran = await run({ client: giving().client }, 'claim', 'k', '--ttl', '1m', ...node(''));
+    expect(ran).toMatchObject({ code: 0, stderr: 'repram-node: the node lowered the TTL from 60 s to 10 s\n' });
   });
 
   test('does not run the command if another client holds the claim', async () => {

@@ -31,12 +31,12 @@ describe('get', () => {
   });
 
   test.each([
-    ['a/b c', '/v1/data/a%2Fb%20c'],
-    ['..', '/v1/data/%2E%2E'],
-    ['a/../b', '/v1/data/a%2F..%2Fb'],
-    ['?x#y%', '/v1/data/%3Fx%23y%25'],
-    ['ü\n', '/v1/data/%C3%BC%0A'],
-  ])('encodes %j as one path segment', async (key, path) => {
+    ['a/b c', '/v1/data/a/b%20c'],
+    ['..', '/v1/data/?key=%2E%2E'],
+    ['a/../b', '/v1/data/?key=a%2F..%2Fb'],
+    ['?x#y%', '/v1/data/?key=%3Fx%23y%25'],
+    ['ü\n', '/v1/data/?key=%C3%BC%0A'],
+  ])('sends %j in a form that proxies leave alone', async (key, path) => {
     expect((await run(world, 'get', key)).calls[0]?.path).toBe(path);
   });
 
@@ -303,7 +303,7 @@ describe('bench', () => {
     expect(JSON.parse(ran.stdout)).toMatchObject({ writes: { answers: { 202: 3 } }, reads: { answers: { 200: 3 } } });
     const puts = ran.calls.filter(({ method }) => method === 'PUT').map(({ path }) => path);
     expect(puts).toHaveLength(3);
-    for (const path of puts) expect(path).toMatch(/^\/v1\/data\/bench%2F\w{8}%2F\d\?ttl=1$/);
+    for (const path of puts) expect(path).toMatch(/^\/v1\/data\/bench\/\w{8}\/\d\?ttl=1$/);
   });
 
   test.each([

@@ -356,6 +356,11 @@ describe('next', () => {
     expect([said.code, said.stdout]).toEqual([code, line]);
   });
 
+  test('--wait 0 asks once', async () => {
+    const said = await run({ answer: script({ [PATH]: [no, yes] }) }, 'next', '--wait', '0');
+    expect([said.code, said.pauses.length]).toEqual([1, 0]);
+  });
+
   test('--wait polls until the answer is yes', async () => {
     const said = await run({ answer: script({ [PATH]: [no, no, yes] }) }, 'next', '--wait', '1m');
     expect([said.code, said.pauses.length]).toEqual([0, 2]);
