@@ -2,7 +2,7 @@ import type { Command, Option } from 'commander';
 import { printable } from '../text.js';
 import { askAny, clientsOf } from './client-options.js';
 import { EXIT } from './errors.js';
-import { CliOption } from './help.js';
+import { CliOption, nodeOptionsOf } from './help.js';
 import type { CliIo } from './io.js';
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
@@ -103,7 +103,10 @@ async function candidatesFor(
   if (words.includes('--')) return 'file';
   const chosen = program.commands.find((command) => command.name() === words[0]);
   const command = chosen?.commands.find((part) => part.name() === words[1]) ?? chosen ?? program;
-  const options = command.createHelp().visibleOptions(command);
+  const options = [
+    ...command.createHelp().visibleOptions(command),
+    ...(command === program ? nodeOptionsOf(program) : []),
+  ];
   const [flag = '', value] = typed.startsWith('--') ? typed.split('=', 2) : [];
   const given = value === undefined ? (words.at(-1) ?? '') : flag;
   const option = options.find(({ long, short }) => long === given || short === given);

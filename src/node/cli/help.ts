@@ -1,6 +1,5 @@
-import { Option } from 'commander';
+import { type Command, Option } from 'commander';
 import type { Completion } from '../config/value-types.js';
-import { EXIT_MEANINGS } from './errors.js';
 
 /** An option whose value supports shell completion. */
 export class CliOption extends Option {
@@ -12,25 +11,35 @@ export class CliOption extends Option {
   }
 }
 
-/** Examples and notes, printed after each command's help. */
+/** Returns the documented options of `start`. They also work without a command, because `start` is the default. */
+export function nodeOptionsOf(program: Command): readonly Option[] {
+  const start = program.commands.find((command) => command.name() === 'start');
+  return start?.options.filter(({ hidden }) => !hidden) ?? [];
+}
+
+/**
+ * Examples and notes, printed after each command's help. The first paragraph has one command per line, with an optional
+ * `# comment`. The other paragraphs are prose, which is wrapped to the terminal.
+ */
 export const EXAMPLES: Readonly<Record<string, string>> = {
   'repram-node': `
 Examples:
-  repram-node                                           Start a standalone node on port 8080
-  repram-node --peers 10.0.0.1:8080,[2001:db8::1]:8080  Start a node and join two others
-  repram-node --config repram.toml --print-config       Show the effective configuration
-  echo hello | repram-node put greeting -               Write a value
-  repram-node get greeting                              Read it back
+  repram-node                        # Start a node on port 8080
+  repram-node --peers 10.0.0.1:8080  # Start a node and join a cluster
+  repram-node put greeting hello     # Write a value
+  repram-node get greeting           # Read it back
 
-Precedence, highest first: flags, REPRAM_* variables, the --config file, defaults.
-Exit codes: ${Object.entries(EXIT_MEANINGS)
-    .map((entry) => entry.join(' '))
-    .join(', ')}.`,
+Run "repram-node start --help" for the node's options.
+
+Run "repram-node help COMMAND" for a command's arguments and examples.`,
   start: `
 Examples:
   repram-node start --http-port 8081 --peers localhost:8080
+  repram-node --peers 10.0.0.1:8080,[2001:db8::1]:8080
   REPRAM_CLUSTER_SECRET_FILE=/run/secrets/repram repram-node start --network private
-  repram-node start --print-config --json`,
+  repram-node start --config repram.toml --print-config
+
+You can leave out "start". Precedence, highest first: flags, REPRAM_* variables, the --config file, defaults.`,
   status: `
 Examples:
   repram-node status
@@ -99,11 +108,12 @@ command can't be run. If the claim is lost, the command gets SIGTERM, then SIGKI
 the exit code is non-zero.`,
   mcp: `
 Examples:
-  repram-node mcp                                       Use an embedded node
-  REPRAM_URL=http://10.0.0.1:8080 repram-node mcp       Use an existing node
-  REPRAM_PEERS=10.0.0.1:8080 repram-node mcp            Use an embedded node that joins a cluster
+  repram-node mcp                                  # Use an embedded node
+  REPRAM_URL=http://10.0.0.1:8080 repram-node mcp  # Use an existing node
+  REPRAM_PEERS=10.0.0.1:8080 repram-node mcp       # Embed a node that joins a cluster
 
 Configure your agent with: {"command": "repram-node", "args": ["mcp"]}
+
 The server exits when stdin is closed. The embedded node accepts the same options as "start".`,
   ls: `
 Examples:
@@ -213,5 +223,7 @@ Keys are completed too, using the node in --url or REPRAM_URL.`,
   man: `
 Examples:
   repram-node man | man -l -
-  repram-node man > ~/.local/share/man/man1/repram-node.1`,
+  repram-node man > ~/.local/share/man/man1/repram-node.1
+
+The manual covers every command and option, and the exit codes.`,
 };

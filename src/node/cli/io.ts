@@ -3,6 +3,7 @@ import { RepramError } from '../../gossip/error.js';
 import { BodyTooLong, type HttpRequest, type OpenHttpStream, readBody } from '../client/http.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { printable } from '../text.js';
+import { colored, columnsOf, widthOf, wrapped } from './terminal.js';
 
 /**
  * Exit codes for signals: by convention, 128 plus the signal number. SIGBREAK is Ctrl-Break on Windows, and other
@@ -17,6 +18,8 @@ export interface Output {
   readonly isTty: boolean;
   /** Terminal width, or `undefined` if this is not a terminal. */
   readonly columns: number | undefined;
+  /** True on a terminal that shows colours, unless `NO_COLOR` is set. */
+  readonly hasColors?: boolean;
   /** True once the reader has closed the pipe (EPIPE) or a write has failed. */
   readonly isClosed: boolean;
   /** The error from a failed write, such as a full disk. A closed pipe doesn't count as a failure. */
@@ -129,35 +132,49 @@ export function endSoon(io: CliIo, code: number): number {
 
 const GAP = '  ';
 
-function width(text: string): number {
-  return [...text].length;
-}
+type Rows = readonly (readonly string[])[];
 
-function aligned(rows: readonly (readonly string[])[]): string[] {
+/** Pads each column to its widest cell. `paint` adds colours, which take no space. */
+function aligned(rows: Rows, paint: (cell: string, row: readonly string[], column: number) => string): string[] {
   const columns = rows.reduce((most, row) => Math.max(most, row.length), 0);
   const widths = Array.from({ length: columns }, (_, column) =>
-    rows.reduce((widest, row) => Math.max(widest, width(row[column] ?? '')), 0),
+    rows.reduce((widest, row) => Math.max(widest, widthOf(row[column] ?? '')), 0),
   );
   return rows.map((row) =>
     row
-      .map((cell, column) => cell + ' '.repeat((widths[column] ?? 0) - width(cell)))
+      .map((cell, column) => paint(cell, row, column) + ' '.repeat((widths[column] ?? 0) - widthOf(cell)))
       .join(GAP)
       .trimEnd(),
   );
 }
 
+/** The fields whose value is a state, or a state followed by a colon and the details. */
+const STATE_FIELDS: readonly string[] = ['state', 'status', 'quorum'];
+
+/** Formats rows of names and values. A long value continues on the next line, in its own column. */
+function fieldLines(output: Output, rows: Rows): string[] {
+  const room = columnsOf(output) - GAP.length - rows.reduce((most, [name = '']) => Math.max(most, widthOf(name)), 0);
+  const lines = rows.flatMap((row) => {
+    const [name = '', value = ''] = row;
+    if (row.length !== 2 || widthOf(value) <= room) return [row];
+    return wrapped(value, room).map((line, at) => [at === 0 ? name : '', line]);
+  });
+  return aligned(lines, (cell, [name = ''], column) =>
+    column === 1 && STATE_FIELDS.includes(name) ? cell.replace(/^[^:]+/, (state) => colored(output, state)) : cell,
+  );
+}
+
+function terminalLines(output: Output, header: readonly string[] | undefined, rows: Rows): string[] {
+  if (header === undefined) return fieldLines(output, rows);
+  return aligned([header, ...rows], (cell, _, column) => (header[column] === 'STATE' ? colored(output, cell) : cell));
+}
+
 /**
- * Renders a table: aligned with a header on a terminal, otherwise tab-separated without a header. Control characters
- * and line breaks are escaped, because cells may contain text from the network.
+ * Renders a table: aligned, with a header and coloured states on a terminal, otherwise tab-separated without a header.
+ * Control characters and line breaks are escaped, because cells may contain text from the network.
  */
-export function renderTable(
-  output: Pick<Output, 'isTty'>,
-  header: readonly string[] | undefined,
-  rows: readonly (readonly string[])[],
-): string {
+export function renderTable(output: Output, header: readonly string[] | undefined, rows: Rows): string {
   const cells = rows.map((row) => row.map(printable));
-  const lines = output.isTty
-    ? aligned(header === undefined ? cells : [header, ...cells])
-    : cells.map((row) => row.join('\t'));
+  const lines = output.isTty ? terminalLines(output, header, cells) : cells.map((row) => row.join('\t'));
   return lines.map((line) => `${line}\n`).join('');
 }

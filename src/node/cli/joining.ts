@@ -7,6 +7,7 @@ import { EXIT, isTransient, messageOf } from './errors.js';
 import type { ChangeFlags } from './following.js';
 import { type CliIo, readInput } from './io.js';
 import { isConfirmed, operatorClients, tell } from './operator-options.js';
+import { colored } from './terminal.js';
 
 export interface TokenFlags extends ClientFlags {
   readonly ttl?: string;
@@ -53,7 +54,7 @@ export async function runNext(io: CliIo, flags: NextFlags): Promise<number> {
     await io.pause(AGAIN_MS, isOver);
     verdict = await ask(clients);
   }
-  const line = `${verdict.ok ? 'yes' : 'no'}: ${printable(verdict.detail)}`;
+  const line = `${colored(io.stdout, verdict.ok ? 'yes' : 'no')}: ${printable(verdict.detail)}`;
   await io.stdout.write(`${flags.json ? JSON.stringify(verdict) : line}\n`);
   return verdict.ok ? EXIT.ok : EXIT.failure;
 }

@@ -1,7 +1,7 @@
-import type { Command, Help, Option } from 'commander';
+import { type Command, Help, type Option } from 'commander';
 import { VERSION } from '../version.js';
 import { EXIT, EXIT_MEANINGS } from './errors.js';
-import { EXAMPLES } from './help.js';
+import { EXAMPLES, nodeOptionsOf } from './help.js';
 import type { CliIo } from './io.js';
 
 /**
@@ -40,8 +40,7 @@ function optionSections(help: Help, options: readonly Option[]): string[] {
   ]);
 }
 
-function commandSection(program: Command, command: Command): string[] {
-  const help = program.createHelp();
+function commandSection(help: Help, command: Command): string[] {
   const parts = command.commands.length > 0 ? command.commands : [command];
   return [
     `.SS ${roff(command.name())}`,
@@ -66,7 +65,7 @@ const isOwn = ({ long }: Option): boolean => long !== '--help';
 
 /** Generates the manual page from the same definitions as `--help`. */
 function manPage(program: Command): string {
-  const help = program.createHelp();
+  const help = new Help();
   // Skip `start`, because its options have their own section.
   const commands = program.commands.filter((command) => command.name() !== 'start');
   return [
@@ -80,16 +79,17 @@ function manPage(program: Command): string {
     `.B ${roff(program.name())}`,
     'command [options]',
     '.SH DESCRIPTION',
-    roff(program.description()),
+    roff(`${program.description()} Run it without a command to start a node.`),
     '.SH NODE OPTIONS',
-    ...optionSections(help, help.visibleOptions(program)),
+    ...optionSections(help, [...help.visibleOptions(program), ...nodeOptionsOf(program)]),
+    '.PP',
+    ...verbatim(EXAMPLES['start'] ?? ''),
     '.SH COMMANDS',
-    ...commands.flatMap((command) => commandSection(program, command)),
+    ...commands.flatMap((command) => commandSection(help, command)),
     '.SH EXIT STATUS',
     ...Object.entries(EXIT_MEANINGS).flatMap(([code, meaning]) => item(code, meaning)),
     '.SH EXAMPLES',
-    // The exit codes are already listed under EXIT STATUS.
-    ...verbatim((EXAMPLES[program.name()] ?? '').replace(/^(Examples|Exit codes):.*$/gm, '')),
+    ...verbatim((EXAMPLES[program.name()] ?? '').replace('Examples:', '')),
     '',
   ].join('\n');
 }

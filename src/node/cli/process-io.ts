@@ -57,7 +57,12 @@ function parentOfShell(pid: number): number | undefined {
   }
 }
 
-type OutputStream = Writable & Partial<Pick<NodeJS.WriteStream, 'isTTY' | 'columns'>>;
+type OutputStream = Writable & Partial<Pick<NodeJS.WriteStream, 'isTTY' | 'columns' | 'hasColors'>>;
+
+/** Only terminals have `hasColors`. It checks `NO_COLOR` and `TERM`. */
+function hasColors(stream: OutputStream): boolean {
+  return stream.hasColors?.() === true;
+}
 
 /** Wraps a process stream as an `Output` that tolerates the reader closing it at any time. */
 export function outputOf(stream: OutputStream): Output {
@@ -72,6 +77,7 @@ export function outputOf(stream: OutputStream): Output {
   return {
     write: (chunk) => (isClosed ? Promise.resolve() : new Promise((resolve) => stream.write(chunk, () => resolve()))),
     isTty: stream.isTTY === true,
+    hasColors: hasColors(stream),
     get columns() {
       return stream.columns;
     },
@@ -91,6 +97,7 @@ export function outputOf(stream: OutputStream): Output {
 const messages: Output = {
   write: (chunk) => standardError.write(typeof chunk === 'string' ? chunk : Buffer.from(chunk).toString()),
   isTty: process.stderr.isTTY === true,
+  hasColors: hasColors(process.stderr),
   get columns() {
     return process.stderr.columns;
   },

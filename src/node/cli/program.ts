@@ -1,4 +1,4 @@
-import { Argument, Command, CommanderError, Help, InvalidArgumentError, Option } from 'commander';
+import { Argument, Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import { RepramError } from '../../gossip/error.js';
 import { didYouMean } from '../config/sources.js';
 import { isNodeEventKind, NODE_EVENT_KINDS, type NodeEventKind } from '../events/node-event.js';
@@ -8,11 +8,13 @@ import { addClientOptions, type ClientFlags, joined, timeoutOption, upTo } from 
 import { SHELLS, type Shell } from './completion.js';
 import { EXIT, reportError } from './errors.js';
 import type { HealthyFlags } from './healthy.js';
-import { CliOption, EXAMPLES } from './help.js';
+import { CliOption, nodeOptionsOf } from './help.js';
+import { HELP_LAYOUT } from './help-layout.js';
 import type { CliIo } from './io.js';
 import { addOmega } from './omega-commands.js';
 import { addOperators } from './operator-commands.js';
 import { addNodeOptions, givenFlags, runStart, type StartFlags } from './start.js';
+import { columnsOf } from './terminal.js';
 import type { TlsFlags } from './tls/tls-init.js';
 import { writingUrlFile } from './url-file.js';
 import { addValues } from './value-commands.js';
@@ -47,14 +49,13 @@ function refuseUnknownTopic(program: Command, [help, topic]: readonly string[]):
   if (!program.commands.some((command) => command.name() === topic)) refuseExtraWords(program, [topic]);
 }
 
-function addStart(program: Command, io: CliIo, finish: Finish): Command {
+function addStart(program: Command, io: CliIo, finish: Finish): void {
   const start = program.command('start', { isDefault: true }).description('Start a node (default)');
   addNodeOptions(start);
   start.allowExcessArguments().action(async (flags: StartFlags, command: Command) => {
     refuseExtraWords(program, command.args);
     finish(await runStart(writingUrlFile(io), flags, givenFlags(command)));
   });
-  return start;
 }
 
 function addWatching(program: Command, io: CliIo, finish: Finish): void {
@@ -154,46 +155,49 @@ function commandFirst({ commands }: Command, args: readonly string[]): readonly 
   return [...args.slice(at, end), ...args.slice(0, at), ...args.slice(end)];
 }
 
+/** Adds `start` before a node option, so that `--peers HOST --help` shows the node's options. */
+function namingStart(program: Command, args: readonly string[]): readonly string[] {
+  const [flag] = args[0]?.split('=') ?? [];
+  return nodeOptionsOf(program).some(({ long }) => long === flag) ? ['start', ...args] : args;
+}
+
 /**
  * Builds the command tree. Implementations are loaded lazily, so client code doesn't add to a node's memory use or
  * startup time. Commander throws `CommanderError` instead of exiting.
  */
 function buildProgram(io: CliIo, finish: Finish): Command {
   const program = new Command('repram-node').description(
-    'A peer-to-peer in-memory key-value store whose values expire. Run without a command to start a node.',
+    'A peer-to-peer in-memory key-value store whose values expire.',
   );
   program.version(VERSION, '-V, --version', 'Print the version').exitOverride();
-  program.helpOption('-h, --help', 'Show help').helpCommand('help [command]', 'Show help for a command');
+  program.helpOption('-h, --help', 'Show help').usage('[command] [options]');
   program.showHelpAfterError('(run with --help for usage)');
   program.configureOutput({
     writeOut: (text) => void io.stdout.write(text),
     writeErr: (text) => void io.stderr.write(text),
     outputError: (text, write) => write(text.replace(/^error: /, 'repram-node: ')),
-    getOutHelpWidth: () => io.stdout.columns ?? 100,
-    getErrHelpWidth: () => io.stderr.columns ?? 100,
-    getOutHasColors: () => false,
-    getErrHasColors: () => false,
+    getOutHelpWidth: () => columnsOf(io.stdout),
+    getErrHelpWidth: () => columnsOf(io.stderr),
+    getOutHasColors: () => io.stdout.hasColors === true,
+    getErrHasColors: () => io.stderr.hasColors === true,
   });
-  // `start` is the default command, so the main help lists its options too.
-  let start: Command | undefined;
-  const visibleOptions = (command: Command): Option[] => {
-    const own = new Help().visibleOptions(command);
-    return command === program && start !== undefined
-      ? [...own, ...new Help().visibleOptions(start).filter((option) => option.long !== '--help')]
-      : own;
-  };
-  program.configureHelp({ visibleOptions });
+  program.configureHelp(HELP_LAYOUT);
 
-  start = addStart(program, io, finish);
-  addWatching(program, io, finish);
-  addValues(program, io, finish);
+  program.commandsGroup('Run a node:');
+  addStart(program, io, finish);
   addMcp(program, io, finish);
-  addOperators(program, io, finish);
+  program.commandsGroup('Use values:');
+  addValues(program, io, finish);
+  program.commandsGroup('Monitor:');
+  addWatching(program, io, finish);
   addHealthy(program, io, finish);
+  program.commandsGroup('Operate a cluster:');
+  addOperators(program, io, finish);
   addOmega(program, io, finish);
   addTls(program, io, finish);
+  program.commandsGroup('Get help:');
   addManuals(program, io, finish);
-  for (const command of [program, ...program.commands]) command.addHelpText('after', EXAMPLES[command.name()] ?? '');
+  program.helpCommand('help [command]', 'Show help for a command');
   return program;
 }
 
@@ -216,7 +220,7 @@ async function runCommand(args: readonly string[], io: CliIo): Promise<number> {
     code = result;
   });
   refuseUnknownTopic(program, args);
-  const words = commandFirst(program, args);
+  const words = namingStart(program, commandFirst(program, args));
   // Docker reserves exit code 2 in health checks.
   const usage = words[0] === HEALTHY ? EXIT.failure : EXIT.usage;
   try {

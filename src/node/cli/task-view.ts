@@ -2,6 +2,7 @@ import type { ClusterTask, ClusterTaskStep } from '../client/answers.js';
 import { printable } from '../text.js';
 import type { Output } from './io.js';
 import { titleOf } from './step-titles.js';
+import { colored, columnsOf } from './terminal.js';
 
 interface Line {
   /** Identifies the line, so that it is printed only once. */
@@ -86,9 +87,6 @@ export function jsonLines(output: Output, shown: (task: ClusterTask) => object =
 
 const MARKS: Readonly<Record<string, string>> = { running: '…', done: '✓', failed: '✗', skipped: '–' };
 
-/** Used if the terminal doesn't report its width. */
-const DEFAULT_COLUMNS = 80;
-
 /**
  * Returns a view that prints a line when a task starts, when a step finishes, and when the task finishes. Without a
  * terminal, the lines are tab-separated: kind, target, step, state, detail.
@@ -97,11 +95,15 @@ export function textLines(output: Output): TaskView {
   const row = (...cells: readonly string[]): string => cells.map(printable).join('\t');
   const taskText = ({ id, kind, target }: ClusterTask, state: string): string => {
     if (!output.isTty) return row(kind, target, '', state, id);
-    return printable(state === 'running' ? `${kind} ${target} (task ${id})` : `${kind} ${target}: ${state}`);
+    const name = printable(`${kind} ${target}`);
+    return state === 'running' ? `${name} (task ${printable(id)})` : `${name}: ${colored(output, printable(state))}`;
   };
   const stepText = ({ kind, target }: ClusterTask, { name, state, detail }: ClusterTaskStep): string => {
     if (!output.isTty) return row(kind, target, name, state, detail);
-    return printable(`  ${MARKS[state] ?? state} ${titleOf(kind, name)}${detail === '' ? '' : `: ${detail}`}`);
+    const mark = printable(MARKS[state] ?? state);
+    const text = printable(`${titleOf(kind, name)}${detail === '' ? '' : `: ${detail}`}`);
+    // A running step's line may be truncated, which could cut a colour code in half.
+    return `  ${state === 'running' ? mark : colored(output, state, mark)} ${text}`;
   };
   const linesOf = (task: ClusterTask): readonly Line[] => [
     { key: 'begin', text: taskText(task, 'running') },
@@ -114,7 +116,7 @@ export function textLines(output: Output): TaskView {
     const step = task.state === 'running' ? task.steps.findLast(({ state }) => state === 'running') : undefined;
     if (!output.isTty || step === undefined) return '';
     // Truncate the line, because `CLEAR` can't erase a line that wraps.
-    const width = (output.columns ?? DEFAULT_COLUMNS) - 1;
+    const width = columnsOf(output) - 1;
     const characters = [...stepText(task, step)];
     return characters.length <= width ? characters.join('') : `${characters.slice(0, width - 1).join('')}…`;
   };

@@ -31,6 +31,8 @@ export const COMMANDS: readonly string[] = [
 export interface World {
   readonly env?: Readonly<Record<string, string>>;
   readonly tty?: boolean;
+  /** The width and colour support of stdout. */
+  readonly screen?: Partial<Pick<Output, 'columns' | 'hasColors'>>;
   readonly stdin?: string | Uint8Array;
   /** Input typed at the terminal. stdin counts as a terminal unless `stdin` is set. */
   readonly typed?: string;
@@ -129,7 +131,7 @@ export class FakeWorld {
 
   constructor(world: World = {}) {
     this.#world = world;
-    this.stdout = new Captured(world.tty ?? false, world.closesStdout);
+    this.stdout = Object.assign(new Captured(world.tty ?? false, world.closesStdout), world.screen);
     this.stderr = new Captured(world.tty ?? false);
   }
 

@@ -48,16 +48,25 @@ describe('a usage error exits with 2 and writes only to stderr', () => {
 });
 
 describe('help', () => {
-  test('lists every command, and every node flag with its variable', async () => {
-    const { code, stdout, stderr } = await run({}, '--help');
-    expect([code, stderr]).toEqual([0, '']);
-    const words = stdout.replace(/\s+/g, ' ');
-    for (const name of SETTING_NAMES) {
-      const option = OPTIONS[name];
-      if (option.isSecret) expect(words).not.toContain(`${flagOf(option)} `);
-      else expect(words).toContain(`${flagOf(option)} `);
-      if (!option.isSecret) expect(words).toContain(`[${variableOf(option)};`);
-    }
+  test.each([[['start', '--help']], [['help', 'start']], [['--http-port', '1', '--help']], [['--http-port=1', '-h']]])(
+    '%j lists every node flag with its variable',
+    async (args) => {
+      const { code, stdout, stderr } = await run({}, ...args);
+      expect([code, stderr]).toEqual([0, '']);
+      const words = stdout.replace(/\s+/g, ' ');
+      for (const name of SETTING_NAMES) {
+        const option = OPTIONS[name];
+        if (option.isSecret) expect(words).not.toContain(`${flagOf(option)} `);
+        else expect(words).toContain(`${flagOf(option)} `);
+        if (!option.isSecret) expect(words).toContain(`[${variableOf(option)};`);
+      }
+    },
+  );
+
+  test('--help is a short list of the commands that points to the node options', async () => {
+    const { stdout } = await run({}, '--help');
+    expect(stdout.split('\n').length).toBeLessThan(65);
+    expect(stdout).toMatch(/Examples:.*Run a node:.*Options:.*repram-node start --help/s);
     for (const command of COMMANDS) expect(stdout).toMatch(new RegExp(`^ {2}${command}\\b`, 'm'));
   });
 

@@ -1,0 +1,43 @@
+/** Used for pipes, and for terminals that don't report their width. */
+const DEFAULT_COLUMNS = 80;
+
+export function columnsOf({ columns }: { readonly columns: number | undefined }): number {
+  return columns || DEFAULT_COLUMNS;
+}
+
+export function widthOf(text: string): number {
+  return [...text].length;
+}
+
+/** Breaks text into lines at spaces. A word that is longer than `width` gets its own line, and is never split. */
+export function wrapped(text: string, width: number, word: RegExp = /\s*\S+/g): string[] {
+  const lines: string[] = [];
+  for (const next of text.match(word) ?? []) {
+    const last = lines.at(-1);
+    if (last !== undefined && widthOf(last + next) <= width) lines[lines.length - 1] = last + next;
+    else lines.push(next.trimStart());
+  }
+  return lines;
+}
+
+/** The ANSI codes that turn each style on and off. */
+const STYLES = { bold: [1, 22], red: [31, 39], green: [32, 39], yellow: [33, 39] } as const;
+type Style = keyof typeof STYLES;
+
+export function styled(style: Style, text: string): string {
+  const [on, off] = STYLES[style];
+  return `\u001b[${on}m${text}\u001b[${off}m`;
+}
+
+/** The states of nodes, clusters and tasks, and the event kinds that lead to them. Neutral states have no colour. */
+const STATES: readonly (readonly [Style, readonly string[]])[] = [
+  ['green', ['alive', 'healthy', 'done', 'yes', 'joined', 'returned', 'cleared', 'healing-done']],
+  ['yellow', ['suspect', 'silent', 'degraded', 'starting', 'running', 'recovery-started', 'healing-started']],
+  ['red', ['dead', 'missing', 'no quorum', 'stalled', 'not ready', 'failed', 'no', 'evicted', 'healing-failed']],
+];
+
+/** Gives `text` the colour of `state`, if the output shows colours. */
+export function colored({ hasColors }: { readonly hasColors?: boolean }, state: string, text: string = state): string {
+  const [style] = STATES.find(([, states]) => states.includes(state)) ?? [];
+  return hasColors && style !== undefined ? styled(style, text) : text;
+}
