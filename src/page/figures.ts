@@ -56,6 +56,12 @@ export class Rates {
   }
 }
 
+/** The note that replaces an empty chart. The page has samples only for the time that it has been open. */
+export function idleText(samples: readonly Sample[]): string {
+  if (samples.some(({ quorum, pending }) => quorum + pending > 0)) return '';
+  return samples.length < SAMPLES ? 'Client writes will appear here' : 'No client writes';
+}
+
 const BAR = 4;
 const HEIGHT = 44;
 
@@ -79,6 +85,7 @@ export class Figures {
     const { samples } = rates;
     const last = samples.at(-1);
     this.#drawChart(samples);
+    setText(byId('idle'), idleText(samples));
     const rate = (value = 0) => `${count(value)}/s`;
     setText(byId('rate-201'), rate(last?.quorum));
     setText(byId('rate-202'), rate(last?.pending));

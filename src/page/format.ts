@@ -59,7 +59,7 @@ export function stateText({
     case 'suspect':
       return failed === 0 ? 'not responding' : `suspect, ${failed} failed ${failed === 1 ? 'probe' : 'probes'}`;
     case 'dead':
-      return `dead, no response for ${duration(silentMs ?? sinceMs)}`;
+      return `dead, silent for ${duration(silentMs ?? sinceMs)}`;
     case 'left':
       return `left ${duration(sinceMs)} ago`;
     case 'removed':

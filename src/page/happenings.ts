@@ -1,11 +1,13 @@
 import type { NodeEvent } from '../node/events/node-event.js';
-import { html } from './dom.js';
+import { html, setText } from './dom.js';
+import { ShortNames } from './names.js';
 
 const MAX_SHOWN = 60;
 
 /** The node's event log, newest first. */
 export class Happenings {
   readonly #list: HTMLElement;
+  #names = new ShortNames([]);
 
   constructor(list: HTMLElement) {
     this.#list = list;
@@ -16,8 +18,16 @@ export class Happenings {
     const time = html('time', '', at.toLocaleTimeString('en-GB'));
     time.title = at.toLocaleString();
     time.setAttribute('datetime', event.at);
-    this.#list.prepend(html('li', event.kind, time, html('span', '', textOf(event))));
+    const text = html('span', '', this.#names.inText(textOf(event)));
+    text.title = textOf(event);
+    this.#list.prepend(html('li', event.kind, time, text));
     while (this.#list.childElementCount > MAX_SHOWN) this.#list.lastElementChild?.remove();
+  }
+
+  /** Also rewrites earlier events, because the short names change with the cluster. */
+  useNames(names: ShortNames): void {
+    this.#names = names;
+    for (const text of this.#list.querySelectorAll('span')) setText(text, names.inText(text.title));
   }
 }
 
@@ -35,9 +45,9 @@ export function textOf(event: NodeEvent): string {
     case 'child-detached':
       return `${event.child.id} detached from this node: ${event.cause}`;
     case 'recovery-started':
-      return 'this node is alone and is looking for peers';
+      return 'this node is looking for peers';
     case 'recovery-ended':
-      return event.outcome === 'recovered' ? 'this node found its peers again' : 'this node stopped looking for peers';
+      return event.outcome === 'recovered' ? 'this node found its peers' : 'this node stopped looking for peers';
   }
 }
 

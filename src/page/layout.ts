@@ -138,17 +138,31 @@ export function isNotable({ item: { self, state } }: SubstrateSpot): boolean {
   return self || state === 'suspect' || state === 'dead';
 }
 
+/** Radius of the area in the centre that is reserved for the replica count, in pixels. */
+const MIDDLE = 66;
+/** Distance between a mark and its label, in pixels. */
+export const LABEL_GAP = 8;
+/** Shorter labels don't identify a node. */
+const MIN_LABEL = 4;
+
 /**
- * Picks the substrates to label. If not all labels fit, picks this node and the suspect or dead nodes, skipping labels
- * that would overlap.
+ * Picks the substrates to label, and the number of characters that fit. Labels run toward the centre, so they must end
+ * before they reach the replica count or each other. If not all labels fit, picks this node and the suspect or dead
+ * nodes, skipping labels that would overlap.
  */
-export function namedIn({ substrates, spacing, radius }: RingLayout): ReadonlySet<string> {
-  if (spacing >= LINE) return new Set(substrates.map(({ item }) => item.id));
+export function namedIn({ substrates, step, radius, size }: RingLayout): { ids: ReadonlySet<string>; length: number } {
+  const lengthTo = (inner: number) => Math.floor((radius - size - LABEL_GAP - inner) / CHARACTER);
+  const lengthOfAll = lengthTo(Math.max(MIDDLE, LINE / step));
+  if (lengthOfAll >= MIN_LABEL) return { ids: new Set(substrates.map(({ item }) => item.id)), length: lengthOfAll };
+  const inner = Math.max(MIDDLE, radius / 2);
+  const length = lengthTo(inner);
+  if (length < MIN_LABEL) return { ids: new Set(), length: MIN_LABEL };
   const named: SubstrateSpot[] = [];
   for (const spot of substrates.filter(isNotable)) {
-    if (named.every(({ angle }) => Math.abs(angle - spot.angle) * radius >= LINE)) named.push(spot);
+    const isApart = ({ x, y }: SubstrateSpot) => (Math.hypot(x - spot.x, y - spot.y) * inner) / radius >= LINE;
+    if (named.every(isApart)) named.push(spot);
   }
-  return new Set(named.map(({ item }) => item.id));
+  return { ids: new Set(named.map(({ item }) => item.id)), length };
 }
 
 /** Returns how many label characters fit between a transient's mark and the edge of the diagram. */

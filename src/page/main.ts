@@ -1,4 +1,5 @@
 import type { Overview } from '../node/http/overview-json.js';
+import { adviceOf } from './advice.js';
 import { urlOf, useToken } from './call.js';
 import { type Cluster, clusterOf } from './cluster.js';
 import { byId, html, Keyed, set, setText } from './dom.js';
@@ -8,6 +9,7 @@ import { duration } from './format.js';
 import { Happenings } from './happenings.js';
 import { KeyForm } from './keys.js';
 import { Live } from './live.js';
+import { ShortNames } from './names.js';
 import { Picture } from './picture.js';
 import { NodeTable } from './table.js';
 
@@ -20,7 +22,7 @@ const happenings = new Happenings(byId('events'));
 const rates = new Rates();
 const tokenForm = byId('token-form');
 const findings = new Keyed(byId('findings'), newFinding);
-let latest: { readonly overview: Overview; readonly cluster: Cluster } | undefined;
+let latest: { readonly overview: Overview; readonly cluster: Cluster; readonly names: ShortNames } | undefined;
 let answeredMs = Date.now();
 
 function newFinding(): HTMLElement {
@@ -51,9 +53,12 @@ function say(all: readonly Finding[]): void {
 
 function draw(overview: Overview): void {
   const cluster = clusterOf(overview);
-  latest = { overview, cluster };
-  picture.show(overview, cluster);
-  table.show(cluster);
+  const names = new ShortNames([...cluster.substrates, ...cluster.transients].map(({ id }) => id));
+  latest = { overview, cluster, names };
+  picture.show(overview, cluster, names);
+  table.show(cluster, names);
+  happenings.useNames(names);
+  for (const [id, text] of Object.entries(adviceOf(overview))) setText(byId(id), text);
   figures.show(overview, rates);
   const {
     node_id: id,
@@ -68,8 +73,10 @@ function draw(overview: Overview): void {
   setText(byId('self'), id);
   const place = [role, `enclave ${enclave}`, name === null ? `${network} network` : `cluster ${name}`];
   if (clusterId !== null) place.push(`cluster id ${clusterId}`);
-  setText(byId('about'), [...place, `version ${version}`, `up ${duration(uptimeMs)}`].join(' · '));
-  say(findingsOf(overview, cluster, rates.recent));
+  const facts = [...place, `version ${version}`, `up ${duration(uptimeMs)}`];
+  // No-break spaces keep each fact on one line.
+  setText(byId('about'), facts.map((fact) => fact.replaceAll(' ', '\u00a0')).join('\u00a0· '));
+  say(findingsOf(overview, cluster, rates.recent).map((found) => ({ ...found, text: names.inText(found.text) })));
 }
 
 const live = new Live({
@@ -112,7 +119,7 @@ set(byId('ready'), { href: urlOf('readyz?verbose') });
 // Some browsers don't make scrollable elements focusable by keyboard.
 for (const id of ['events', 'scroll', 'key-value']) byId(id).tabIndex = 0;
 new ResizeObserver(() => {
-  if (latest !== undefined) picture.show(latest.overview, latest.cluster);
+  if (latest !== undefined) picture.show(latest.overview, latest.cluster, latest.names);
 }).observe(byId('picture'));
 tokenForm.addEventListener('submit', (event) => {
   event.preventDefault();

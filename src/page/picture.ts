@@ -7,6 +7,7 @@ import {
   CHARACTER,
   isLeft,
   isNotable,
+  LABEL_GAP,
   layoutOf,
   namedIn,
   namedTransientsIn,
@@ -15,6 +16,7 @@ import {
   type SubstrateSpot,
   type TransientSpot,
 } from './layout.js';
+import { labelsFor, type ShortNames } from './names.js';
 
 /** Duration of the animation that highlights a state change. */
 const RIPPLE_MS = 1400;
@@ -80,14 +82,12 @@ function across(angle: number, size: number): Mark['place'] {
 function along(angle: number, size: number): Mark['place'] {
   const isLeft = Math.cos(angle) < 0;
   const degrees = (angle * 180) / Math.PI + (isLeft ? 180 : 0);
-  const x = (isLeft ? 1 : -1) * (size + 7);
+  const x = (isLeft ? 1 : -1) * (size + LABEL_GAP);
   return { x, y: 4, 'text-anchor': isLeft ? 'start' : 'end', transform: `rotate(${degrees.toFixed(1)})` };
 }
 
 /** Labels are horizontal if substrates are at least this many pixels apart, and radial otherwise. */
 const ACROSS = 125;
-/** Radius of the area in the centre that is reserved for the replica count, in pixels. */
-const MIDDLE = 62;
 /** Minimum mark radius for this node and for suspect or dead nodes, so they stay visible in a large cluster. */
 const NOTABLE = 5;
 
@@ -116,7 +116,7 @@ export class Picture {
     this.#substrates = new Keyed(layer(), newMark);
   }
 
-  show(overview: Overview, cluster: Cluster): void {
+  show(overview: Overview, cluster: Cluster, names: ShortNames): void {
     const { width, height } = this.#svg.getBoundingClientRect();
     if (width === 0) return;
     const layout = layoutOf(groupsOf(cluster, overview.enclave), cluster, width, height);
@@ -132,9 +132,16 @@ export class Picture {
     );
     this.#links.show(transients, idOf, drawLink);
     const namedTransients = namedTransientsIn(layout);
-    this.#transients.show(transients, idOf, (group, spot) => drawTransient(group, spot, layout, namedTransients));
-    const named = namedIn(layout);
-    this.#substrates.show(substrates, idOf, (group, spot) => drawSubstrate(group, spot, layout, named));
+    const labelOf = labelsFor([...substrates, ...transients].map(({ item }) => names.of(item.id)));
+    this.#transients.show(transients, idOf, (group, spot) => {
+      const label = labelOf(names.of(spot.item.id), Math.max(6, roomOf(spot, layout)));
+      drawTransient(group, spot, layout, { label, isNamed: namedTransients.has(spot.item.id) });
+    });
+    const { ids, length } = namedIn(layout);
+    this.#substrates.show(substrates, idOf, (group, spot) => {
+      const label = labelOf(names.of(spot.item.id), length);
+      drawSubstrate(group, spot, layout, { label, isNamed: ids.has(spot.item.id) });
+    });
   }
 
   /** Highlights the mark of the node whose table row is hovered. */
@@ -147,8 +154,8 @@ export class Picture {
   #drawMiddle(overview: Overview, { width, height }: RingLayout): void {
     const [own] = overview.enclaves;
     const x = width / 2;
-    set(this.#quorum, { x, y: height / 2, class: own && own.live < own.quorum ? 'quorum lost' : 'quorum' });
-    for (const [index, caption] of this.#captions.entries()) set(caption, { x, y: height / 2 + 20 + 16 * index });
+    set(this.#quorum, { x, y: height / 2 - 2, class: own && own.live < own.quorum ? 'quorum lost' : 'quorum' });
+    for (const [index, caption] of this.#captions.entries()) set(caption, { x, y: height / 2 + 17 + 15 * index });
     const texts = middleTexts(overview);
     for (const [index, text] of [this.#quorum, ...this.#captions].entries()) setText(text, texts[index] ?? '');
   }
@@ -217,35 +224,33 @@ function drawLink(path: SVGPathElement, { x, y, parent, item }: TransientSpot): 
   set(path, { d, class: item.isAdrift ? 'link adrift' : 'link' });
 }
 
+type Label = Pick<Mark, 'label' | 'isNamed'>;
+
 function drawSubstrate(
   group: SVGGElement,
   spot: SubstrateSpot,
-  { size: usual, spacing, radius }: RingLayout,
-  named: ReadonlySet<string>,
+  { size: usual, spacing }: RingLayout,
+  label: Label,
 ): void {
   const { item, angle, x, y } = spot;
   const size = isNotable(spot) ? Math.max(usual, NOTABLE) : usual;
   const isAcross = spacing >= ACROSS;
-  const length = Math.max(isAcross ? 8 : 4, Math.floor((radius - size - MIDDLE) / CHARACTER));
   drawMark(group, {
-    ...{ x, y, size },
+    ...{ x, y, size, ...label },
     className: `mark ${item.state}${item.self ? ' self' : ''}`,
     title: `${item.id}: ${stateText(item)}`,
-    label: shortened(item.id, length),
-    isNamed: named.has(item.id),
     place: isAcross ? across(angle, size) : along(angle, size),
   });
 }
 
-function drawTransient(group: SVGGElement, spot: TransientSpot, layout: RingLayout, named: ReadonlySet<string>): void {
+function drawTransient(group: SVGGElement, spot: TransientSpot, layout: RingLayout, label: Label): void {
   const { item, angle, x, y } = spot;
   const { smallSize: size } = layout;
   const side = isLeft(angle) ? -1 : 1;
   drawMark(group, {
-    ...{ x, y, size, isNamed: named.has(item.id) },
+    ...{ x, y, size, ...label },
     className: `mark transient${item.isAdrift ? ' adrift' : ''}${item.isSelf ? ' self' : ''}`,
     title: `${item.id}: ${transientText(item)}`,
-    label: shortened(item.id, Math.max(6, roomOf(spot, layout))),
     place: { x: side * (size + 6), y: 4, 'text-anchor': side < 0 ? 'end' : 'start' },
   });
 }

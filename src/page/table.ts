@@ -2,6 +2,7 @@ import type { OverviewNode } from '../node/http/overview-json.js';
 import { type Cluster, isLive, type Transient } from './cluster.js';
 import { html, Keyed, setText } from './dom.js';
 import { count, stateText, transientText } from './format.js';
+import type { ShortNames } from './names.js';
 
 interface Row {
   readonly id: string;
@@ -31,7 +32,7 @@ export class NodeTable {
   }
 
   /** Sorts failing nodes first, and lists each transient under its parent. */
-  show({ substrates, transients }: Cluster): void {
+  show({ substrates, transients }: Cluster, names: ShortNames): void {
     const sorted = [...substrates].sort((a, b) => URGENCY[a.state] - URGENCY[b.state]);
     const attached = (parent: string | undefined) =>
       transients.filter((transient) => transient.parent === parent).map(rowOfTransient);
@@ -40,7 +41,11 @@ export class NodeTable {
     this.#body.parentElement?.classList.toggle('one-enclave', enclaves.size < 2);
     const known = new Set(substrates.map(({ id }) => id));
     const others = transients.filter(({ parent }) => parent === undefined || !known.has(parent)).map(rowOfTransient);
-    this.#rows.show([...others, ...rows], ({ id }) => id, drawRow);
+    this.#rows.show(
+      [...others, ...rows],
+      ({ id }) => id,
+      (element, row) => drawRow(element, row, names),
+    );
   }
 }
 
@@ -68,7 +73,7 @@ function rowOfTransient(transient: Transient): Row {
 }
 
 function newRow(id: string): HTMLElement {
-  const head = html('th', 'id', id);
+  const head = html('th', 'id', html('span'), html('b'), html('span'));
   head.setAttribute('scope', 'row');
   const cells = ['state', 'place', 'enclave', 'keys', 'version'].map((name) => html('td', name));
   const row = html('tr', '', head, ...cells);
@@ -76,9 +81,17 @@ function newRow(id: string): HTMLElement {
   return row;
 }
 
-function drawRow(row: HTMLElement, { className, state, place, enclave, keys, version }: Row): void {
+function drawRow(
+  row: HTMLElement,
+  { id, className, state, place, enclave, keys, version }: Row,
+  names: ShortNames,
+): void {
   if (row.className !== className) row.className = className;
-  for (const [index, text] of [state, place, enclave, keys, version].entries()) {
+  for (const [index, text] of names.partsOf(id).entries()) {
+    const part = row.firstElementChild?.children[index];
+    if (part !== undefined) setText(part, text);
+  }
+  for (const [index, text] of [names.inText(state), place, enclave, keys, version].entries()) {
     const cell = row.children[index + 1];
     if (cell !== undefined) setText(cell, text);
   }

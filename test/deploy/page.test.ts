@@ -67,6 +67,8 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
   it('writes and watches a value, and renders keys, values and ids as plain text', async () => {
     await shows('#findings', 'Healthy: all 3 nodes are up');
     await shows('#nodes', EVIL);
+    await shows('#idle', 'Client writes will appear here');
+    expect(await page.$eval('#scroll', (box) => getComputedStyle(box).maxHeight)).toBe('none');
     await page.type('#key', EVIL);
     await page.type('#value', EVIL);
     await page.click('#write');
@@ -94,6 +96,7 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
     expect(await page.$eval('article:target', ({ textContent }) => textContent)).toContain(
       `--url ${page.url().split('#')[0]}`,
     );
+    await shows('article:target h2', `${EVIL} is not responding`);
     await shows('#nodes .dead', EVIL);
     await shows('#ring .mark.dead', EVIL);
     await nodes[0]?.kill();

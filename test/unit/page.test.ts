@@ -1,10 +1,14 @@
 import { describe, expect, test } from 'vitest';
 import type { Overview, OverviewNode } from '../../src/node/http/overview-json.js';
 import { assess } from '../../src/operations/assessment.js';
+import { adviceOf } from '../../src/page/advice.js';
 import { clusterOf } from '../../src/page/cluster.js';
+import { idleText } from '../../src/page/figures.js';
 import { findingsOf } from '../../src/page/findings.js';
+import { textOf } from '../../src/page/happenings.js';
 import { shownValue } from '../../src/page/keys.js';
-import { CHARACTER, isLeft, layoutOf, namedTransientsIn } from '../../src/page/layout.js';
+import { CHARACTER, isLeft, LABEL_GAP, layoutOf, namedIn, namedTransientsIn } from '../../src/page/layout.js';
+import { labelsFor, ShortNames } from '../../src/page/names.js';
 
 const CALM = { pending: 0, refused: 0 };
 
@@ -184,6 +188,63 @@ test.each([358, 620])('labels of attached nodes do not overlap in a diagram %i p
       expect([one.id, other.id, areApart]).toEqual([one.id, other.id, true]);
     }
   }
+});
+
+test.each([3, 20, 40, 200])('labels of %i nodes on a phone end before the centre and before they meet', (count) => {
+  const nodes = Array.from({ length: count }, (_, index) => node(`n${index}`, { self: index === 0 }));
+  const layout = layoutOf([nodes], { substrates: nodes, transients: [] }, 358, 390);
+  const { ids, length } = namedIn(layout);
+  const inner = layout.radius - layout.size - LABEL_GAP - length * CHARACTER;
+  expect(ids.size).toBe(count < 200 ? count : 1);
+  expect(inner).toBeGreaterThan(65);
+  expect((2 * Math.PI * inner) / ids.size).toBeGreaterThan(12);
+});
+
+describe('long node ids', () => {
+  const twenty = (idOf: (index: number) => string) => Array.from({ length: 20 }, (_, index) => idOf(index));
+  const workers = twenty((index) => `repram-prod-worker-${index}.cluster.internal`);
+
+  test.each([
+    ['differ in the middle', workers],
+    ['include one that is unlike the others', [...workers, 'node-3559755bd73b3db4']],
+    ['have no punctuation', twenty((index) => `repramproduction${index}clusterinternal`)],
+    ['differ in two places', twenty((index) => `prod-${['frankfurt', 'amsterdam'][index % 2]}-${index >> 1}.internal`)],
+    ['repeat their words', twenty((index) => `ip-10-0-${index % 2}-${index}.ec2.internal`)],
+  ])('get different labels if they %s', (_, ids) => {
+    const labelOf = labelsFor(ids);
+    const labels = ids.map((id) => labelOf(id, 8));
+    expect(new Set(labels).size).toBe(ids.length);
+    expect(labels.filter(({ length }) => length > 8)).toEqual([]);
+  });
+
+  test('lose their shared start and end in sentences, and short ids stay whole', () => {
+    const names = new ShortNames([...workers, 'laptop-1', 'laptop-2']);
+    expect(names.inText(`${workers[1]}, ${workers[12]} and laptop-1`)).toBe('worker-1, worker-12 and laptop-1');
+    expect(names.partsOf(workers[1] ?? '')).toEqual(['repram-prod-', 'worker-1', '.cluster.internal']);
+  });
+
+  test("stay whole if the short name is another node's id", () => {
+    expect(new ShortNames([...workers, 'worker-1']).of(workers[1] ?? '')).toBe(workers[1]);
+  });
+});
+
+test('the advice names the nodes, but puts no shell syntax into a command', () => {
+  const dead = (...ids: string[]) => overview([node('a'), ...ids.map((id) => node(id, { state: 'dead' }))]);
+  expect(adviceOf(dead('node-3'))).toMatchObject({ 'down-who': 'node-3 is', 'down-id': 'node-3' });
+  expect(adviceOf(dead('b', 'c'))).toMatchObject({ 'down-who': 'b and c are', 'down-id': '--dead' });
+  for (const id of ['b; true', '--force']) expect(adviceOf(dead(id))['down-id']).toBe('--dead');
+  const met = overview([node('a')], { other_clusters: [{ id: 'c2', address: '[fd00::7]:8080' }] });
+  expect(adviceOf(met)['other-address']).toBe("'[fd00::7]:8080'");
+});
+
+test('an empty chart is replaced by a note', () => {
+  const idle = { quorum: 0, pending: 0, received: 3, counts: CALM };
+  expect(idleText([idle])).toBe('Client writes will appear here');
+  expect(idleText([idle, { ...idle, pending: 1 }])).toBe('');
+});
+
+test('the end of a search for peers reads correctly after a first start', () => {
+  expect(textOf({ id: 1, at: '', kind: 'recovery-ended', outcome: 'recovered' })).toBe('this node found its peers');
 });
 
 test('shows a value as text if possible, and as a hex dump otherwise', () => {

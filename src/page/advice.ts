@@ -1,0 +1,20 @@
+import type { Overview } from '../node/http/overview-json.js';
+import { names } from './format.js';
+
+/** Ids come from the network, so a command includes one only if no shell would interpret it. */
+const SHELL_SAFE = /^\w[\w.:-]*$/;
+
+/** Returns the parts of the advice in page.html that depend on the cluster, by element id. */
+export function adviceOf({ nodes, other_clusters: [other] }: Overview): Readonly<Record<string, string>> {
+  const idsOf = (wanted: string) => nodes.filter(({ state }) => state === wanted).map(({ id }) => id);
+  const subject = (ids: readonly string[]) => `${names(ids) || 'A node'} ${ids.length > 1 ? 'are' : 'is'}`;
+  const [dead, suspects] = [idsOf('dead'), idsOf('suspect')];
+  const [first = ''] = dead;
+  const address = other?.address ?? 'HOST:PORT';
+  return {
+    'down-who': subject([...dead, ...suspects]),
+    'down-id': dead.length === 1 && SHELL_SAFE.test(first) ? first : '--dead',
+    'slow-who': subject(suspects),
+    'other-address': SHELL_SAFE.test(address) ? address : `'${address.replaceAll("'", '')}'`,
+  };
+}
