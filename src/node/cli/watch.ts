@@ -5,8 +5,9 @@ import { systemRng } from '../runtime/system-clock.js';
 import { counted, jsonLine, printable } from '../text.js';
 import { type ClientFlags, clientOf, clusterClient } from './client-options.js';
 import { EXIT, isTransient } from './errors.js';
-import { type CliIo, endOnSignal, say } from './io.js';
+import { type CliIo, endOnSignal, type Output, say } from './io.js';
 import { addressOf } from './status.js';
+import { colored } from './terminal.js';
 
 const KIND_WIDTH = NODE_EVENT_KINDS.reduce((widest, kind) => Math.max(widest, kind.length), 0);
 /** Column widths that fit most values. A longer value shifts the rest of its line. */
@@ -48,11 +49,11 @@ function parentCause({
  * Formats an event for a terminal: time, kind, member, address and cause. Text from the network is escaped so that it
  * can't inject terminal control codes.
  */
-function eventLine(event: StreamEvent): string {
+function eventLine(output: Output, event: StreamEvent): string {
   const [member, address, about] = cellsOf(event);
   const cells = [
     printable(event.at),
-    event.kind.padEnd(KIND_WIDTH),
+    colored(output, event.kind, event.kind.padEnd(KIND_WIDTH)),
     printable(member).padEnd(MEMBER_WIDTH),
     printable(address).padEnd(ADDRESS_WIDTH),
     printable(about),
@@ -74,7 +75,8 @@ export async function runWatch(io: CliIo, { kinds, ...flags }: WatchFlags): Prom
   const client = clientOf(io, flags);
   const ended = endOnSignal(io);
   const { signal } = ended;
-  const lineOf = flags.json || !io.stdout.isTty ? (event: StreamEvent) => `${jsonLine(event)}\n` : eventLine;
+  const lineOf = (event: StreamEvent): string =>
+    flags.json || !io.stdout.isTty ? `${jsonLine(event)}\n` : eventLine(io.stdout, event);
   /** Id of the last event received. A reconnect resumes from there. */
   let lastId: number | undefined;
   /** Number of failures since the last event. `reported` keeps the same error from being printed repeatedly. */
