@@ -22,7 +22,7 @@ export const EXIT = {
   badConfig: 78,
 } as const;
 
-/** Descriptions of the exit codes, for the help and the manual page. */
+/** Descriptions of the exit codes, for the manual page. */
 export const EXIT_MEANINGS: Readonly<Record<number, string>> = {
   0: 'success',
   1: 'failure or key not found',
@@ -79,6 +79,16 @@ export function isTransient(error: unknown): error is RepramError {
 
 const isSystemError = (error: unknown): error is Error => error instanceof Error && 'syscall' in error;
 
+/** Bind errors that another port would fix, and those that another host would fix. */
+const PORT_FAULTS: readonly unknown[] = ['EADDRINUSE', 'EACCES'];
+const HOST_FAULTS: readonly unknown[] = ['EADDRNOTAVAIL', 'EAFNOSUPPORT', 'EINVAL', 'ENOTFOUND', 'EAI_AGAIN'];
+
+function bindAdvice({ code, host }: RepramError['meta']): string {
+  if (PORT_FAULTS.includes(code)) return ' (choose another port with --http-port, or 0 for any free port)';
+  if (host === undefined || !HOST_FAULTS.includes(code)) return '';
+  return ' (set --host to an address of this machine, or leave it out to listen on all addresses)';
+}
+
 /** Formats an error as one line for the user. Internal errors also get a stack trace. */
 export function messageOf(error: unknown): string {
   if (error instanceof RepramError && error.code === 'REQUEST_FAILED' && statusOf(error) === undefined) {
@@ -91,7 +101,7 @@ export function messageOf(error: unknown): string {
   // Only a node's own bind error has `port` in its metadata. Bind errors from other commands already name the flag to
   // change.
   if (error instanceof RepramError && error.code === 'CANNOT_BIND' && error.meta['port'] !== undefined) {
-    return `${printable(error.message)} (choose another port with --http-port, or 0 for any free port)`;
+    return printable(error.message) + bindAdvice(error.meta);
   }
   // Node.js has no message for an exceeded disk quota.
   if (isSystemError(error) && platformCode(error) === 'EDQUOT') return faultText('EDQUOT');

@@ -191,6 +191,21 @@ describe('a node that fails to start', () => {
   ])('with %s exits with %i and a one-line message', async (error, code, stderr) => {
     expect(await run({ startNode: () => Promise.reject(error) })).toMatchObject({ code, stderr, stdout: '' });
   });
+
+  test.each([
+    ['EADDRINUSE', '10.0.0.1', '--http-port'],
+    ['EACCES', '10.0.0.1', '--http-port'],
+    ['EADDRNOTAVAIL', '10.0.0.1', '--host'],
+    ['ENOTFOUND', 'nowhere', '--host'],
+    ['EAI_AGAIN', 'nowhere', '--host'],
+    ['EINVAL', 'fe80::1', '--host'],
+    ['EMFILE', '10.0.0.1', undefined],
+    ['EINVAL', undefined, undefined],
+  ])('with %s on the host %s advises to change %s', async (code, host, flag) => {
+    const error = new RepramError('CANNOT_BIND', 'cannot bind', { meta: { port: 80, host, code } });
+    const { stderr } = await run({ startNode: () => Promise.reject(error) });
+    expect(/--[\w-]+/.exec(stderr)?.[0]).toBe(flag);
+  });
 });
 
 test('prints a stack trace for an internal error', async () => {
