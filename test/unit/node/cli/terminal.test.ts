@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { EXAMPLES } from '../../../../src/node/cli/help.js';
 import { renderTable } from '../../../../src/node/cli/io.js';
 import { outputOf } from '../../../../src/node/cli/process-io.js';
+import { textLines } from '../../../../src/node/cli/task-view.js';
 import { OPTIONS } from '../../../../src/node/config/options.js';
 import { flagOf } from '../../../../src/node/config/value-types.js';
 import { COMMANDS, FakeWorld, run } from './harness.js';
@@ -62,6 +63,24 @@ describe('a table on a terminal', () => {
   test('wraps a long value within its column', () => {
     expect(renderTable(stdout, undefined, [['status', 'no quorum: b and c are down; writes return 202']])).toBe(
       `status  ${red('no quorum')}: b and c are\n        down; writes return\n        202\n`,
+    );
+  });
+});
+
+describe('a task', () => {
+  const steps = [
+    { name: 'one', state: 'done', detail: '\u001b[31m' },
+    { name: 'two', state: 'failed', detail: '' },
+  ];
+  const task = { id: 't', kind: 'k', target: 'dead', state: 'failed', steps, by: 'a', began_at: '', changed_at: '' };
+
+  test('colours its marks and its result on a terminal, and escapes text from the network', async () => {
+    const written: unknown[] = [];
+    const { stdout } = new FakeWorld({ tty: true, screen: { hasColors: true } });
+    const write = async (chunk: unknown) => void written.push(chunk);
+    await textLines({ ...stdout, write }).show(task);
+    expect(written.join('')).toBe(
+      `k dead (task t)\n  ${green('✓')} one: \\x1b[31m\n  ${red('✗')} two\nk dead: ${red('failed')}\n`,
     );
   });
 });

@@ -163,6 +163,20 @@ const answering = (status: number, text: string) => () => ({
 });
 
 describe('watch', () => {
+  test('colours the kind of an event, and nothing else', async () => {
+    const joined: StreamEvent = { id: 3, at, kind: 'joined', member: { ...member, id: 'dead' } };
+    const events = [[hello(1), evicted(2), joined]];
+    const stream = saying(events, () => world.signal('SIGINT'));
+    const world: FakeWorld = new FakeWorld({ tty: true, screen: { hasColors: true }, stream });
+    const { stdout } = await world.run('watch');
+    const plain = (await watch(events, true)).stdout;
+    expect(stdout).toBe(
+      plain
+        .replace(/evicted +(?= {2})/, '\u001b[31m$&\u001b[39m')
+        .replace(/joined +(?= {2})/, '\u001b[32m$&\u001b[39m'),
+    );
+  });
+
   test('prints one line per event on a terminal, and escapes control characters', async () => {
     const strange: StreamEvent = { id: 3, at, kind: 'left', member: { ...member, id: 'x\u001b[2J' } };
     const recovery: StreamEvent = { id: 4, at, kind: 'recovery-ended', outcome: 'stopped' };
