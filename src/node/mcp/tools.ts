@@ -4,7 +4,7 @@ import type { Decided, Entry, Repram } from '../../client/index.js';
 import { didYouMean } from '../config/sources.js';
 import { partOf } from './parts.js';
 import { isPlaceholder } from './placeholders.js';
-import { waitForKey, waitForPrefix } from './waits.js';
+import { waitForPrefix } from './waits.js';
 
 export interface ToolContext {
   readonly notes: Repram;
@@ -223,13 +223,12 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
       if ((key === undefined) === (prefix === undefined)) throw new Error('specify either key or prefix, but not both');
       if (prefix !== undefined && after !== undefined)
         throw new Error('after can only be used with key; with prefix, delete the notes you have read instead');
-      const ms = Math.round(timeout_seconds * 1000);
       if (prefix !== undefined) {
-        const entry = await waitForPrefix(notes, prefix, ms, signal);
+        const entry = await waitForPrefix(notes, prefix, Math.round(timeout_seconds * 1000), signal);
         if (entry === undefined) return `null — no value under this prefix after ${timeout_seconds} s`;
         return { key: entry.key, ...(readingOf(entry) as object) };
       }
-      const entry = await waitForKey(notes, key as string, after, ms, signal);
+      const entry = await notes.wait(key as string, { for: timeout_seconds, after, signal });
       if (entry !== undefined) return readingOf(entry);
       return `null — no ${after === undefined ? '' : 'new '}value for this key after ${timeout_seconds} s`;
     },

@@ -1,18 +1,5 @@
 import type { Entry, Repram } from '../../client/index.js';
 
-/** Waits until the key has a version other than `after`. Reads at least once, and returns `undefined` on timeout. */
-export async function waitForKey(
-  notes: Repram,
-  key: string,
-  after: string | undefined,
-  ms: number,
-  signal: AbortSignal,
-): Promise<Entry | undefined> {
-  if (ms > 0) return notes.wait(key, { for: ms / 1000, after, signal });
-  const entry = await notes.getEntry(key, { signal });
-  return entry?.version === after ? undefined : entry;
-}
-
 /** Waits for the first value under `prefix`, in key order. Reads at least once, and returns `undefined` on timeout. */
 export async function waitForPrefix(
   notes: Repram,

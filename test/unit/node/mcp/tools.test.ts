@@ -97,16 +97,19 @@ describe('placeholders', () => {
 
 describe('a wait', () => {
   test.each([
-    [{ key: 'a/1' }, { data: 'text' }],
-    [{ key: 'a/1', after: '"0"' }, { data: 'text' }],
-    [{ key: 'a/1', after: '"1"' }, 'null — no new value for this key after 0 s'],
-    [{ key: 'none' }, 'null — no value for this key after 0 s'],
     [{ prefix: 'a/' }, { key: 'a/1', data: 'text' }],
     [{ prefix: 'none/' }, 'null — no value under this prefix after 0 s'],
   ])('of 0 s reads once: %j', async (args, result) => {
     const notes = clientWith('a/1');
     expect([await call('repram_wait', { ...args, timeout_seconds: 0 }, notes)]).toMatchObject([result]);
-    expect([notes.wait.mock.calls, notes.watch.mock.calls]).toEqual([[], []]);
+    expect(notes.watch).not.toHaveBeenCalled();
+  });
+
+  test('of 0 s for a key passes the 0 on to the client, which reads once', async () => {
+    const notes = clientWith();
+    const result = await call('repram_wait', { key: 'k', after: '"1"', timeout_seconds: 0 }, notes);
+    expect(result).toBe('null — no new value for this key after 0 s');
+    expect(notes.wait).toHaveBeenCalledWith('k', expect.objectContaining({ for: 0, after: '"1"' }));
   });
 
   test.each([0.0001, 0.001, 1.1])('of %d s finds a value that is already there', async (timeout_seconds) => {
