@@ -41,8 +41,8 @@ describe('the rate limit', () => {
   });
 
   test.each([
-    [undefined, [], null],
-    [undefined, ['X-Forwarded-For: 127.0.0.1'], 10_000],
+    [0, [], null],
+    [0, ['X-Forwarded-For: 127.0.0.1'], 10_000],
     [50, [], 50],
   ])('with the setting %s and the headers %j, is reported as %s', async (rateLimit, headers, shown) => {
     const port = await start({ rateLimit, trustProxy: true });

@@ -95,10 +95,10 @@ export interface NodeConfig {
   /** Defaults to `require` if a certificate is set. */
   readonly tlsMode?: TlsMode | undefined;
   /**
-   * Requests per second per client address, including loopback. Bursts of twice this rate are allowed. If not set,
-   * loopback has no limit and other addresses get 10,000.
+   * Requests per second per client address, including loopback. Bursts of twice this rate are allowed. 0 selects
+   * the defaults: no limit on loopback, and 10,000 for other addresses.
    */
-  readonly rateLimit?: number | undefined;
+  readonly rateLimit: number;
   /** Read the client address from a proxy's forwarding headers. */
   readonly trustProxy: boolean;
   /** Disable the status page at `/`. */

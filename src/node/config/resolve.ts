@@ -84,7 +84,8 @@ function without<T extends object, Name extends keyof T>(whole: T, names: readon
 }
 
 function configOf(settings: Settings, clusterSecrets: readonly string[]): NodeConfig {
-  return { ...without(settings, ['clusterSecret', 'alsoAcceptSecrets', ...FILES_OF_OTHERS]), clusterSecrets };
+  const fields = without(settings, ['clusterSecret', 'alsoAcceptSecrets', ...FILES_OF_OTHERS]);
+  return { ...fields, clusterSecrets, rateLimit: settings.rateLimit ?? 0 };
 }
 
 function newDraft(sources: Sources, defaults: Partial<Settings>, memory: MemoryLimit): Draft {
@@ -306,7 +307,12 @@ export function printConfig(config: NodeConfig, origins: Origins): readonly Prin
   const { clusterSecrets, ...fields } = config;
   const [clusterSecret, ...others] = clusterSecrets;
   const alsoAcceptSecrets = others.length === 0 ? undefined : others;
-  const settings = { ...fields, clusterSecret, alsoAcceptSecrets } as Settings;
+  const settings = {
+    ...fields,
+    clusterSecret,
+    alsoAcceptSecrets,
+    rateLimit: fields.rateLimit || undefined,
+  } as Settings;
   const isShown = (name: SettingName): name is ShownField => name in origins;
   return SETTING_NAMES.filter(isShown).map((name) => printOption(name, settings, origins[name].name));
 }

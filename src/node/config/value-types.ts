@@ -26,8 +26,9 @@ export interface SecretSettings {
   readonly healTokenFile: string | undefined;
 }
 
-/** The values of all options, keyed by field name. */
-export type Settings = Omit<NodeConfig, 'clusterSecrets'> & SecretSettings;
+/** The values of all options, keyed by field name. An unset `rateLimit` becomes 0 in the configuration. */
+export type Settings = Omit<NodeConfig, 'clusterSecrets' | 'rateLimit'> &
+  SecretSettings & { readonly rateLimit: number | undefined };
 export type SettingName = keyof Settings;
 
 /** One row of the option table. The flag, the variable and the file key are derived from `name`. */

@@ -6,6 +6,7 @@ import type { Serving } from '../../gossip/serving.js';
 import { fullBucket, type TokenBucket, type TokenLimit, takeToken } from '../../gossip/timers.js';
 import { isLoopback } from '../config/checks.js';
 import { DEFAULT_RATE_LIMIT } from '../config/security-options.js';
+import { digestOf, shownToken } from './admin-access.js';
 import { type PeerReply, rawResponse, replyText } from './replies.js';
 
 /**
@@ -140,20 +141,23 @@ export type Allowance = 'clients' | 'operators';
 const DEFAULT_RATES: Readonly<Record<Allowance, number>> = { clients: DEFAULT_RATE_LIMIT, operators: 100 };
 
 /**
- * Rejected tokens per second per address without `--rate-limit`. The default limit alone would allow fast guessing.
+ * Different rejected tokens per second per address without `--rate-limit`. The default limit alone would allow fast guessing.
  * This applies to loopback too, because a tunnel makes strangers look local.
  */
 const GUESSES_PER_SECOND = 100;
 
+/** Maximum number of rejected tokens that are remembered. The least recently seen are evicted first. */
+const MAX_REJECTED_TOKENS = 256;
+
 export interface AdmissionOptions {
-  /** Requests per second per address, for each `Allowance`. If set, it replaces all defaults, also on loopback. */
-  readonly rateLimit?: number | undefined;
+  /** Requests per second per address, for each `Allowance`. It also applies to loopback. 0 selects the defaults. */
+  readonly rateLimit: number;
   readonly trustProxy: boolean;
 }
 
 function limitOf({ rateLimit }: AdmissionOptions, allowance: Allowance): RateLimit {
-  const perSecond = rateLimit ?? DEFAULT_RATES[allowance];
-  return { perSecond, burst: Math.max(1, perSecond * 2), isLoopbackFree: rateLimit === undefined };
+  const perSecond = rateLimit || DEFAULT_RATES[allowance];
+  return { perSecond, burst: Math.max(1, perSecond * 2), isLoopbackFree: !rateLimit };
 }
 
 /** Returns how many client requests per second the sender of `req` may make, or `null` if it has no limit. */
@@ -179,6 +183,8 @@ export class RequestAdmission {
   readonly #peers: RateLimiter;
   readonly #trustProxy: boolean;
   readonly #hasDefaultLimits: boolean;
+  /** Digests of the tokens that were already charged as a guess. */
+  readonly #rejected = new LRUCache<string, true>({ max: MAX_REJECTED_TOKENS });
   readonly #certificates: PeerCertificates | undefined;
 
   constructor(
@@ -191,7 +197,7 @@ export class RequestAdmission {
     this.#certificates = certificates;
     const { clock, metrics } = ports;
     this.#trustProxy = options.trustProxy;
-    this.#hasDefaultLimits = options.rateLimit === undefined;
+    this.#hasDefaultLimits = !options.rateLimit;
     const forgotten = metrics.counter(
       'repram_rate_limit_addresses_forgotten_total',
       'Addresses evicted from the rate limiter to make room for others.',
@@ -234,12 +240,21 @@ export class RequestAdmission {
 
   /** Call this after an admitted request was answered. A 403 counts as a guess at a token. */
   countGuess(req: IncomingMessage, res: ServerResponse, allowance: Allowance): void {
-    if (res.statusCode === 403) this.countGuessOf(clientAddress(req, this.#trustProxy), allowance);
+    if (res.statusCode === 403) this.countGuessOf(clientAddress(req, this.#trustProxy), shownToken(req), allowance);
   }
 
-  /** Charges a rejected token. Once the limit is used up, the right token gets 429 too, so guesses reveal nothing. */
-  countGuessOf(address: string, allowance: Allowance = 'clients'): void {
-    if (this.#hasDefaultLimits) this.#limiters[allowance].penalize(address, GUESSES_PER_SECOND);
+  /**
+   * Charges a rejected token. Once the limit is used up, the right token gets 429 too, so guesses reveal nothing.
+   *
+   * Repeating a token isn't a new guess. Otherwise one program with a revoked or read-only token would lock out every
+   * other client at its address.
+   */
+  countGuessOf(address: string, token = '', allowance: Allowance = 'clients'): void {
+    if (!this.#hasDefaultLimits) return;
+    const digest = digestOf(`${allowance} ${token}`).toString('base64');
+    if (this.#rejected.get(digest)) return;
+    this.#rejected.set(digest, true);
+    this.#limiters[allowance].penalize(address, GUESSES_PER_SECOND);
   }
 
   /**

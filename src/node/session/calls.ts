@@ -88,7 +88,7 @@ export class SessionCalls {
     if (!admission.admitCall(session.address))
       return refuse(call, 429, 'Rate limit exceeded', admission.retryAfterSeconds);
     const refusal = this.#rightsOf(session)[WRITES.has(call.operation) ? 'write' : 'read'];
-    if (refusal?.status === 403) admission.countGuessOf(session.address);
+    if (refusal?.status === 403) admission.countGuessOf(session.address, session.token);
     if (refusal !== undefined) return refuse(call, refusal.status, refusal.text);
     if (departure !== undefined) return departure;
     if (call.body.length > MAX_BODY_BYTES) return { id: call.id, status: BY_HTTP };

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { defaultConfig } from '../../../../src/node/config/resolve.js';
 import {
   type AdmissionOptions,
+  type Allowance,
   clientAddress,
   RequestAdmission,
   rateLimitFor,
@@ -36,6 +37,20 @@ function limitsOf(remote: string, given: Partial<AdmissionOptions> = {}, headers
   const address = clientAddress(req, options.trustProxy);
   return { burst: admitted(() => gate.admitCall(address)), shown: rateLimitFor(req, options) };
 }
+
+/** Sends a token that gets 403. Returns false if the request got 429 instead. */
+function reject(gate: RequestAdmission, token: string, allowance: Allowance, remote = '127.0.0.1'): boolean {
+  const req = fakeRequest({ authorization: `Bearer ${token}` }, remote);
+  const res = fakeResponse(req);
+  if (!gate.admitClient(req, res, allowance)) return false;
+  res.statusCode = 403;
+  gate.countGuess(req, res, allowance);
+  return true;
+}
+
+test('programs can still read the limit in a configuration as a number', () => {
+  expect(defaultConfig().rateLimit satisfies number).toBe(0);
+});
 
 test.each(LOOPBACK)('%s has no limit by default, but a limit that is set applies to it', (remote) => {
   expect(limitsOf(remote)).toEqual({ burst: MANY, shown: null });
@@ -80,23 +95,36 @@ test('operators get 100 requests a second by default, and no limit on loopback',
 });
 
 test.each([
-  ['clients', '127.0.0.1', undefined, 100],
-  ['clients', '192.0.2.1', undefined, 100],
-  ['operators', '127.0.0.1', undefined, 100],
-  ['operators', '192.0.2.1', undefined, 100],
+  ['clients', '127.0.0.1', 0, 100],
+  ['clients', '192.0.2.1', 0, 100],
+  ['operators', '127.0.0.1', 0, 100],
+  ['operators', '192.0.2.1', 0, 100],
   ['clients', '127.0.0.1', 500, 500],
-] as const)('%s at %s with the limit %s may send %i wrong tokens a second', (allowance, remote, rateLimit, rate) => {
+] as const)('%s at %s with the limit %s may try %i wrong tokens a second', (allowance, remote, rateLimit, rate) => {
   const { gate, clock } = gateWith({ rateLimit });
-  const guess = (): boolean => {
-    const req = fakeRequest({}, remote);
-    const res = fakeResponse(req);
-    if (!gate.admitClient(req, res, allowance)) return false;
-    res.statusCode = 403;
-    gate.countGuess(req, res, allowance);
-    return true;
-  };
+  let count = 0;
+  const guess = () => reject(gate, `token-${count++}`, allowance, remote);
   expect(admitted(guess)).toBe(2 * rate);
   clock.advance(1000);
   expect(admitted(guess)).toBe(rate);
   expect(gate.admitCall('192.0.2.2')).toBe(true);
+});
+
+test.each(['clients', 'operators'] as const)(
+  "repeating one wrong token doesn't lock out other local %s",
+  (allowance) => {
+    const { gate } = gateWith();
+    expect(admitted(() => reject(gate, 'revoked', allowance))).toBe(MANY);
+  },
+);
+
+test('a token that was tried as a client token is still a guess at the admin token', () => {
+  const { gate } = gateWith();
+  let count = 0;
+  const guess = (): boolean => {
+    const token = `token-${count++}`;
+    reject(gate, token, 'clients');
+    return reject(gate, token, 'operators');
+  };
+  expect(admitted(guess)).toBe(200);
 });
