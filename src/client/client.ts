@@ -30,7 +30,7 @@ import { waitFor } from './wait.js';
 import { watch } from './watch.js';
 
 /** Default TTL for `keep`. It matches the default minimum TTL of a node. */
-const PRESENCE_TTL = '5m';
+const PRESENCE_TTL_S = 300;
 
 /**
  * Implements the public `Repram` interface. It validates arguments and turns each method into calls to `Nodes`, which
@@ -58,16 +58,16 @@ export class Client implements Repram {
 
   async keep(key: string, value: unknown, options: PutOptions = {}): Promise<Presence> {
     checkOptions('keep', options, ['ttl', 'signal']);
-    const { ttl: asked = PRESENCE_TTL, signal } = options;
-    const ttl = lifetime(asked);
+    const asked = options.ttl === undefined ? undefined : lifetime(options.ttl);
+    const ttl = asked ?? PRESENCE_TTL_S;
     const kept: Kept = {
-      ttl,
+      ttl: asked,
       body: () => bodyOf(typeof value === 'function' ? value() : value),
       put: async (body, limits) => (await this.#write(key, body, ttl, limits)).ttl,
       overwrite: (body, limited) => this.#overwrite(key, body, ttl, limited),
-      granted: (given) => this.#checkTtl(key, options.ttl === undefined ? undefined : ttl, given),
+      granted: (given) => this.#checkTtl(key, asked, given),
     };
-    return keep(kept, signal);
+    return keep(kept, options.signal);
   }
 
   /** Writes conditionally, whether or not the key exists, and returns the TTL. Only `signal` limits the attempts. */

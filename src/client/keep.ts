@@ -11,16 +11,19 @@ import type { Presence } from './types.js';
 export const RENEWALS = 3;
 export const ATTEMPTS = 4;
 
-/** A conditional write may take a third of the value's TTL, within these limits. */
-const MIN_CONDITIONAL_MS = 1000;
+/**
+ * A conditional write may take a third of the value's TTL, within these limits. The minimum leaves time for a plain
+ * write before a TTL of one second runs out.
+ */
+const MIN_CONDITIONAL_MS = 500;
 const MAX_CONDITIONAL_MS = 5000;
 
 type Limits = Pick<Call, 'signal' | 'timeoutMs'>;
 
 /** A value to keep, and the two ways to write it. Both return the TTL that the node granted, in seconds. */
 export interface Kept {
-  /** The requested TTL in seconds. */
-  readonly ttl: number;
+  /** The TTL that the caller asked for, in seconds. `undefined` accepts any TTL that the node grants. */
+  readonly ttl: number | undefined;
   body(): Promise<Body>;
   put(body: Body, limits: Limits): Promise<number>;
   /** A conditional write that replaces any value. */
@@ -55,13 +58,14 @@ class Keeper {
   /** Writes the value and schedules the next renewal. */
   async write(timeoutMs?: number): Promise<void> {
     const kept = this.#kept;
+    const asked = kept.ttl ?? Number.POSITIVE_INFINITY;
     const body = await kept.body();
     const put = () => kept.put(body, { signal: this.#stopped.signal, timeoutMs });
     const plainTtl = this.#isRaised ? undefined : await put();
-    if (plainTtl !== undefined && plainTtl <= kept.ttl) return this.#written(plainTtl);
+    if (plainTtl !== undefined && plainTtl <= asked) return this.#written(plainTtl);
     this.#isRaised = true;
     // After a plain write the value can't expire soon, so there is time to wait for a node that has just started.
-    const spareMs = ((plainTtl ?? kept.ttl) * 1000) / RENEWALS;
+    const spareMs = ((plainTtl ?? asked) * 1000) / RENEWALS;
     const ms = Math.min(Math.max(spareMs, MIN_CONDITIONAL_MS), MAX_CONDITIONAL_MS);
     try {
       this.#written(await within(ms, this.#stopped.signal, (signal) => kept.overwrite(body, signal)));
@@ -69,7 +73,7 @@ class Keeper {
       this.#stopped.signal.throwIfAborted();
       const ttl = plainTtl ?? (await put());
       // A majority may be back soon, but an older node will never support conditional writes.
-      this.#written(ttl, error instanceof TimeUp || isPassing(error) ? Math.min(ttl, kept.ttl) : ttl);
+      this.#written(ttl, error instanceof TimeUp || isPassing(error) ? Math.min(ttl, asked) : ttl);
     }
   }
 

@@ -68,6 +68,21 @@ test('keep falls back to plain writes while there is no majority, and says so', 
   expect([presence.ttl, writes().at(-1)]).toEqual([6, 'replace 6000']);
 });
 
+test('keep with a TTL of one second falls back before the value expires', async () => {
+  useNode(({ ms }) => (ms > 0 ? undecided() : undefined));
+  const { presence } = await start(1);
+  await vi.advanceTimersByTimeAsync(900);
+  expect(presence.ttl).toBe(300);
+});
+
+test('keep without a TTL accepts the minimum of the node, and needs no majority', async () => {
+  answerWith(() => stored(900));
+  const presence = await connect('a').keep('k', 'v');
+  await vi.advanceTimersByTimeAsync(301_000);
+  presence.stop();
+  expect(writes()).toEqual(['put 0', 'put 300000']);
+});
+
 test('keep reports the longer TTL of an older node, and renews at that pace', async () => {
   useNode(() => stored(300));
   const { presence, onWarning } = await start(6);
