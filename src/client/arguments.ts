@@ -164,11 +164,22 @@ export function jsonOf(value: unknown, form = 'value must be a string, bytes or 
 
 function stringify(value: unknown, form: string): string | undefined {
   try {
-    return JSON.stringify(value);
+    const json = JSON.stringify(value) as string | undefined;
+    // A replacer is slow, so it runs only if a nested value may have been emptied.
+    if (json?.includes('{}', 1)) JSON.stringify(value, rejectCollection);
+    return json;
   } catch (cause) {
     // For example, the value contains a BigInt or refers to itself.
     throw new BadUsage(`${form}: ${cause instanceof Error ? cause.message : shown(cause)}`, { cause });
   }
+}
+
+/** A `JSON.stringify` replacer that throws for a Map or a Set, which would be stored as `{}`. */
+function rejectCollection(name: string, value: unknown): unknown {
+  const kind = nameOf(value);
+  if (kind === '[object Map]') throw new TypeError(`'${name}' is a Map; convert it with Object.fromEntries()`);
+  if (kind === '[object Set]') throw new TypeError(`'${name}' is a Set; convert it with Array.from()`);
+  return value;
 }
 
 function shown(value: unknown): string {
