@@ -72,7 +72,14 @@ describe('a waiting request', () => {
     expect(answers.map(({ status }) => status)).toEqual([404, 304, 200]);
   });
 
-  test.each(['wait=', 'wait=0', 'wait=301', 'wait=6m', 'wait=soon', 'wait=1&wait=2', 'wait=1&consistency=quorum'])(
+  test.each(['0', '0s'])('with wait=%s answers at once', async (wait) => {
+    const { etag } = (await get('stays')).headers;
+    const known = [`If-None-Match: ${etag}`];
+    const answers = [get(`missing?wait=${wait}`), get(`stays?wait=${wait}`, known), get(`stays?wait=${wait}`)];
+    expect((await Promise.all(answers)).map(({ status }) => status)).toEqual([404, 304, 200]);
+  });
+
+  test.each(['wait=', 'wait=0.5', 'wait=301', 'wait=6m', 'wait=soon', 'wait=1&wait=2', 'wait=1&consistency=quorum'])(
     'with %s is rejected with a reason',
     async (query) => {
       const answer = await get(`k?${query}`);

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { DATA_PREFIX } from '../../client/http-api.js';
+import { DATA_PREFIX, parseDuration } from '../../client/http-api.js';
 import type { Counter, Metrics } from '../../gossip/ports/ports.js';
 import type { Entry } from '../../gossip/ports/store.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
@@ -38,7 +38,7 @@ export const DEFAULT_TTL_SECONDS = 3600;
 const MAX_WAIT_SECONDS = 300;
 
 const ALLOW = 'GET, HEAD, PUT, DELETE, OPTIONS';
-export const WAIT_FORM: string = `whole seconds from 1 to ${MAX_WAIT_SECONDS}, such as 30, 30s or 5m`;
+export const WAIT_FORM: string = `whole seconds from 0 to ${MAX_WAIT_SECONDS}, such as 30, 30s or 5m`;
 /** Read consistency levels. The first is the default. */
 export const CONSISTENCIES = ['one', 'quorum'] as const;
 const EMPTY = new Uint8Array(0);
@@ -166,7 +166,7 @@ export class DataRoutes {
     }
     const wait = parameterIn(search, 'wait');
     if (wait !== undefined) {
-      const seconds = parseLifetime(wait) ?? Number.POSITIVE_INFINITY;
+      const seconds = parseDuration(wait) === 0 ? 0 : (parseLifetime(wait) ?? Number.POSITIVE_INFINITY);
       if (seconds > MAX_WAIT_SECONDS)
         return this.#refuse(req, res, `Invalid wait ${quoted(wait)}: expected ${WAIT_FORM}`);
       if (consistency === 'quorum') {
@@ -205,7 +205,7 @@ export class DataRoutes {
     const failover = flagIn(target.query, 'failover');
     if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
     const isReady = (): boolean => isNews(req, store.entry(key));
-    if (!isReady()) {
+    if (seconds > 0 && !isReady()) {
       const address = clientAddress(req, this.#trustProxy);
       const refusal = this.waits.refusalOf(address);
       if (refusal !== undefined) return replyText(req, res, 503, refusal, RETRY);
