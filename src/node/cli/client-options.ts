@@ -101,17 +101,23 @@ export async function print(
   return EXIT.ok;
 }
 
-/** Returns an `io` that trusts only the CAs in the configured CA file. Without a CA file, returns `io` unchanged. */
+/**
+ * Applies the configured CA file and `NODE_USE_ENV_PROXY` to every connection of `io`. Node.js itself applies that
+ * variable only to its built-in `fetch`, which few commands use.
+ */
 export function trusting(io: ClientIo, { caFile }: Pick<ClientFlags, 'caFile'>): ClientIo {
   const path = caFile ?? variableText(io.env, CA_FILE_VARIABLE);
-  if (!path) return io;
-  const ca = readCa(`${caFile === undefined ? CA_FILE_VARIABLE : '--ca-file'} ${quoted(path)}`, path);
-  const fetch = fetchOver(() => createAgent({ ca }));
+  const proxyEnv = io.env['NODE_USE_ENV_PROXY'] === '1' ? io.env : undefined;
+  if (!path && proxyEnv === undefined) return io;
+  const ca = path
+    ? readCa(`${caFile === undefined ? CA_FILE_VARIABLE : '--ca-file'} ${quoted(path)}`, path)
+    : undefined;
+  const fetch = fetchOver(() => createAgent({ ca, proxyEnv }));
   return {
     env: io.env,
     pause: io.pause,
-    request: createHttpRequest({ ca }),
-    openStream: createHttpStreams({ ca }),
+    request: createHttpRequest({ ca, proxyEnv }),
+    openStream: createHttpStreams({ ca, proxyEnv }),
     connect: (nodes, options) => io.connect(nodes, { ...options, fetch }),
   };
 }

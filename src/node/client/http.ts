@@ -1,5 +1,6 @@
 import type { Dispatcher } from 'undici';
 import { ATTEMPT_MS } from '../transport/peer-link.js';
+import { type Environment, proxyFor } from '../transport/proxy-variables.js';
 
 export interface HttpCall {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
@@ -70,16 +71,34 @@ export async function readBody(body: AsyncIterable<Uint8Array>, maxBytes: number
 export interface HttpOptions {
   /** CA certificates to trust for `https:`, in PEM format. Defaults to the CAs built into Node.js. */
   readonly ca?: string | undefined;
+  /** An environment whose `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` apply. By default, connections are direct. */
+  readonly proxyEnv?: Environment | undefined;
 }
 
 export async function createAgent({
   ca,
+  proxyEnv,
   rejectUnauthorized = true,
 }: HttpOptions & { readonly rejectUnauthorized?: boolean }): Promise<Dispatcher> {
-  const { Agent } = await import('undici');
+  const { Agent, Pool, ProxyAgent } = await import('undici');
   // The node may be far away, so use the longer WAN timeout for each address.
-  const connect = { autoSelectFamilyAttemptTimeout: ATTEMPT_MS.wan, rejectUnauthorized };
-  return new Agent({ connect: { ...connect, ...(ca !== undefined && { ca }) } });
+  const connect = {
+    autoSelectFamilyAttemptTimeout: ATTEMPT_MS.wan,
+    rejectUnauthorized,
+    ...(ca !== undefined && { ca }),
+  };
+  if (proxyEnv === undefined) return new Agent({ connect });
+  // undici's `EnvHttpProxyAgent` would send loopback traffic to the proxy, and ignores address ranges in `NO_PROXY`.
+  const factory = (origin: string | URL): Dispatcher => {
+    const { protocol, hostname, port } = new URL(origin);
+    const isTls = protocol === 'https:';
+    const to = { host: hostname.replace(/^\[|\]$/g, ''), port: Number(port || (isTls ? 443 : 80)) };
+    const setting = proxyFor(proxyEnv, to, isTls);
+    if (setting === undefined) return new Pool(origin, { connect });
+    if (setting.server === undefined) throw new Error(`${setting.variable} is not a valid proxy URL`);
+    return new ProxyAgent({ uri: setting.server.origin, headers: setting.server.headers, requestTls: connect });
+  };
+  return new Agent({ factory });
 }
 
 /**
