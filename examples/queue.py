@@ -1,28 +1,19 @@
-# A worker for the queue in queue.mjs, using only the standard library.
-# It doesn't renew its claims, so each task must finish within a minute.
-import json
-import os
+# A worker for the queue in queue.mjs. If it dies, another worker takes over its task.
+import sys
 import time
-from urllib.error import HTTPError
-from urllib.parse import quote
-from urllib.request import Request, urlopen
+from pathlib import Path
 
+# Use the client from this repository. Your own program doesn't need this line.
+sys.path[0] = str(Path(__file__).resolve().parents[1] / "clients" / "python")
 
-def call(method, path, headers={}):
-    url = os.environ.get("REPRAM_URL", "http://localhost:8080") + path
-    try:
-        return urlopen(Request(url, b"" if method == "PUT" else None, headers, method=method))
-    except HTTPError as error:
-        if error.code not in (404, 412):  # the key is gone, or another worker holds the claim
-            raise
+from repram import connect  # noqa: E402
 
-
-while tasks := json.load(call("GET", "/v1/keys?prefix=queue/"))["keys"]:
-    for task in map(quote, tasks):
-        claim = call("PUT", f"/v1/data/claims/{task}?ttl=60", {"If-None-Match": "*"})
-        if claim and (found := call("GET", f"/v1/data/{task}?consistency=quorum")):
-            print("done", found.read().decode(), flush=True)
-            call("DELETE", f"/v1/data/{task}")
-        if claim:
-            call("DELETE", f"/v1/data/claims/{task}", {"If-Match": claim.headers["ETag"]})
+repram = connect()
+while keys := list(repram.keys("queue/")):
+    for key in keys:
+        with repram.try_claim(f"claims/{key}", ttl="5s") as held:
+            # Another worker may have finished the task since we listed it.
+            if held and (task := repram.get(key, quorum=True)) is not None:
+                print("done", task, flush=True)
+                repram.delete(key)
     time.sleep(0.2)

@@ -8,18 +8,21 @@
     with repram.claim("report") as held:
         print("this client holds the claim, with fencing number", held.fence)
 
-A client is thread-safe. A duration can be a string such as '300s', '10m' or '1h', a number of seconds, or a
-`timedelta`.
+A client is thread-safe. For asyncio, use `connect_async`. A duration can be a string such as '300s', '10m' or '1h', a
+number of seconds, or a `timedelta`.
 """
 
 from __future__ import annotations
 
+import asyncio
 import base64
+import copy
 import heapq
 import http.client
 import io
 import ipaddress
 import json
+import logging
 import os
 import random
 import re
@@ -33,13 +36,17 @@ import time
 import urllib.parse
 import urllib.request
 import weakref
-from contextlib import contextmanager
+from concurrent.futures import Future
+from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from fnmatch import fnmatchcase
 from itertools import islice
 from math import ceil, inf
 from typing import (
     Any,
+    AsyncGenerator,
+    AsyncIterator,
     Callable,
     Dict,
     Generator,
@@ -51,16 +58,19 @@ from typing import (
     Optional,
     Set,
     Tuple,
+    TypeVar,
     Union,
     overload,
 )
 
 __all__ = [
-    "BadUsage", "Busy", "Change", "Claim", "ClaimLost", "ClientError", "Decided", "Entry", "Full", "NotReachable",
-    "NotReadable", "OutcomeUnknown", "Refused", "Repram", "TooLarge", "Written", "connect",
+    "AsyncClaim", "AsyncRepram", "BadUsage", "Busy", "Change", "Claim", "ClaimLost", "ClientError", "Decided",
+    "Duration", "Entry", "Full", "NotReachable", "NotReadable", "OutcomeUnknown", "Refused", "Repram", "Tag",
+    "TooLarge", "Written", "connect", "connect_async",
 ]  # fmt: skip
 
 Duration = Union[str, int, float, timedelta]
+_T = TypeVar("_T")
 
 MAX_KEY_BYTES = 1024
 MAX_VALUE_BYTES = 10 * 1024 * 1024
@@ -134,32 +144,46 @@ class _Ended(ClientError):
     """The caller cancelled the call, or the caller's deadline passed."""
 
 
+def _route_to(url: str) -> str:
+    """Names a node in an error message, along with the proxy if there is one. Leaves out the proxy's password."""
+    proxy = _proxy_for(urllib.parse.urlsplit(url))
+    if proxy is None:
+        return url
+    return f"{url} through the proxy {proxy.netloc.rpartition('@')[2]} (to bypass it, add the node to no_proxy)"
+
+
 def _unreachable(url: str, error: BaseException, is_sent: bool) -> NotReachable:
+    route = _route_to(url)
     reason = getattr(error, "strerror", None) or str(error) or type(error).__name__
     if isinstance(error, ConnectionRefusedError):
-        reason = "connection refused; is a node running there?"
+        reason = f"connection refused; is {'a node' if route == url else 'the proxy'} running there?"
     elif isinstance(error, (http.client.RemoteDisconnected, http.client.IncompleteRead)):
         reason = "connection closed before the response was complete"
     elif isinstance(error, ssl.SSLCertVerificationError):
         reason = f"{error.verify_message} (set REPRAM_CA_FILE to the CA that signed the certificate)"
-    fault = NotReachable(f"cannot reach {url}: {reason}")
+    fault = NotReachable(f"cannot reach {route}: {reason}")
     fault._may_have_happened = is_sent
     return fault
 
 
 def _refusal(url: str, answer: _Answer) -> ClientError:
     """Converts an unexpected response to an error."""
-    status, headers = answer.status, answer.headers
-    is_from_node = "X-REPRAM-Node" in headers
-    who = url if is_from_node else f"{url} is not a REPRAM node: it"
+    status, is_from_node = answer.status, answer.is_from_node
+    route = url if is_from_node else _route_to(url)
+    if route != url:
+        who = f"the request to {route}"
+    else:
+        who = url if is_from_node else f"{url} is not a REPRAM node: it"
     words = answer.body[:600].decode(errors="replace").strip()
     if words.startswith("<") or (status < 400 and not is_from_node):
         words = ""
     message = f"{who} returned {status}" + (f": {words}" if words else "")
     if status < 400 and not is_from_node:
         return NotReachable(message)
-    if status in (401, 403):
+    if status in (401, 403) and is_from_node:
         message += " (set REPRAM_CLIENT_TOKEN to a valid token)"
+    elif status < 500 and not is_from_node:
+        message += " (the response may come from a proxy)"
     kinds = {413: TooLarge, 429: Busy, 503: Busy, 507: Full}
     # Rate limits pass quickly, so default to 1 s. Older nodes don't send `Retry-After`.
     retry_after = float(answer.whole("Retry-After", 1 if status == 429 else -1))
@@ -194,6 +218,11 @@ _CLOCK: int = getattr(time, "CLOCK_BOOTTIME", getattr(time, "CLOCK_MONOTONIC", 0
 _DURATION = re.compile(r"(\d+(?:\.\d+)?)(ms|s|m|h)?", re.ASCII)
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
 _TAGS = re.compile(r'\*|"[!#-~]*"(, *"[!#-~]*")*')
+# Compressing proxies turn the ETag "a-b" into W/"a-b" or "a-b-gzip".
+_ALTERED_TAG = re.compile(r'(?:W/)?"([0-9a-z]+-[0-9a-z]+)(?:[-;][^"]*)?"')
+# Matches a key that proxies would rewrite or reject in a URL path.
+_FRAGILE = re.compile(r"(^|/)\.{0,2}(/|\Z)|[%?#;\\\x00-\x1f\x7f]")
+_DATA = "/v1/data/"
 _TOKEN = re.compile(r"[\w.~+/-]+=*", re.ASCII)
 _NODE = re.compile(r"(?:(https?)://)?(\[[\da-f:.]+\]|[^\s/:@?#\[\]%]+)(?::(\d{1,5}))?(/[!\"$->@-~]*)?", re.ASCII | re.I)
 # Matches an API path at the end of a pasted URL, which must be stripped from the node URL.
@@ -201,8 +230,9 @@ _OWN_PATH = re.compile(r"/v1/(?:cluster|data|events|health|keys|metrics|status|t
 
 
 def _seconds(name: str, duration: object, least: float = 0.001) -> float:
-    text = str(duration.total_seconds() if isinstance(duration, timedelta) else duration).strip()
-    found = _DURATION.fullmatch(text)
+    given = duration.total_seconds() if isinstance(duration, timedelta) else duration
+    # `str` would write a tiny float, such as the rest of a deadline, with an exponent.
+    found = _DURATION.fullmatch(f"{given:f}" if isinstance(given, float) else str(given).strip())
     seconds = float(found[1]) * _UNITS[found[2] or "s"] if found else -1
     if seconds >= least:
         return seconds
@@ -221,6 +251,10 @@ def _lifetime(ttl: Optional[Duration]) -> Optional[int]:
 
 def _end_after(name: str, duration: Optional[Duration]) -> float:
     return inf if duration is None else _now() + _seconds(name, duration, 0)
+
+
+def _is_zero(timeout: Optional[Duration]) -> bool:
+    return timeout is not None and _seconds("timeout", timeout, 0) == 0
 
 
 def _tag_of(etag: object) -> str:
@@ -243,10 +277,11 @@ def _utf8(name: str, text: object) -> bytes:
 
 
 def _path_of(key: str) -> str:
+    """Returns the fully escaped path. `_Nodes` converts it to a form that survives proxies."""
     encoded = _utf8("key", key)
     if not 0 < len(encoded) <= MAX_KEY_BYTES:
         raise BadUsage(f"key must be 1 to {MAX_KEY_BYTES} bytes of UTF-8; got {len(encoded)}")
-    return "/v1/data/" + urllib.parse.quote(encoded, safe="")
+    return _DATA + (key.replace(".", "%2E") if key in (".", "..") else urllib.parse.quote(encoded, safe=""))
 
 
 def _body_of(value: object) -> bytes:
@@ -258,7 +293,7 @@ def _body_of(value: object) -> bytes:
     else:
         try:
             body = json.dumps(value, allow_nan=False).encode()
-        except (TypeError, ValueError) as error:
+        except (TypeError, ValueError, RecursionError) as error:
             raise BadUsage(f"value must be a string, bytes or JSON-serializable: {error}") from None
     if len(body) > MAX_VALUE_BYTES:
         raise TooLarge(f"value must be at most {MAX_VALUE_BYTES} bytes; got {len(body)}", 413)
@@ -340,7 +375,7 @@ class Entry:
     def json(self) -> Any:
         try:
             return json.loads(self.text().removeprefix("\ufeff"))
-        except json.JSONDecodeError as error:
+        except (json.JSONDecodeError, RecursionError) as error:
             raise NotReadable(f"the value of {self.key!r} is not valid JSON: {error}") from error
 
 
@@ -373,7 +408,13 @@ class _Answer:
     @property
     def version(self) -> str:
         """Older nodes send no ETag, so the write time serves as the version."""
-        return self.headers.get("ETag") or self.headers.get("X-Created-At", "")
+        tag = self.headers.get("ETag") or self.headers.get("X-Created-At") or ""
+        found = _ALTERED_TAG.fullmatch(tag)
+        return f'"{found[1]}"' if found else tag
+
+    @property
+    def is_from_node(self) -> bool:
+        return "X-REPRAM-Node" in self.headers
 
     @property
     def is_cut_off(self) -> bool:
@@ -411,9 +452,11 @@ class _Limits:
 
     stop: threading.Event = field(default_factory=threading.Event)
     until: float = inf
+    grace: float = 0
+    """A request that has started may run for this many seconds before these limits apply to it."""
 
     def before(self, end: float) -> _Limits:
-        return _Limits(self.stop, min(self.until, end))
+        return replace(self, until=min(self.until, end))
 
     def check(self) -> None:
         if self.stop.is_set() or _now() >= self.until:
@@ -456,7 +499,7 @@ class _Call:
         if self.method == "DELETE":
             return answer.status in (200, 404, 412)
         # A 404 with a body means an unknown path rather than a missing key.
-        has_words = answer.body != b"" or answer.whole("Content-Length") > 0
+        has_words = answer.whole("Content-Length") > 0 if self.method == "HEAD" else answer.body != b""
         return answer.status in (200, 304) or (answer.status == 404 and not has_words)
 
 
@@ -470,10 +513,12 @@ class _Attempt:
         self.patience = patience
         self.call = call
         self._seconds = end - _now()
+        self._grace_end = _now() + call.limits.grace
         self._is_well = is_well
 
     def left(self) -> float:
-        self.call.limits.check()
+        if _now() >= self._grace_end:
+            self.call.limits.check()
         left = self.end - _now()
         if left <= 0:
             raise _TimeUp(f"no response within {self._seconds:.1f} s")
@@ -550,6 +595,18 @@ class _Connection:
         return self.client.getresponse()
 
 
+def _is_exempt(url: urllib.parse.SplitResult, entry: str) -> bool:
+    """Whether an entry of `no_proxy` matches: an address, range, domain or wildcard pattern, with an optional port."""
+    found = re.fullmatch(r"(\[.*\]|[^:]*):([0-9]+)", entry)
+    if found and int(found[2]) != url.port:
+        return False
+    pattern, host = re.sub(r"[][]", "", found[1] if found else entry).strip("."), (url.hostname or "").rstrip(".")
+    try:
+        return ipaddress.ip_address(host) in ipaddress.ip_network(pattern, strict=False)
+    except ValueError:
+        return fnmatchcase(host, pattern) or fnmatchcase(host, f"*.{pattern}")
+
+
 def _proxy_for(url: urllib.parse.SplitResult) -> Optional[urllib.parse.SplitResult]:
     """Returns the proxy configured in the environment. Loopback hosts never use a proxy."""
     host = url.hostname or ""
@@ -557,10 +614,17 @@ def _proxy_for(url: urllib.parse.SplitResult) -> Optional[urllib.parse.SplitResu
         is_local = ipaddress.ip_address(host).is_loopback
     except ValueError:
         is_local = host == "localhost" or host.endswith(".localhost")
-    if is_local or urllib.request.proxy_bypass(url.netloc):
+    proxies = {} if is_local else urllib.request.getproxies()
+    proxy, entries = proxies.get(url.scheme), proxies.get("no", "").lower().replace(",", " ").split()
+    # `proxy_bypass` knows no ranges or wildcards, but it also reads the system settings of macOS and Windows.
+    if not proxy or any(_is_exempt(url, entry) for entry in entries) or urllib.request.proxy_bypass(url.netloc):
         return None
-    proxy = urllib.request.getproxies().get(url.scheme)
-    return urllib.parse.urlsplit(proxy if "://" in proxy else f"http://{proxy}") if proxy else None
+    with suppress(ValueError):
+        found = urllib.parse.urlsplit(proxy if "://" in proxy else f"http://{proxy}")
+        if found.scheme in ("http", "https") and found.hostname and found.port != 0:
+            return found
+    # The message leaves out the value, which may contain a password.
+    raise NotReachable(f"cannot reach {url.geturl()}: {url.scheme}_proxy must be a URL such as 'http://proxy:3128'")
 
 
 def _dial(url: str, tls: Callable[[], ssl.SSLContext], attempt: _Attempt) -> _Connection:
@@ -732,6 +796,8 @@ class _Nodes:
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
         # When each node last responded. Has at most one entry per configured node.
         self._heard: Dict[str, float] = {}
+        # The URLs that take fragile keys only in the path, each with the probe that passed. At most two per node.
+        self._path_only: Set[Tuple[str, str]] = set()
         self.can_fail_over = len(self.urls) > 1
         # Ends the query string of a wait or a watch. It asks the node to tell us early if it is cut off.
         self.failover_query = "&failover=true" if self.can_fail_over else ""
@@ -869,6 +935,50 @@ class _Nodes:
             raise OutcomeUnknown(f"{call.changes!r} may or may not have been {what}: {error}") from error
 
     def _request(self, url: str, call: _Call, attempt: _Attempt) -> _Answer:
+        send = self._exchange_key if call.path.startswith(_DATA) else self._exchange
+        answer = send(url, call, attempt)
+        if answer.is_from_node and call.is_expected(answer):
+            return answer
+        raise _refusal(url, answer)
+
+    def _exchange_key(self, url: str, call: _Call, attempt: _Attempt) -> _Answer:
+        """
+        Sends an ordinary key in the path with literal slashes, because Apache rejects `%2F`. Sends a fragile key in the
+        query. Earlier releases reject that form, so they get the escaped path if a probe shows that it arrives intact.
+        """
+        escaped, _, query = call.path[len(_DATA) :].partition("?")
+        key, rest = urllib.parse.unquote(escaped), f"&{query}" if query else ""
+        if not _FRAGILE.search(key):
+            return self._exchange(url, replace(call, path=call.path.replace("%2F", "/")), attempt)
+        # A proxy that rewrites paths turns these into invalid keys.
+        probe = _Call("GET", _DATA + (".%2F" if "/" in key or key in (".", "..") else "%25"), call.limits)
+        if (url, probe.path) not in self._path_only:
+            answer = self._exchange(url, replace(call, path=f"{_DATA}?key={escaped}{rest}"), attempt)
+            if answer.status not in (400, 404, 405) or "X-REPRAM-Key" in answer.headers:
+                return answer
+            self._check_path(url, probe, attempt)
+            self._path_only.add((url, probe.path))
+        return self._exchange(url, call, attempt)
+
+    def _check_path(self, url: str, probe: _Call, attempt: _Attempt) -> None:
+        """Raises unless the probe reaches a node as a valid key."""
+        try:
+            answer = self._exchange(url, probe, attempt)
+        except NotReachable as error:
+            # Only the probe was lost. The call itself has not been applied.
+            error._may_have_happened = False
+            raise
+        if answer.status in (401, 403, 429) or answer.status >= 500:
+            raise _refusal(url, answer)
+        if not (answer.is_from_node and probe.is_expected(answer)):
+            raise Refused(
+                f"{url} cannot take this key: a proxy or the node would rewrite it in the URL path. Upgrade the node, "
+                "or make the proxy pass paths and queries unchanged",
+                400,
+                is_from_node=False,
+            )
+
+    def _exchange(self, url: str, call: _Call, attempt: _Attempt) -> _Answer:
         connection, response = self.open(url, call, attempt)
         try:
             answer = _Answer(response.status, response.headers, response.read())
@@ -880,9 +990,7 @@ class _Nodes:
             raise
         self._heard[url] = _now()
         self.connections.keep(connection, response)
-        if "X-REPRAM-Node" in answer.headers and call.is_expected(answer):
-            return answer
-        raise _refusal(url, answer)
+        return answer
 
     def open(self, url: str, call: _Call, attempt: _Attempt) -> Tuple[_Connection, http.client.HTTPResponse]:
         """Returns the response as soon as its headers arrive. Follows redirects from nodes that have been replaced."""
@@ -989,6 +1097,9 @@ class _Watch:
         ready: Dict[str, float] = {}
         # The node to move to, because the previous node is cut off.
         better: Optional[str] = None
+        # The nodes that are busy and want a retry before the call's timeout.
+        busy: Set[str] = set()
+        end = min(_now() + self._nodes.timeout, self._limits.until)
         while True:
             # Pick the node that can be retried soonest. On a tie, prefer the previous node, which can replay missed
             # events.
@@ -1007,10 +1118,20 @@ class _Watch:
                 better = None
                 # Older nodes have no `/v1/watch` and return 404, so try the next node.
                 may_go_on = _is_passing(error) or (isinstance(error, Refused) and error.status == 404)
-                if not may_go_on or (not self._has_answer and all(one in ready for one in urls)):
-                    raise
+                busy.discard(url)
                 if isinstance(error, Busy) and error.retry_after < inf:
                     ready[url] = max(ready[url], _now() + error.retry_after)
+                    if ready[url] < end:
+                        busy.add(url)
+                if not may_go_on or not (self._has_answer or busy or any(one not in ready for one in urls)):
+                    raise
+
+    def snapshot(self) -> Iterator[Change]:
+        """Reports the existing values from one listing, without opening a stream."""
+        for item in _list_keys(self._nodes, self._prefix, self._limits, details="true"):
+            if isinstance(item, str):
+                raise Refused("the node is an older node, which does not support watch", 200)
+            yield from self._written(item)
 
     def _follow(self, url: str, ready: Mapping[str, float]) -> Generator[Change, None, Optional[str]]:
         """Reports the changes from one connection. If the node is cut off, returns a better node."""
@@ -1066,7 +1187,9 @@ class _Watch:
             if response.status != 200 or "X-REPRAM-Node" not in response.headers:
                 raise _refusal(url, _Answer(response.status, response.headers, response.read()))
             text = b""
-            while True:
+            # A forked child reconnects, because reading from this connection would take events from its parent.
+            pid = os.getpid()
+            while os.getpid() == pid:
                 attempt.end = _now() + _MAX_SILENCE
                 added = response.read1(65536)
                 if added == b"":
@@ -1133,6 +1256,10 @@ _AGAIN = 0.2
 # has just been cut off from its cluster still answers health checks, and takes seconds to reject a write.
 _REQUEST_SHARE = 1 / 3
 
+# A cancelled call waits this many seconds for the response to its claim, so that it can release the claim. Otherwise
+# the key would stay taken for a whole TTL.
+_GRACE = 2
+
 # How many times to try releasing a claim before leaving it to expire.
 _RELEASES = 3
 
@@ -1160,7 +1287,7 @@ class _Lost(threading.Event):
         self._claim = claim
 
     def is_set(self) -> bool:
-        return not self._claim.held and super().is_set()
+        return self._claim._is_inherited or (not self._claim.held and super().is_set())
 
     def wait(self, timeout: Optional[float] = None) -> bool:
         """Returns `False` on timeout, or if the claim was released."""
@@ -1181,7 +1308,7 @@ class _Queue:
 class Claim:
     """
     Exclusive ownership of a key, which lasts until it is released or lost. A background thread renews the claim.
-    Leaving a `with` block releases it.
+    Leaving a `with` block releases it. A forked child doesn't hold its parent's claims, and can't release them.
     """
 
     def __init__(self, client: Repram, key: str, text: bytes, written: Decided, start: float):
@@ -1191,11 +1318,13 @@ class Claim:
         Fencing number, higher than any previous holder's. The resource you protect should reject numbers below the
         highest it has seen.
         """
+        self.ttl = written.ttl
+        """The TTL that the node applied, in seconds."""
         self.lost: threading.Event = _Lost(self)
         """Set if the claim is lost. From then on, another client may hold it."""
         self._client = client
         self._text = text
-        self._ttl = written.ttl
+        self._pid = os.getpid()
         self._period = written.ttl / _RENEWALS
         self._version = written.version
         # Counted from before the request was sent, so the claim cannot expire earlier on the nodes.
@@ -1207,8 +1336,15 @@ class Claim:
         self._thread.start()
 
     @property
+    def _is_inherited(self) -> bool:
+        """Check this before taking a lock: after a fork, the thread that held the lock no longer exists."""
+        return os.getpid() != self._pid
+
+    @property
     def held(self) -> bool:
         """Whether this client still holds the claim. Checks the local clock and sends no request."""
+        if self._is_inherited:
+            return False
         if _now() >= self._end:
             self._lose("it was not renewed in time")
         return not self._over.is_set()
@@ -1220,6 +1356,8 @@ class Claim:
 
     def check(self) -> None:
         """Raises `ClaimLost` if the claim was lost."""
+        if self._is_inherited:
+            raise ClaimLost(f"the claim on {self.key!r} belongs to process {self._pid}; a forked child doesn't hold it")
         if self.lost.is_set():
             raise ClaimLost(f"lost the claim on {self.key!r}: {self._why}")
 
@@ -1227,8 +1365,9 @@ class Claim:
         with self._lock:
             if not self._over.is_set():
                 self._why = why
-                self._over.set()
+                # In this order, nobody can mistake the loss for a release.
                 self.lost.set()
+                self._over.set()
 
     def _renew(self, start: float) -> None:
         at = start + self._period
@@ -1253,7 +1392,7 @@ class Claim:
     def _is_renewed(self, began: float) -> bool:
         try:
             with self._request(_Limits(self._over)) as limits:
-                written = self._client._write(self.key, self._text, self._ttl, {"If-Match": self._version}, limits)
+                written = self._client._write(self.key, self._text, self.ttl, {"If-Match": self._version}, limits)
         except ClientError:
             written = None
         if written is not None:
@@ -1286,6 +1425,8 @@ class Claim:
 
     def release(self) -> None:
         """Releases the claim. If no node responds, the claim becomes free when its TTL runs out."""
+        if self._is_inherited:
+            return
         with self._lock:
             self._over.set()
         # A cancelled renewal may still have written a new version.
@@ -1303,7 +1444,7 @@ class Claim:
 
     def __exit__(self, kind: object, *_: object) -> None:
         """Releases the claim. Raises `ClaimLost` if it was lost, unless the block raised another exception."""
-        is_lost = self.lost.is_set()
+        is_lost = self.lost.is_set() and not self._is_inherited
         self.release()
         if is_lost and kind is None:
             self.check()
@@ -1325,8 +1466,11 @@ class Repram:
         self._open = _Limits()
         # The claims this client holds. Each is removed when it is released.
         self._claims: Set[Claim] = set()
-        # One queue for each key that threads are waiting to claim.
-        self._queues: MutableMapping[str, _Queue] = weakref.WeakValueDictionary()
+        # One queue for each key that threads are waiting to claim. Also keyed by process id, because a forked child
+        # would wait forever behind its parent's threads.
+        self._queues: MutableMapping[Tuple[int, str], _Queue] = weakref.WeakValueDictionary()
+        # Taken by the first warning about a TTL, and never released.
+        self._ttl_warning = threading.Lock()
 
     def __enter__(self) -> Repram:
         return self
@@ -1351,7 +1495,7 @@ class Repram:
             # Older nodes report the TTL only on reads.
             told = self._nodes.ask(_Call("HEAD", _path_of(key), self._open))
         given = told.whole("X-Original-TTL", asked or 0)
-        return Written(key, given, _adjusted(asked, given), answer.status == 201, told.version)
+        return Written(key, given, self._adjusted(key, asked, given), answer.status == 201, told.version)
 
     def create(self, key: str, value: object, ttl: Optional[Duration] = None) -> Optional[Decided]:
         """
@@ -1402,14 +1546,15 @@ class Repram:
     def wait(self, key: str, timeout: Optional[Duration] = None, *, after: Optional[Tag] = None) -> Optional[Entry]:
         """
         Returns as soon as the key has a value. With `after`, waits for a different version. Returns `None` if `timeout`
-        passes first.
+        passes first. With a `timeout` of 0, it reads once, like `get_entry`.
         """
         path, end = _path_of(key), _end_after("timeout", timeout)
         known = None if after is None else str(getattr(after, "version", after))
         headers = {"If-None-Match": _tag_of(known)} if known and known.endswith('"') else {}
         # The first request doesn't wait, so the call fails fast if no node is reachable. Later failures are retried.
+        limits = self._open if _is_zero(timeout) else self._open.before(max(end, _now() + _PAUSE))
         try:
-            answer = self._nodes.ask(_Call("GET", path, self._open.before(max(end, _now() + _PAUSE)), headers))
+            answer = self._nodes.ask(_Call("GET", path, limits, headers))
         except _Ended:
             self._open.check()
             raise NotReachable("no node responded in time") from None
@@ -1445,17 +1590,19 @@ class Repram:
 
     def watch(
         self, prefix: str = "", *, existing: bool = False, timeout: Optional[Duration] = None
-    ) -> Iterator[Change]:
+    ) -> Generator[Change, None, None]:
         """
         Reports every write, expiry and delete under `prefix` at least once, starting when the loop starts. With
         `existing`, reports the existing values first. Continues on another node if one fails, and stops after
-        `timeout`.
+        `timeout`. With a `timeout` of 0, it reports only the existing values.
         """
         _utf8("prefix", prefix)
+        if existing and _is_zero(timeout):
+            return self._until_end(_Watch(self._nodes, prefix, existing, self._open).snapshot())
         watch = _Watch(self._nodes, prefix, existing, self._open.before(_end_after("timeout", timeout)))
         return self._until_end(watch.changes())
 
-    def _until_end(self, changes: Iterator[Change]) -> Iterator[Change]:
+    def _until_end(self, changes: Iterator[Change]) -> Generator[Change, None, None]:
         try:
             yield from changes
         except _Ended:
@@ -1470,7 +1617,8 @@ class Repram:
     ) -> Optional[Claim]:
         """
         Acquires an exclusive claim on a key and renews it until it is released or lost. Returns `None` if another
-        client still holds the claim after `wait`. With `wait=0`, it doesn't wait.
+        client still holds the claim after `wait`. With `wait=0`, it doesn't wait. To combine `wait` and `with`, use
+        `try_claim`.
 
         `ttl` is how long the claim stays held if its holder dies. Readers of the key get a JSON object with `holder`
         and `value`.
@@ -1482,7 +1630,7 @@ class Repram:
         turn = self._take(key, text, seconds)
         if isinstance(turn, Claim):
             return turn
-        queue = self._queues.setdefault(key, _Queue())
+        queue = self._queues.setdefault((os.getpid(), key), _Queue())
         while not queue.lock.acquire(timeout=max(0, min(end - _now(), _TICK))):
             self._open.check()
             if _now() >= end:
@@ -1491,6 +1639,24 @@ class Repram:
             return self._await_turn(key, text, seconds, turn, end)
         finally:
             queue.lock.release()
+
+    @contextmanager
+    def try_claim(
+        self, key: str, ttl: Duration = 15, *, wait: Optional[Duration] = 0, value: object = None
+    ) -> Iterator[Optional[Claim]]:
+        """
+        Like `claim`, for a `with` block that also runs if the claim stays taken. By default it doesn't wait.
+
+            with repram.try_claim("report") as held:
+                if held:
+                    write_report()
+        """
+        claim = self.claim(key, ttl, wait=wait, value=value)
+        if claim is None:
+            yield None
+        else:
+            with claim:
+                yield claim
 
     def _await_turn(self, key: str, text: bytes, ttl: int, holder: Optional[Entry], end: float) -> Optional[Claim]:
         """
@@ -1524,7 +1690,7 @@ class Repram:
             fault: Optional[OutcomeUnknown] = None
             began = _now()
             try:
-                written = self._write(key, text, ttl, condition)
+                written = self._write(key, text, ttl, condition, replace(self._open, grace=_GRACE))
                 if written is not None and _now() < began + written.ttl:
                     claim = Claim(self, key, text, written, began)
                     self._claims.add(claim)
@@ -1581,7 +1747,7 @@ class Repram:
                 f"the node does not support conditional writes and wrote {key!r} unconditionally", answer.status
             )
         given = answer.whole("X-Original-TTL", ttl or 0)
-        return Decided(key, given, _adjusted(ttl, given), answer.version, answer.whole("X-Fencing-Number"))
+        return Decided(key, given, self._adjusted(key, ttl, given), answer.version, answer.whole("X-Fencing-Number"))
 
     def _delete(self, key: str, version: str, limits: Optional[_Limits] = None) -> bool:
         call = _Call("DELETE", _path_of(key), limits or self._open, {"If-Match": version}, changes=key)
@@ -1623,9 +1789,18 @@ class Repram:
                 call.limits.pause(_AGAIN)
         return None
 
-
-def _adjusted(asked: Optional[int], given: int) -> Optional[str]:
-    return None if asked is None or asked == given else "raised" if given > asked else "cut"
+    def _adjusted(self, key: str, asked: Optional[int], given: int) -> Optional[str]:
+        """Returns how the node changed the TTL, and logs the first such change."""
+        if asked is None or asked == given:
+            return None
+        how = "raised" if given > asked else "cut"
+        if self._ttl_warning.acquire(blocking=False):
+            advice = "its --min-ttl; create, replace and claim allow shorter TTLs" if given > asked else "its --max-ttl"
+            # Not `warnings.warn`, which can be set to raise, although the write has succeeded.
+            logging.getLogger("repram").warning(
+                "repram: the node %s the TTL of %r from %d s to %d s (see %s)", how, key, asked, given, advice
+            )
+        return how
 
 
 def connect(
@@ -1649,3 +1824,217 @@ def connect(
         raise BadUsage("invalid token: expected only letters, digits and - . _ ~ + /, with = allowed at the end")
     cas = ca_file or os.environ.get("REPRAM_CA_FILE", "").strip() or None
     return Repram(_Nodes(urls.split(",") if isinstance(urls, str) else urls, _seconds("timeout", timeout), shown, cas))
+
+
+# --- asyncio
+
+# Maximum number of reads and writes that a client runs at once in one event loop. The rest queue up. Calls that wait
+# for other programs don't count, so they can never block the write that they are waiting for.
+_MAX_CALLS = 32
+
+# How often `wait_lost` checks the claim, in seconds.
+_LOST_POLL = 0.05
+
+
+def _start(call: Callable[[], _T]) -> Future[_T]:
+    """Runs `call` in a new daemon thread. An executor would run out of threads, and would keep the program alive."""
+    future: Future[_T] = Future()
+    future.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            future.set_result(call())
+        except BaseException as error:
+            future.set_exception(error)
+
+    threading.Thread(target=run, name="repram call", daemon=True).start()
+    return future
+
+
+async def _in_thread(call: Callable[[], _T], undo: Optional[Callable[[_T], object]] = None) -> _T:
+    """If the task is cancelled but `call` succeeds anyway, `undo` gets the result."""
+    future = _start(call)
+    try:
+        return await asyncio.wrap_future(future)
+    except asyncio.CancelledError:
+        if undo is not None:
+            _start(lambda: undo(future.result()))
+        raise
+
+
+class AsyncClaim:
+    """A `Claim` for asyncio. A thread renews it, so it survives a blocked event loop."""
+
+    def __init__(self, claim: Claim):
+        self._claim = claim
+        self.key = claim.key
+        self.fence = claim.fence
+        """Fencing number, higher than any previous holder's."""
+        self.ttl = claim.ttl
+        """The TTL that the node applied, in seconds."""
+
+    @property
+    def held(self) -> bool:
+        """Whether this client still holds the claim. Checks the local clock and sends no request."""
+        return self._claim.held
+
+    @property
+    def expires_in(self) -> float:
+        """Seconds until the claim expires unless it is renewed."""
+        return self._claim.expires_in
+
+    def check(self) -> None:
+        """Raises `ClaimLost` if the claim was lost."""
+        self._claim.check()
+
+    async def wait_lost(self) -> bool:
+        """Waits until the claim ends. Returns `True` if it was lost, and `False` if it was released."""
+        # Polls, because a claim also ends when the clock passes its deadline.
+        while self.held:  # noqa: ASYNC110
+            await asyncio.sleep(min(self.expires_in, _LOST_POLL))
+        return self._claim.lost.is_set()
+
+
+class AsyncRepram:
+    """
+    A client for asyncio. Its methods are those of `Repram`, which does the work in one thread per running call.
+
+    Cancelling a task ends its call at once, and closes the connection soon after. A cancelled write may still be
+    applied.
+    """
+
+    def __init__(self, client: Repram):
+        self._client = client
+        # The cancellation events of the running calls.
+        self._stops: Set[threading.Event] = set()
+        # One entry for each event loop that has reads or writes running.
+        self._slots: MutableMapping[asyncio.AbstractEventLoop, asyncio.Semaphore] = weakref.WeakValueDictionary()
+
+    async def __aenter__(self) -> AsyncRepram:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Releases the client's claims and ends its calls. Closing is optional."""
+        self._client._open.stop.set()
+        for stop in list(self._stops):
+            stop.set()
+        await _in_thread(self._client.close)
+
+    @contextmanager
+    def _cancellable(self) -> Iterator[Repram]:
+        """Yields a client that shares our connections and claims, but whose calls end with the block."""
+        client = copy.copy(self._client)
+        client._open = _Limits()
+        stop = client._open.stop
+        self._stops.add(stop)
+        if self._client._open.stop.is_set():
+            stop.set()
+        try:
+            yield client
+        finally:
+            stop.set()
+            self._stops.discard(stop)
+
+    async def _call(self, call: Callable[[Repram], _T]) -> _T:
+        async with self._slots.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(_MAX_CALLS)):
+            with self._cancellable() as client:
+                return await _in_thread(lambda: call(client))
+
+    async def put(self, key: str, value: object, ttl: Optional[Duration] = None) -> Written:
+        return await self._call(lambda client: client.put(key, value, ttl))
+
+    async def create(self, key: str, value: object, ttl: Optional[Duration] = None) -> Optional[Decided]:
+        return await self._call(lambda client: client.create(key, value, ttl))
+
+    async def replace(self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None) -> Optional[Decided]:
+        return await self._call(lambda client: client.replace(key, value, etag=etag, ttl=ttl))
+
+    async def delete(self, key: str, *, etag: Tag = "*") -> bool:
+        return await self._call(lambda client: client.delete(key, etag=etag))
+
+    async def get(self, key: str, *, quorum: bool = False) -> Optional[str]:
+        return await self._call(lambda client: client.get(key, quorum=quorum))
+
+    async def get_json(self, key: str, *, quorum: bool = False) -> Any:
+        return await self._call(lambda client: client.get_json(key, quorum=quorum))
+
+    async def get_bytes(self, key: str, *, quorum: bool = False) -> Optional[bytes]:
+        return await self._call(lambda client: client.get_bytes(key, quorum=quorum))
+
+    async def get_entry(self, key: str, *, quorum: bool = False) -> Optional[Entry]:
+        return await self._call(lambda client: client.get_entry(key, quorum=quorum))
+
+    @overload
+    async def wait(self, key: str, timeout: None = None, *, after: Optional[Tag] = None) -> Entry: ...
+    @overload
+    async def wait(self, key: str, timeout: Duration, *, after: Optional[Tag] = None) -> Optional[Entry]: ...
+    async def wait(
+        self, key: str, timeout: Optional[Duration] = None, *, after: Optional[Tag] = None
+    ) -> Optional[Entry]:
+        with self._cancellable() as client:
+            return await _in_thread(lambda: client.wait(key, timeout, after=after))
+
+    async def keys(self, prefix: str = "") -> AsyncGenerator[str, None]:
+        """Use it with `async for`."""
+        with self._cancellable() as client:
+            keys = client.keys(prefix)
+            while page := await _in_thread(lambda: list(islice(keys, _KEYS_A_PAGE))):
+                for key in page:
+                    yield key
+
+    async def watch(
+        self, prefix: str = "", *, existing: bool = False, timeout: Optional[Duration] = None
+    ) -> AsyncGenerator[Change, None]:
+        """Use it with `async for`."""
+        with self._cancellable() as client:
+            changes = client.watch(prefix, existing=existing, timeout=timeout)
+            try:
+                while change := await _in_thread(lambda: next(changes, None), lambda _: changes.close()):
+                    yield change
+            finally:
+                # This fails if the thread is still running. The thread then closes the connection when it ends.
+                with suppress(ValueError):
+                    changes.close()
+
+    @asynccontextmanager
+    async def claim(self, key: str, ttl: Duration = 15, *, value: object = None) -> AsyncIterator[AsyncClaim]:
+        """Waits for the claim and holds it during an `async with` block. To limit the wait, use `try_claim`."""
+        async with self.try_claim(key, ttl, wait=None, value=value) as held:
+            assert held is not None
+            yield held
+
+    @asynccontextmanager
+    async def try_claim(
+        self, key: str, ttl: Duration = 15, *, wait: Optional[Duration] = 0, value: object = None
+    ) -> AsyncIterator[Optional[AsyncClaim]]:
+        """Like `claim`, but the block gets `None` if the claim is still taken after `wait`."""
+        with self._cancellable() as client:
+            claim = await _in_thread(lambda: client.claim(key, ttl, wait=wait, value=value), _release)
+        if claim is None:
+            yield None
+            return
+        try:
+            yield AsyncClaim(claim)
+        except BaseException:
+            await _in_thread(claim.release)
+            raise
+        await _in_thread(lambda: claim.__exit__(None))
+
+
+def _release(claim: Optional[Claim]) -> None:
+    if claim is not None:
+        claim.release()
+
+
+def connect_async(
+    nodes: Union[str, Iterable[str], None] = None,
+    *,
+    timeout: Duration = 30,
+    token: Optional[str] = None,
+    ca_file: Optional[str] = None,
+) -> AsyncRepram:
+    """Like `connect`, for asyncio. It sends nothing, so it needs no `await`."""
+    return AsyncRepram(connect(nodes, timeout=timeout, token=token, ca_file=ca_file))

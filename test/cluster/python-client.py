@@ -3,9 +3,11 @@ Tests of clients/python/repram.py against real nodes. `NODES` lists their URLs a
 argument is the test class to run.
 """
 
+import asyncio
 import http.client
 import json
 import os
+import posixpath
 import signal
 import socket
 import subprocess
@@ -13,6 +15,7 @@ import sys
 import threading
 import time
 import unittest
+import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -22,7 +25,7 @@ from unittest import mock
 FOLDER = Path(__file__).parents[2] / "clients" / "python"
 sys.path.insert(0, str(FOLDER))
 import repram  # noqa: E402
-from repram import connect  # noqa: E402
+from repram import connect, connect_async  # noqa: E402
 
 NODES = json.loads(os.environ["NODES"])
 URLS = [node["url"] for node in NODES]
@@ -57,8 +60,11 @@ def through(proxy, variable):
         yield
 
 
-def way_to_node(loses):
-    """Returns a handler that forwards to the first node, and drops the response if `loses(method)` is true."""
+def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda etag: etag):
+    """
+    Returns a handler that forwards to the first node, and drops the response if `loses(method)` is true. `path` and
+    `etag` rewrite what passes through.
+    """
 
     class Way(Silent):
         protocol_version = "HTTP/1.1"
@@ -66,7 +72,7 @@ def way_to_node(loses):
         def forward(self):
             body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
             node = http.client.HTTPConnection(URLS[0][len("http://") :])
-            node.request(self.command, self.path, body, dict(self.headers))
+            node.request(self.command, path(self.path), body, dict(self.headers))
             answer = node.getresponse()
             content = answer.read()
             node.close()
@@ -75,7 +81,7 @@ def way_to_node(loses):
                 return
             self.send_response_only(answer.status)
             for name, value in answer.getheaders():
-                self.send_header(name, value)
+                self.send_header(name, etag(value) if name.lower() == "etag" else value)
             self.end_headers()
             self.wfile.write(content)
 
@@ -183,7 +189,12 @@ class Values(unittest.TestCase):
         self.assertIsNone(self.repram.get("nothing"))
 
     def test_reports_the_effective_ttl(self):
-        written = self.repram.put("short", "x", ttl="1s")
+        with self.assertLogs("repram") as logs:
+            self.repram.put("short", "x", ttl="2s")
+            self.repram.put("short", "x", ttl="1s")
+            written = self.repram.put("short", "x", ttl="1s")
+        self.assertEqual(len(logs.output), 1)
+        self.assertIn("raised the TTL of 'short' from 1 s to 2 s", logs.output[0])
         self.assertEqual((written.ttl, written.adjusted), (2, "raised"))
         entry = self.repram.get_entry("short", quorum=True)
         self.assertEqual((entry.ttl, entry.version), (2, written.version))
@@ -234,6 +245,14 @@ class Values(unittest.TestCase):
         changes.close()
         self.assertEqual(list(self.repram.watch("nothing/", timeout=0.3)), [])
 
+    def test_reads_once_if_the_timeout_is_zero(self):
+        written = self.repram.put("zero/a", "x")
+        self.assertEqual(self.repram.wait("zero/a", 0).text(), "x")
+        self.assertIsNone(self.repram.wait("zero/a", "0s", after=written))
+        self.assertIsNone(self.repram.wait("zero/b", 1e-5))
+        self.assertEqual([change.key for change in self.repram.watch("zero/", existing=True, timeout=0)], ["zero/a"])
+        self.assertEqual(list(self.repram.watch("zero/", timeout=0)), [])
+
     def test_works_from_many_threads(self):
         def use(number):
             for _ in range(5):
@@ -256,7 +275,9 @@ class Values(unittest.TestCase):
         self.assertIsNone(self.repram.get("closed", quorum=True))
 
     def test_explains_invalid_arguments(self):
-        put, delete = self.repram.put, self.repram.delete
+        put, delete, nested = self.repram.put, self.repram.delete, []
+        for _ in range(200_000):
+            nested = [nested]
         for words, call in {
             "key must be a string; got 1": lambda: put(1, "x"),
             "key must be 1 to 1024 bytes": lambda: put("é" * 600, "x"),
@@ -264,6 +285,7 @@ class Values(unittest.TestCase):
             "'ttl' must be a duration .*; got 'soon'": lambda: put("a", "x", ttl="soon"),
             "'ttl' must be a whole number of seconds; got 1.5": lambda: put("a", "x", ttl=1.5),
             "value must be a string, bytes or JSON": lambda: put("a", object()),
+            "JSON-serializable: .*(recursion|overflow)": lambda: put("a", nested),
             "'etag' must be an entry.*; got None": lambda: delete("a", etag=None),
             "invalid node URL .*: expected a URL": lambda: connect("ftp://localhost"),
             "invalid token: expected only letters": lambda: connect(token="two\r\nlines"),
@@ -293,8 +315,11 @@ class Values(unittest.TestCase):
                 self.end_headers()
                 self.wfile.write(b"Too many uploads")
 
-        with served(Overloaded) as url, self.assertRaisesRegex(
-            repram.Busy, "returned 503: Too many uploads; cannot retry within the 0.5 s timeout"
+        with (
+            served(Overloaded) as url,
+            self.assertRaisesRegex(
+                repram.Busy, "returned 503: Too many uploads; cannot retry within the 0.5 s timeout"
+            ),
         ):
             connect(url, timeout=0.5).get("a")
 
@@ -376,10 +401,278 @@ class Values(unittest.TestCase):
         self.assertEqual(seen, [("http://node.invalid:81/at/v1/data/a", "node.invalid:81", "Basic bWU6c2VjcmV0")])
 
 
+class RateLimits(unittest.TestCase):
+    def limited(self, body):
+        """Runs a stand-in that rejects the first request."""
+        answers = [(200, {}, body), (429, {"Retry-After": "0"}, "")]
+        return served(stand_in(lambda *_: answers.pop() if answers else (200, {}, '{"keys": []}')))
+
+    @mock.patch.object(repram, "_ROUND", 0.01)
+    def test_watch_waits_out_a_rate_limit(self):
+        with self.limited('data: {"id": 1, "kind": "deleted", "key": "a"}\n\n') as url:
+            self.assertEqual(next(connect(url).watch(timeout=10)).key, "a")
+
+    def test_watch_fails_if_the_rate_limit_outlasts_a_timeout(self):
+        with served(stand_in(lambda *_: (429, {"Retry-After": "20"}, ""))) as url:
+            for changes in (connect(url, timeout=10).watch(), connect(url).watch(timeout=10)):
+                self.assertRaises(repram.Busy, next, changes)
+
+    @mock.patch.object(repram, "_PAUSE", 0)
+    def test_a_wait_of_zero_waits_out_a_rate_limit(self):
+        with self.limited("x") as url:
+            self.assertEqual(connect(url).wait("a", 0).text(), "x")
+
+
+def normalized(target):
+    """Rewrites a path like nginx does if `proxy_pass` has a path."""
+    path, mark, query = target.partition("?")
+    path = urllib.parse.unquote(path)
+    return urllib.parse.quote(posixpath.normpath(path) + "/" * path.endswith("/")) + mark + query
+
+
+def without_query_keys(target):
+    """Makes the node reject a key in the query, like an earlier release."""
+    return "/v1/unknown" if "?key=" in target else target
+
+
+class Proxies(unittest.TestCase):
+    def test_keeps_keys_apart_if_a_proxy_rewrites_paths(self):
+        keys = ["way/a/b", "way/a//b", "way/a/./b", "way/a/b/", "way/x/../a/b", "way/a%2Fb", "way/" + ODD]
+
+        def rewrite(target):
+            # Apache rejects an escaped slash in a path.
+            return "/v1/unknown" if "%2F" in target.split("?")[0] else normalized(target)
+
+        with served(way_to_node(path=rewrite)) as url:
+            with connect(url) as client:
+                for key in keys:
+                    self.assertIsNone(client.get(key))
+                    client.create(key, key)
+                self.assertEqual([client.get(key, quorum=True) for key in keys], keys)
+        self.assertEqual(set(connect(URLS[0]).keys("way/")), set(keys))
+
+    def test_sends_a_fragile_key_in_the_path_only_if_it_arrives_intact(self):
+        seen = []
+        with served(way_to_node(path=lambda path: seen.append(path) or without_query_keys(path))) as url:
+            with connect(url) as client:
+                client.put("early//a", "x")
+                self.assertEqual(client.get("early//a"), "x")
+        self.assertEqual(seen, ["/v1/data/?key=early%2F%2Fa", "/v1/data/.%2F", *["/v1/data/early%2F%2Fa"] * 2])
+        with served(way_to_node(path=lambda path: normalized(without_query_keys(path)))) as url:
+            with connect(url) as client, self.assertRaisesRegex(repram.Refused, "cannot take this key"):
+                client.get("early//a")
+
+    def test_restores_a_version_that_a_proxy_altered(self):
+        for alter in (lambda tag: "W/" + tag, lambda tag: tag[:-1] + '-gzip"'):
+            with served(way_to_node(etag=alter)) as url, connect(url) as client:
+                client.put("altered", "1")
+                self.assertTrue(client.replace("altered", "2", etag=client.get_entry("altered")))
+
+    def test_honours_no_proxy(self):
+        for node, direct, proxied in (
+            ("10.1.2.3:80", ["10.0.0.0/8", "a, 10.1.2.3/16", "10.*", "10.1.2.3:80", "*"], ["11.0.0.0/8", "::/0", ""]),
+            ("[fd00::1]:80", ["fd00::/8", "fd00:0::1", "[fd00::1]:80"], ["[fd00::1]:81", "10.0.0.0/8"]),
+            ("a.corp:80", ["*.corp", ".corp", "x CORP", "a*.corp", "*.corp:80"], ["orp", "*.corp:81", "1/x", "."]),
+        ):
+            for entry in direct + proxied:
+                environment = {"http_proxy": "proxy.invalid:1", "no_proxy": entry}
+                with self.subTest(node=node, no_proxy=entry), mock.patch.dict(os.environ, environment):
+                    proxy = repram._proxy_for(urllib.parse.urlsplit(f"http://{node}"))
+                    self.assertEqual(proxy is None, entry in direct)
+
+    def test_names_the_proxy_in_errors(self):
+        class Forbidding(Silent):
+            def do_GET(self):
+                self.send_error(403)
+
+            do_CONNECT = do_GET
+
+        def message(scheme):
+            with through(url, f"{scheme}_proxy"), self.assertRaises(repram.ClientError) as caught:
+                connect(f"{scheme}://node.invalid").get("a")
+            self.assertIn(f"through the proxy {url[len('http://') :]} ", str(caught.exception))
+            self.assertNotRegex(str(caught.exception), "secret|TOKEN|not a REPRAM node")
+            return str(caught.exception)
+
+        with served(Forbidding) as url:
+            self.assertIn("403", message("http"))
+            self.assertIn("403", message("https"))
+        self.assertIn("is the proxy running", message("http"))
+
+    def test_explains_an_invalid_proxy(self):
+        for proxy in ("socks5://proxy.invalid:1", "http://proxy.invalid:port", "http://[", "http://"):
+            with mock.patch.dict(os.environ, {"http_proxy": proxy, "no_proxy": ""}):
+                with self.subTest(proxy), self.assertRaisesRegex(repram.NotReachable, "http_proxy must be a URL"):
+                    connect("http://node.invalid").get("a")
+
+
+def run_program(program):
+    """Runs a program in its own process and returns its output."""
+    environment = {**os.environ, "REPRAM_URL": URLS[0], "PYTHONPATH": str(FOLDER)}
+    return subprocess.check_output([sys.executable, "-c", program], env=environment, text=True, timeout=20)
+
+
+@unittest.skipUnless(hasattr(os, "fork"), "this system has no fork")
+class Forks(unittest.TestCase):
+    def test_child_neither_holds_nor_releases_the_claim(self):
+        program = """if True:
+            import os, repram
+            client = repram.connect()
+            with client.claim("forked") as held:
+                is_child = os.fork() == 0
+                if is_child:
+                    print(held.held, held.lost.wait(), flush=True)
+                    held.release()
+                    client.close()
+                else:
+                    os.wait()
+                    print(held.held, client.claim("forked", wait=0))
+        """
+        self.assertEqual(run_program(program), "False True\nTrue None\n")
+
+    def test_child_does_not_queue_behind_a_thread_of_its_parent(self):
+        program = """if True:
+            import os, threading, repram
+            client, queued = repram.connect(), threading.Event()
+            held = client.claim("fork queue")
+            client._await_turn = lambda *_: queued.set() or threading.Event().wait()
+            threading.Thread(target=client.claim, args=("fork queue",), daemon=True).start()
+            queued.wait()
+            client._await_turn = lambda *_: "my turn"
+            if os.fork() == 0:
+                print(client.claim("fork queue", wait=5))
+            else:
+                os.wait()
+        """
+        self.assertEqual(run_program(program), "my turn\n")
+
+    def test_child_and_parent_both_see_the_changes_of_a_watch(self):
+        program = """if True:
+            import os, repram
+            repram._ROUND = 0
+            client = repram.connect()
+            client.put("fork/a", "x")
+            changes = client.watch("fork/", existing=True, timeout=5)
+            next(changes)
+            if os.fork() == 0:
+                client.put("fork/b", "x")
+            else:
+                os.wait()
+            print(next(changes).key)
+        """
+        self.assertEqual(run_program(program), "fork/b\n" * 2)
+
+
+async def calls_ended():
+    for thread in threading.enumerate():
+        if thread.name == "repram call":
+            await asyncio.to_thread(thread.join)
+
+
+class Async(unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self):
+        self.repram = connect_async(URLS)
+        self.addAsyncCleanup(self.repram.close)
+
+    async def test_has_every_call(self):
+        public = [{name for name in vars(kind) if name[0] != "_"} for kind in (repram.Repram, repram.AsyncRepram)]
+        self.assertEqual(*public)
+        client = connect_async(URLS[0])
+        first = await client.create("async/a", {"n": 1})
+        self.assertEqual(await client.get_json("async/a", quorum=True), {"n": 1})
+        self.assertEqual((await client.replace("async/a", "2", etag=first, ttl=60)).ttl, 60)
+        self.assertEqual(await client.get_bytes("async/a", quorum=True), b"2")
+        self.assertEqual([key async for key in client.keys("async/")], ["async/a"])
+        changes = client.watch("async/", existing=True)
+        self.assertEqual((await changes.__anext__()).version, (await client.get_entry("async/a")).version)
+        self.assertFalse(await client.delete("async/a", etag=first))
+        self.assertTrue(await client.delete("async/a"))
+        while (await changes.__anext__()).kind != "deleted":
+            pass
+        await changes.aclose()
+        with self.assertRaises(repram.BadUsage):
+            await client.get("")
+
+    async def test_waits_never_block_writes(self):
+        keys = [f"answers/{number}" for number in range(repram._MAX_CALLS + 8)]
+        calls = [*map(self.repram.wait, keys), *(self.repram.put(key, key) for key in keys)]
+        self.assertEqual([result.key for result in await asyncio.gather(*calls)], keys * 2)
+
+    async def test_cancelling_or_closing_ends_the_threads(self):
+        async def watch():
+            return [change async for change in self.repram.watch("never")]
+
+        async def claim():
+            async with self.repram.claim("async taken"):
+                pass
+
+        with connect(URLS).claim("async taken"):
+            cancelled = [asyncio.create_task(call) for call in (self.repram.wait("never"), watch(), claim())]
+            await self.repram.get("never")
+            for task in cancelled:
+                task.cancel()
+            await asyncio.wait(cancelled)
+            await calls_ended()
+        waiting = asyncio.gather(self.repram.wait("never"), watch(), return_exceptions=True)
+        await self.repram.get("never")
+        await self.repram.close()
+        self.assertEqual(list(map(str, await waiting)), ["the client was closed", "[]"])
+        with self.assertRaisesRegex(repram.ClientError, "closed"):
+            await self.repram.get("never")
+
+    async def test_releases_a_claim_that_is_granted_after_cancellation(self):
+        granted, cancelled = threading.Event(), threading.Event()
+
+        def delay(method):
+            if method == "PUT":
+                granted.set()
+                cancelled.wait()
+                # Outlast the interval at which a call checks for cancellation.
+                time.sleep(0.05)
+
+        with served(way_to_node(delay)) as url, mock.patch.object(repram, "_TICK", 0.01):
+            async with connect_async(url) as client:
+                task = asyncio.create_task(client.claim("async late").__aenter__())
+                await asyncio.to_thread(granted.wait)
+                task.cancel()
+                await asyncio.wait([task])
+                cancelled.set()
+                await calls_ended()
+                self.assertIsNone(await client.get("async late", quorum=True))
+
+    async def test_claims(self):
+        with self.assertRaises(KeyError):
+            async with self.repram.claim("async claim") as held, self.repram.try_claim("async claim") as second:
+                self.assertEqual((held.held, second), (True, None))
+                raise KeyError
+        self.assertFalse(await held.wait_lost())
+        with self.assertRaises(repram.ClaimLost):
+            async with self.repram.try_claim("async claim", ttl=1) as held:
+                await self.repram.put("async claim", "by somebody")
+                self.assertTrue(await held.wait_lost())
+
+    def test_program_ends_while_calls_wait(self):
+        program = """if True:
+            import asyncio, repram
+            async def main():
+                client = repram.connect_async()
+                waiting = asyncio.create_task(client.wait("never"))
+                print(await client.get("never"), waiting.done())
+            asyncio.run(main())
+        """
+        self.assertEqual(run_program(program), "None False\n")
+
+
 class Claims(unittest.TestCase):
     def setUp(self):
         self.repram = connect(URLS)
         self.addCleanup(self.repram.close)
+
+    def test_try_claim_runs_its_block_even_if_the_claim_is_taken(self):
+        with self.repram.try_claim("tried") as held, self.repram.try_claim("tried") as second:
+            self.assertEqual((held.held, held.ttl, second), (True, 15, None))
+            self.assertIsNone(self.repram.claim("tried", wait=0))
+        self.assertIsNone(self.repram.get("tried", quorum=True))
 
     def test_grants_a_claim_to_one_thread_at_a_time(self):
         holders, fences = [], []

@@ -40,7 +40,8 @@ async function runTests(name: string, nodes: readonly TestedNode[], env: NodeJS.
 
 test.concurrent('the Python client reads, writes, waits, watches and claims', async ({ skip }) => {
   skip(!hasPython, 'Python is not installed');
-  await Promise.all(['Values', 'Claims', 'Renewals'].map((name) => runTests(name, cluster.nodes)));
+  const names = ['Values', 'Claims', 'Renewals', 'Async', 'Forks', 'Proxies', 'RateLimits'];
+  await Promise.all(names.map((name) => runTests(name, cluster.nodes)));
 });
 
 test.concurrent('the Python client sends a token and trusts a custom CA', async ({ skip }) => {
