@@ -220,8 +220,9 @@ _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
 _TAGS = re.compile(r'\*|"[!#-~]*"(, *"[!#-~]*")*')
 # Compressing proxies turn the ETag "a-b" into W/"a-b" or "a-b-gzip".
 _ALTERED_TAG = re.compile(r'(?:W/)?"([0-9a-z]+-[0-9a-z]+)(?:[-;][^"]*)?"')
-# Matches a key that proxies would rewrite or reject in a URL path.
-_FRAGILE = re.compile(r"(^|/)\.{0,2}(/|\Z)|[%?#;\\\x00-\x1f\x7f]")
+# A key is fragile if it matches either of these: proxies would rewrite or reject it in a URL path.
+_ODD_SEGMENT = re.compile(r"(^|/)\.{0,2}(/|\Z)")
+_ODD_CHARACTER = re.compile(r"[%?#;\\\x00-\x1f\x7f]")
 _DATA = "/v1/data/"
 _TOKEN = re.compile(r"[\w.~+/-]+=*", re.ASCII)
 _NODE = re.compile(r"(?:(https?)://)?(\[[\da-f:.]+\]|[^\s/:@?#\[\]%]+)(?::(\d{1,5}))?(/[!\"$->@-~]*)?", re.ASCII | re.I)
@@ -751,6 +752,9 @@ _OPENING = 2
 _REST = 2
 _DOUBT = 10
 
+# The statuses that a node returns for a path that it doesn't understand.
+_NOT_UNDERSTOOD = (400, 404, 405)
+
 
 class _Search:
     """One search for a node that passes `check`. It asks all nodes at once, each in its own thread."""
@@ -944,32 +948,35 @@ class _Nodes:
     def _exchange_key(self, url: str, call: _Call, attempt: _Attempt) -> _Answer:
         """
         Sends an ordinary key in the path with literal slashes, because Apache rejects `%2F`. Sends a fragile key in the
-        query. Earlier releases reject that form, so they get the escaped path if a probe shows that it arrives intact.
+        query. Earlier releases reject that form, so they get it in the path if a probe shows that it arrives intact.
         """
         escaped, _, query = call.path[len(_DATA) :].partition("?")
-        key, rest = urllib.parse.unquote(escaped), f"&{query}" if query else ""
-        if not _FRAGILE.search(key):
-            return self._exchange(url, replace(call, path=call.path.replace("%2F", "/")), attempt)
+        key = urllib.parse.unquote(escaped)
+        has_odd_segment = _ODD_SEGMENT.search(key) is not None
         # A proxy that rewrites paths turns these into invalid keys.
-        probe = _Call("GET", _DATA + (".%2F" if "/" in key or key in (".", "..") else "%25"), call.limits)
-        if (url, probe.path) not in self._path_only:
-            answer = self._exchange(url, replace(call, path=f"{_DATA}?key={escaped}{rest}"), attempt)
-            if answer.status not in (400, 404, 405) or "X-REPRAM-Key" in answer.headers:
+        probe_path = _DATA + (".%2F" if has_odd_segment else "%25")
+        if (has_odd_segment or _ODD_CHARACTER.search(key)) and (url, probe_path) not in self._path_only:
+            in_query = f"{_DATA}?key={escaped}" + (f"&{query}" if query else "")
+            answer = self._exchange(url, replace(call, path=in_query), attempt)
+            if answer.status not in _NOT_UNDERSTOOD or "X-REPRAM-Key" in answer.headers:
                 return answer
-            self._check_path(url, probe, attempt)
-            self._path_only.add((url, probe.path))
-        return self._exchange(url, call, attempt)
+            self._probe(url, _Call("GET", probe_path, call.limits), attempt, answer)
+            self._path_only.add((url, probe_path))
+        path = call.path if has_odd_segment else call.path.replace("%2F", "/")
+        return self._exchange(url, replace(call, path=path), attempt)
 
-    def _check_path(self, url: str, probe: _Call, attempt: _Attempt) -> None:
-        """Raises unless the probe reaches a node as a valid key."""
+    def _probe(self, url: str, probe: _Call, attempt: _Attempt, rejection: _Answer) -> None:
+        """Raises unless the probe reaches a node as a valid key. `rejection` is the response to the query form."""
         try:
             answer = self._exchange(url, probe, attempt)
         except NotReachable as error:
             # Only the probe was lost. The call itself has not been applied.
             error._may_have_happened = False
             raise
-        if answer.status in (401, 403, 429) or answer.status >= 500:
+        if answer.status >= 400 and answer.status not in _NOT_UNDERSTOOD:
             raise _refusal(url, answer)
+        if not (answer.is_from_node or rejection.is_from_node):
+            raise _refusal(url, rejection)
         if not (answer.is_from_node and probe.is_expected(answer)):
             raise Refused(
                 f"{url} cannot take this key: a proxy or the node would rewrite it in the URL path. Upgrade the node, "
