@@ -35,7 +35,7 @@ const writes = fc.array(
     key: fc.oneof(fc.constantFrom('a', 'b', 'c', 'd'), fc.string({ minLength: 1, maxLength: 8, unit: 'binary' })),
     age: fc.integer({ min: 0, max: 5 }),
     ttlSeconds: fc.integer({ min: 1, max: 20 }),
-    pauseMs: fc.integer({ min: 0, max: 3000 }),
+    pauseMs: fc.integer({ min: 0, max: 1500 }).map((half) => 2 * half),
   }),
   { maxLength: 60 },
 );
@@ -48,6 +48,9 @@ describe('incrementally updated digests', () => {
     const clock = new VirtualClock();
     const store = new MemoryStore({ clock, metrics: new ReadableMetrics(), log: new RecordingLog() }, { maxBytes: 0 });
     const keys = new Set<string>();
+    // Write at odd times only. A marker that ends exactly on a second is in that second's digest only if the sweeper
+    // created it in time, and this test doesn't run the sweeper.
+    clock.advance(1 - (clock.nowMs() % 2));
     for (const { key, age, ttlSeconds, pauseMs } of steps) {
       keys.add(key);
       store.put(
