@@ -1263,8 +1263,8 @@ _AGAIN = 0.2
 # has just been cut off from its cluster still answers health checks, and takes seconds to reject a write.
 _REQUEST_SHARE = 1 / 3
 
-# A cancelled call waits this many seconds for the response to its claim, so that it can release the claim. Otherwise
-# the key would stay taken for a whole TTL.
+# A cancelled call waits this many seconds for the response to its claim, and as long again to release the claim.
+# Otherwise the key would stay taken for a whole TTL.
 _GRACE = 2
 
 # How many times to try releasing a claim before leaving it to expire.
@@ -1601,7 +1601,7 @@ class Repram:
         """
         Reports every write, expiry and delete under `prefix` at least once, starting when the loop starts. With
         `existing`, reports the existing values first. Continues on another node if one fails, and stops after
-        `timeout`. With a `timeout` of 0, it reports only the existing values.
+        `timeout`. With `existing` and a `timeout` of 0, it reports the existing values and stops.
         """
         _utf8("prefix", prefix)
         if existing and _is_zero(timeout):
@@ -1691,6 +1691,19 @@ class Repram:
 
     def _take(self, key: str, text: bytes, ttl: int) -> Union[Claim, Entry, None]:
         """Acquires the claim. If that fails, returns the current holder's entry, or `None` if there is no holder."""
+        self._open.check()
+        try:
+            return self._write_claim(key, text, ttl)
+        except _Ended:
+            # The call was cancelled, but its write may have been applied.
+            limits = _Limits(until=_now() + _GRACE)
+            with suppress(ClientError):
+                there = self._read(key, True, limits)
+                if there is not None and there.value == text:
+                    self._delete(key, there.version, limits)
+            raise
+
+    def _write_claim(self, key: str, text: bytes, ttl: int) -> Union[Claim, Entry, None]:
         end = _now() + ttl
         condition = {"If-None-Match": "*"}
         while True:
@@ -1698,6 +1711,8 @@ class Repram:
             began = _now()
             try:
                 written = self._write(key, text, ttl, condition, replace(self._open, grace=_GRACE))
+                # The program may be exiting, and then Python 3.12 can't start the renewal thread.
+                self._open.check()
                 if written is not None and _now() < began + written.ttl:
                     claim = Claim(self, key, text, written, began)
                     self._claims.add(claim)
@@ -1843,8 +1858,8 @@ _MAX_CALLS = 32
 _LOST_POLL = 0.05
 
 
-def _start(call: Callable[[], _T]) -> Future[_T]:
-    """Runs `call` in a new daemon thread. An executor would run out of threads, and would keep the program alive."""
+def _start(call: Callable[[], _T], daemon: bool = True) -> Future[_T]:
+    """Runs `call` in a new thread. An executor would run out of threads, and would keep the program alive."""
     future: Future[_T] = Future()
     future.set_running_or_notify_cancel()
 
@@ -1854,18 +1869,17 @@ def _start(call: Callable[[], _T]) -> Future[_T]:
         except BaseException as error:
             future.set_exception(error)
 
-    threading.Thread(target=run, name="repram call", daemon=True).start()
+    threading.Thread(target=run, name="repram call", daemon=daemon).start()
     return future
 
 
-async def _in_thread(call: Callable[[], _T], undo: Optional[Callable[[_T], object]] = None) -> _T:
-    """If the task is cancelled but `call` succeeds anyway, `undo` gets the result."""
+async def _in_thread(call: Callable[[], _T], on_cancel: Callable[[Future[_T]], object] = lambda _: None) -> _T:
+    """`call` keeps running if the task is cancelled, so `on_cancel` gets its future to clean up after it."""
     future = _start(call)
     try:
         return await asyncio.wrap_future(future)
     except asyncio.CancelledError:
-        if undo is not None:
-            _start(lambda: undo(future.result()))
+        on_cancel(future)
         raise
 
 
@@ -1998,8 +2012,12 @@ class AsyncRepram:
         """Use it with `async for`."""
         with self._cancellable() as client:
             changes = client.watch(prefix, existing=existing, timeout=timeout)
+
+            def close_later(reading: Future[Optional[Change]]) -> None:
+                reading.add_done_callback(lambda _: changes.close())
+
             try:
-                while change := await _in_thread(lambda: next(changes, None), lambda _: changes.close()):
+                while change := await _in_thread(lambda: next(changes, None), close_later):
                     yield change
             finally:
                 # This fails if the thread is still running. The thread then closes the connection when it ends.
@@ -2019,21 +2037,27 @@ class AsyncRepram:
     ) -> AsyncIterator[Optional[AsyncClaim]]:
         """Like `claim`, but the block gets `None` if the claim is still taken after `wait`."""
         with self._cancellable() as client:
-            claim = await _in_thread(lambda: client.claim(key, ttl, wait=wait, value=value), _release)
+            claim = await _in_thread(lambda: client.claim(key, ttl, wait=wait, value=value), _release_later)
         if claim is None:
             yield None
             return
+        # Releases don't use daemon threads, so they finish even if the task is cancelled and the program exits.
         try:
             yield AsyncClaim(claim)
         except BaseException:
-            await _in_thread(claim.release)
+            await asyncio.wrap_future(_start(claim.release, daemon=False))
             raise
-        await _in_thread(lambda: claim.__exit__(None))
+        await asyncio.wrap_future(_start(lambda: claim.__exit__(None), daemon=False))
 
 
-def _release(claim: Optional[Claim]) -> None:
-    if claim is not None:
-        claim.release()
+def _release_later(taking: Future[Optional[Claim]]) -> None:
+    """Releases the claim if a cancelled call still gets it. The program doesn't exit before that call has ended."""
+
+    def release() -> None:
+        if claim := taking.result():
+            claim.release()
+
+    _start(release, daemon=False)
 
 
 def connect_async(

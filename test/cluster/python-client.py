@@ -640,6 +640,47 @@ class Async(unittest.IsolatedAsyncioTestCase):
                 await calls_ended()
                 self.assertIsNone(await client.get("async late", quorum=True))
 
+    async def test_releases_a_cancelled_claim_whose_response_is_lost(self):
+        granted, cancelled = threading.Event(), threading.Event()
+        with served(way_to_node(lambda method: method == "PUT" and (granted.set() or cancelled.wait()))) as url:
+            async with connect_async(url) as client:
+                task = asyncio.create_task(client.claim("async unanswered").__aenter__())
+                await asyncio.to_thread(granted.wait)
+                task.cancel()
+                await asyncio.wait([task])
+                cancelled.set()
+                await calls_ended()
+                self.assertIsNone(await client.get("async unanswered", quorum=True))
+
+    def test_program_releases_the_claims_of_cancelled_tasks_before_it_ends(self):
+        program = """if True:
+            import asyncio, threading, repram
+            granted, write, delete = threading.Event(), repram.Repram._write, repram.Repram._delete
+            # Both requests are still running when the main thread ends.
+            def late_write(client, key, *rest):
+                written = write(client, key, *rest)
+                if key == "exit taking":
+                    granted.set()
+                    threading.main_thread().join()
+                return written
+            repram.Repram._write = late_write
+            repram.Repram._delete = lambda *given: threading.main_thread().join() or delete(*given)
+            async def hold(key, holding):
+                async with repram.connect_async().claim(key):
+                    holding.set()
+                    await asyncio.Event().wait()
+            async def main():
+                holding = asyncio.Event()
+                tasks = [asyncio.create_task(hold(key, holding)) for key in ("exit holding", "exit taking")]
+                await holding.wait()
+                await asyncio.to_thread(granted.wait)
+                tasks[0].cancel()
+            asyncio.run(main())
+        """
+        run_program(program)
+        with connect(URLS) as client:
+            self.assertEqual([key for key in ("exit holding", "exit taking") if client.get(key, quorum=True)], [])
+
     async def test_claims(self):
         with self.assertRaises(KeyError):
             async with self.repram.claim("async claim") as held, self.repram.try_claim("async claim") as second:
