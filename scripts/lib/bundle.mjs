@@ -73,6 +73,8 @@ const CLIENT_FILES = [
   'errors.d.ts',
   'http-api.js',
   'http-api.d.ts',
+  'key-paths.js',
+  'key-paths.d.ts',
   'session-format.js',
   'session-format.d.ts',
 ];
