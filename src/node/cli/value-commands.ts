@@ -125,7 +125,8 @@ function addBench(program: Command, io: CliIo, finish: Finish): void {
   );
   bench.addOption(most.default(10_000, '10s'));
   bench.option('--size <bytes>', 'Size of each value, in bytes', upTo(MAX_VALUE_BYTES), 100);
-  bench.option('--parallel <count>', 'Number of concurrent requests', upTo(MAX_PARALLEL), 8);
+  // With only a few requests in flight, the result shows the latency rather than what the nodes can handle.
+  bench.option('--parallel <count>', 'Number of concurrent requests', upTo(MAX_PARALLEL), 32);
   bench.option('-y, --yes', 'Skip the confirmation prompt for remote nodes');
   bench.action(async (flags: BenchFlags) => finish(await (await import('./bench.js')).runBench(io, flags)));
   addClientOptions(bench, 'Comma-separated node URLs, used round-robin');
