@@ -1,8 +1,8 @@
 import { connect, type Socket } from 'node:net';
 import { concurrently } from '../scripts/lib/concurrently.js';
 import { frame, handshake, OPCODE } from '../scripts/lib/raw-websocket.js';
+import { createFrameCodec } from '../src/tree/messages/codecs.js';
 import { CBOR_SUBPROTOCOL, PING_PERIOD_MS } from '../src/tree/ports.js';
-import { createFrameCodec } from '../src/tree/wire/codecs.js';
 
 // Attaches many read-only children to one node. Prints `attached` once all are accepted, and then the number of writes
 // that have reached every child. Frames shorter than MIN_BYTES don't count as writes.

@@ -21,10 +21,13 @@ const VERSION_MODULE = {
   load: (id) => (id === join(ROOT, 'src', 'node', 'version.ts') ? `export const VERSION = '${VERSION}';` : undefined),
 };
 
-/** Replaces the compiled CLI in dist with its bundle and adds the licences of the bundled packages. */
+/**
+ * Replaces the compiled CLI in dist/cli with a bundle in dist/node/cli, the path that installations rely on. Adds the
+ * licences of the bundled packages.
+ */
 export async function bundleCli() {
   const folder = dirname(CLI);
-  const source = (...names) => join(ROOT, 'src', 'node', ...names);
+  const source = (...names) => join(ROOT, 'src', ...names);
   const bundle = await rolldown({
     input: {
       main: source('cli', 'main.ts'),
@@ -32,9 +35,9 @@ export async function bundleCli() {
       program: source('cli', 'program.ts'),
       'process-io': source('cli', 'process-io.ts'),
       // For programs that load the library with `require`.
-      library: source('index.ts'),
+      library: source('node', 'index.ts'),
       // The library loads its MCP server from this entry.
-      mcp: source('mcp', 'http-handler.ts'),
+      mcp: source('node', 'mcp', 'http-handler.ts'),
     },
     platform: 'node',
     // Some modules are deliberately imported both statically and dynamically.
@@ -42,7 +45,7 @@ export async function bundleCli() {
     resolve: { extensionAlias: { '.js': ['.ts', '.js'] } },
     plugins: [VERSION_MODULE],
   });
-  rmSync(folder, { recursive: true });
+  rmSync(join(ROOT, 'dist', 'cli'), { recursive: true });
   const { output } = await bundle.write({
     dir: folder,
     // Node.js 20 loads CommonJS faster than ES modules.
@@ -93,7 +96,8 @@ export async function bundleClient() {
   const [{ code, imports }] = output;
   if (output.length > 1 || imports.length > 0)
     throw new Error(`the client bundle must have no imports, but imports ${imports.join(', ')}`);
-  for (const name of readdirSync(folder)) if (!CLIENT_FILES.includes(name)) rmSync(join(folder, name));
+  for (const name of readdirSync(folder))
+    if (!CLIENT_FILES.includes(name)) rmSync(join(folder, name), { recursive: true });
   writeFileSync(file, code);
 }
 

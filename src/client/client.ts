@@ -1,12 +1,14 @@
 import { type Body, bodyOf, checkOptions, checkPrefix, dataPath, lifetime, tagOf, waitingMs } from './arguments.js';
-import { claim } from './claims.js';
-import { change, decided } from './conditional.js';
+import { claim } from './calls/claims.js';
+import { change, decided } from './calls/conditional.js';
+import { type Kept, keep } from './calls/keep.js';
+import { askInfo, headInfo, listing, listKeys } from './calls/keys.js';
+import { Turns } from './calls/turns.js';
+import { waitFor } from './calls/wait.js';
+import { watch } from './calls/watch.js';
+import type { Call, Nodes } from './connection/nodes.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
-import { type Kept, keep } from './keep.js';
-import { askInfo, headInfo, listing, listKeys } from './keys.js';
-import type { Call, Nodes } from './nodes.js';
 import { IF_ABSENT } from './session-format.js';
-import { Turns } from './turns.js';
 import type {
   Change,
   Claim,
@@ -26,8 +28,6 @@ import type {
   WatchOptions,
   Written,
 } from './types.js';
-import { waitFor } from './wait.js';
-import { watch } from './watch.js';
 
 /** Default TTL for `keep`. It matches the default minimum TTL of a node. */
 const PRESENCE_TTL_S = 300;

@@ -1,8 +1,8 @@
 import { bearerToken, checkOptions, milliseconds } from './arguments.js';
 import { Client } from './client.js';
+import { Nodes } from './connection/nodes.js';
+import { canShareWork } from './connection/platform.js';
 import { BadUsage } from './errors.js';
-import { Nodes } from './nodes.js';
-import { canShareWork } from './platform.js';
 import type { ConnectOptions, Repram, WebSocketClass } from './types.js';
 
 export {

@@ -20,20 +20,20 @@ import type { MoveMemory, Reached, Remembered } from '../operations/migration/re
 import { ClusterOperations, type NodeAnswer, type Operations } from '../operations/operations.js';
 import type { AskNode } from '../operations/removal.js';
 import { TaskRunner } from '../operations/task-runner.js';
+import { createFrameCodec } from '../tree/messages/codecs.js';
 import type { LinkDialer } from '../tree/ports.js';
 import { TreeManager } from '../tree/tree-manager.js';
-import { createFrameCodec } from '../tree/wire/codecs.js';
 import { HEAL_AFTER_MS, HEAL_TIMEOUT_MS } from './config/group-options.js';
 import type { NodeConfig } from './config/node-config.js';
 import { OPTIONS } from './config/options.js';
-import { problemsOf } from './http/control-routes.js';
+import { AgeBound } from './envelope/age-bound.js';
+import { ClusterKeys } from './envelope/cluster-keys.js';
+import { problemsOf } from './routes/control-routes.js';
 import { entityTag } from './store/entry-facts.js';
 import { MemoryStore } from './store/memory-store.js';
 import { HttpTransport } from './transport/http-transport.js';
 import type { DialPeer } from './transport/peer-link.js';
 import { VERSION } from './version.js';
-import { AgeBound } from './wire/age-bound.js';
-import { ClusterKeys } from './wire/cluster-keys.js';
 
 /** Default time after which an interrupted migration is aborted instead of resumed, in milliseconds. */
 const ABORT_AFTER_MS = 60 * 60 * 1000;

@@ -18,8 +18,8 @@ export type {
   PlannedStart,
   RootListStatus,
   Topology,
-} from './client/answers.js';
-export { ApiClient } from './client/api-client.js';
+} from './api-client/answers.js';
+export { ApiClient } from './api-client/api-client.js';
 export type {
   ApiClientOptions,
   ApiClientPorts,
@@ -30,7 +30,7 @@ export type {
   MigrationWish,
   PutResult,
   StoredValue,
-} from './client/calls.js';
+} from './api-client/calls.js';
 export {
   createHttpRequest,
   createHttpStreams,
@@ -41,7 +41,8 @@ export {
   type HttpStream,
   type OpenHttpStream,
   type StreamCall,
-} from './client/http.js';
+} from './api-client/http.js';
+export type { ClusterMigration } from './api-client/migration.js';
 export type { NodeConfig } from './config/node-config.js';
 export { defaultConfig } from './config/resolve.js';
 export type { NodeEventListener, NodeEvents, SubscribeOptions } from './events/event-log.js';
@@ -55,6 +56,5 @@ export {
   type NodeEventKind,
   type StreamEvent,
 } from './events/node-event.js';
-export type { ClusterMigration } from './migration.js';
 export { type RunningNode, type StartOptions, startNode } from './node.js';
 export { VERSION } from './version.js';

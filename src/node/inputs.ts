@@ -2,20 +2,20 @@ import { ClusterClock } from '../gossip/cluster-clock.js';
 import { RepramError } from '../gossip/error.js';
 import { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { FileRead } from '../omega/ports.js';
-import { ClientTokens } from './client-tokens.js';
 import { groupProblems, hasRootListSource, hasSeeds, missingSecretProblems, tlsProblems } from './config/checks.js';
 import type { NodeConfig } from './config/node-config.js';
-import { checkDataDir } from './data-dir.js';
+import { checkDataDir } from './data-dir/data-dir.js';
+import { ClusterKeys } from './envelope/cluster-keys.js';
+import { ClientTokens } from './http/client-tokens.js';
 import { createSelf } from './identity.js';
-import { JoinTokenSource, type TokenPlace, tokenPlaceOf } from './join-token-source.js';
-import { systemFiles } from './omega/files.js';
+import { systemFiles } from './omega-io/files.js';
 import { createLog } from './runtime/log.js';
 import { PrometheusMetrics } from './runtime/metrics.js';
 import { systemClock, systemRng } from './runtime/system-clock.js';
+import { JoinTokenSource, type TokenPlace, tokenPlaceOf } from './seeds/join-token-source.js';
 import { NodeTls } from './tls/node-tls.js';
-import { ClusterKeys } from './wire/cluster-keys.js';
 
-type CreateOmega = typeof import('./omega/create-omega.js')['createOmega'];
+type CreateOmega = typeof import('./omega-io/create-omega.js')['createOmega'];
 
 export interface GivenJoinToken {
   readonly place: TokenPlace;
@@ -40,7 +40,7 @@ export async function readInputs(config: NodeConfig): Promise<Inputs> {
   const isTls = config.tlsCertFile !== undefined;
   const tls = isTls ? await NodeTls.open(config, systemFiles, systemClock.nowMs()) : undefined;
   // The code for root lists is loaded only if a source is configured.
-  const createOmega = hasRootListSource(config) ? (await import('./omega/create-omega.js')).createOmega : undefined;
+  const createOmega = hasRootListSource(config) ? (await import('./omega-io/create-omega.js')).createOmega : undefined;
   const place = tokenPlaceOf(config, systemFiles);
   const isOnlyWay =
     !hasSeeds({ ...config, joinToken: undefined, joinTokenFile: undefined }) && createOmega === undefined;

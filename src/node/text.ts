@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
 import { errorText, RepramError } from '../gossip/error.js';
-import { binaryKind } from './openssl.js';
+import { binaryKind } from './tls/openssl.js';
 
 /** The result of parsing a text. `detail` says which part is invalid, unless that is obvious. */
 export type Parsed<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly detail?: string };

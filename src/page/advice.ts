@@ -1,4 +1,4 @@
-import type { Overview } from '../node/http/overview-json.js';
+import type { Overview } from '../node/status/overview-json.js';
 import { names } from './format.js';
 
 /** Ids come from the network, so a command includes one only if no shell would interpret it. */

@@ -1,4 +1,4 @@
-import type { Overview, OverviewNode } from '../node/http/overview-json.js';
+import type { Overview, OverviewNode } from '../node/status/overview-json.js';
 import { inOrder } from './format.js';
 
 /** How long a node stays in the diagram after it leaves or is removed. */

@@ -1,4 +1,4 @@
-import type { Overview } from '../node/http/overview-json.js';
+import type { Overview } from '../node/status/overview-json.js';
 import { byId, set, setText, svg } from './dom.js';
 import { bytes, count } from './format.js';
 

@@ -1,4 +1,4 @@
-import type { Overview, OverviewAssessment, OverviewNode } from '../node/http/overview-json.js';
+import type { Overview, OverviewAssessment, OverviewNode } from '../node/status/overview-json.js';
 import type { Cluster } from './cluster.js';
 import { count, duration, names } from './format.js';
 

@@ -1,4 +1,4 @@
-import type { OverviewNode } from '../node/http/overview-json.js';
+import type { OverviewNode } from '../node/status/overview-json.js';
 import type { Transient } from './cluster.js';
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;

@@ -1,4 +1,4 @@
-import type { OverviewNode } from '../node/http/overview-json.js';
+import type { OverviewNode } from '../node/status/overview-json.js';
 import type { Cluster, Transient } from './cluster.js';
 
 const TURN = 2 * Math.PI;

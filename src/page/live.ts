@@ -1,6 +1,6 @@
-import { streamEvents } from '../client/stream.js';
+import { streamEvents } from '../client/connection/stream.js';
 import { isNodeEventKind, type NodeEvent } from '../node/events/node-event.js';
-import type { Overview } from '../node/http/overview-json.js';
+import type { Overview } from '../node/status/overview-json.js';
 import { callNode, urlOf } from './call.js';
 
 /** The polling interval, and the shorter delay used after an event. */

@@ -1,4 +1,4 @@
-import type { Overview } from '../node/http/overview-json.js';
+import type { Overview } from '../node/status/overview-json.js';
 import { adviceOf } from './advice.js';
 import { urlOf, useToken } from './call.js';
 import { type Cluster, clusterOf } from './cluster.js';

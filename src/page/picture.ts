@@ -1,4 +1,4 @@
-import type { Overview } from '../node/http/overview-json.js';
+import type { Overview } from '../node/status/overview-json.js';
 import { type Cluster, groupsOf } from './cluster.js';
 import { Keyed, set, setText, svg } from './dom.js';
 import { shortened, stateText, transientText } from './format.js';

@@ -1,4 +1,4 @@
-import type { OverviewNode } from '../node/http/overview-json.js';
+import type { OverviewNode } from '../node/status/overview-json.js';
 import { type Cluster, isLive, type Transient } from './cluster.js';
 import { html, Keyed, setText } from './dom.js';
 import { count, stateText, transientText } from './format.js';

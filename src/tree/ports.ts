@@ -2,7 +2,7 @@ import type { HostPort } from '../gossip/address.js';
 import type { ClusterClock } from '../gossip/cluster-clock.js';
 import type { Ports } from '../gossip/ports/ports.js';
 import type { Store } from '../gossip/ports/store.js';
-import type { FrameCodec } from './wire/payloads.js';
+import type { FrameCodec } from './messages/payloads.js';
 
 /** The WebSocket subprotocol for CBOR frames, used between two repram-node processes. */
 export const CBOR_SUBPROTOCOL = 'repram.tree.1';

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
 import { CLI } from '../../scripts/lib/node-process.js';
-import type { ClusterTask } from '../../src/node/client/answers.js';
+import type { ClusterTask } from '../../src/node/api-client/answers.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
 let cluster: ProcessCluster;

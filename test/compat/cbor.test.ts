@@ -6,7 +6,7 @@ import {
   encodeReplicaAnswer,
   encodeReplicaRequest,
 } from '../../src/gossip/wire/replica-codec.js';
-import { CborCodec } from '../../src/tree/wire/codecs.js';
+import { CborCodec } from '../../src/tree/messages/codecs.js';
 import { OPEN } from '../support/frames.js';
 import { timeOf } from '../support/virtual-clock.js';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Frame, GoodbyeFrame, HelloFrame, WelcomeFrame } from '../../src/tree/frame.js';
-import { createFrameCodec } from '../../src/tree/wire/codecs.js';
+import { createFrameCodec } from '../../src/tree/messages/codecs.js';
 import { OPEN, signerOf } from '../support/frames.js';
 import { loadRecordings, RECORDING_NAMES } from '../support/recordings.js';
 

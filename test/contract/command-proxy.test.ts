@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, createConnection, type Socket } from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { clientOf, clusterClient } from '../../src/cli/client-options.js';
 import { connect } from '../../src/client/index.js';
-import { clientOf, clusterClient } from '../../src/node/cli/client-options.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { startTestNode } from './support/test-node.js';
 

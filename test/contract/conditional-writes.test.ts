@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { SessionAnswer } from '../../src/client/connection/session-frames.js';
 import { BY_HTTP, MAX_BODY_BYTES, OPERATIONS } from '../../src/client/session-format.js';
-import type { SessionAnswer } from '../../src/client/session-frames.js';
 import { ConditionalWriter } from '../../src/gossip/voting/conditional-writer.js';
 import type { ChangeOutcome, Condition } from '../../src/gossip/voting/outcomes.js';
 import type { RunningNode } from '../../src/node/node.js';

@@ -1,18 +1,18 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { ApiClient } from '../../src/node/client/api-client.js';
-import { createHttpRequest, createHttpStreams } from '../../src/node/client/http.js';
+import { ApiClient } from '../../src/node/api-client/api-client.js';
+import { createHttpRequest, createHttpStreams } from '../../src/node/api-client/http.js';
 import type { NodeConfig } from '../../src/node/config/node-config.js';
 import { EventLog } from '../../src/node/events/event-log.js';
 import type { NodeEvent, StreamEvent } from '../../src/node/events/node-event.js';
+import type { RunningNode } from '../../src/node/node.js';
 import {
   EventRoutes,
   HEARTBEAT_MS,
   MAX_EVENT_STREAMS,
   MAX_EVENT_STREAMS_PER_ADDRESS,
-} from '../../src/node/http/event-routes.js';
-import type { RunningNode } from '../../src/node/node.js';
+} from '../../src/node/routes/event-routes.js';
 import { listening } from '../support/listening.js';
 import { ReadableMetrics, RecordingLog } from '../support/ports.js';
 import { VirtualClock } from '../support/virtual-clock.js';

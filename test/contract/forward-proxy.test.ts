@@ -5,7 +5,7 @@ import { connect, type Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { NodeConfig } from '../../src/node/config/node-config.js';
 import { defaultConfig } from '../../src/node/config/resolve.js';
-import { createHttpGet } from '../../src/node/omega/list-sources.js';
+import { createHttpGet } from '../../src/node/omega-io/list-sources.js';
 import { systemClock } from '../../src/node/runtime/system-clock.js';
 import { DIRECT_FIRST_MS, ForwardProxy } from '../../src/node/transport/forward-proxy.js';
 import type { Environment } from '../../src/node/transport/proxy-variables.js';

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest';
-import { ApiClient } from '../../src/node/client/api-client.js';
-import { createHttpRequest } from '../../src/node/client/http.js';
+import { ApiClient } from '../../src/node/api-client/api-client.js';
+import { createHttpRequest } from '../../src/node/api-client/http.js';
 import type { NodeEvent } from '../../src/node/events/node-event.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { startTestNode } from './support/test-node.js';

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { HostPort } from '../../src/gossip/address.js';
+import { MAX_FRAME_BYTES } from '../../src/tree/messages/payloads.js';
 import { CLOSE, type CloseCode, type DialOutcome, type Link } from '../../src/tree/ports.js';
-import { MAX_FRAME_BYTES } from '../../src/tree/wire/payloads.js';
 import { type LinksWorld, listenTo, simLinksWorld, type Told, wsWorld } from './support/links-world.js';
 
 const MIB = 1024 * 1024;

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { ApiClient } from '../../src/node/client/api-client.js';
-import { createAgent, requestOver } from '../../src/node/client/http.js';
+import { ApiClient } from '../../src/node/api-client/api-client.js';
+import { createAgent, requestOver } from '../../src/node/api-client/http.js';
 import type { NodeConfig } from '../../src/node/config/node-config.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { Certificates, type TlsFiles } from '../support/certificates.js';

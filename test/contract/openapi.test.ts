@@ -4,12 +4,12 @@ import { ConditionalWriter } from '../../src/gossip/voting/conditional-writer.js
 import type { ChangeOutcome } from '../../src/gossip/voting/outcomes.js';
 import { defaultConfig } from '../../src/node/config/resolve.js';
 import { BodyReader } from '../../src/node/http/bodies.js';
-import { CLUSTER_PATHS } from '../../src/node/http/openapi/cluster.js';
-import { STATE_PATHS } from '../../src/node/http/openapi/state.js';
-import { valuePaths } from '../../src/node/http/openapi/values.js';
-import { PageRoutes } from '../../src/node/http/page-routes.js';
 import { RequestAdmission } from '../../src/node/http/request-admission.js';
 import type { RunningNode } from '../../src/node/node.js';
+import { CLUSTER_PATHS } from '../../src/node/openapi/cluster.js';
+import { STATE_PATHS } from '../../src/node/openapi/state.js';
+import { valuePaths } from '../../src/node/openapi/values.js';
+import { PageRoutes } from '../../src/node/routes/page-routes.js';
 import { Invitations } from '../../src/operations/invitations.js';
 import type { RemovalAnswer } from '../../src/operations/operations.js';
 import { DAY_S, KEYS, signedLine } from '../support/root-lists.js';

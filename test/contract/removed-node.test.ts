@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { OPERATIONS } from '../../src/client/session-format.js';
-import { ApiClient } from '../../src/node/client/api-client.js';
-import { createHttpRequest } from '../../src/node/client/http.js';
+import { ApiClient } from '../../src/node/api-client/api-client.js';
+import { createHttpRequest } from '../../src/node/api-client/http.js';
 import { requestText } from './hostile/input.js';
 import { ask, json } from './support/ask.js';
 import { waitUntil } from './support/mux-world.js';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { SessionCall } from '../../src/client/connection/session-frames.js';
 import { BY_HTTP, MAX_BODY_BYTES, MAX_MESSAGE_BYTES, OPERATIONS } from '../../src/client/session-format.js';
-import type { SessionCall } from '../../src/client/session-frames.js';
 import { QuorumReader } from '../../src/gossip/replication/quorum-reader.js';
 import { Writer } from '../../src/gossip/replication/writer.js';
 import type { RunningNode } from '../../src/node/node.js';

@@ -5,11 +5,7 @@ import { WebSocket } from 'ws';
 import { LARGE_VALUE_BYTES } from '../../src/gossip/replication/arrivals.js';
 import { formatMessageId } from '../../src/gossip/version.js';
 import { encodeMessage } from '../../src/gossip/wire/message-codec.js';
-import type { RunningNode } from '../../src/node/node.js';
-import { openMux } from '../../src/node/transport/mux-client.js';
-import { PeerConnections } from '../../src/node/transport/peer-connections.js';
-import { LANE_CONNECTIONS, type PeerRequest } from '../../src/node/transport/peer-link.js';
-import { MESSAGE_PATH, MUX_PATH, REPLICA_PATH } from '../../src/node/wire/paths.js';
+import { MESSAGE_PATH, MUX_PATH, REPLICA_PATH } from '../../src/node/envelope/paths.js';
 import {
   decodeValueHeader,
   encodeValueHeader,
@@ -17,7 +13,11 @@ import {
   PROGRESS_HEADER,
   VALUE_HEADER,
   versionName,
-} from '../../src/node/wire/transfers.js';
+} from '../../src/node/envelope/transfers.js';
+import type { RunningNode } from '../../src/node/node.js';
+import { openMux } from '../../src/node/transport/mux-client.js';
+import { PeerConnections } from '../../src/node/transport/peer-connections.js';
+import { LANE_CONNECTIONS, type PeerRequest } from '../../src/node/transport/peer-link.js';
 import { putOf } from '../support/gossip-bench.js';
 import { peerGuards } from '../support/peer-guards.js';
 import { echo, MuxPeer, waitUntil } from './support/mux-world.js';

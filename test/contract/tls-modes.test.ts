@@ -4,7 +4,7 @@ import { connect as connectTls } from 'node:tls';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/client/index.js';
-import { createAgent, fetchOver, requestOver } from '../../src/node/client/http.js';
+import { createAgent, fetchOver, requestOver } from '../../src/node/api-client/http.js';
 import type { NodeConfig, TlsMode } from '../../src/node/config/node-config.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { Certificates, type TlsFiles } from '../support/certificates.js';

@@ -9,9 +9,9 @@ import {
   MAX_VIEW_MEMBERS,
   MAX_WELCOME_MEMBERS,
 } from '../../src/tree/frame.js';
+import { createFrameCodec } from '../../src/tree/messages/codecs.js';
+import { type FrameResult, MAX_FRAME_BYTES } from '../../src/tree/messages/payloads.js';
 import type { LinkCodec, Signer } from '../../src/tree/ports.js';
-import { createFrameCodec } from '../../src/tree/wire/codecs.js';
-import { type FrameResult, MAX_FRAME_BYTES } from '../../src/tree/wire/payloads.js';
 import { OPEN, plain, SAMPLES, signerOf } from '../support/frames.js';
 
 const SECRET = signerOf('s3cret');

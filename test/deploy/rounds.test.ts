@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { CLI, eventually, freePorts, NodeProcess, untilComplete } from '../../scripts/lib/node-process.js';
-import { createAgent, fetchOver } from '../../src/node/client/http.js';
+import { createAgent, fetchOver } from '../../src/node/api-client/http.js';
 
 const HOST = '127.0.0.1';
 

@@ -2,7 +2,7 @@ import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { freePort, NodeProcess } from '../../scripts/lib/node-process.js';
-import { EXIT } from '../../src/node/cli/errors.js';
+import { EXIT } from '../../src/cli/errors.js';
 import { A_SECRET, Installation, STOPS_WITHIN_S } from './support/nodes.js';
 import { findSystemdAnalyze, run } from './support/programs.js';
 

@@ -1,6 +1,6 @@
 import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import { readAnswers, type SessionAnswer, type SessionCall } from '../../src/client/session-frames.js';
+import { readAnswers, type SessionAnswer, type SessionCall } from '../../src/client/connection/session-frames.js';
 import type { Entry } from '../../src/gossip/ports/store.js';
 import { type Call, type CallAnswer, CallReader, encodeAnswers } from '../../src/node/session/frames.js';
 import { entityTag } from '../../src/node/store/entry-facts.js';

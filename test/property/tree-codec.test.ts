@@ -2,8 +2,8 @@ import { fc, test } from '@fast-check/vitest';
 import { Encoder } from 'cbor-x/index-no-eval';
 import { describe, expect } from 'vitest';
 import type { DecodedFrame, Frame } from '../../src/tree/frame.js';
-import { createFrameCodec, memberText } from '../../src/tree/wire/codecs.js';
-import type { FrameResult } from '../../src/tree/wire/payloads.js';
+import { createFrameCodec, memberText } from '../../src/tree/messages/codecs.js';
+import type { FrameResult } from '../../src/tree/messages/payloads.js';
 import { frames, OPEN, plain, SAMPLES, signerOf } from '../support/frames.js';
 
 const SIGNERS = { open: OPEN, signed: signerOf('s3cret') };

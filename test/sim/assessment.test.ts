@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { viewOf } from '../../src/node/http/cluster-view.js';
+import { viewOf } from '../../src/node/status/cluster-view.js';
 import { nextNode } from '../../src/operations/rollout.js';
 import type { SimNode } from './world/node.js';
 import { startMany, World } from './world/world.js';

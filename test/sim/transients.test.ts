@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { readinessOf } from '../../src/node/http/readiness.js';
+import { readinessOf } from '../../src/node/status/readiness.js';
 import { watch } from './oracle/oracle.js';
 import { Cluster, running } from './scenarios/cluster.js';
 import type { SimNode } from './world/node.js';

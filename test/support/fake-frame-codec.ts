@@ -1,5 +1,5 @@
 import type { DecodedFrame, Frame } from '../../src/tree/frame.js';
-import type { FrameCodec, FrameResult } from '../../src/tree/wire/payloads.js';
+import type { FrameCodec, FrameResult } from '../../src/tree/messages/payloads.js';
 
 /** Encodes frames as JSON, with bytes as base64. `?` decodes as a malformed frame and `!` as a badly signed one. */
 export const fakeFrameCodec: FrameCodec = {

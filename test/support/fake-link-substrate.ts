@@ -1,6 +1,6 @@
 import type { DecodedFrame, Frame } from '../../src/tree/frame.js';
+import type { FrameCodec, FrameResult } from '../../src/tree/messages/payloads.js';
 import type { ChildLink, CloseCode, Link, LinkCodec } from '../../src/tree/ports.js';
-import type { FrameCodec, FrameResult } from '../../src/tree/wire/payloads.js';
 
 /** Data that `FakeCodec` decodes as a malformed frame and as a badly signed frame. */
 export const MALFORMED = 'malformed';

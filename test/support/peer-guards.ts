@@ -1,8 +1,8 @@
 import { ClusterClock } from '../../src/gossip/cluster-clock.js';
 import type { Clock } from '../../src/gossip/ports/ports.js';
+import { AgeBound } from '../../src/node/envelope/age-bound.js';
+import { ClusterKeys } from '../../src/node/envelope/cluster-keys.js';
 import { systemClock } from '../../src/node/runtime/system-clock.js';
-import { AgeBound } from '../../src/node/wire/age-bound.js';
-import { ClusterKeys } from '../../src/node/wire/cluster-keys.js';
 import { ReadableMetrics, RecordingLog } from './ports.js';
 
 export interface GuardPorts {

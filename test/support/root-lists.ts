@@ -1,6 +1,6 @@
 import { createPrivateKey, createPublicKey, sign } from 'node:crypto';
 import { encodeBase64 } from '../../src/gossip/wire/fields.js';
-import { ed25519 } from '../../src/node/omega/signing.js';
+import { ed25519 } from '../../src/node/omega-io/signing.js';
 import type { FileRead, Files, FileWrite } from '../../src/omega/ports.js';
 import {
   formatRootList,

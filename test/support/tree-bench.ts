@@ -1,8 +1,8 @@
 import type { HostPort } from '../../src/gossip/address.js';
 import { ClusterClock } from '../../src/gossip/cluster-clock.js';
+import { createFrameCodec } from '../../src/tree/messages/codecs.js';
 import type { ChildLink, CloseCode, Link } from '../../src/tree/ports.js';
 import { TreeManager } from '../../src/tree/tree-manager.js';
-import { createFrameCodec } from '../../src/tree/wire/codecs.js';
 import { FakeDialer } from './fake-link.js';
 import { OPEN } from './frames.js';
 import { GossipBench, SELF } from './gossip-bench.js';

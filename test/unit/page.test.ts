@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Overview, OverviewNode } from '../../src/node/http/overview-json.js';
+import type { Overview, OverviewNode } from '../../src/node/status/overview-json.js';
 import { assess } from '../../src/operations/assessment.js';
 import { adviceOf } from '../../src/page/advice.js';
 import { clusterOf } from '../../src/page/cluster.js';

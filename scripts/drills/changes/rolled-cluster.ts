@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { createAgent, fetchOver } from '../../../src/node/client/http.js';
+import { createAgent, fetchOver } from '../../../src/node/api-client/http.js';
 import { CLI } from '../../lib/node-process.js';
 import { DrillNode, endpoints, msUntil, type Place } from '../nodes.js';
 import type { Variables, VariablesOf } from './changes.js';

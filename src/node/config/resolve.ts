@@ -1,9 +1,9 @@
 import { PROFILES } from '../../gossip/membership/timing.js';
 import { sizeText } from '../../operations/migration/progress.js';
-import { platformCode } from '../platform-code.js';
 import { type MemoryLimit, memoryLimit } from '../runtime/memory-limit.js';
 import { defaultStorageCap, MIN_MEMORY_BYTES, PROGRAM_BYTES } from '../runtime/memory-plan.js';
-import { isAwaited, isTemporaryCode } from '../start-faults.js';
+import { platformCode } from '../runtime/platform-code.js';
+import { isAwaited, isTemporaryCode } from '../runtime/start-faults.js';
 import { printable, quoted, type ReadFile, refuse } from '../text.js';
 import { crossFieldProblems, likelyMistakes, missingSecretProblems } from './checks.js';
 import type { NodeConfig, Origin, Origins, ShownField } from './node-config.js';

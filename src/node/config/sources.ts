@@ -247,7 +247,7 @@ const KNOWN_VARIABLES = [
   CONFIG_VARIABLE,
   URL_VARIABLE,
   CA_FILE_VARIABLE,
-  // See cli/url-file.ts.
+  // See src/cli/url-file.ts.
   'REPRAM_URL_FILE',
 ];
 

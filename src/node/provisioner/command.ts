@@ -6,7 +6,7 @@ import type {
   ProvisionerVerb,
 } from '../../operations/healing/provisioning.js';
 import { formatDuration } from '../config/value-types.js';
-import { signalTree } from '../process-tree.js';
+import { signalTree } from '../runtime/process-tree.js';
 import { reasonOf } from '../text.js';
 
 /** How many trailing bytes of the output are kept. */

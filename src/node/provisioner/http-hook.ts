@@ -8,7 +8,7 @@ import type {
   ProvisionerVerb,
 } from '../../operations/healing/provisioning.js';
 import { formatDuration } from '../config/value-types.js';
-import { platformCode } from '../platform-code.js';
+import { platformCode } from '../runtime/platform-code.js';
 import { connectOptions, mayDial } from '../transport/dialing.js';
 import { ATTEMPT_MS } from '../transport/peer-link.js';
 

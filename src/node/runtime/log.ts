@@ -6,8 +6,8 @@ import { pino } from 'pino';
 import type pinoPretty from 'pino-pretty';
 import type { Log, Metrics } from '../../gossip/ports/ports.js';
 import { faultText } from '../../omega/ports.js';
-import { platformCode } from '../platform-code.js';
 import { printable } from '../text.js';
+import { platformCode } from './platform-code.js';
 import { inSource } from './stack.js';
 
 const write = promisify(writeWithCallback);

@@ -3,8 +3,8 @@ import { ANSWER, CALL, CUT_OFF_BIT, MODES } from '../../client/session-format.js
 import type { Entry } from '../../gossip/ports/store.js';
 import type { PresentValue } from '../../gossip/voting/outcomes.js';
 import { isKey } from '../../gossip/wire/fields.js';
+import { MAX_HEAD_BYTES, writeFrameHead } from '../envelope/websocket-frame.js';
 import { entityTag, remainingSeconds } from '../store/entry-facts.js';
-import { MAX_HEAD_BYTES, writeFrameHead } from '../wire/websocket-frame.js';
 
 /** A decoded client call. */
 export interface Call {

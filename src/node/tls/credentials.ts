@@ -5,7 +5,7 @@ import type { Files } from '../../omega/ports.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { OPTIONS } from '../config/options.js';
 import { flagOf } from '../config/value-types.js';
-import { isAwaited } from '../start-faults.js';
+import { isAwaited } from '../runtime/start-faults.js';
 import { type Parsed, quoted, reasonOf } from '../text.js';
 import { certificateFault } from './certificate-faults.js';
 import { type Certificates, certificatesIn, privateKeyIn } from './pem.js';

@@ -6,7 +6,7 @@ import type { NodeConfig, TlsMode } from '../config/node-config.js';
 import { OPTIONS } from '../config/options.js';
 import { flagOf } from '../config/value-types.js';
 import { LastingFault } from '../runtime/lasting-fault.js';
-import { cannotStart } from '../start-faults.js';
+import { cannotStart } from '../runtime/start-faults.js';
 import {
   type Credentials,
   checkedCredentials,

@@ -3,8 +3,8 @@ import type { Socket } from 'node:net';
 import { type SecureContext, TLSSocket } from 'node:tls';
 import { formatHostPort, type HostPort } from '../../gossip/address.js';
 import type { Clock, Counter, Log, Metrics } from '../../gossip/ports/ports.js';
+import { TLS_HEADER } from '../envelope/paths.js';
 import { quoted } from '../text.js';
-import { TLS_HEADER } from '../wire/paths.js';
 import { certificateFault, isTlsFault } from './certificate-faults.js';
 import type { NodeTls } from './node-tls.js';
 

@@ -1,6 +1,6 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { commandToPem } from '../openssl.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
+import { commandToPem } from './openssl.js';
 
 const BEGIN = /-{0,5}BEGIN (?:TRUSTED |X509 )?CERTIFICATE-+/;
 const END = /-{0,5}END (?:TRUSTED |X509 )?CERTIFICATE-+/;

@@ -18,12 +18,12 @@ import { decodeBootstrapAnswer, encodeBootstrapRequest } from '../../gossip/wire
 import { decodeAckCbor, encodePutsCbor } from '../../gossip/wire/puts-cbor.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import type { TlsMode } from '../config/node-config.js';
+import { type AgeBound, TIME_HEADER } from '../envelope/age-bound.js';
+import type { ClusterKeys } from '../envelope/cluster-keys.js';
+import { BOOTSTRAP_PATH, MESSAGE_PATH, REPLICA_PATH, TLS_HEADER } from '../envelope/paths.js';
+import { NO_SECRET, SIGNATURE_HEADER } from '../envelope/signature.js';
+import { encodeValueHeader, type NamedValue, VALUE_HEADER, versionName } from '../envelope/transfers.js';
 import { quoted } from '../text.js';
-import { type AgeBound, TIME_HEADER } from '../wire/age-bound.js';
-import type { ClusterKeys } from '../wire/cluster-keys.js';
-import { BOOTSTRAP_PATH, MESSAGE_PATH, REPLICA_PATH, TLS_HEADER } from '../wire/paths.js';
-import { NO_SECRET, SIGNATURE_HEADER } from '../wire/signature.js';
-import { encodeValueHeader, type NamedValue, VALUE_HEADER, versionName } from '../wire/transfers.js';
 import {
   type DialPeer,
   outcomeOfStatus,

@@ -1,5 +1,5 @@
 import { parseJsonText } from '../../gossip/wire/fields.js';
-import { MAX_HEAD_BYTES, writeFrameHead } from '../wire/websocket-frame.js';
+import { MAX_HEAD_BYTES, writeFrameHead } from '../envelope/websocket-frame.js';
 
 /**
  * A post or its response. A WebSocket message contains one or more frames, each with a 12-byte little-endian header:

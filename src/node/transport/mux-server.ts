@@ -2,12 +2,12 @@ import type { Socket } from 'node:net';
 import type { RawData, WebSocket } from 'ws';
 import { faultOf } from '../../gossip/error.js';
 import type { Counter, Log, Ports } from '../../gossip/ports/ports.js';
-import { type PeerHandler, refusesUnsigned } from '../http/peer-handler.js';
+import { MUX_HEADER, MUX_PATH, MUX_WITH_CBOR } from '../envelope/paths.js';
+import { SIGNATURE_HEADER } from '../envelope/signature.js';
+import { FIRST_REPORT_MS } from '../envelope/transfers.js';
 import type { PeerReply } from '../http/replies.js';
 import { clientAddress, type RequestAdmission } from '../http/request-admission.js';
-import { MUX_HEADER, MUX_PATH, MUX_WITH_CBOR } from '../wire/paths.js';
-import { SIGNATURE_HEADER } from '../wire/signature.js';
-import { FIRST_REPORT_MS } from '../wire/transfers.js';
+import { type PeerHandler, refusesUnsigned } from '../routes/peer-handler.js';
 import { decodeFrames, type Frame, FrameBatch, MAX_MUXES, QUESTION, READ_LIMITS } from './mux-frames.js';
 import { type Opened, WebSocketEndpoint } from './websocket-endpoint.js';
 

@@ -1,6 +1,6 @@
 import type { HostPort } from '../../gossip/address.js';
 import { MAX_ANSWER_BYTES } from '../../gossip/wire/message-codec.js';
-import { MESSAGE_PATH, MUX_HEADER } from '../wire/paths.js';
+import { MESSAGE_PATH, MUX_HEADER } from '../envelope/paths.js';
 import type { DialTls } from './dialing.js';
 import { type Mux, openMux } from './mux-client.js';
 import { MAX_POST_BYTES } from './mux-frames.js';

@@ -4,8 +4,8 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { formatHostPort, type Seed } from '../../gossip/address.js';
 import type { Patience, SendOutcome } from '../../gossip/ports/transport.js';
+import { NO_PROGRESS_MS, PROGRESS_HEADER } from '../envelope/transfers.js';
 import { certificateFault, isTlsFault } from '../tls/certificate-faults.js';
-import { NO_PROGRESS_MS, PROGRESS_HEADER } from '../wire/transfers.js';
 import { connectOptions, type DialTls, mayDial } from './dialing.js';
 import {
   LANE_CONNECTIONS,

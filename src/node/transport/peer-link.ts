@@ -2,7 +2,7 @@ import type { HostPort } from '../../gossip/address.js';
 import type { ProfileName } from '../../gossip/membership/timing.js';
 import { FULL_BUDGETS } from '../../gossip/ports/budgets.js';
 import type { Patience, SendOutcome } from '../../gossip/ports/transport.js';
-import { platformCode } from '../platform-code.js';
+import { platformCode } from '../runtime/platform-code.js';
 
 /**
  * If a host name has several addresses, this is how long to try each one before moving to the next, in milliseconds.

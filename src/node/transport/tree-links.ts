@@ -4,9 +4,9 @@ import { faultOf } from '../../gossip/error.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Counter, Log, Ports } from '../../gossip/ports/ports.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
+import { MAX_FRAME_BYTES } from '../../tree/messages/payloads.js';
 import { CBOR_SUBPROTOCOL, type ChildLink, CLOSE, type CloseCode, type LinkCodec } from '../../tree/ports.js';
-import { MAX_FRAME_BYTES } from '../../tree/wire/payloads.js';
-import { framesOf } from '../wire/websocket-frame.js';
+import { framesOf } from '../envelope/websocket-frame.js';
 
 /** Timeout for the closing handshake, in milliseconds. After that, the socket is destroyed. */
 const CLOSE_TIMEOUT_MS = 1000;

@@ -2,8 +2,8 @@ import type { Clock, Timer } from '../../gossip/ports/ports.js';
 import { fullBucket, type TokenBucket, takeToken } from '../../gossip/timers.js';
 import type { Candidate, DecodedFrame, Frame, HelloFrame } from '../frame.js';
 import { Heartbeat } from '../heartbeat.js';
+import type { FrameCodec } from '../messages/payloads.js';
 import { type ChildLink, CLOSE, type CloseCode, type LinkCodec } from '../ports.js';
-import type { FrameCodec } from '../wire/payloads.js';
 import {
   type ChildAction,
   type ChildEvent,

@@ -5,8 +5,8 @@ import type { Self } from '../../gossip/self.js';
 import type { PingMessage } from '../../gossip/wire/message.js';
 import type { AnswerFrame, AskFrame, AskKind, Frame, WelcomeFrame } from '../frame.js';
 import { Heartbeat } from '../heartbeat.js';
+import type { FrameCodec, FrameFault } from '../messages/payloads.js';
 import { CLOSE, type CloseCode, type Link } from '../ports.js';
-import type { FrameCodec, FrameFault } from '../wire/payloads.js';
 
 /** An address to attach to, with any known details of the node there. */
 export interface Target {

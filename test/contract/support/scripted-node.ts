@@ -1,14 +1,14 @@
 import type { HostPort } from '../../../src/gossip/address.js';
 import type { Entry } from '../../../src/gossip/ports/store.js';
-import { ClientTokens } from '../../../src/node/client-tokens.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import { defaultConfig } from '../../../src/node/config/resolve.js';
 import { type Core, createCore } from '../../../src/node/core.js';
 import { EventLog } from '../../../src/node/events/event-log.js';
+import { ClientTokens } from '../../../src/node/http/client-tokens.js';
 import { HttpServer } from '../../../src/node/http/http-server.js';
-import { Router } from '../../../src/node/http/router.js';
 import { createSelf } from '../../../src/node/identity.js';
-import { systemFiles } from '../../../src/node/omega/files.js';
+import { systemFiles } from '../../../src/node/omega-io/files.js';
+import { Router } from '../../../src/node/routes/router.js';
 import { PrometheusMetrics } from '../../../src/node/runtime/metrics.js';
 import { systemClock, systemRng } from '../../../src/node/runtime/system-clock.js';
 import { ScriptedGroups } from '../../support/scripted-groups.js';

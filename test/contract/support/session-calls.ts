@@ -1,8 +1,13 @@
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
+import {
+  CallBatch,
+  readAnswers,
+  type SessionAnswer,
+  type SessionCall,
+} from '../../../src/client/connection/session-frames.js';
 import { type ConnectOptions, connect, type Repram } from '../../../src/client/index.js';
 import { SESSION_PATH } from '../../../src/client/session-format.js';
-import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from '../../../src/client/session-frames.js';
 import { metric } from './ask.js';
 
 export function encodeCalls(calls: readonly (readonly [id: number, call: SessionCall])[]): Uint8Array<ArrayBuffer> {

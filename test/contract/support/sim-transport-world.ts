@@ -1,6 +1,6 @@
 import type { HostPort } from '../../../src/gossip/address.js';
+import { SIGNATURE_HEADER } from '../../../src/node/envelope/signature.js';
 import { HttpTransport } from '../../../src/node/transport/http-transport.js';
-import { SIGNATURE_HEADER } from '../../../src/node/wire/signature.js';
 import { SimConnections } from '../../sim/world/connections.js';
 import type { Listener } from '../../sim/world/links.js';
 import { Network } from '../../sim/world/network.js';

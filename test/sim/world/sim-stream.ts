@@ -1,5 +1,5 @@
 import type { Rng } from '../../../src/gossip/ports/ports.js';
-import { MAX_FRAME_BYTES } from '../../../src/tree/wire/payloads.js';
+import { MAX_FRAME_BYTES } from '../../../src/tree/messages/payloads.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
 import { drawDelayMs, linkName, type Machine, type Path } from './links.js';
 import type { Network } from './network.js';

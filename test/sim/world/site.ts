@@ -1,5 +1,5 @@
 import type { HostPort } from '../../../src/gossip/address.js';
-import { readinessOf } from '../../../src/node/http/readiness.js';
+import { readinessOf } from '../../../src/node/status/readiness.js';
 import { type NextAnswer, nextNode } from '../../../src/operations/rollout.js';
 import type { NodeOptions, SimNode } from './node.js';
 import { World } from './world.js';

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test, vi } from 'vitest';
+import { Turns } from '../../../src/client/calls/turns.js';
+import { MajoritySearch } from '../../../src/client/connection/majority.js';
+import type { Nodes } from '../../../src/client/connection/nodes.js';
+import { Pulse } from '../../../src/client/connection/pulse.js';
 import { connect, OutcomeUnknown } from '../../../src/client/index.js';
-import { MajoritySearch } from '../../../src/client/majority.js';
-import type { Nodes } from '../../../src/client/nodes.js';
-import { Pulse } from '../../../src/client/pulse.js';
-import { Turns } from '../../../src/client/turns.js';
 import { answerWith, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { systemFiles } from '../../../src/node/omega/files.js';
+import { systemFiles } from '../../../src/node/omega-io/files.js';
 import { decodeText, readTextFile } from '../../../src/node/text.js';
 
 const TEXT = 'a = 1\nenclave = "Zürich"\n';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { encodeBase64 } from '../../../src/gossip/wire/fields.js';
-import { ed25519 } from '../../../src/node/omega/signing.js';
+import { ed25519 } from '../../../src/node/omega-io/signing.js';
 import {
   canonicalText,
   FAULT_TEXT,

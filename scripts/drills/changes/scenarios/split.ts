@@ -1,4 +1,4 @@
-import { EXIT } from '../../../../src/node/cli/errors.js';
+import { EXIT } from '../../../../src/cli/errors.js';
 import { isInside, NamespaceNetwork } from '../../network.js';
 import type { DrillNode, Place } from '../../nodes.js';
 import { command, expect, expectOneCluster, expectSoon, order, sharedClusterId } from '../operator.js';

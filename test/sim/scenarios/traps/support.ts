@@ -3,7 +3,7 @@ import type { MemberEventKind } from '../../../../src/gossip/membership/member.j
 import type { MembershipUpdate, Message, NodeInfo, PutMessage } from '../../../../src/gossip/wire/message.js';
 import { decodeMessage, encodeMessage } from '../../../../src/gossip/wire/message-codec.js';
 import { decodePutsCbor, isPutsCbor } from '../../../../src/gossip/wire/puts-cbor.js';
-import { MESSAGE_PATH } from '../../../../src/node/wire/paths.js';
+import { MESSAGE_PATH } from '../../../../src/node/envelope/paths.js';
 import type { SimHost } from '../../world/host.js';
 import type { Machine } from '../../world/links.js';
 import type { Exchange } from '../../world/network.js';

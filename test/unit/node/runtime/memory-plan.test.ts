@@ -13,7 +13,7 @@ import {
   planBudgets,
   totalOf,
 } from '../../../../src/node/runtime/memory-plan.js';
-import { MAX_FRAME_BYTES } from '../../../../src/tree/wire/payloads.js';
+import { MAX_FRAME_BYTES } from '../../../../src/tree/messages/payloads.js';
 import { ReadableMetrics } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 

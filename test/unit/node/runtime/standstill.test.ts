@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
+import { AgeBound } from '../../../../src/node/envelope/age-bound.js';
 import { Standstill } from '../../../../src/node/runtime/standstill.js';
-import { AgeBound } from '../../../../src/node/wire/age-bound.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { StallingClock } from '../../../support/stalling-clock.js';
 

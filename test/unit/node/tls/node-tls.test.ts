@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { systemFiles } from '../../../../src/node/omega/files.js';
+import { systemFiles } from '../../../../src/node/omega-io/files.js';
 import type { Credentials } from '../../../../src/node/tls/credentials.js';
 import { LOOK_MS, NodeTls } from '../../../../src/node/tls/node-tls.js';
 import type { Files } from '../../../../src/omega/ports.js';

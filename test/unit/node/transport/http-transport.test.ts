@@ -4,10 +4,10 @@ import { formatMessageId } from '../../../../src/gossip/version.js';
 import type { Message } from '../../../../src/gossip/wire/message.js';
 import { encodeAnswer } from '../../../../src/gossip/wire/message-codec.js';
 import { encodeAckCbor, isPutsCbor } from '../../../../src/gossip/wire/puts-cbor.js';
+import { signBody } from '../../../../src/node/envelope/signature.js';
 import { HttpTransport } from '../../../../src/node/transport/http-transport.js';
 import { dialPeer } from '../../../../src/node/transport/muxed-link.js';
 import type { PeerLink, PeerResult } from '../../../../src/node/transport/peer-link.js';
-import { signBody } from '../../../../src/node/wire/signature.js';
 import { peerGuards } from '../../../support/peer-guards.js';
 import { ReadableMetrics } from '../../../support/ports.js';
 

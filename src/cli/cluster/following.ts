@@ -1,0 +1,161 @@
+import { RepramError } from '../../gossip/error.js';
+import type { ClusterTask } from '../../node/api-client/answers.js';
+import type { ApiClient } from '../../node/api-client/api-client.js';
+import { platformCode } from '../../node/runtime/platform-code.js';
+import { printable, quoted } from '../../node/text.js';
+import { askAny, type ClientFlags, type Clients } from '../client-options.js';
+import { EXIT, isTransient, messageOf } from '../errors.js';
+import { type CliIo, endOnSignal, say } from '../io.js';
+import { hidden, type TaskView, textLines } from './task-view.js';
+
+/** Polling interval, in milliseconds. */
+const PERIOD_MS = 500;
+
+/** Polls the first node, falling back to the others. Resolves with `undefined` if no node responded this time. */
+type Ask = <T>(signal: AbortSignal, question: (client: ApiClient) => Promise<T>) => Promise<T | undefined>;
+
+/** Creates a polling function that throws after `tries` consecutive failures. */
+export function askAgain(io: CliIo, clients: Clients, view: TaskView, tries: number): Ask {
+  let failures = 0;
+  return async (signal, question) => {
+    await io.pause(PERIOD_MS, signal);
+    if (signal.aborted) return undefined;
+    try {
+      const answer = await askAny(clients, question);
+      failures = 0;
+      return answer;
+    } catch (error) {
+      failures++;
+      if (!isTransient(error) || failures >= tries) throw error;
+      if (failures > 1) return undefined;
+      await view.break();
+      await say(io, `${printable(error.message)} (retrying)`);
+      return undefined;
+    }
+  };
+}
+
+/** Number of consecutive failed polls before giving up. This leaves time for a node to restart. */
+const TRIES = 10;
+
+/** The last known state of a followed task. */
+export interface Followed {
+  readonly task: ClusterTask;
+  /** Set if contact with all nodes was lost. */
+  readonly lost?: RepramError;
+  /** Set if the node running the task stopped as planned, and no other node is available to report the result. */
+  readonly isStopped?: true;
+  /** Set to the exit code if a signal interrupted the command. */
+  readonly interrupted?: number;
+}
+
+export interface FollowOptions {
+  readonly tries?: number;
+  /** From `endOnSignal`. A command that follows many tasks shares one, because signal handlers are never removed. */
+  readonly signal?: AbortSignal;
+}
+
+/** Polls a task until it finishes, a signal arrives, or no node responds. */
+export async function follow(
+  io: CliIo,
+  clients: Clients,
+  first: ClusterTask,
+  view: TaskView,
+  { tries = TRIES, signal = endOnSignal(io).signal }: FollowOptions = {},
+): Promise<Followed> {
+  const ask = askAgain(io, clients, view, tries);
+  const present = async (client: ApiClient): Promise<ClusterTask> => {
+    const known = await client.task(first.id);
+    if (known !== undefined) return known;
+    throw new RepramError('REQUEST_FAILED', `task ${quoted(first.id)} not found at ${client.url}`);
+  };
+  let task = first;
+  try {
+    await view.show(task);
+    while (task.state === 'running' && !signal.aborted) {
+      task = (await ask(signal, present)) ?? task;
+      await view.show(task);
+    }
+  } catch (error) {
+    if (!isTransient(error)) throw error;
+    return { task, lost: error };
+  } finally {
+    await view.break();
+  }
+  return task.state === 'running' ? { task, interrupted: Number(signal.reason) } : { task };
+}
+
+/** Connection errors that mean the remote process has exited. */
+const GONE: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'UND_ERR_SOCKET']);
+
+/**
+ * Follows a task that shuts down the first node in the list. The result comes from that node's final response if
+ * possible, otherwise from the other nodes.
+ *
+ * @param ended the stopping node's final response, if it was requested
+ */
+export async function followDrain(
+  io: CliIo,
+  [drained, next, ...others]: Clients,
+  first: ClusterTask,
+  view: TaskView,
+  ended?: Promise<ClusterTask>,
+): Promise<Followed> {
+  const followed = await follow(io, [drained], first, view, { tries: 1 });
+  if (followed.lost === undefined) return followed;
+  const isStopped = GONE.has(platformCode(followed.lost.cause));
+  const task = isStopped ? await ended?.catch(() => undefined) : undefined;
+  if (task !== undefined) {
+    await view.show(task);
+    return { task };
+  }
+  if (next !== undefined) return follow(io, [next, ...others], followed.task, view);
+  return isStopped ? { task: followed.task, isStopped } : followed;
+}
+
+/** Returns the exit code for a task's outcome. If the outcome is unknown, also prints why and how to look it up. */
+export async function conclude(io: CliIo, { task, lost, isStopped, interrupted }: Followed): Promise<number> {
+  if (task.state !== 'running') return task.state === 'done' ? EXIT.ok : EXIT.taskFailed;
+  if (isStopped) {
+    await say(
+      io,
+      `${quoted(task.target)} has stopped; get the result from another node with: ${commandFor('show', task)}`,
+    );
+    return task.steps.some(({ state }) => state === 'failed') ? EXIT.taskFailed : EXIT.ok;
+  }
+  if (lost !== undefined) await say(io, messageOf(lost));
+  await say(io, `the task may still be running; follow it on any node with: ${commandFor('watch', task)}`);
+  return interrupted ?? EXIT.failure;
+}
+
+function commandFor(name: 'show' | 'watch', { id }: ClusterTask): string {
+  return `repram-node tasks ${name} '${printable(id)}' --url NODE`;
+}
+
+export interface ChangeFlags extends ClientFlags {
+  readonly yes?: true;
+  /** `false` with `--no-wait`. */
+  readonly wait: boolean;
+}
+
+/**
+ * Reports a task that was just started. Prints live progress by default, only the id with `--no-wait`, or the final
+ * state with `--json`.
+ *
+ * @param shown converts the finished task to the object printed for `--json`
+ */
+export async function report(
+  io: CliIo,
+  begun: { readonly id: string },
+  { json, wait }: ChangeFlags,
+  toItsEnd: (view: TaskView) => Promise<Followed>,
+  shown: (task: ClusterTask) => object = (task) => task,
+): Promise<number> {
+  if (!wait) {
+    await io.stdout.write(`${json ? JSON.stringify(begun) : printable(begun.id)}\n`);
+    return EXIT.ok;
+  }
+  const followed = await toItsEnd((json ? hidden : textLines)(io.stdout));
+  if (json) await io.stdout.write(`${JSON.stringify(shown(followed.task))}\n`);
+  return conclude(io, followed);
+}

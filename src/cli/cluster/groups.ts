@@ -1,0 +1,75 @@
+import { RepramError } from '../../gossip/error.js';
+import type { ClusterGroup, PlannedStart } from '../../node/api-client/answers.js';
+import type { ApiClient } from '../../node/api-client/api-client.js';
+import { printable, quoted } from '../../node/text.js';
+import { askAny, type ClientFlags, print } from '../client-options.js';
+import { EXIT } from '../errors.js';
+import { type CliIo, renderTable, say } from '../io.js';
+import { amountOf } from './nodes.js';
+import { operatorClients } from './operator-options.js';
+
+/** Returns the group called `name`, or the only group if no name is given. */
+function chosenOf(client: ApiClient, groups: readonly ClusterGroup[], name: string | undefined): ClusterGroup {
+  const known = groups.map((group) => quoted(group.name)).join(', ');
+  const [first, second] = name === undefined ? groups : groups.filter((group) => group.name === name);
+  if (second !== undefined) throw new RepramError('BAD_USAGE', `there are several groups; specify one of ${known}`);
+  if (first !== undefined) return first;
+  const wanted = name === undefined ? 'manager group' : `group ${quoted(name)}`;
+  throw new RepramError(
+    'NOT_FOUND',
+    `no ${wanted} found at ${client.url}${known === '' ? '' : `; known groups: ${known}`}`,
+  );
+}
+
+/** `group status`: prints one row per slot, for one group or all groups. */
+export async function runGroupStatus(io: CliIo, name: string | undefined, flags: ClientFlags): Promise<number> {
+  const groups = await askAny(operatorClients(io, flags), async (client) => {
+    const all = await client.groups();
+    return name === undefined ? all : [chosenOf(client, all, name)];
+  });
+  const header = ['GROUP', 'ID', 'NODE', 'STATE', 'LEADER', 'QUORUM', 'HEALING'];
+  const none = groups.length === 0 ? 'no manager groups found' : undefined;
+  return print(io, flags, groups, header, groups.flatMap(placeRows), none);
+}
+
+/** Repeats the group's own columns in every row, so that each row stands alone. */
+function placeRows({ name, size, quorum, leader, paused, members }: ClusterGroup): string[][] {
+  const common = [leader ?? 'none', `${quorum} of ${size}`, paused ? 'paused' : 'on'];
+  return members.map(({ logical_id, node_id, state }) => [name, logical_id, node_id ?? '-', state, ...common]);
+}
+
+/** `group plan`: prints which managers would be started, and by which manager. Changes nothing. */
+export async function runGroupPlan(io: CliIo, name: string | undefined, flags: ClientFlags): Promise<number> {
+  const plan = await askAny(operatorClients(io, flags), async (client) => {
+    const group = chosenOf(client, await client.groups(), name);
+    const known = await client.groupPlan(group.name);
+    return known ?? { name: group.name, detail: 'the group has no managers left', starts: [] };
+  });
+  if (flags.json) await io.stdout.write(`${JSON.stringify(plan, null, 2)}\n`);
+  else {
+    await say(io, printable(`${plan.name}: ${plan.detail}`));
+    const header = ['ID', 'STARTED BY', 'NODE', 'WHEN', 'CONSENT'];
+    if (plan.starts.length > 0) await io.stdout.write(renderTable(io.stdout, header, plan.starts.map(startRow)));
+  }
+  return EXIT.ok;
+}
+
+function startRow({ logical_id, by, by_logical_id, needs_consent, in_ms }: PlannedStart): string[] {
+  const when = in_ms === 0 ? 'now' : `in ${amountOf(in_ms) ?? '1 s'}`;
+  return [logical_id, by_logical_id, by, when, needs_consent ? 'majority' : 'not needed'];
+}
+
+/** `group pause` and `group resume`: turn healing off or on. */
+export async function runGroupOrder(
+  io: CliIo,
+  order: 'pause' | 'resume',
+  name: string | undefined,
+  flags: ClientFlags,
+): Promise<number> {
+  const [client] = operatorClients(io, flags);
+  const { name: chosen } = chosenOf(client, await client.groups(), name);
+  const group = order === 'pause' ? await client.pauseGroup(chosen) : await client.resumeGroup(chosen);
+  if (flags.json) await io.stdout.write(`${JSON.stringify(group, null, 2)}\n`);
+  else await say(io, printable(`${group.name}: healing is ${group.paused ? 'paused for up to a day' : 'on'}`));
+  return EXIT.ok;
+}

@@ -1,0 +1,103 @@
+import { createReadStream } from 'node:fs';
+import { MAX_TOKEN_TEXT_BYTES } from '../../gossip/wire/limits.js';
+import type { Next } from '../../node/api-client/answers.js';
+import { counted, printable, quoted } from '../../node/text.js';
+import { askInTurn, type ClientFlags, type Clients } from '../client-options.js';
+import { EXIT, isTransient, messageOf } from '../errors.js';
+import { type CliIo, readInput } from '../io.js';
+import { colored } from '../terminal.js';
+import type { ChangeFlags } from './following.js';
+import { isConfirmed, operatorClients, tell } from './operator-options.js';
+
+export interface TokenFlags extends ClientFlags {
+  readonly ttl?: string;
+  readonly once?: true;
+}
+
+/** `join-token`: creates a join token and prints it. */
+export async function runJoinToken(io: CliIo, flags: TokenFlags): Promise<number> {
+  const options = { ttl: flags.ttl, once: flags.once };
+  const answer = await askInTurn(operatorClients(io, flags), (client) => client.joinToken(options));
+  await io.stdout.write(flags.json ? `${JSON.stringify(answer, null, 2)}\n` : `${answer.token}\n`);
+  return EXIT.ok;
+}
+
+/** `join`: sends a join token to a running node. */
+export async function runJoin(io: CliIo, file: string | undefined, flags: ClientFlags): Promise<number> {
+  const source = file === undefined || file === '-' ? io.stdin : createReadStream(file);
+  const token = await readInput(
+    source,
+    MAX_TOKEN_TEXT_BYTES,
+    `join token too long: the limit is ${MAX_TOKEN_TEXT_BYTES} bytes`,
+  );
+  const [client] = operatorClients(io, flags);
+  const answer = await client.join(Buffer.from(token).toString().trim());
+  const members = answer.members === undefined ? '' : `, with ${counted(answer.members, 'other node')}`;
+  await io.stdout.write(flags.json ? `${JSON.stringify(answer, null, 2)}\n` : `${answer.status}${members}\n`);
+  return EXIT.ok;
+}
+
+/** Polling interval for `next --wait`, in milliseconds. */
+const AGAIN_MS = 500;
+
+export interface NextFlags extends ClientFlags {
+  /** In milliseconds. */
+  readonly wait?: number;
+}
+
+/** `next`: reports whether it is safe to stop the next node. All nodes in `--url` must agree. */
+export async function runNext(io: CliIo, flags: NextFlags): Promise<number> {
+  const clients = operatorClients(io, flags);
+  const isOver = AbortSignal.timeout(flags.wait ?? 0);
+  let verdict = await ask(clients);
+  while (!verdict.ok && flags.wait && !isOver.aborted) {
+    await io.pause(AGAIN_MS, isOver);
+    verdict = await ask(clients);
+  }
+  const line = `${colored(io.stdout, verdict.ok ? 'yes' : 'no')}: ${printable(verdict.detail)}`;
+  await io.stdout.write(`${flags.json ? JSON.stringify(verdict) : line}\n`);
+  return verdict.ok ? EXIT.ok : EXIT.failure;
+}
+
+/** Combines the verdicts of all nodes. An unreachable node counts as "no", because it may still be restarting. */
+async function ask(clients: Clients): Promise<Next> {
+  const verdicts = await Promise.all(
+    clients.map(async (client): Promise<Next> => {
+      try {
+        return await client.next();
+      } catch (error) {
+        if (!isTransient(error)) throw error;
+        return { ok: false, detail: messageOf(error) };
+      }
+    }),
+  );
+  const clusters = new Set(verdicts.flatMap(({ cluster_id: id }) => id ?? []));
+  if (clusters.size > 1)
+    return { ok: false, detail: `the nodes are in different clusters: ${[...clusters].join(', ')}` };
+  return verdicts.find(({ ok }) => !ok) ?? verdicts[0] ?? { ok: false, detail: 'no nodes specified' };
+}
+
+/** `begin`: makes a waiting node start a new cluster or enclave. */
+export async function runBegin(io: CliIo, flags: ClientFlags): Promise<number> {
+  const [client] = operatorClients(io, flags);
+  const { status } = await client.begin();
+  const text =
+    status === 'begun' ? `${client.url} started a new cluster or enclave` : `${client.url} is already in a cluster`;
+  return tell(io, flags, { status }, text);
+}
+
+/** `merge`: makes the cluster of a node join another cluster. */
+export async function runMerge(io: CliIo, address: string, flags: ChangeFlags): Promise<number> {
+  const [client] = operatorClients(io, flags);
+  const question = async (): Promise<string> =>
+    `Merge the cluster of ${client.url} into the cluster of ${quoted(address)}? This combines their data and cannot be undone.`;
+  if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
+  const answer = await client.merge(address);
+  const cluster = printable(answer.cluster_id);
+  return tell(
+    io,
+    flags,
+    answer,
+    answer.status === 'merged' ? `merged into cluster ${cluster}` : `both nodes are already in cluster ${cluster}`,
+  );
+}

@@ -1,0 +1,168 @@
+import { RepramError } from '../../gossip/error.js';
+import type { ClusterNode } from '../../node/api-client/answers.js';
+import { counted, printable, quoted } from '../../node/text.js';
+import { askAny, type ClientFlags, type Clients, MAX_TIMEOUT_MS, print } from '../client-options.js';
+import { EXIT } from '../errors.js';
+import { type CliIo, endOnSignal, say } from '../io.js';
+import { type ChangeFlags, type FollowOptions, follow, followDrain, report } from './following.js';
+import { FORCE_HINT, found, isConfirmed, operatorClients, tell, unlessRefused } from './operator-options.js';
+import { addressOf } from './status.js';
+
+const UNITS = [
+  ['d', 86_400_000],
+  ['h', 3_600_000],
+  ['min', 60_000],
+  ['s', 1000],
+] as const;
+
+/** Formats a duration in the largest unit that fits. Returns `undefined` below one second. */
+export function amountOf(ms: number): string | undefined {
+  const [unit, unitMs] = UNITS.find(([, size]) => ms >= size) ?? [];
+  return unit === undefined ? undefined : `${Math.floor(ms / unitMs)} ${unit}`;
+}
+
+function heardText({ self, last_heard_ms: ms }: ClusterNode): string {
+  if (self) return 'this node';
+  if (ms === undefined) return 'never';
+  const amount = amountOf(ms);
+  return amount === undefined ? 'now' : `${amount} ago`;
+}
+
+/** Shows a live or suspect node as `silent` if it didn't respond to this query. Such a node has no `role`. */
+function stateText({ self, state, role }: ClusterNode): string {
+  const isSilent = !self && role === undefined && (state === 'alive' || state === 'suspect');
+  return isSilent ? 'silent' : state;
+}
+
+/** Natural sort order: `n2` comes before `n10`. */
+function inOrder(a: ClusterNode, b: ClusterNode): number {
+  return a.id.localeCompare(b.id, 'en', { numeric: true });
+}
+
+/** `nodes ls`: prints all nodes in the cluster, starting with the queried node. */
+export async function runNodesLs(io: CliIo, flags: ClientFlags): Promise<number> {
+  const nodes = await askAny(operatorClients(io, flags), (client) => client.nodes());
+  const rows = [...nodes.slice(0, 1), ...nodes.slice(1).sort(inOrder)].map((node) => [
+    ...[node.id, addressOf(node), node.enclave, stateText(node), heardText(node)],
+    ...[node.role ?? '-', String(node.children?.length ?? '-'), node.version ?? '-'],
+  ]);
+  const header = ['ID', 'ADDRESS', 'ENCLAVE', 'STATE', 'HEARD', 'ROLE', 'CHILDREN', 'VERSION'];
+  return print(io, flags, { nodes }, header, rows);
+}
+
+/** `nodes show`: prints the details of one node. */
+export async function runNodesShow(io: CliIo, id: string, flags: ClientFlags): Promise<number> {
+  const node = await askAny(operatorClients(io, flags), async (client) =>
+    found(client, `node ${quoted(id)}`, await client.node(id)),
+  );
+  const rows = Object.entries(node).map(([name, value]) => [
+    name,
+    Array.isArray(value) ? value.join(', ') || 'none' : String(value),
+  ]);
+  return print(io, flags, node, undefined, rows);
+}
+
+export interface RemoveFlags extends ChangeFlags {
+  readonly force?: true;
+  readonly dead?: true;
+}
+
+/** `nodes rm`: removes a node, or all dead nodes, from the cluster and waits for the tasks to finish. */
+export async function runNodesRm(io: CliIo, id: string | undefined, flags: RemoveFlags): Promise<number> {
+  if ((id === undefined) === (flags.dead === undefined)) {
+    throw new RepramError('BAD_USAGE', 'specify either a node ID or --dead');
+  }
+  const clients = operatorClients(io, flags);
+  if (id === undefined) return removeDead(io, clients, flags);
+  const [client] = clients;
+  const question = async (): Promise<string> => {
+    const node = await client.node(id);
+    return `Remove ${quoted(id)}${node === undefined ? '' : ` (${addressOf(node)}, ${node.state})`} from the cluster?`;
+  };
+  if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
+  return remove(io, clients, id, flags);
+}
+
+async function remove(
+  io: CliIo,
+  clients: Clients,
+  id: string,
+  flags: RemoveFlags,
+  options?: FollowOptions,
+): Promise<number> {
+  const task = await clients[0].removeNode(id, { force: flags.force });
+  if (task !== 'already-removed') return report(io, task, flags, (view) => follow(io, clients, task, view, options));
+  return tell(io, flags, { status: 'already_removed' }, `${quoted(id)} was already removed`);
+}
+
+/**
+ * Removes the dead nodes one by one, so that each removal passes the same checks as `nodes rm ID`. A rejection doesn't
+ * stop the others, which may be in another enclave. Returns the highest exit code.
+ */
+async function removeDead(io: CliIo, clients: Clients, flags: RemoveFlags): Promise<number> {
+  const [client] = clients;
+  const nodes = await client.nodes();
+  if (nodes.some(({ self, role }) => self && role === 'transient')) {
+    throw new RepramError(
+      'REQUEST_FAILED',
+      `${client.url} is an attached node and knows only itself; ask another node`,
+    );
+  }
+  const dead = nodes.filter(({ state }) => state === 'dead').sort(inOrder);
+  const silent = nodes.filter((node) => stateText(node) === 'silent');
+  for (const { id } of silent)
+    await say(io, `${quoted(id)} is silent but not dead yet, so it stays; try again shortly`);
+  let code: number = silent.length === 0 ? EXIT.ok : EXIT.failure;
+  if (dead.length === 0) {
+    await tell(io, flags, { status: 'none_dead' }, 'no node is dead');
+    return code;
+  }
+  const names = dead.map((node) => `${quoted(node.id)} (${addressOf(node)})`).join(', ');
+  const question = async (): Promise<string> =>
+    `Remove ${counted(dead.length, 'dead node')} from the cluster: ${names}?`;
+  if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
+  const { signal } = endOnSignal(io);
+  for (const { id } of dead) {
+    if (signal.aborted) return Number(signal.reason);
+    code = Math.max(code, await unlessRefused(io, () => removeIfDead(io, clients, id, flags, signal), FORCE_HINT));
+  }
+  return code;
+}
+
+/** Checks again, because the node may have returned since it was listed, and `--force` would remove it anyway. */
+async function removeIfDead(
+  io: CliIo,
+  clients: Clients,
+  id: string,
+  flags: RemoveFlags,
+  signal: AbortSignal,
+): Promise<number> {
+  const state = (await clients[0].node(id))?.state;
+  if (state === 'dead') return remove(io, clients, id, flags, { signal });
+  await say(io, `skipped ${quoted(id)}, which is ${state === undefined ? 'no longer known' : `now ${state}`}`);
+  return EXIT.ok;
+}
+
+/** `drain`: stops a node gracefully and waits for the task to finish. */
+export async function runDrain(io: CliIo, flags: ChangeFlags): Promise<number> {
+  const clients = operatorClients(io, flags);
+  const [client] = clients;
+  // The warning is only advice, so failing to get it must not prevent the drain.
+  const askWarning = async () => (await client.next().catch(() => undefined))?.stop_warning;
+  const question = async (): Promise<string> => {
+    // Use only admin routes, because the operator may have no client token.
+    const [[own], warning] = await Promise.all([client.nodes(), askWarning()]);
+    const name = `${own === undefined ? 'the node' : quoted(own.id)} at ${client.url}`;
+    return warning === undefined ? `Drain and stop ${name}?` : `Warning: ${warning}. Drain and stop ${name} anyway?`;
+  };
+  if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
+  const unseen = flags.yes && (await askWarning());
+  if (unseen) await say(io, printable(`warning: ${unseen}`));
+  // Send two requests: one returns as soon as the drain starts, the other waits for the result. Asking for the result
+  // later could fail, because the node may have closed its port by then.
+  const [patient] = operatorClients(io, { ...flags, timeout: MAX_TIMEOUT_MS });
+  const ended = patient.drain({ wait: true });
+  ended.catch(() => undefined);
+  const task = await client.drain().catch((error: unknown) => ended.catch(() => Promise.reject(error)));
+  return report(io, task, flags, (view) => followDrain(io, clients, task, view, ended));
+}

@@ -1,0 +1,104 @@
+import type { Command } from 'commander';
+import { RepramError } from '../../gossip/error.js';
+import type { ApiClient } from '../../node/api-client/api-client.js';
+import { OPTIONS } from '../../node/config/options.js';
+import { resolveConfig } from '../../node/config/resolve.js';
+import { variableOf } from '../../node/config/value-types.js';
+import { printable, readTextFile } from '../../node/text.js';
+import { addClientOptions, type ClientFlags, type Clients, clientsOf } from '../client-options.js';
+import { EXIT, messageOf, statusOf } from '../errors.js';
+import { type CliIo, say } from '../io.js';
+
+export function addOperatorOptions(
+  command: Command,
+  summary = 'Node URL, or a comma-separated list for failover',
+): Command {
+  addClientOptions(command, summary);
+  return command;
+}
+
+const TOKEN_VARIABLES = [OPTIONS.adminToken, OPTIONS.adminTokenFile].map(variableOf);
+
+/** Reads the admin token from the same environment variables as a node does. */
+function adminTokenOf({ env }: CliIo): string | undefined {
+  const given = Object.fromEntries(TOKEN_VARIABLES.map((name) => [name, env[name]]));
+  const result = resolveConfig({ flags: {}, env: given, readFile: readTextFile });
+  if (!result.ok) throw new RepramError('BAD_USAGE', result.problems.join('; '));
+  return result.config.adminToken;
+}
+
+/** Like `clientsOf`, but the clients send the admin token. */
+export function operatorClients(io: CliIo, flags: ClientFlags): Clients {
+  return clientsOf(io, flags, adminTokenOf(io));
+}
+
+/** Prints the result of an operator command, as a message or as one line of JSON. */
+export async function tell(io: CliIo, { json }: ClientFlags, answer: object, text: string): Promise<number> {
+  if (json) await io.stdout.write(`${JSON.stringify(answer)}\n`);
+  else await say(io, text);
+  return EXIT.ok;
+}
+
+/**
+ * Returns the result of a lookup.
+ *
+ * @throws RepramError `NOT_FOUND` if `known` is `undefined`
+ */
+export function found<T>({ url }: ApiClient, name: string, known: T | undefined): T {
+  if (known !== undefined) return known;
+  throw new RepramError('NOT_FOUND', `${name} not found at ${url}`);
+}
+
+export const FORCE_HINT = ' (on the command line: --force)';
+
+/** HTTP statuses that mean a request was rejected, and the hint to append for each. */
+const REFUSALS: ReadonlyMap<number | undefined, string> = new Map([
+  [400, ''],
+  [
+    401,
+    ` (set the token in ${TOKEN_VARIABLES.join(' or ')}; if the node has none, run this on its machine with --url localhost:PORT)`,
+  ],
+  [403, ` (set the token in ${TOKEN_VARIABLES.join(' or ')})`],
+]);
+
+/**
+ * Runs a command. If the node rejects the request, prints the error and returns `EXIT.refused`.
+ *
+ * @param ifConflict a hint appended to the error if the node responds with 409
+ */
+export async function unlessRefused(io: CliIo, command: () => Promise<number>, ifConflict = ''): Promise<number> {
+  try {
+    return await command();
+  } catch (error) {
+    const help = statusOf(error) === 409 ? ifConflict : REFUSALS.get(statusOf(error));
+    if (help === undefined) throw error;
+    await say(io, messageOf(error) + help);
+    return EXIT.refused;
+  }
+}
+
+/**
+ * Asks the user for confirmation, unless `--yes` was passed. `question` is only called if the prompt is shown.
+ *
+ * @throws RepramError `BAD_USAGE` without `--yes` if there is no terminal
+ */
+export async function isConfirmed(
+  io: CliIo,
+  { yes }: { readonly yes?: true },
+  question: () => Promise<string>,
+): Promise<boolean> {
+  if (yes) return true;
+  if (!io.stdin.isTty || !io.stderr.isTty) {
+    throw new RepramError('BAD_USAGE', 'cannot ask for confirmation without a terminal; use --yes');
+  }
+  await io.stderr.write(`${printable(await question())} [y/N] `);
+  if (/^y(es)?$/i.test(await firstLine(io.stdin))) return true;
+  await say(io, 'nothing was changed');
+  return false;
+}
+
+/** Terminal input is line-buffered, so the first chunk is the first line. */
+async function firstLine(input: AsyncIterable<Uint8Array>): Promise<string> {
+  for await (const chunk of input) return Buffer.from(chunk).toString().trim();
+  return '';
+}

@@ -1,0 +1,96 @@
+import { formatHostPort, normaliseHost } from '../../gossip/address.js';
+import { DEFAULT_ENCLAVE } from '../../gossip/wire/message.js';
+import type { NodeStatus, Topology } from '../../node/api-client/answers.js';
+import type { EventMember } from '../../node/events/node-event.js';
+import { sizeText } from '../../operations/migration/progress.js';
+import { type ClientFlags, clientOf, print } from '../client-options.js';
+import type { CliIo } from '../io.js';
+
+type Row = readonly string[];
+
+/** Flattens the status into one row per field, with dotted names, for scripts. */
+function fieldRows(fields: Readonly<Record<string, unknown>>): Row[] {
+  return Object.entries(fields).flatMap(([name, value]) => {
+    if (typeof value !== 'object' || value === null) return [[name, String(value)]];
+    return Object.entries(value).map(([key, part]) => [
+      `${name}.${key}`,
+      typeof part === 'object' ? JSON.stringify(part) : String(part),
+    ]);
+  });
+}
+
+function quorumText({ needed, live }: NonNullable<NodeStatus['quorum']>): string {
+  const nodes = `${live} ${live === 1 ? 'node' : 'nodes'} alive, ${needed} needed per write`;
+  return live >= needed ? `yes: ${nodes}` : `no: ${nodes}; writes return 202`;
+}
+
+function storageText({ bytes, max_bytes: max }: NonNullable<NodeStatus['storage']>): string {
+  return max === null ? sizeText(bytes) : `${sizeText(bytes)} of ${sizeText(max)}`;
+}
+
+/** Formats the status for a terminal. Fields that only other implementations report come last, unformatted. */
+function readableRows({ status, assessment, members, quorum, storage, memory, ...others }: NodeStatus): Row[] {
+  const rows: Row[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
+  if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
+  if (members !== undefined) rows.push(['members', `${members.up} up, ${members.down} down`]);
+  if (quorum !== undefined) rows.push(['quorum', quorumText(quorum)]);
+  if (storage !== undefined) rows.push(['keys', `${storage.keys}, ${storageText(storage)}`]);
+  const { rss, ...rest } = memory ?? {};
+  if (typeof rss === 'number') rows.push(['memory', sizeText(rss)]);
+  else rows.push(...fieldRows({ memory: rest }));
+  return [...rows, ...fieldRows(others)];
+}
+
+/**
+ * Returns the state to show. A node's own `status` is `healthy` whenever it is serving, even if writes can't succeed.
+ * Earlier releases send no assessment, so their state is derived from the other fields.
+ */
+function stateOf({ status, assessment, stalled, waiting, quorum, members }: NodeStatus): string {
+  if (assessment !== undefined) return assessment.state;
+  if (status !== 'healthy') return status;
+  if (stalled !== undefined) return 'stalled';
+  if (waiting !== undefined) return 'not ready';
+  if (quorum !== undefined && quorum.live < quorum.needed) return 'no quorum';
+  return members?.down ? 'degraded' : status;
+}
+
+/** `status`: prints the status of the node and its cluster. */
+export async function runStatus(io: CliIo, flags: ClientFlags): Promise<number> {
+  const status = await clientOf(io, flags).status({ verbose: true });
+  const rows = (io.stdout.isTty ? readableRows : fieldRows)({ ...status, status: stateOf(status) });
+  return print(io, flags, status, undefined, rows);
+}
+
+/** Formats a node's address so that it can be passed to `--url`. */
+export function addressOf({ address, http_port }: Pick<EventMember, 'address' | 'http_port'>): string {
+  return formatHostPort({ host: normaliseHost(address) ?? address, port: http_port });
+}
+
+/** `peers`: prints the node's peers. */
+export async function runPeers(io: CliIo, flags: ClientFlags): Promise<number> {
+  const client = clientOf(io, flags);
+  const topology = await client.topology();
+  // A transient also lists its parent as a peer. Skip it here, because `treeRows` adds it.
+  const peers = topology.peers.filter(({ id }) => id !== topology.parent?.id);
+  const rows = peers.map((peer) => [peer.id, addressOf(peer), peer.enclave || DEFAULT_ENCLAVE]);
+  rows.push(...treeRows(topology));
+  return print(io, flags, topology, ['ID', 'ADDRESS', 'ENCLAVE'], rows, `${client.url} has no peers`);
+}
+
+/** Rows for the node's parent or its children, drawn as a tree. */
+function treeRows(topology: Topology): string[][] {
+  const { node_id: id, enclave, parent, children = [] } = topology;
+  if (parent) {
+    return [
+      [parent.id, addressOf(parent), 'parent'],
+      [`└ ${id}`, 'this node, attached', enclave],
+    ];
+  }
+  if (children.length === 0) return [];
+  const below = children.map((child, at) => [
+    `${at === children.length - 1 ? '└' : '├'} ${child.id}`,
+    'attached',
+    child.enclave || DEFAULT_ENCLAVE,
+  ]);
+  return [[id, 'this node', enclave], ...below];
+}

@@ -1,0 +1,124 @@
+import type { ClusterTask, ClusterTaskStep } from '../../node/api-client/answers.js';
+import { printable } from '../../node/text.js';
+import type { Output } from '../io.js';
+import { colored, columnsOf } from '../terminal.js';
+import { titleOf } from './step-titles.js';
+
+interface Line {
+  /** Identifies the line, so that it is printed only once. */
+  readonly key: string;
+  readonly text: string;
+}
+
+/** An output format for tasks. */
+interface Style {
+  /** Returns all lines for the task so far. */
+  readonly linesOf: (task: ClusterTask) => readonly Line[];
+  /** Returns the text for the running step, which is shown below the lines and redrawn in place. */
+  readonly underWay: (task: ClusterTask) => string;
+}
+
+/** The `key` of the last line printed for a task. */
+const END = 'end';
+
+/** Moves the cursor to the start of the line and clears the line. */
+const CLEAR = '\r\u001b[K';
+
+/**
+ * Prints the progress of tasks. Commands poll a node and pass each snapshot to `show`, which prints only the lines it
+ * hasn't printed before. The `Style` decides the format.
+ */
+export class TaskView {
+  readonly #output: Output;
+  readonly #style: Style;
+  /** Keys of the lines last printed for each task. Bounded by `retain`. */
+  readonly #printed = new Map<string, ReadonlySet<string>>();
+  /** The progress line currently on screen (without a newline) and its task id. */
+  #drawn = { id: '', text: '' };
+
+  constructor(output: Output, style: Style) {
+    this.#output = output;
+    this.#style = style;
+  }
+
+  async show(task: ClusterTask): Promise<void> {
+    const { id, state } = task;
+    const lines = this.#style.linesOf(task);
+    const before = this.#printed.get(id);
+    // A finished task can be restarted under the same id.
+    const printed = state === 'running' && before?.has(END) ? undefined : before;
+    const news = lines.filter(({ key }) => !printed?.has(key));
+    this.#printed.set(id, new Set(lines.map(({ key }) => key)));
+    const drawn = { id, text: this.#style.underWay(task) };
+    const isSame = drawn.text === this.#drawn.text || (drawn.text === '' && id !== this.#drawn.id);
+    if (news.length === 0 && isSame) return;
+    const clear = this.#drawn.text === '' ? '' : CLEAR;
+    this.#drawn = drawn;
+    await this.#output.write(clear + news.map(({ text }) => `${text}\n`).join('') + drawn.text);
+  }
+
+  /** Forgets every task that is not in `tasks`. */
+  retain(tasks: readonly ClusterTask[]): void {
+    const ids = new Set(tasks.map(({ id }) => id));
+    for (const id of this.#printed.keys()) if (!ids.has(id)) this.#printed.delete(id);
+  }
+
+  /** Ends the progress line, so that other output starts on a new line. */
+  async break(): Promise<void> {
+    if (this.#drawn.text === '') return;
+    this.#drawn = { id: '', text: '' };
+    await this.#output.write('\n');
+  }
+}
+
+/** Returns a view that prints nothing. */
+export function hidden(output: Output): TaskView {
+  return new TaskView(output, { linesOf: () => [], underWay: () => '' });
+}
+
+/** Returns a view that prints a JSON line whenever a task changes. `shown` selects the fields to print. */
+export function jsonLines(output: Output, shown: (task: ClusterTask) => object = (task) => task): TaskView {
+  const linesOf = (task: ClusterTask): readonly Line[] => {
+    const text = JSON.stringify(shown(task));
+    return [{ key: text, text }];
+  };
+  return new TaskView(output, { linesOf, underWay: () => '' });
+}
+
+const MARKS: Readonly<Record<string, string>> = { running: '…', done: '✓', failed: '✗', skipped: '–' };
+
+/**
+ * Returns a view that prints a line when a task starts, when a step finishes, and when the task finishes. Without a
+ * terminal, the lines are tab-separated: kind, target, step, state, detail.
+ */
+export function textLines(output: Output): TaskView {
+  const row = (...cells: readonly string[]): string => cells.map(printable).join('\t');
+  const taskText = ({ id, kind, target }: ClusterTask, state: string): string => {
+    if (!output.isTty) return row(kind, target, '', state, id);
+    const name = printable(`${kind} ${target}`);
+    return state === 'running' ? `${name} (task ${printable(id)})` : `${name}: ${colored(output, printable(state))}`;
+  };
+  const stepText = ({ kind, target }: ClusterTask, { name, state, detail }: ClusterTaskStep): string => {
+    if (!output.isTty) return row(kind, target, name, state, detail);
+    const mark = printable(MARKS[state] ?? state);
+    const text = printable(`${titleOf(kind, name)}${detail === '' ? '' : `: ${detail}`}`);
+    // A running step's line may be truncated, which could cut a colour code in half.
+    return `  ${state === 'running' ? mark : colored(output, state, mark)} ${text}`;
+  };
+  const linesOf = (task: ClusterTask): readonly Line[] => [
+    { key: 'begin', text: taskText(task, 'running') },
+    ...task.steps.flatMap((step, at) =>
+      step.state === 'running' ? [] : [{ key: `${at} ${step.name}`, text: stepText(task, step) }],
+    ),
+    ...(task.state === 'running' ? [] : [{ key: END, text: taskText(task, task.state) }]),
+  ];
+  const underWay = (task: ClusterTask): string => {
+    const step = task.state === 'running' ? task.steps.findLast(({ state }) => state === 'running') : undefined;
+    if (!output.isTty || step === undefined) return '';
+    // Truncate the line, because `CLEAR` can't erase a line that wraps.
+    const width = columnsOf(output) - 1;
+    const characters = [...stepText(task, step)];
+    return characters.length <= width ? characters.join('') : `${characters.slice(0, width - 1).join('')}…`;
+  };
+  return new TaskView(output, { linesOf, underWay });
+}

@@ -1,0 +1,131 @@
+import { BadUsage, ClientError, OutcomeUnknown, Refused } from '../client/errors.js';
+import { callsOf, RepramError, type RepramErrorCode } from '../gossip/error.js';
+import { platformCode } from '../node/runtime/platform-code.js';
+import { inSource } from '../node/runtime/stack.js';
+import { printable } from '../node/text.js';
+import { isUntrusted } from '../node/tls/certificate-faults.js';
+import { faultText } from '../omega/ports.js';
+import { type CliIo, say } from './io.js';
+
+/** Exit codes. 69, 75 and 78 come from sysexits.h (EX_UNAVAILABLE, EX_TEMPFAIL, EX_CONFIG). */
+export const EXIT = {
+  ok: 0,
+  failure: 1,
+  usage: 2,
+  taskFailed: 3,
+  refused: 4,
+  noAnswer: 5,
+  cannotBind: 69,
+  noRootList: 69,
+  tryAgain: 69,
+  leftBehind: 75,
+  badConfig: 78,
+} as const;
+
+/** Descriptions of the exit codes, for the manual page. */
+export const EXIT_MEANINGS: Readonly<Record<number, string>> = {
+  0: 'success',
+  1: 'failure or key not found',
+  2: 'usage error',
+  3: 'task failed',
+  4: 'request rejected',
+  5: 'no node available',
+  69: 'cannot start yet',
+  75: 'values lost at shutdown',
+  78: 'invalid configuration',
+};
+
+const EXIT_BY_ERROR: Readonly<Record<RepramErrorCode, number>> = {
+  BAD_CONFIG: EXIT.badConfig,
+  BAD_USAGE: EXIT.usage,
+  CANNOT_BIND: EXIT.cannotBind,
+  NO_ROOT_LIST: EXIT.noRootList,
+  REQUEST_FAILED: EXIT.failure,
+  NOT_FOUND: EXIT.failure,
+};
+
+/** Maps an error to an exit code, so that scripts can tell a missing key from an unreachable node. */
+function exitCodeOf(error: unknown): number {
+  if (isTransient(error)) return EXIT.noAnswer;
+  if (isForbidden(error)) return EXIT.refused;
+  if (error instanceof RepramError && error.meta['isTemporary'] === true) return EXIT.tryAgain;
+  return error instanceof RepramError ? (EXIT_BY_ERROR[error.code] ?? EXIT.failure) : EXIT.failure;
+}
+
+/** Returns the HTTP status that caused the error, if any. */
+export function statusOf(error: unknown): number | undefined {
+  const status = error instanceof RepramError ? error.meta['status'] : undefined;
+  return typeof status === 'number' ? status : undefined;
+}
+
+/** Whether the node rejected the request because the token is missing or wrong. */
+function isForbidden(error: unknown): boolean {
+  const status = statusOf(error);
+  return status === 401 || status === 403;
+}
+
+/** HTTP status for a write whose outcome is unknown. */
+const UNKNOWN = 504;
+
+/** HTTP status for full storage. */
+const FULL = 507;
+
+/** Whether the error is temporary: the node is unreachable, shutting down or overloaded. */
+export function isTransient(error: unknown): error is RepramError {
+  if (!(error instanceof RepramError) || error.code !== 'REQUEST_FAILED') return false;
+  const status = statusOf(error);
+  return status === undefined || status === 429 || (status >= 500 && status !== FULL);
+}
+
+const isSystemError = (error: unknown): error is Error => error instanceof Error && 'syscall' in error;
+
+/** Bind errors that another port would fix, and those that another host would fix. */
+const PORT_FAULTS: readonly unknown[] = ['EADDRINUSE', 'EACCES'];
+const HOST_FAULTS: readonly unknown[] = ['EADDRNOTAVAIL', 'EAFNOSUPPORT', 'EINVAL', 'ENOTFOUND', 'EAI_AGAIN'];
+
+function bindAdvice({ code, host }: RepramError['meta']): string {
+  if (PORT_FAULTS.includes(code)) return ' (choose another port with --http-port, or 0 for any free port)';
+  if (host === undefined || !HOST_FAULTS.includes(code)) return '';
+  return ' (set --host to an address of this machine, or leave it out to listen on all addresses)';
+}
+
+/** Formats an error as one line for the user. Internal errors also get a stack trace. */
+export function messageOf(error: unknown): string {
+  if (error instanceof RepramError && error.code === 'REQUEST_FAILED' && statusOf(error) === undefined) {
+    const isOfAnotherCa = isUntrusted(error.cause);
+    const help = isOfAnotherCa
+      ? 'set its CA with --ca-file or REPRAM_CA_FILE'
+      : 'choose a node with --url or REPRAM_URL';
+    return `${printable(error.message)} (${help})`;
+  }
+  // Only a node's own bind error has `port` in its metadata. Bind errors from other commands already name the flag to
+  // change.
+  if (error instanceof RepramError && error.code === 'CANNOT_BIND' && error.meta['port'] !== undefined) {
+    return printable(error.message) + bindAdvice(error.meta);
+  }
+  // Node.js has no message for an exceeded disk quota.
+  if (isSystemError(error) && platformCode(error) === 'EDQUOT') return faultText('EDQUOT');
+  if (error instanceof RepramError || isSystemError(error)) return printable(error.message);
+  if (!(error instanceof Error)) return `internal error: ${printable(String(error))}`;
+  const calls = inSource(callsOf(error)).split('\n');
+  return [`internal error: ${error.name}: ${error.message}`, ...calls].map(printable).join('\n');
+}
+
+/** Converts an error from the client library to a `RepramError`. */
+function translated(error: unknown): unknown {
+  if (!(error instanceof ClientError)) return error;
+  // A proxy's 4xx counts as no answer. Otherwise its 404 would exit like a missing key.
+  const isRefusal = error instanceof Refused && (error.isFromNode || error.status === 429 || error.status >= 500);
+  const status = error instanceof OutcomeUnknown ? UNKNOWN : isRefusal ? error.status : undefined;
+  const meta = status === undefined ? {} : { status };
+  return new RepramError(error instanceof BadUsage ? 'BAD_USAGE' : 'REQUEST_FAILED', error.message, { meta });
+}
+
+/** Prints an error and returns its exit code. Doesn't wait for the output to be flushed. */
+export function reportError(io: CliIo, thrown: unknown): number {
+  const error = translated(thrown);
+  // Errors from the client library already include this hint.
+  const needsHelp = isForbidden(error) && error === thrown;
+  void say(io, messageOf(error) + (needsHelp ? ' (set the token in REPRAM_CLIENT_TOKEN)' : ''));
+  return exitCodeOf(error);
+}

@@ -1,0 +1,68 @@
+import { once } from 'node:events';
+import { get as getHttp, type IncomingMessage } from 'node:http';
+import { get as getHttps } from 'node:https';
+import { NODE_HEADER } from '../client/http-api.js';
+import { RepramError } from '../gossip/error.js';
+import { readBody } from '../node/api-client/http.js';
+import { resolveConfig } from '../node/config/resolve.js';
+import type { ConfigInput } from '../node/config/sources.js';
+import { ownUrl } from '../node/own-url.js';
+import { printable, readTextFile, reasonOf } from '../node/text.js';
+import { EXIT, messageOf } from './errors.js';
+import { type CliIo, say } from './io.js';
+import { readUrlFile } from './url-file.js';
+
+export interface HealthyFlags {
+  readonly ready?: true;
+  /** In milliseconds. */
+  readonly timeout: number;
+}
+
+const MAX_ANSWER_BYTES = 64 * 1024;
+
+/** `healthy`: checks the node on this machine. Returns only 0 or 1, the exit codes that Docker accepts. */
+export async function runHealthy(io: CliIo, flags: HealthyFlags, nodeFlags: ConfigInput['flags']): Promise<number> {
+  try {
+    const hasNodeFlags = Object.keys(nodeFlags).length > 0;
+    const origin = (hasNodeFlags ? undefined : readUrlFile(io)) ?? configuredUrl(io, nodeFlags);
+    const url = `${origin}${flags.ready ? '/readyz' : '/livez'}`;
+    const fault = await faultAt(url, flags.timeout);
+    if (fault === undefined) {
+      await io.stdout.write(`${origin} is ${flags.ready ? 'ready' : 'alive'}\n`);
+      return EXIT.ok;
+    }
+    await say(io, printable(`${url} ${fault}`));
+  } catch (error) {
+    await say(io, messageOf(error));
+  }
+  return EXIT.failure;
+}
+
+function configuredUrl({ env }: CliIo, flags: ConfigInput['flags']): string {
+  const result = resolveConfig({ flags, env, readFile: readTextFile });
+  if (!result.ok) throw new RepramError('BAD_CONFIG', result.problems.join('; '));
+  const { config } = result;
+  if (config.httpPort !== 0) return ownUrl(config, config.httpPort);
+  throw new RepramError('BAD_USAGE', 'cannot find a node on port 0; set REPRAM_URL_FILE for the node and this check');
+}
+
+/**
+ * Returns what is wrong with the response, or `undefined` if a node answered 200. It doesn't load undici, because the
+ * check runs every few seconds and counts against the node's memory limit.
+ */
+async function faultAt(url: string, timeoutMs: number): Promise<string | undefined> {
+  const signal = AbortSignal.timeout(timeoutMs);
+  const get = url.startsWith('https:') ? getHttps : getHttp;
+  try {
+    // Skip verification: the certificate is for the node's public name, and a restart wouldn't renew it.
+    const request = get(url, { agent: false, rejectUnauthorized: false, signal });
+    const [answer] = (await once(request, 'response')) as [IncomingMessage];
+    // Later errors also end the body, which reports them.
+    request.on('error', () => undefined);
+    if (answer.headers[NODE_HEADER] === undefined) return `answered ${answer.statusCode}, but is not a node`;
+    const text = Buffer.from(await readBody(answer, MAX_ANSWER_BYTES)).toString();
+    return answer.statusCode === 200 ? undefined : `answered ${answer.statusCode}: ${text.trim()}`;
+  } catch (error) {
+    return signal.aborted ? `did not answer within ${timeoutMs / 1000} s` : `did not answer: ${reasonOf(error)}`;
+  }
+}

@@ -1,0 +1,85 @@
+import { type Command, Help, type HelpConfiguration } from 'commander';
+import { styled, widthOf, wrapped } from '../terminal.js';
+import { EXAMPLES } from './help.js';
+
+const INDENT = '  ';
+const GAP = '  ';
+/** If fewer columns are left beside a term, its description goes on the next line. */
+const MIN_DESCRIPTION = 30;
+
+function columnsIn({ helpWidth = 80 }: Help): number {
+  return helpWidth;
+}
+
+function indented(indent: string, text: string, columns: number): string[] {
+  return wrapped(text, columns - indent.length).map((line) => indent + line);
+}
+
+/** Formats an option, argument or command with its description. */
+function formatItem(term: string, termWidth: number, description: string, help: Help): string {
+  const columns = columnsIn(help);
+  const head = INDENT + term.padEnd(termWidth) + GAP;
+  if (columns - head.length < MIN_DESCRIPTION) {
+    return [INDENT + term, ...indented(INDENT.repeat(3), description, columns)].join('\n');
+  }
+  const text = indented(' '.repeat(head.length), description, columns).join('\n');
+  return (head + text.trimStart()).trimEnd();
+}
+
+/** A line continuation doesn't work inside single quotes, so a quoted string counts as one word. */
+const SHELL_WORD = /\s*(?:'[^']*'|\S)+/g;
+
+/** Breaks a long command with backslashes, so that it still works when it is pasted. */
+function commandLines(command: string, columns: number): string {
+  if (widthOf(INDENT + command) <= columns) return INDENT + command;
+  const next = INDENT.repeat(2);
+  return INDENT + wrapped(command, columns - next.length - ' \\'.length, SHELL_WORD).join(` \\\n${next}`);
+}
+
+/** Keeps the comments beside their commands if every line fits, and moves them above the commands otherwise. */
+function exampleLines(lines: readonly string[], columns: number): readonly string[] {
+  if (lines.every((line) => widthOf(line) <= columns)) return lines;
+  return lines.flatMap((line) => {
+    const [command = '', comment = ''] = line.trim().split(/ +# /);
+    return [...indented(`${INDENT}# `, comment, columns), commandLines(command, columns)];
+  });
+}
+
+/** Fits a command's entry in `EXAMPLES` to the terminal. Returns the examples, and then one paragraph per note. */
+function examplesOf(command: Command, help: Help): readonly string[] {
+  // Entries are keyed by name, and `migrate start` must not get the entry for `start`.
+  const text = command.parent?.parent ? undefined : EXAMPLES[command.name()];
+  if (text === undefined) return [];
+  const columns = columnsIn(help);
+  const [examples = '', ...notes] = text.trim().split('\n\n');
+  const [title = '', ...lines] = examples.split('\n');
+  return [
+    [help.styleTitle(title), ...exampleLines(lines, columns)],
+    ...notes.map((note) => wrapped(note.replaceAll('\n', ' '), columns)),
+  ].map((paragraph) => paragraph.join('\n'));
+}
+
+/** The main help starts with its examples and commands. A command's own help starts with its arguments and options. */
+function formatHelp(command: Command, help: Help): string {
+  const sections = Help.prototype.formatHelp.call(help, command, help).trimEnd().split('\n\n');
+  const extras = examplesOf(command, help);
+  if (command.parent) return `${[...sections, ...extras].join('\n\n')}\n`;
+  const [usage, description, options, ...commands] = sections;
+  const [examples, ...notes] = extras;
+  return `${[usage, description, examples, ...commands, options, ...notes].join('\n\n')}\n`;
+}
+
+/** Replaces Commander's layout, which doesn't wrap examples, and wraps nothing on a narrow terminal. */
+export const HELP_LAYOUT: HelpConfiguration = {
+  formatItem,
+  boxWrap: (text, columns) => wrapped(text, columns).join('\n'),
+  // Commander removes the style if the output has no colours.
+  styleTitle: (title) => styled('bold', title),
+  styleUsage(this: Help, usage) {
+    const indent = ' '.repeat('Usage: '.length);
+    return indented(indent, usage, columnsIn(this)).join('\n').trimStart();
+  },
+  // Each command's own help shows its arguments.
+  subcommandTerm: (command) => command.name(),
+  formatHelp,
+};

@@ -1,0 +1,228 @@
+import { type Command, Option } from 'commander';
+import type { Completion } from '../../node/config/value-types.js';
+
+/** An option whose value supports shell completion. */
+export class CliOption extends Option {
+  completion: Completion | undefined;
+
+  completedWith(completion: Completion | undefined): this {
+    this.completion = completion;
+    return this;
+  }
+}
+
+/** Returns the documented options of `start`. They also work without a command, because `start` is the default. */
+export function nodeOptionsOf(program: Command): readonly Option[] {
+  const start = program.commands.find((command) => command.name() === 'start');
+  return start?.options.filter(({ hidden }) => !hidden) ?? [];
+}
+
+/**
+ * Examples and notes, printed after each command's help. The first paragraph has one command per line, with an optional
+ * `# comment`. The other paragraphs are prose, which is wrapped to the terminal.
+ */
+export const EXAMPLES: Readonly<Record<string, string>> = {
+  'repram-node': `
+Examples:
+  repram-node                        # Start a node on port 8080
+  repram-node --peers 10.0.0.1:8080  # Start a node and join a cluster
+  repram-node put greeting hello     # Write a value
+  repram-node get greeting           # Read it back
+
+Run "repram-node start --help" for the node's options.
+
+Run "repram-node help COMMAND" for a command's arguments and examples.`,
+  start: `
+Examples:
+  repram-node start --http-port 8081 --peers localhost:8080
+  repram-node --peers 10.0.0.1:8080,[2001:db8::1]:8080
+  REPRAM_CLUSTER_SECRET_FILE=/run/secrets/repram repram-node start --network private
+  repram-node start --config repram.toml --print-config
+
+You can leave out "start". Precedence, highest first: flags, REPRAM_* variables, the --config file, defaults.`,
+  status: `
+Examples:
+  repram-node status
+  repram-node status --url [2001:db8::1]:8080 --json`,
+  healthy: `
+Examples:
+  repram-node healthy
+  repram-node healthy --ready --config repram.toml
+
+Finds the node through the same flags, variables and config file as "start". If REPRAM_URL_FILE is set,
+"start" writes the node's URL to that file, and "healthy" needs no flags. Exits with 0 or 1.`,
+  peers: `
+Examples:
+  repram-node peers
+  repram-node peers --url 10.0.0.1:8080 | cut -f 1`,
+  get: `
+Examples:
+  repram-node get greeting
+  repram-node get photo --output photo.jpg
+  repram-node get greeting --json
+
+Exits with 1 if the key is missing or has expired, and with 5 if no node is available.`,
+  wait: `
+Examples:
+  repram-node wait result
+  repram-node wait result --timeout 5m --url 10.0.0.1:8080,10.0.0.2:8080
+
+Exits with 1 if the key doesn't appear before the timeout.`,
+  exists: `
+Examples:
+  repram-node exists greeting
+  if repram-node exists greeting --quiet; then echo found; fi
+
+Exits with 0 if the key exists, and with 1 if it doesn't.`,
+  bench: `
+Examples:
+  repram-node bench
+  repram-node bench --count 50000 --size 1024 --url localhost:8080,localhost:8081,localhost:8082
+
+The test values are left to expire. Each node's rate limit for this client is printed first.`,
+  put: `
+Examples:
+  repram-node put greeting hello --ttl 10m
+  repram-node put photo --file photo.jpg
+  tar c notes | repram-node put notes -
+  repram-node put leader "$HOSTNAME" --if-absent --ttl 1m
+  repram-node put plan 'second draft' --if-match "$(repram-node get plan --json | jq -r .etag)"
+
+Prints "stored" once a quorum has the value. Prints "pending" and still exits with 0 if the node stored
+the value but a quorum didn't confirm it in time. Warns on stderr if the node raised or lowered the TTL.
+Exits with 1 if the condition isn't met, and with 5 if the outcome is unknown.`,
+  rm: `
+Examples:
+  repram-node rm greeting
+  repram-node rm plan --if-match "$(repram-node get plan --json | jq -r .etag)"
+
+Exits with 1 if the key is missing or the ETag doesn't match, and with 5 if the outcome is unknown.`,
+  claim: `
+Examples:
+  repram-node claim nightly-backup --wait 0 -- ./backup.sh --all
+  repram-node claim deploy --ttl 1m --wait 10m -- sh -c 'echo "number $REPRAM_FENCE" && make deploy'
+
+Exits with the command's exit code, with 1 if another client holds the claim, and with 126 or 127 if the
+command can't be run. If the claim is lost, the command gets SIGTERM, then SIGKILL after 5 seconds, and
+the exit code is non-zero.`,
+  mcp: `
+Examples:
+  repram-node mcp                                  # Use an embedded node
+  REPRAM_URL=http://10.0.0.1:8080 repram-node mcp  # Use an existing node
+  REPRAM_PEERS=10.0.0.1:8080 repram-node mcp       # Embed a node that joins a cluster
+
+Configure your agent with: {"command": "repram-node", "args": ["mcp"]}
+
+The server exits when stdin is closed. The embedded node accepts the same options as "start".`,
+  ls: `
+Examples:
+  repram-node ls --prefix photos/
+  repram-node ls --all --json
+
+Control characters in keys are escaped. Use --json to get the exact keys.`,
+  watch: `
+Examples:
+  repram-node watch
+  repram-node watch --kinds evicted,left --url 10.0.0.1:8080
+  repram-node watch --keys photos/
+  repram-node watch --json | jq -r 'select(.kind == "evicted").member.id'
+
+Runs until Ctrl-C, and reconnects if the connection drops. Prints JSON lines if stdout is not a terminal.`,
+  nodes: `
+Examples:
+  repram-node nodes ls
+  repram-node nodes show node-b
+  repram-node nodes rm node-b
+  repram-node nodes rm --dead
+  repram-node nodes rm node-b --yes --url 10.0.0.1:8080,10.0.0.2:8080
+
+"rm" waits for the removal to finish. It exits with 3 if the task fails, and with 4 if the request is rejected.
+If the node requires an admin token, set REPRAM_ADMIN_TOKEN or REPRAM_ADMIN_TOKEN_FILE.`,
+  tasks: `
+Examples:
+  repram-node tasks ls
+  repram-node tasks watch "$(repram-node nodes rm node-b --yes --no-wait)"
+  repram-node tasks watch --json | jq -r 'select(.state == "failed").target'`,
+  group: `
+Examples:
+  repram-node group status
+  repram-node group plan --url 10.0.0.1:8080
+  repram-node group pause managers
+
+You can omit the name if there is only one group.`,
+  migrate: `
+Examples:
+  repram-node migrate start node-c node-d --dry-run
+  repram-node migrate start node-c node-d --url 10.0.0.1:8080
+  repram-node migrate status
+  repram-node migrate cancel "$(repram-node migrate start node-c node-d --yes --no-wait)"
+
+Both nodes need a --data-dir. Exits with 3 if the migration fails, and with 4 if the request is rejected.`,
+  'join-token': `
+Examples:
+  repram-node join-token --once > join-token
+  repram-node start --join-token-file join-token
+
+A token lets a new node join, so treat it like a password. Tokens are signed with the cluster secret,
+so the cluster must have one.`,
+  join: `
+Examples:
+  repram-node join join-token --url http://localhost:8080
+  repram-node join-token --url 10.0.0.1:8080 | repram-node join
+
+Use this for a node that was started without seeds. The node keeps its data.`,
+  next: `
+Examples:
+  repram-node next --url 10.0.0.1:8080,10.0.0.2:8080,10.0.0.3:8080
+  repram-node next --wait 5m && systemctl --host 10.0.0.2 restart repram-node
+
+Prints "yes" or "no" with the reason. Exits with 0 for yes and 1 for no.`,
+  merge: `
+Examples:
+  repram-node merge node-b1.example:8080 --url node-a1.example:8080
+
+The node at --url and the rest of its cluster join the other cluster. If both clusters have the same key,
+the later write wins.`,
+  begin: `
+Examples:
+  repram-node begin --url http://localhost:8080
+
+Use this when a node is waiting because it can't tell whether its cluster or enclave already exists.
+See /readyz?verbose for the reason.`,
+  drain: `
+Examples:
+  repram-node drain --url 10.0.0.2:8080
+  repram-node drain --yes --url 10.0.0.2:8080,10.0.0.1:8080
+
+Drains the first node in --url. Any other nodes are used to get the result after it has stopped.`,
+  omega: `
+Examples:
+  repram-node omega keygen --out omega.key
+  repram-node omega sign --key-file omega.key --nodes a.example.org:8080,b.example.org:8080 --lifetime 168h
+  repram-node omega verify --pubkey KEY "$(dig +short TXT _roots.example.org)"
+  repram-node omega show --url http://a.example.org:8080
+  repram-node omega show --pubkey KEY
+  repram-node omega serve --domain net.internal --nodes-file roots.txt --dns-listen 10.0.0.2:53
+
+"verify" prints an error code and the reason to stderr for each invalid list. It exits with 1 if no list is valid.`,
+  tls: `
+Examples:
+  repram-node tls init --nodes a.example.org,b.example.org,10.0.0.3
+  repram-node tls init --nodes d.example.org+10.0.0.4 --ca-dir tls
+
+The first example creates a CA, and the second uses it to add a node. Keep tls/ca.key off the nodes,
+because it can sign new certificates. Every certificate is also valid for localhost, for local commands.`,
+  completion: `
+Examples:
+  source <(repram-node completion bash)
+  source <(repram-node completion zsh)
+  repram-node completion fish | source
+
+Keys are completed too, using the node in --url or REPRAM_URL.`,
+  man: `
+Examples:
+  repram-node man | man -l -
+  repram-node man > ~/.local/share/man/man1/repram-node.1
+
+The manual covers every command and option, and the exit codes.`,
+};

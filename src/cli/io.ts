@@ -1,0 +1,180 @@
+import type { ConnectOptions, Repram } from '../client/types.js';
+import { RepramError } from '../gossip/error.js';
+import { BodyTooLong, type HttpRequest, type OpenHttpStream, readBody } from '../node/api-client/http.js';
+import type { NodeConfig } from '../node/config/node-config.js';
+import { printable } from '../node/text.js';
+import { colored, columnsOf, widthOf, wrapped } from './terminal.js';
+
+/**
+ * Exit codes for signals: by convention, 128 plus the signal number. SIGBREAK is Ctrl-Break on Windows, and other
+ * programs can send it too.
+ */
+export const SIGNAL_EXIT = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143, SIGBREAK: 149 } as const;
+export type StopSignal = keyof typeof SIGNAL_EXIT;
+
+export interface Output {
+  /** Resolves once the chunk is written, or dropped because the pipe is closed. Never rejects. */
+  write(chunk: string | Uint8Array): Promise<void>;
+  readonly isTty: boolean;
+  /** Terminal width, or `undefined` if this is not a terminal. */
+  readonly columns: number | undefined;
+  /** True on a terminal that shows colours, unless `NO_COLOR` is set. */
+  readonly hasColors?: boolean;
+  /** True once the reader has closed the pipe (EPIPE) or a write has failed. */
+  readonly isClosed: boolean;
+  /** The error from a failed write, such as a full disk. A closed pipe doesn't count as a failure. */
+  readonly failure?: Error | undefined;
+}
+
+export interface Input extends AsyncIterable<Uint8Array> {
+  readonly isTty: boolean;
+}
+
+/** The part of a running node that the start command uses. */
+export interface StoppableNode {
+  readonly port: number;
+  /** A client connected to this node. */
+  readonly client: Repram;
+  /** Resolves with the reason if the node cannot join its network. */
+  readonly refused?: Promise<Error>;
+  stop(): Promise<void>;
+  /** Resolves when the node has stopped, for any reason. */
+  readonly stopped?: Promise<void>;
+  /** Number of values lost at shutdown that other nodes could have stored. Set after the node stops. */
+  readonly leftBehind?: number;
+}
+
+/** All I/O that the commands use, so that tests can replace it. */
+export interface CliIo {
+  readonly stdout: Output;
+  readonly stderr: Output;
+  readonly stdin: Input;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly request: HttpRequest;
+  readonly openStream: OpenHttpStream;
+  /** Creates a client that fails over between `nodes`. */
+  readonly connect: (nodes: readonly string[], options: ConnectOptions) => Promise<Repram>;
+  readonly startNode: (config: NodeConfig) => Promise<StoppableNode>;
+  /** Rejects if `startNode` would reject the configuration. Doesn't start a node. */
+  readonly checkStart: (config: NodeConfig) => Promise<void>;
+  /** Registers a handler for a signal, replacing the default action of exiting. */
+  readonly onSignal: (signal: StopSignal, handler: () => void) => void;
+  /** Resolves after `ms` milliseconds, or as soon as `signal` aborts. Keeps the process alive while waiting. */
+  readonly pause: (ms: number, signal: AbortSignal) => Promise<void>;
+  /** Exits immediately. */
+  readonly exit: (code: number) => void;
+}
+
+/**
+ * Under npm, Ctrl-C arrives twice: once from the terminal and once forwarded by npm. Signals within this many
+ * milliseconds count as one.
+ */
+const COPY_MS = 1000;
+
+/** Calls `handler` for each stop signal, ignoring duplicates forwarded by npm. */
+export function onEachSignal(io: CliIo, handler: (signal: StopSignal) => void): void {
+  const copyMs = io.env['npm_lifecycle_event'] === undefined ? 0 : COPY_MS;
+  let heardMs = Number.NEGATIVE_INFINITY;
+  for (const signal of Object.keys(SIGNAL_EXIT) as StopSignal[]) {
+    io.onSignal(signal, () => {
+      const nowMs = performance.now();
+      if (nowMs - heardMs < copyMs) return;
+      heardMs = nowMs;
+      handler(signal);
+    });
+  }
+}
+
+/**
+ * Returns a controller that aborts on the first signal, so that the command can stop gracefully. The abort reason is
+ * the signal's exit code. A second signal exits immediately.
+ */
+export function endOnSignal(io: CliIo): AbortController {
+  const ended = new AbortController();
+  onEachSignal(io, (signal) => {
+    const code = SIGNAL_EXIT[signal];
+    if (ended.signal.aborted) io.exit(code);
+    else ended.abort(code);
+  });
+  return ended;
+}
+
+/** Prints a message for the user to stderr. */
+export function say(io: CliIo, line: string): Promise<void> {
+  return io.stderr.write(`repram-node: ${line}\n`);
+}
+
+/**
+ * Reads an input to its end.
+ *
+ * @throws RepramError `BAD_USAGE` with the message `tooLong` if the input exceeds `maxBytes`
+ */
+export async function readInput(
+  source: AsyncIterable<Uint8Array>,
+  maxBytes: number,
+  tooLong: string,
+): Promise<Uint8Array> {
+  try {
+    return await readBody(source, maxBytes);
+  } catch (error) {
+    throw error instanceof BodyTooLong ? new RepramError('BAD_USAGE', tooLong) : error;
+  }
+}
+
+/** How long a stopped service waits for its remaining output to be read, in milliseconds. */
+const LAST_LINES_MS = 1000;
+
+/** Returns `code`, and forces an exit shortly afterwards in case the process is blocked on unread output. */
+export function endSoon(io: CliIo, code: number): number {
+  setTimeout(() => io.exit(code), LAST_LINES_MS).unref();
+  return code;
+}
+
+const GAP = '  ';
+
+type Rows = readonly (readonly string[])[];
+
+/** Pads each column to its widest cell. `paint` adds colours, which take no space. */
+function aligned(rows: Rows, paint: (cell: string, row: readonly string[], column: number) => string): string[] {
+  const columns = rows.reduce((most, row) => Math.max(most, row.length), 0);
+  const widths = Array.from({ length: columns }, (_, column) =>
+    rows.reduce((widest, row) => Math.max(widest, widthOf(row[column] ?? '')), 0),
+  );
+  return rows.map((row) =>
+    row
+      .map((cell, column) => paint(cell, row, column) + ' '.repeat((widths[column] ?? 0) - widthOf(cell)))
+      .join(GAP)
+      .trimEnd(),
+  );
+}
+
+/** The fields whose value is a state, or a state followed by a colon and the details. */
+const STATE_FIELDS: readonly string[] = ['state', 'status', 'quorum'];
+
+/** Formats rows of names and values. A long value continues on the next line, in its own column. */
+function fieldLines(output: Output, rows: Rows): string[] {
+  const room = columnsOf(output) - GAP.length - rows.reduce((most, [name = '']) => Math.max(most, widthOf(name)), 0);
+  const lines = rows.flatMap((row) => {
+    const [name = '', value = ''] = row;
+    if (row.length !== 2 || widthOf(value) <= room) return [row];
+    return wrapped(value, room).map((line, at) => [at === 0 ? name : '', line]);
+  });
+  return aligned(lines, (cell, [name = ''], column) =>
+    column === 1 && STATE_FIELDS.includes(name) ? cell.replace(/^[^:]+/, (state) => colored(output, state)) : cell,
+  );
+}
+
+function terminalLines(output: Output, header: readonly string[] | undefined, rows: Rows): string[] {
+  if (header === undefined) return fieldLines(output, rows);
+  return aligned([header, ...rows], (cell, _, column) => (header[column] === 'STATE' ? colored(output, cell) : cell));
+}
+
+/**
+ * Renders a table: aligned, with a header and coloured states on a terminal, otherwise tab-separated without a header.
+ * Control characters and line breaks are escaped, because cells may contain text from the network.
+ */
+export function renderTable(output: Output, header: readonly string[] | undefined, rows: Rows): string {
+  const cells = rows.map((row) => row.map(printable));
+  const lines = output.isTty ? terminalLines(output, header, cells) : cells.map((row) => row.join('\t'));
+  return lines.map((line) => `${line}\n`).join('');
+}

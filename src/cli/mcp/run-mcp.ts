@@ -1,0 +1,107 @@
+import { serveStdio } from '@modelcontextprotocol/server/stdio';
+import type { Repram } from '../../client/types.js';
+import { RepramError } from '../../gossip/error.js';
+import { createAgent, fetchOver } from '../../node/api-client/http.js';
+import { hasRootListSource, hasSeeds } from '../../node/config/checks.js';
+import type { NodeConfig } from '../../node/config/node-config.js';
+import { type ConfigResult, resolveConfig } from '../../node/config/resolve.js';
+import { type ConfigInput, URL_VARIABLE, variableText } from '../../node/config/sources.js';
+import type { Settings } from '../../node/config/value-types.js';
+import { createMcpServer } from '../../node/mcp/server.js';
+import { ownUrl } from '../../node/own-url.js';
+import { readTextFile, reasonOf } from '../../node/text.js';
+import { clientTokenOf, trusting } from '../client-options.js';
+import { EXIT, reportError } from '../errors.js';
+import { type CliIo, endSoon, type StoppableNode } from '../io.js';
+import { firstSignal } from '../process-io.js';
+import { runConfigured, type StartFlags } from '../start.js';
+import { LineTransport } from './line-transport.js';
+
+const LOOPBACK = '127.0.0.1';
+
+/**
+ * Defaults for the embedded node. The drain timeout is short because MCP clients kill a server that takes more than
+ * about four seconds to exit.
+ */
+const DEFAULTS: Partial<Settings> = {
+  httpPort: 0,
+  network: 'private',
+  maxStorageBytes: 50 * 1024 * 1024,
+  logLevel: 'warn',
+  drainTimeoutMs: 3000,
+};
+
+/**
+ * `mcp`: serves the MCP tools until stdin closes or a signal arrives. Uses the nodes in `REPRAM_URL` if set, otherwise
+ * an embedded node.
+ */
+export async function runMcp(io: CliIo, flags: StartFlags, nodeFlags: ConfigInput['flags']): Promise<number> {
+  return endSoon(io, await run(io, flags, nodeFlags).catch((error) => reportError(io, error)));
+}
+
+async function run(io: CliIo, flags: StartFlags, nodeFlags: ConfigInput['flags']): Promise<number> {
+  const urls = variableText(io.env, URL_VARIABLE);
+  if (urls) {
+    await Promise.race([firstSignal(io), serve(io, await notesAt(io, urls))]);
+    return EXIT.ok;
+  }
+  const config = configOf({ flags: nodeFlags, env: io.env, readFile: readTextFile });
+  return runConfigured(io, flags, config, (node, config) => serveOwn(io, config, node));
+}
+
+async function notesAt(io: CliIo, urls: string): Promise<Repram> {
+  const token = clientTokenOf(io);
+  const trusted = trusting(io, {});
+  try {
+    return await trusted.connect(urls.split(','), { token });
+  } catch (error) {
+    throw new RepramError('BAD_USAGE', `${URL_VARIABLE}: ${reasonOf(error)}`);
+  }
+}
+
+/**
+ * Resolves the embedded node's configuration. Without `--address`, the node listens on loopback only and attaches to a
+ * peer instead of becoming a member. Agents are often killed, and a dead member would still count toward the cluster's
+ * quorum.
+ */
+function configOf(input: ConfigInput): ConfigResult {
+  const given = resolveConfig(input, DEFAULTS);
+  if (!given.ok || given.origins.address.kind !== 'default') return given;
+  const hasPeers = hasSeeds(given.config) || hasRootListSource(given.config);
+  return resolveConfig(input, { ...DEFAULTS, host: LOOPBACK, ...(hasPeers && { inbound: 'false' }) });
+}
+
+/**
+ * How long to wait for a new node to catch up with its peers, in milliseconds. After that, reads use whatever data it
+ * has.
+ */
+const READY_WITHIN_MS = 5000;
+const READY_PERIOD_MS = 50;
+
+function serveOwn(io: CliIo, config: NodeConfig, starting: Promise<StoppableNode>): Promise<void> {
+  return serve(
+    io,
+    starting.then(({ client }) => client),
+    starting.then(({ port }) => untilReady(io, ownUrl(config, port))),
+  );
+}
+
+async function untilReady(io: CliIo, url: string): Promise<void> {
+  const signal = AbortSignal.timeout(READY_WITHIN_MS);
+  // Skip verification: this is our own certificate, and it may only cover the name that other nodes use.
+  const ask = fetchOver(() => createAgent({ rejectUnauthorized: false }));
+  const isReady = () =>
+    ask(`${url}/readyz`, { signal }).then(
+      ({ ok }) => ok,
+      () => false,
+    );
+  while (!signal.aborted && !(await isReady())) await io.pause(READY_PERIOD_MS, signal);
+}
+
+async function serve(io: CliIo, notes: Repram | Promise<Repram>, complete?: Promise<void>): Promise<void> {
+  // If the node fails to start, tool calls return the error, and `runConfigured` reports it too.
+  const transport = new LineTransport(io, Promise.allSettled([notes, complete]));
+  const server = serveStdio(() => createMcpServer({ notes, complete }), { transport });
+  await transport.ended;
+  await server.close();
+}

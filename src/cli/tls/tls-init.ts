@@ -1,0 +1,133 @@
+import { existsSync } from 'node:fs';
+import { isIP } from 'node:net';
+import { join } from 'node:path';
+import { normaliseHost } from '../../gossip/address.js';
+import { RepramError } from '../../gossip/error.js';
+import { itemsOf } from '../../node/config/value-types.js';
+import { makeDirectory, type NewFile, writeNew } from '../../node/omega-io/files.js';
+import { platformCode } from '../../node/runtime/platform-code.js';
+import { printable, quoted, readTextFile, reasonOf } from '../../node/text.js';
+import { unwritable } from '../../omega/ports.js';
+import { EXIT } from '../errors.js';
+import { type CliIo, say } from '../io.js';
+import { Authority, DAY_MS, type Pems } from './authority.js';
+
+export interface TlsFlags {
+  readonly nodes: string;
+  readonly out: string;
+  readonly caDir?: string;
+  readonly days: number;
+}
+
+/** The paths of a certificate and its key. */
+interface Place {
+  readonly cert: string;
+  readonly key: string;
+}
+
+/** Windows allows neither `:` nor `*` in file names. */
+function placeOf(directory: string, name: string): Place {
+  const path = join(directory, name.replace(/[:*]/g, '_'));
+  return { cert: `${path}.crt`, key: `${path}.key` };
+}
+
+/** `tls init`: writes a private CA and node certificates to new files, and prints the flags for each node. */
+export async function runTlsInit(io: CliIo, { nodes, out, caDir, days }: TlsFlags): Promise<number> {
+  const named = itemsOf(nodes).map(namesOf);
+  if (named.length === 0) throw new RepramError('BAD_USAGE', '--nodes requires at least one host');
+  const caPlace = placeOf(caDir ?? out, 'ca');
+  const places = named.map(([first]) => placeOf(out, first));
+  refuseTaken(caDir === undefined ? [caPlace, ...places] : places, caPlace, out);
+
+  const nowMs = Date.now();
+  const authority = caDir === undefined ? await Authority.create(nowMs) : await readAuthority(caPlace);
+  const mostDays = Math.floor((authority.expiresMs - nowMs) / DAY_MS);
+  if (days > mostDays) {
+    throw new RepramError(
+      'BAD_USAGE',
+      `--days must be at most ${Math.max(0, mostDays)}, or the certificates would outlive the CA`,
+    );
+  }
+  const issued = await Promise.all(named.map((names) => authority.issue(names, nowMs, days)));
+  const files = places.flatMap((place, index) => filesOf(place, issued[index] as Pems));
+  try {
+    await makeDirectory(out);
+    await writeNew(caDir === undefined ? [...filesOf(caPlace, authority.pems), ...files] : files);
+  } catch (error) {
+    await say(io, unwritable(`--out ${quoted(out)}`, platformCode(error)));
+    return EXIT.failure;
+  }
+
+  const lines = places.flatMap(({ cert, key }, index) => [
+    `${named[index]?.[0]} needs these flags:`,
+    `  --tls-cert-file ${wordOf(cert)}`,
+    `  --tls-key-file ${wordOf(key)}`,
+    `  --tls-ca-file ${wordOf(caPlace.cert)}`,
+  ]);
+  await io.stdout.write(lines.map((line) => `${printable(line)}\n`).join(''));
+  return EXIT.ok;
+}
+
+/** Quotes a path that contains whitespace. Double quotes work in every shell. */
+function wordOf(path: string): string {
+  return /\s/.test(path) ? `"${path}"` : path;
+}
+
+/** Splits a `--nodes` item into the node's names, which are separated by `+`. */
+function namesOf(item: string): readonly [string, ...string[]] {
+  const [first = '', ...others] = item.split('+').map((text) => {
+    if (text.includes('*')) return wildcardOf(text.trim());
+    const host = normaliseHost(text.trim());
+    if (host !== undefined) return host;
+    throw new RepramError(
+      'BAD_USAGE',
+      `--nodes: invalid host ${quoted(text)}; expected a host name or IP address without a port`,
+    );
+  });
+  return [first, ...others];
+}
+
+/** Checks a wildcard name. Node.js and OpenSSL match a wildcard only if at least two labels follow it. */
+function wildcardOf(text: string): string {
+  const domain = text.startsWith('*.') ? normaliseHost(text.slice(2)) : undefined;
+  if (domain !== undefined && isIP(domain) === 0 && /\../.test(domain)) return `*.${domain}`;
+  throw new RepramError(
+    'BAD_USAGE',
+    `--nodes: invalid wildcard ${quoted(text)}; expected *. followed by at least two labels, such as *.example.org`,
+  );
+}
+
+/** Throws if any output file already exists, because it may be the only copy of a key. */
+function refuseTaken(places: readonly Place[], caPlace: Place, out: string): void {
+  const paths = places.flatMap(({ cert, key }) => [cert, key]);
+  const repeated = paths.find((path, index) => paths.indexOf(path) !== index);
+  if (repeated !== undefined)
+    throw new RepramError('BAD_USAGE', `two certificates would both be written to ${quoted(repeated)}`);
+  const taken = paths.find((path) => existsSync(path));
+  if (taken === undefined) return;
+  const isCa = taken === caPlace.cert || taken === caPlace.key;
+  const help = isCa
+    ? `use --ca-dir ${printable(out)} to add nodes to this CA, or choose another --out`
+    : 'choose another --out';
+  throw new RepramError('BAD_USAGE', `refusing to overwrite ${quoted(taken)}; ${help}`);
+}
+
+async function readAuthority({ cert, key }: Place): Promise<Authority> {
+  const place = `--ca-dir: cannot load ${quoted(cert)} and ${quoted(key)}`;
+  let pems: Pems;
+  try {
+    pems = { cert: readTextFile(cert), key: readTextFile(key) };
+  } catch (error) {
+    throw new RepramError('BAD_USAGE', `${place}: ${reasonOf(error)}`);
+  }
+  return Authority.read(pems).catch((error: unknown) => {
+    throw new RepramError('BAD_USAGE', `${place}: ${reasonOf(error)}`);
+  });
+}
+
+function filesOf({ cert, key }: Place, pems: Pems): readonly NewFile[] {
+  return [
+    { path: key, text: pems.key, mode: 0o600 },
+    { path: cert, text: pems.cert, mode: 0o644 },
+  ];
+}

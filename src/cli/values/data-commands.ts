@@ -1,0 +1,252 @@
+import { createReadStream } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { RepramError } from '../../gossip/error.js';
+import type { KeyPage } from '../../gossip/ports/store.js';
+import { MAX_VALUE_BYTES } from '../../gossip/wire/limits.js';
+import type { ApiClient } from '../../node/api-client/api-client.js';
+import type { Consistency, KeyQuery, StoredValue } from '../../node/api-client/calls.js';
+import { headerSeconds } from '../../node/api-client/exchange.js';
+import { printable, quoted } from '../../node/text.js';
+import {
+  askInTurn,
+  askMajority,
+  type ClientFlags,
+  type Clients,
+  clientsOf,
+  clusterClient,
+  DEFAULT_TIMEOUT_MS,
+} from '../client-options.js';
+import { EXIT } from '../errors.js';
+import { type CliIo, readInput, renderTable, say } from '../io.js';
+
+const NEWLINE = 10;
+
+interface ShowFlags {
+  readonly output?: string;
+  readonly meta?: true;
+  readonly json?: true;
+}
+
+export interface GetFlags extends ClientFlags, ShowFlags {
+  readonly consistency?: Consistency;
+}
+
+function metadata(key: string, value: StoredValue): Readonly<Record<string, string | number | null>> {
+  return {
+    key,
+    size: value.bytes.length,
+    created_at: value.createdAt ?? null,
+    original_ttl: value.originalTtlSeconds ?? null,
+    remaining_ttl: value.remainingTtlSeconds ?? null,
+    ...(value.etag !== undefined && { etag: value.etag }),
+  };
+}
+
+/**
+ * Writes the raw value to stdout or a file. With `--json`, prints an object instead, which includes the value as base64
+ * unless it was written to a file. With `--meta`, prints the metadata to stderr.
+ */
+async function show(io: CliIo, key: string, value: StoredValue, flags: ShowFlags): Promise<void> {
+  const about = metadata(key, value);
+  if (flags.output !== undefined) await writeFile(flags.output, value.bytes);
+  if (flags.meta) {
+    const rows = Object.entries(about).map(([name, fact]) => [name, String(fact ?? 'unknown')]);
+    await io.stderr.write(flags.json ? `${JSON.stringify(about)}\n` : renderTable(io.stderr, undefined, rows));
+  }
+  if (flags.json && !flags.meta) {
+    const data = flags.output === undefined ? { data: Buffer.from(value.bytes).toString('base64') } : {};
+    await io.stdout.write(`${JSON.stringify({ ...about, ...data })}\n`);
+  } else if (flags.output === undefined) {
+    await io.stdout.write(value.bytes);
+    // Keep the shell prompt off the value's last line.
+    if (io.stdout.isTty && value.bytes.at(-1) !== NEWLINE) await io.stdout.write('\n');
+  }
+}
+
+/** `get`: prints a value. */
+export async function runGet(io: CliIo, key: string, flags: GetFlags): Promise<number> {
+  const { consistency } = flags;
+  const { url, value } = await askMajority(clientsOf(io, flags), async (client) => ({
+    url: client.url,
+    value: await client.get(key, { consistency }),
+  }));
+  if (value === undefined) {
+    throw new RepramError('NOT_FOUND', `key ${quoted(key)} not found at ${url}; it may have expired`);
+  }
+  await show(io, key, value, flags);
+  return EXIT.ok;
+}
+
+export interface WaitFlags extends ShowFlags {
+  readonly url?: string;
+  /** How long to wait for the value, in milliseconds. Unlimited by default. */
+  readonly timeout?: number;
+}
+
+/** `wait`: waits until a key exists and prints its value. */
+export async function runWait(io: CliIo, key: string, flags: WaitFlags): Promise<number> {
+  const client = await clusterClient(io, { ...flags, timeout: DEFAULT_TIMEOUT_MS });
+  const entry = await client.wait(key, { for: flags.timeout === undefined ? undefined : flags.timeout / 1000 });
+  if (entry === undefined) {
+    const why = flags.timeout
+      ? `timed out after ${flags.timeout / 1000} s waiting for key ${quoted(key)}`
+      : `key ${quoted(key)} not found`;
+    throw new RepramError('NOT_FOUND', why);
+  }
+  const { createdAt, ttl, expiresIn, version } = entry;
+  const times = { createdAt: createdAt.toISOString(), originalTtlSeconds: ttl, remainingTtlSeconds: expiresIn };
+  await show(io, key, { bytes: entry.bytes(), ...times, etag: version }, flags);
+  return EXIT.ok;
+}
+
+export interface ExistsFlags extends ClientFlags {
+  readonly quiet?: true;
+}
+
+/** `exists`: reports whether a key exists, on stdout and in the exit code. */
+export async function runExists(io: CliIo, key: string, flags: ExistsFlags): Promise<number> {
+  const client = await clusterClient(io, flags);
+  const exists = await client.exists(key);
+  const text = flags.json ? JSON.stringify({ key, exists }) : exists ? 'yes' : 'no';
+  if (!flags.quiet) await io.stdout.write(`${text}\n`);
+  return exists ? EXIT.ok : EXIT.failure;
+}
+
+export interface PutFlags extends ClientFlags {
+  readonly file?: string;
+  /** In seconds. */
+  readonly ttl?: number;
+  readonly ifAbsent?: true;
+  readonly ifMatch?: string;
+}
+
+function readAll(source: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
+  return readInput(source, MAX_VALUE_BYTES, `value too large: the limit is ${MAX_VALUE_BYTES} bytes (10 MiB)`);
+}
+
+function readValue(io: CliIo, value: string | undefined, file: string | undefined): Promise<Uint8Array> {
+  if (value !== undefined && file !== undefined) {
+    throw new RepramError('BAD_USAGE', 'pass the value as an argument or with --file, not both');
+  }
+  if (file !== undefined && file !== '-') return readAll(createReadStream(file));
+  if (value !== undefined && value !== '-') return readAll(asSource(Buffer.from(value)));
+  if (value === undefined && file === undefined && io.stdin.isTty) {
+    throw new RepramError(
+      'BAD_USAGE',
+      'missing value: pass it as an argument, use --file FILE, or use - to type it (end with Ctrl-D)',
+    );
+  }
+  return readAll(io.stdin);
+}
+
+async function* asSource(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+  yield bytes;
+}
+
+/** `put`: writes a value and prints whether a quorum stored it. Warns on stderr if the node changed the TTL. */
+export async function runPut(io: CliIo, key: string, value: string | undefined, flags: PutFlags): Promise<number> {
+  if (flags.ifAbsent || flags.ifMatch !== undefined) return putIf(io, key, value, flags);
+  let ttl: number | undefined;
+  const clients = clientsOf(io, flags, undefined, (answer) => {
+    ttl = headerSeconds(answer, 'x-original-ttl') ?? ttl;
+  });
+  const bytes = await readValue(io, value, flags.file);
+  const put = async (client: ApiClient) => ({
+    url: client.url,
+    outcome: await client.put(key, bytes, { ttlSeconds: flags.ttl }),
+  });
+  const { url, outcome } = await askMajority(clients, put, askInTurn);
+  if (outcome === 'pending') {
+    await say(io, `${url} stored the value, but timed out waiting for a quorum to confirm it (202)`);
+  }
+  await sayLifetime(io, flags.ttl, ttl);
+  const result = { key, size: bytes.length, outcome, ...(ttl !== undefined && { ttl }) };
+  await io.stdout.write(flags.json ? `${JSON.stringify(result)}\n` : `${outcome}\n`);
+  return EXIT.ok;
+}
+
+/** Warns if the node applied a different TTL than requested. */
+export async function sayLifetime(io: CliIo, asked: number | undefined, given: number | undefined): Promise<void> {
+  if (asked === undefined || given === undefined || given === asked) return;
+  await say(io, `the node ${given > asked ? 'raised' : 'lowered'} the TTL from ${asked} s to ${given} s`);
+}
+
+/** A conditional `put`. It is either stored or rejected, never pending. */
+async function putIf(io: CliIo, key: string, value: string | undefined, flags: PutFlags): Promise<number> {
+  const client = await clusterClient(io, flags);
+  const bytes = await readValue(io, value, flags.file);
+  const { ttl, ifMatch: etag } = flags;
+  const written = await (etag === undefined
+    ? client.create(key, bytes, { ttl })
+    : client.replace(key, bytes, { ttl, etag }));
+  if (written === undefined) throw unmet(key, etag);
+  const { version, fence } = written;
+  await sayLifetime(io, ttl, written.ttl);
+  const result = { key, size: bytes.length, outcome: 'stored', ttl: written.ttl, etag: version, fence };
+  await io.stdout.write(flags.json ? `${JSON.stringify(result)}\n` : 'stored\n');
+  return EXIT.ok;
+}
+
+function unmet(key: string, etag: string | undefined): RepramError {
+  const why = etag === undefined ? 'already exists' : `has no value with ETag ${etag}`;
+  return new RepramError('NOT_FOUND', `key ${quoted(key)} ${why}; nothing was changed`);
+}
+
+export interface RmFlags extends ClientFlags {
+  readonly ifMatch?: string;
+}
+
+/** `rm`: deletes a value. */
+export async function runRm(io: CliIo, key: string, { ifMatch: etag, ...flags }: RmFlags): Promise<number> {
+  const client = await clusterClient(io, flags);
+  const isDeleted = await client.delete(key, etag === undefined ? {} : { etag });
+  if (!isDeleted)
+    throw etag === undefined ? new RepramError('NOT_FOUND', `key ${quoted(key)} not found`) : unmet(key, etag);
+  await io.stdout.write(flags.json ? `${JSON.stringify({ key, outcome: 'deleted' })}\n` : 'deleted\n');
+  return EXIT.ok;
+}
+
+/** Default page sizes for `ls`: `ALL_LIMIT` with `--all`, and `DEFAULT_LIMIT` without it. */
+const ALL_LIMIT = 10_000;
+const DEFAULT_LIMIT = 1000;
+
+export interface LsFlags extends ClientFlags {
+  readonly prefix?: string;
+  readonly limit?: number;
+  readonly cursor?: string;
+  readonly all?: true;
+}
+
+/** Fetches a page from the first node that responds. A cursor is just a key, so any node can continue a listing. */
+function pageOf(clients: Clients, query: KeyQuery): Promise<KeyPage> {
+  return askMajority(clients, async (client) => {
+    const page = await client.keys(query);
+    if (page.nextCursor === undefined || page.nextCursor !== query.cursor) return page;
+    throw new RepramError('REQUEST_FAILED', `${client.url} returned the same page of keys twice`);
+  });
+}
+
+/** `ls`: prints one page of keys in sorted order, or every page with `--all`. */
+export async function runLs(io: CliIo, flags: LsFlags): Promise<number> {
+  const { prefix, all, json, limit = all ? ALL_LIMIT : DEFAULT_LIMIT } = flags;
+  const clients = clientsOf(io, flags);
+  const found: string[] = [];
+  let header: readonly string[] | undefined = ['KEY'];
+  let { cursor } = flags;
+  do {
+    const { keys, nextCursor } = await pageOf(clients, { prefix, limit, cursor });
+    cursor = nextCursor;
+    if (json) for (const key of keys) found.push(key);
+    else if (keys.length > 0) {
+      const rows = keys.map((key) => [key]);
+      await io.stdout.write(renderTable(io.stdout, header, rows));
+      header = undefined;
+    }
+    if (io.stdout.isClosed) return EXIT.ok;
+  } while (all && cursor !== undefined);
+  if (json) await io.stdout.write(`${JSON.stringify({ keys: found, next_cursor: cursor }, null, 2)}\n`);
+  else if (cursor !== undefined) {
+    await say(io, `more keys available: continue with --cursor '${printable(cursor)}', or use --all`);
+  }
+  return EXIT.ok;
+}

@@ -1,0 +1,138 @@
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { parseDuration } from '../../client/http-api.js';
+import { MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../../gossip/wire/limits.js';
+import { LIFETIME_FORM, parseLifetime } from '../../node/config/value-types.js';
+import { addAccessOptions, addClientOptions, addUrlOption, timeoutMs, upTo } from '../client-options.js';
+import { CliOption } from '../help/help.js';
+import type { CliIo } from '../io.js';
+import type { BenchFlags } from './bench.js';
+import type { ClaimFlags } from './claim.js';
+import type { ExistsFlags, GetFlags, LsFlags, PutFlags, RmFlags, WaitFlags } from './data-commands.js';
+
+type Finish = (code: number) => void;
+
+const MAX_LIMIT = 100_000;
+const MAX_PARALLEL = 256;
+
+/** Help text for `--url` in commands that fail over to another node. */
+const ANY_NODE = 'Node URL, or a comma-separated list for failover';
+
+function seconds(text: string): number {
+  const value = parseLifetime(text);
+  if (value === undefined || value > MAX_WIRE_TTL_S)
+    throw new InvalidArgumentError(`Expected ${LIFETIME_FORM} (at most ${MAX_WIRE_TTL_S} seconds).`);
+  return value;
+}
+
+/** Parses how long to wait for something. Unlike a request timeout, it may be 0. */
+function waitingMs(text: string): number {
+  const ms = parseDuration(text);
+  if (ms === undefined) throw new InvalidArgumentError('Expected 0 or a duration such as 500ms, 2s or 10m.');
+  return ms;
+}
+
+function addShowOptions(command: Command): void {
+  command.addOption(new CliOption('-o, --output <file>', 'Write the value to a file').completedWith('file'));
+  command.option('-m, --meta', 'Print the size, creation time, TTL and ETag to stderr');
+}
+
+function addGet(program: Command, io: CliIo, finish: Finish): void {
+  const get = program.command('get').description('Read a value').argument('<key>', 'Key to read');
+  addShowOptions(get);
+  const levels = ['one', 'quorum'];
+  const consistency = new CliOption('--consistency <level>', 'Read from one node, or the newest value from a quorum');
+  get.addOption(consistency.completedWith(levels).choices(levels));
+  get.action(async (key: string, flags: GetFlags) =>
+    finish(await (await import('./data-commands.js')).runGet(io, key, flags)),
+  );
+  addClientOptions(get, ANY_NODE);
+}
+
+function addWait(program: Command, io: CliIo, finish: Finish): void {
+  const wait = program.command('wait').description('Wait for a key to exist and print its value');
+  wait.argument('<key>', 'Key to wait for');
+  addShowOptions(wait);
+  addUrlOption(wait, ANY_NODE);
+  const timeout = new Option('--timeout <duration>', 'How long to wait; 0 reads once (default: no limit)');
+  wait.addOption(timeout.argParser(waitingMs));
+  wait.option('--json', 'Print JSON');
+  wait.action(async (key: string, flags: WaitFlags) =>
+    finish(await (await import('./data-commands.js')).runWait(io, key, flags)),
+  );
+}
+
+function addExists(program: Command, io: CliIo, finish: Finish): void {
+  const exists = program.command('exists').description('Check whether a key exists');
+  exists.argument('<key>', 'Key to check');
+  exists.option('-q, --quiet', 'Print nothing; only set the exit code');
+  exists.action(async (key: string, flags: ExistsFlags) =>
+    finish(await (await import('./data-commands.js')).runExists(io, key, flags)),
+  );
+  addClientOptions(exists, ANY_NODE);
+}
+
+function addPut(program: Command, io: CliIo, finish: Finish): void {
+  const put = program.command('put').description('Write a value').argument('<key>', 'Key to write');
+  put.argument('[value]', 'Value to write; reads stdin if omitted or -');
+  put.addOption(new CliOption('-f, --file <file>', 'Read the value from a file').completedWith('file'));
+  put.option('-t, --ttl <duration>', "Time to live, within the node's limits (default: 1h)", seconds);
+  put.addOption(new Option('--if-absent', "Write only if the key doesn't exist").conflicts('ifMatch'));
+  put.option('--if-match <tag>', 'Write only if the current ETag matches (see get --meta)');
+  put.action(async (key: string, value: string | undefined, flags: PutFlags) =>
+    finish(await (await import('./data-commands.js')).runPut(io, key, value, flags)),
+  );
+  addClientOptions(put, ANY_NODE);
+}
+
+function addRm(program: Command, io: CliIo, finish: Finish): void {
+  const rm = program.command('rm').description('Delete a value').argument('<key>', 'Key to delete');
+  rm.option('--if-match <tag>', 'Delete only if the current ETag matches (see get --meta)');
+  rm.action(async (key: string, flags: RmFlags) =>
+    finish(await (await import('./data-commands.js')).runRm(io, key, flags)),
+  );
+  addClientOptions(rm, ANY_NODE);
+}
+
+function addClaim(program: Command, io: CliIo, finish: Finish): void {
+  const claim = program.command('claim').description('Run a command while holding an exclusive claim on a key');
+  claim.argument('<key>', 'Key to claim');
+  claim.argument('<command...>', 'Command and arguments, after --');
+  claim.option('-t, --ttl <duration>', 'How long the claim lasts if this machine dies (default: 15s)', seconds);
+  const wait = 'How long to wait for the claim; 0 tries once (default: no limit)';
+  claim.option('-w, --wait <duration>', wait, waitingMs);
+  claim.action(async (name: string, command: readonly string[], flags: ClaimFlags) =>
+    finish(await (await import('./claim.js')).runClaim(io, name, command, flags)),
+  );
+  addAccessOptions(claim, ANY_NODE);
+}
+
+function addLs(program: Command, io: CliIo, finish: Finish): void {
+  const ls = program.command('ls').description('List keys');
+  ls.option('-p, --prefix <prefix>', 'List only keys with this prefix');
+  ls.option('-n, --limit <count>', 'Keys per page (default: 1000, or 10000 with --all)', upTo(MAX_LIMIT));
+  ls.option('-c, --cursor <cursor>', 'Start after this key');
+  ls.option('-a, --all', 'List all pages');
+  ls.action(async (flags: LsFlags) => finish(await (await import('./data-commands.js')).runLs(io, flags)));
+  addClientOptions(ls, ANY_NODE);
+}
+
+function addBench(program: Command, io: CliIo, finish: Finish): void {
+  const bench = program.command('bench').description('Measure the throughput and latency of your nodes');
+  // A much shorter run would mostly measure the JIT compiler's warm-up.
+  bench.option('-n, --count <count>', 'Number of values to write and read', upTo(MAX_LIMIT), 10_000);
+  const most = new Option('--for <duration>', 'Time limit for the writes, and again for the reads').argParser(
+    timeoutMs,
+  );
+  bench.addOption(most.default(10_000, '10s'));
+  bench.option('--size <bytes>', 'Size of each value, in bytes', upTo(MAX_VALUE_BYTES), 100);
+  // With only a few requests in flight, the result shows the latency rather than what the nodes can handle.
+  bench.option('--parallel <count>', 'Number of concurrent requests', upTo(MAX_PARALLEL), 32);
+  bench.option('-y, --yes', 'Skip the confirmation prompt for remote nodes');
+  bench.action(async (flags: BenchFlags) => finish(await (await import('./bench.js')).runBench(io, flags)));
+  addClientOptions(bench, 'Comma-separated node URLs, used round-robin');
+}
+
+/** Adds the commands that read and write values. Their implementations are loaded lazily. */
+export function addValues(program: Command, io: CliIo, finish: Finish): void {
+  for (const add of [addGet, addPut, addRm, addLs, addExists, addWait, addClaim, addBench]) add(program, io, finish);
+}

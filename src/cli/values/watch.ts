@@ -1,0 +1,144 @@
+import type { Change } from '../../client/types.js';
+import { backoffMs } from '../../gossip/timers.js';
+import {
+  type EventMember,
+  NODE_EVENT_KINDS,
+  type NodeEventKind,
+  type StreamEvent,
+} from '../../node/events/node-event.js';
+import { systemRng } from '../../node/runtime/system-clock.js';
+import { counted, jsonLine, printable } from '../../node/text.js';
+import { type ClientFlags, clientOf, clusterClient } from '../client-options.js';
+import { addressOf } from '../cluster/status.js';
+import { EXIT, isTransient } from '../errors.js';
+import { type CliIo, endOnSignal, type Output, say } from '../io.js';
+import { colored } from '../terminal.js';
+
+const KIND_WIDTH = NODE_EVENT_KINDS.reduce((widest, kind) => Math.max(widest, kind.length), 0);
+/** Column widths that fit most values. A longer value shifts the rest of its line. */
+const MEMBER_WIDTH = 20;
+const ADDRESS_WIDTH = 21;
+
+type Cells = readonly [member: string, address: string, about: string];
+
+function membersOf(members: readonly EventMember[]): string {
+  const suspects = members.filter(({ state }) => state === 'suspect').length;
+  const count = `${members.length} ${members.length === 1 ? 'member' : 'members'}`;
+  return suspects === 0 ? count : `${count}, ${suspects} suspect`;
+}
+
+function cellsOf(event: StreamEvent): Cells {
+  if (event.kind === 'hello') return [event.node_id, '', membersOf(event.members)];
+  if (event.kind === 'gap') return ['', '', `missed events after ${event.after}`];
+  if ('member' in event) return [event.member.id, addressOf(event.member), event.cause ?? ''];
+  if ('child' in event) return [event.child.id, '', event.cause];
+  if ('parent' in event) return [event.parent.id, addressOf(event.parent), parentCause(event)];
+  if ('manager' in event) {
+    const { manager, by, cause } = event;
+    return [`${manager.group}/${manager.logical_id}`, '', `${cause === undefined ? '' : `${cause}, `}by ${by}`];
+  }
+  return ['', '', 'outcome' in event ? event.outcome : ''];
+}
+
+function parentCause({
+  cause,
+  duration_ms,
+}: {
+  readonly cause: string;
+  readonly duration_ms?: number | undefined;
+}): string {
+  return duration_ms === undefined ? cause : `${cause}, after ${Math.round(duration_ms)} ms`;
+}
+
+/**
+ * Formats an event for a terminal: time, kind, member, address and cause. Text from the network is escaped so that it
+ * can't inject terminal control codes.
+ */
+function eventLine(output: Output, event: StreamEvent): string {
+  const [member, address, about] = cellsOf(event);
+  const cells = [
+    printable(event.at),
+    colored(output, event.kind, event.kind.padEnd(KIND_WIDTH)),
+    printable(member).padEnd(MEMBER_WIDTH),
+    printable(address).padEnd(ADDRESS_WIDTH),
+    printable(about),
+  ];
+  return `${cells.join('  ').trimEnd()}\n`;
+}
+
+export interface WatchFlags extends ClientFlags {
+  readonly kinds?: readonly NodeEventKind[];
+}
+
+const RETRY = { baseMs: 500, capMs: 10_000 } as const;
+
+/**
+ * `watch`: prints a node's events until a signal arrives or stdout is closed. Reconnects if the connection drops.
+ * Prints text on a terminal, and JSON lines otherwise or with `--json`.
+ */
+export async function runWatch(io: CliIo, { kinds, ...flags }: WatchFlags): Promise<number> {
+  const client = clientOf(io, flags);
+  const ended = endOnSignal(io);
+  const { signal } = ended;
+  const lineOf = (event: StreamEvent): string =>
+    flags.json || !io.stdout.isTty ? `${jsonLine(event)}\n` : eventLine(io.stdout, event);
+  /** Id of the last event received. A reconnect resumes from there. */
+  let lastId: number | undefined;
+  /** Number of failures since the last event. `reported` keeps the same error from being printed repeatedly. */
+  let failures = 0;
+  let reported: string | undefined;
+  const follow = async (): Promise<string> => {
+    try {
+      for await (const event of client.events({ signal, since: lastId, ...(kinds && { kinds }) })) {
+        lastId = event.id;
+        [failures, reported] = [0, undefined];
+        await io.stdout.write(lineOf(event));
+        if (io.stdout.isClosed) ended.abort();
+        if (signal.aborted) break;
+      }
+      return `${client.url} closed the stream`;
+    } catch (error) {
+      // Don't retry the first connection: if it fails, the URL is probably wrong.
+      if (lastId === undefined || !isTransient(error)) throw error;
+      return printable(error.message);
+    }
+  };
+  while (!signal.aborted) {
+    const failure = await follow();
+    if (signal.aborted) break;
+    if (failure !== reported) await say(io, `reconnecting: ${failure}`);
+    reported = failure;
+    await io.pause(backoffMs(systemRng, failures++, RETRY), signal);
+  }
+  return EXIT.ok;
+}
+
+/** Formats a key change for a terminal: time, kind and key, plus size and TTL for writes. */
+function changeLine(at: string, change: Change): string {
+  const about = change.kind === 'written' ? `  ${counted(change.size, 'byte')}, expires in ${change.expiresIn} s` : '';
+  return `${at}  ${change.kind.padEnd('written'.length)}  ${printable(change.key)}${about}\n`;
+}
+
+/** Formats a key change as JSON, with the same field names as the HTTP API. */
+function changeJson(at: string, change: Change): string {
+  const { kind, key } = change;
+  if (change.kind !== 'written') return `${jsonLine({ at, kind, key })}\n`;
+  const { size, ttl, expiresIn, version } = change;
+  return `${jsonLine({ at, kind, key, size, original_ttl: ttl, remaining_ttl: expiresIn, etag: version })}\n`;
+}
+
+/**
+ * `watch --keys`: prints writes, expirations and deletions until a signal arrives or stdout is closed. Prints text on a
+ * terminal, and JSON lines otherwise or with `--json`.
+ */
+export async function runKeyWatch(io: CliIo, prefix: string, flags: ClientFlags): Promise<number> {
+  const client = await clusterClient(io, flags);
+  const ended = endOnSignal(io);
+  const { stdout } = io;
+  const lineOf = flags.json || !stdout.isTty ? changeJson : changeLine;
+  for await (const change of client.watch(prefix, { signal: ended.signal })) {
+    await stdout.write(lineOf(new Date().toISOString(), change));
+    if (stdout.isClosed) ended.abort();
+  }
+  return EXIT.ok;
+}

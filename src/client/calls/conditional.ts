@@ -1,0 +1,97 @@
+import type { Body } from '../arguments.js';
+import type { Call, Nodes } from '../connection/nodes.js';
+import type { ClientAnswer } from '../entry.js';
+import { OutcomeUnknown, Refused } from '../errors.js';
+import { IF_ABSENT } from '../session-format.js';
+import { pause } from '../time.js';
+import type { Decided } from '../types.js';
+
+/** Delay before retrying a write whose outcome is unknown, in milliseconds. */
+export const AGAIN_MS = 200;
+
+/** Matches a single ETag, but not a list or `*`. */
+const ONE_TAG = /^"[^"]*"$/;
+
+export interface ChangeCall extends Pick<Call, 'path' | 'signal'> {
+  readonly method: 'PUT' | 'DELETE';
+  readonly key: string;
+  /** `IF_ABSENT`, an `If-Match` value, or empty for no condition. */
+  readonly condition: string;
+  /** The TTL in seconds. */
+  readonly ttl?: number | undefined;
+  readonly body?: Body;
+}
+
+/**
+ * Performs a conditional write or a delete at most once.
+ *
+ * If the outcome is unknown, it retries only when the call expects a specific version and the key still has that
+ * version. That is safe because at most one of two calls that expect the same version can succeed. Otherwise it rejects
+ * with `OutcomeUnknown`. Comparing values would not be enough, since another client may have written the same value.
+ */
+export async function change(nodes: Nodes, { method, key, path, ...given }: ChangeCall): Promise<ClientAnswer> {
+  const { condition, ttl, body, signal } = given;
+  const endMs = performance.now() + nodes.timeoutMs;
+  const call = {
+    method,
+    path: ttl === undefined ? path : `${path}?ttl=${ttl}`,
+    headers: headersOf(condition),
+    value: { key, ttl, condition },
+    signal,
+    ...(body !== undefined && { body }),
+  };
+  try {
+    return await nodes.ask(call);
+  } catch (error) {
+    if (!(error instanceof OutcomeUnknown && ONE_TAG.test(condition))) throw error;
+    const there = {
+      method: 'HEAD',
+      path: `${path}?consistency=quorum`,
+      value: { key, isQuorum: true },
+      signal,
+    } as const;
+    const isUnchanged = () => nodes.ask(there).then(({ facts }) => facts.version === condition);
+    const answer = await again(nodes, call, endMs, isUnchanged).catch(() => undefined);
+    signal?.throwIfAborted();
+    // The retry didn't succeed, so the outcome is still unknown. Even a changed version proves nothing, because our
+    // first attempt may have changed it.
+    if (answer === undefined || answer.status >= 400) throw error;
+    return answer;
+  }
+}
+
+/** Retries while the key is unchanged. Returns `undefined` if the key changes or time runs out. */
+async function again(
+  nodes: Nodes,
+  call: Call,
+  endMs: number,
+  isUnchanged: () => Promise<boolean>,
+): Promise<ClientAnswer | undefined> {
+  while (performance.now() < endMs && (await isUnchanged())) {
+    try {
+      return await nodes.ask({ ...call, timeoutMs: endMs - performance.now() });
+    } catch (error) {
+      if (!(error instanceof OutcomeUnknown)) throw error;
+    }
+    await pause(AGAIN_MS, call.signal);
+  }
+  return undefined;
+}
+
+function headersOf(condition: string): Readonly<Record<string, string>> {
+  if (condition === '') return {};
+  return condition === IF_ABSENT ? { 'if-none-match': '*' } : { 'if-match': condition };
+}
+
+/** Builds the result of a conditional write. Returns `undefined` if the condition failed. */
+export function decided(key: string, asked: number | undefined, answer: ClientAnswer): Decided | undefined {
+  const { status, facts } = answer;
+  if (status === 412) return undefined;
+  // Nodes that predate conditional writes ignore the condition and always write.
+  if (facts.fence === undefined) {
+    throw new Refused(`the node does not support conditional writes and wrote '${key}' unconditionally`, status);
+  }
+  const ttl = facts.ttl ?? asked ?? 0;
+  const isCut = asked !== undefined && ttl < asked;
+  return { key, ttl, ...(isCut && { adjusted: 'cut' }), version: facts.version, fence: facts.fence };
+}

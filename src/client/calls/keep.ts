@@ -1,0 +1,119 @@
+import type { Body } from '../arguments.js';
+import type { Call } from '../connection/nodes.js';
+import { isPassing } from '../errors.js';
+import { laterOn, onAbort, stopwatch, TimeUp, within } from '../time.js';
+import type { Presence } from '../types.js';
+
+/**
+ * How many times a value is renewed per TTL, and how many attempts each renewal gets. This lets several attempts fail
+ * before the value expires.
+ */
+export const RENEWALS = 3;
+export const ATTEMPTS = 4;
+
+/**
+ * A conditional write may take a third of the value's TTL, within these limits. The minimum leaves time for a plain
+ * write before a TTL of one second runs out.
+ */
+const MIN_CONDITIONAL_MS = 500;
+const MAX_CONDITIONAL_MS = 5000;
+
+type Limits = Pick<Call, 'signal' | 'timeoutMs'>;
+
+/** A value to keep, and the two ways to write it. Both return the TTL that the node granted, in seconds. */
+export interface Kept {
+  /** The TTL that the caller asked for, in seconds. `undefined` accepts any TTL that the node grants. */
+  readonly ttl: number | undefined;
+  body(): Promise<Body>;
+  put(body: Body, limits: Limits): Promise<number>;
+  /** A conditional write that replaces any value. */
+  overwrite(body: Body, signal: AbortSignal): Promise<number>;
+  /** Reports the TTL that the value has after each renewal. */
+  granted(ttl: number): void;
+}
+
+/**
+ * Renews a value in the background. It starts with plain writes, which are cheaper and need no majority. If a node
+ * raises their TTL, it switches to conditional writes, which have no minimum TTL. Whenever a conditional write fails,
+ * it falls back to a plain one: listing a dead program for too long is better than dropping a live one.
+ */
+class Keeper {
+  /** The TTL of the last write, in seconds. */
+  ttl = 0;
+  readonly #kept: Kept;
+  readonly #stopped = new AbortController();
+  #isRaised = false;
+  #periodMs = 0;
+  #cancel = () => {};
+
+  constructor(kept: Kept) {
+    this.#kept = kept;
+  }
+
+  stop(reason: unknown): void {
+    this.#cancel();
+    this.#stopped.abort(reason);
+  }
+
+  /** Writes the value and schedules the next renewal. */
+  async write(timeoutMs?: number): Promise<void> {
+    const kept = this.#kept;
+    const asked = kept.ttl ?? Number.POSITIVE_INFINITY;
+    const body = await kept.body();
+    const put = () => kept.put(body, { signal: this.#stopped.signal, timeoutMs });
+    const plainTtl = this.#isRaised ? undefined : await put();
+    if (plainTtl !== undefined && plainTtl <= asked) return this.#written(plainTtl);
+    this.#isRaised = true;
+    // After a plain write the value can't expire soon, so there is time to wait for a node that has just started.
+    const spareMs = ((plainTtl ?? asked) * 1000) / RENEWALS;
+    const ms = Math.min(Math.max(spareMs, MIN_CONDITIONAL_MS), MAX_CONDITIONAL_MS);
+    try {
+      this.#written(await within(ms, this.#stopped.signal, (signal) => kept.overwrite(body, signal)));
+    } catch (error) {
+      this.#stopped.signal.throwIfAborted();
+      const ttl = plainTtl ?? (await put());
+      // A majority may be back soon, but an older node will never support conditional writes.
+      this.#written(ttl, error instanceof TimeUp || isPassing(error) ? Math.min(ttl, asked) : ttl);
+    }
+  }
+
+  /** @param paceTtl the TTL that determines the renewal period */
+  #written(ttl: number, paceTtl: number = ttl): void {
+    this.ttl = ttl;
+    this.#periodMs = (paceTtl * 1000) / RENEWALS;
+    this.#renewIn(this.#periodMs);
+    this.#kept.granted(ttl);
+  }
+
+  #renewIn(ms: number): void {
+    this.#cancel();
+    if (this.#stopped.signal.aborted) return;
+    this.#cancel = laterOn(stopwatch(), ms, () => {
+      this.write(this.#periodMs).catch(() => this.#renewIn(this.#periodMs / ATTEMPTS));
+    });
+  }
+}
+
+/** Writes a value and keeps renewing it until `signal` aborts or `stop()` is called. */
+export async function keep(kept: Kept, signal: AbortSignal | undefined): Promise<Presence> {
+  signal?.throwIfAborted();
+  const keeper = new Keeper(kept);
+  const stop = () => {
+    keeper.stop(signal?.reason);
+    forget();
+  };
+  const forget = onAbort(signal, stop);
+  try {
+    await keeper.write();
+  } catch (error) {
+    stop();
+    throw error;
+  }
+  return {
+    get ttl() {
+      return keeper.ttl;
+    },
+    stop,
+    [Symbol.dispose]: stop,
+  };
+}

@@ -1,0 +1,93 @@
+import { dataPath, isSendable } from '../arguments.js';
+import type { Nodes } from '../connection/nodes.js';
+import type { Details } from '../connection/stream.js';
+import type { ClientAnswer } from '../entry.js';
+import { Refused } from '../errors.js';
+import type { KeyInfo, Listing } from '../types.js';
+
+const KEYS_A_PAGE = 1000;
+
+export interface ListQuery {
+  readonly prefix: string;
+  readonly after?: string | undefined;
+  readonly signal: AbortSignal | undefined;
+  /** Restricts the query to these nodes. */
+  readonly urls?: readonly string[];
+}
+
+/**
+ * Lists keys page by page. Yields details if they were requested and the node supports them, and plain keys otherwise.
+ */
+export async function* listKeys(
+  nodes: Nodes,
+  { prefix, after, signal, urls }: ListQuery,
+  withDetails: boolean,
+): AsyncGenerator<string | Details, void, undefined> {
+  const query = new URLSearchParams({ prefix, limit: String(KEYS_A_PAGE), ...(withDetails && { details: 'true' }) });
+  if (after) query.set('cursor', after);
+  for (;;) {
+    const { bytes } = await nodes.ask({ method: 'GET', path: `/v1/keys?${query}`, signal }, urls);
+    const { keys, next_cursor: cursor } = pageOf(bytes);
+    yield* keys;
+    if (!cursor) return;
+    if (cursor === query.get('cursor')) throw new Refused('the node returned the same page of keys twice', 200);
+    query.set('cursor', cursor);
+  }
+}
+
+interface Page {
+  readonly keys: readonly (string | Details)[];
+  readonly next_cursor?: string;
+}
+
+function pageOf(bytes: Uint8Array): Page {
+  try {
+    const page = JSON.parse(new TextDecoder().decode(bytes)) as Page;
+    if (Array.isArray(page.keys)) return page;
+  } catch {}
+  throw new Refused('the server is not a REPRAM node: it did not return a list of keys', 200);
+}
+
+export function infoOf({ key, size, original_ttl: ttl, remaining_ttl: expiresIn, etag: version }: Details): KeyInfo {
+  return { key, size, ttl, expiresIn, version };
+}
+
+/**
+ * Returns the metadata for a listed key. Older nodes list only names, so each key costs a HEAD request. Returns
+ * `undefined` if the value has expired since it was listed.
+ */
+export async function askInfo(nodes: Nodes, item: string | Details, query: ListQuery): Promise<KeyInfo | undefined> {
+  if (typeof item !== 'string') return infoOf(item);
+  // `fetch` can't request the keys `.` and `..`, but other clients can write them, so list them without metadata.
+  if (!isSendable(item)) return { key: item, size: 0, ttl: 0, expiresIn: 0, version: '' };
+  return headInfo(item, await nodes.ask({ method: 'HEAD', path: dataPath(item), signal: query.signal }, query.urls));
+}
+
+/** Extracts the metadata from a HEAD response. Returns `undefined` if the key doesn't exist. */
+export function headInfo(key: string, { status, facts }: ClientAnswer): KeyInfo | undefined {
+  if (status === 404) return undefined;
+  const { size, ttl = 0, expiresIn, version } = facts;
+  return { key, size, ttl, expiresIn, version };
+}
+
+/** Creates a lazy listing that sends no request until it is iterated or awaited. The awaited result is cached. */
+export function listing<T>(begin: () => AsyncGenerator<T, void, undefined>): Listing<T> {
+  const collect = async () => {
+    const found: T[] = [];
+    for await (const item of begin()) found.push(item);
+    return found;
+  };
+  let all: Promise<T[]> | undefined;
+  const once = () => {
+    all ??= collect();
+    return all;
+  };
+  return {
+    [Symbol.asyncIterator]: begin,
+    [Symbol.toStringTag]: 'Listing',
+    // biome-ignore lint/suspicious/noThenProperty: awaiting a listing returns all of its items.
+    then: (onDone, onError) => once().then(onDone, onError),
+    catch: (onError) => once().catch(onError),
+    finally: (onEnd) => once().finally(onEnd),
+  };
+}

@@ -1,0 +1,344 @@
+import { dataPath, isSendable } from '../arguments.js';
+import type { Nodes } from '../connection/nodes.js';
+import { eventIn, streamEvents, type WatchEvent } from '../connection/stream.js';
+import { Busy, ClientError, isPassing, Refused, refusalOf, stillBusy, unreachable } from '../errors.js';
+import { onAbort, pause, TimeUp } from '../time.js';
+import type { Change, KeyInfo } from '../types.js';
+import { askInfo, infoOf, listKeys } from './keys.js';
+
+/** Minimum interval between connection attempts to the same node. */
+const ROUND_MS = 2000;
+
+/** Tolerance for estimating when a value was written. TTLs are whole seconds, and node clocks differ slightly. */
+const ROUNDING_MS = 2000;
+
+/** Number of known keys to check for rewrites each time an older node is polled. */
+const LOOKS_A_ROUND = 20;
+
+/**
+ * Maximum number of existing keys that a watch without `existing` lists at the start. Changes have to wait for this
+ * listing.
+ */
+const MAX_FIRST_KEYS = 10_000;
+
+/** Timeout for the quorum read that confirms a deletion. */
+const CONFIRM_MS = 5000;
+
+/**
+ * Starts a watch that `return()` and `throw()` end at once. A plain generator would queue them behind a pending
+ * `next()`, and stay connected until the next change.
+ */
+export function watch(
+  nodes: Nodes,
+  prefix: string,
+  existing: boolean,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<Change, void, undefined> {
+  const ended = new AbortController();
+  const watcher = new Watch(nodes, prefix, existing, ended.signal);
+  const changes = (async function* () {
+    if (signal?.aborted) return;
+    const forget = onAbort(signal, () => ended.abort());
+    try {
+      yield* watcher.changes();
+    } finally {
+      forget();
+    }
+  })();
+  const finish = changes.return.bind(changes);
+  changes.return = (value) => {
+    ended.abort();
+    return finish(value);
+  };
+  changes.throw = (error) => changes.return().then(() => Promise.reject(error));
+  return changes;
+}
+
+/**
+ * Reports each change under a prefix at least once, across reconnects. On the same node it resumes from the last event
+ * id. After a gap or a switch to another node, it lists the keys and compares them with the versions it has seen. Older
+ * nodes have no event stream, so it polls them with the same comparison. It leaves a node that is cut off from its
+ * cluster if there is a better one.
+ */
+class Watch {
+  readonly #nodes: Nodes;
+  readonly #prefix: string;
+  readonly #signal: AbortSignal;
+  /** Values written before this time are not reported. */
+  readonly #sinceMs: number;
+  /**
+   * The keys that were reported or that predate the watch, least recently seen first. Bounded by the number of keys
+   * under the prefix.
+   */
+  readonly #known = new Map<string, { readonly version?: string; readonly endMs: number }>();
+  /** The earliest time to retry each node. Has at most one entry per configured node. */
+  readonly #readyMs = new Map<string, number>();
+  /** The nodes whose last response at the start told us to retry. Has at most one entry per configured node. */
+  readonly #busy = new Map<string, Busy>();
+  /** The last event that was reported, and the node that sent it. */
+  #last: { readonly url: string; readonly id: number } | undefined;
+  /** Whether we may have missed changes that a new connection won't replay. */
+  #isBehind: boolean;
+  #hasAnswer = false;
+
+  constructor(nodes: Nodes, prefix: string, existing: boolean, signal: AbortSignal) {
+    this.#nodes = nodes;
+    this.#prefix = prefix;
+    this.#signal = signal;
+    this.#sinceMs = existing ? Number.NEGATIVE_INFINITY : performance.now();
+    this.#isBehind = existing;
+  }
+
+  /** Returns when the signal aborts. Throws if no node responds at the start, or on an error that is not retryable. */
+  async *changes(): AsyncGenerator<Change, void, undefined> {
+    const startEndMs = performance.now() + this.#nodes.timeoutMs;
+    let better: string | undefined;
+    try {
+      for (;;) {
+        const url = better ?? this.#nextNode();
+        await pause(this.#waitMs(url), this.#signal);
+        this.#readyMs.set(url, performance.now() + ROUND_MS);
+        try {
+          better = yield* this.#follow(url);
+        } catch (error) {
+          if (url === better && url !== this.#last?.url) this.#nodes.wasNoBetter();
+          better = undefined;
+          this.#backOff(url, error);
+          if (!this.#hasAnswer) this.#checkStart(url, error, startEndMs);
+        }
+      }
+    } catch (error) {
+      if (!this.#signal.aborted) throw error;
+    }
+  }
+
+  /** Delays the next attempt on a node that failed. Throws the error if the watch can't continue. */
+  #backOff(url: string, error: unknown): void {
+    if (!isPassing(error)) throw error;
+    this.#readyMs.set(url, performance.now() + Math.max(this.#waitMs(url), restMs(error)));
+  }
+
+  /** Throws once every node has failed at the start. Like other calls, it waits for a busy node until `endMs`. */
+  #checkStart(url: string, error: unknown, endMs: number): void {
+    if (error instanceof Busy && Number.isFinite(error.retryAfterMs)) this.#busy.set(url, error);
+    else this.#busy.delete(url);
+    if (!this.#nodes.urls.every((other) => this.#readyMs.has(other))) return;
+    if ([...this.#busy.keys()].some((other) => performance.now() + this.#waitMs(other) < endMs)) return;
+    const [busy] = this.#busy.values();
+    throw busy === undefined ? error : stillBusy(busy, this.#nodes.timeoutMs);
+  }
+
+  #waitMs(url: string): number {
+    return Math.max(0, (this.#readyMs.get(url) ?? 0) - performance.now());
+  }
+
+  /**
+   * Picks the node that can be retried soonest. On a tie, prefers the previous node, which can replay missed events.
+   */
+  #nextNode(): string {
+    const nowMs = performance.now();
+    const { urls } = this.#nodes;
+    const inOrder = this.#last === undefined ? urls : [this.#last.url, ...urls];
+    const startMs = (url: string) => Math.max(nowMs, this.#readyMs.get(url) ?? 0);
+    return inOrder.reduce((best, url) => (startMs(url) < startMs(best) ? url : best));
+  }
+
+  /** Reports the changes from one connection. If the node is cut off and there is a better one, returns its URL. */
+  async *#follow(url: string): AsyncGenerator<Change, string | undefined, undefined> {
+    const lastId = this.#last?.url === url ? this.#last.id : undefined;
+    const isBehind = this.#isBehind && lastId === undefined;
+    this.#isBehind = true;
+    try {
+      const query = { prefix: this.#prefix, since: lastId, signal: this.#signal };
+      for await (const event of changesAt(this.#nodes, url, query)) {
+        const better = event.kind === 'cut-off' ? await this.#leave(url) : yield* this.#report(url, event, isBehind);
+        if (better) return better;
+      }
+    } catch (error) {
+      if (!isMissing(error)) throw error;
+      // Older nodes have no `/v1/watch`, so poll their keys instead.
+      yield* this.#catchUp(url, false);
+      this.#hasAnswer = true;
+    }
+    return undefined;
+  }
+
+  /** Returns the node to move to from one that is cut off, or `undefined` to stay for now. */
+  async #leave(url: string): Promise<string | undefined> {
+    const better = await this.#nodes.betterThan(url, this.#signal);
+    if (better === undefined || this.#waitMs(better) > 0) return undefined;
+    // The node didn't fail, so we may return to it at once if the better node does.
+    this.#readyMs.delete(url);
+    return better;
+  }
+
+  /** @param isBehind whether the connection doesn't replay what we missed before it */
+  async *#report(url: string, event: WatchEvent, isBehind: boolean): AsyncGenerator<Change, undefined, undefined> {
+    if (!this.#hasAnswer && !isBehind) await this.#noteExisting(url);
+    this.#hasAnswer = true;
+    if (event.kind === 'gap' || (event.kind === 'hello' && isBehind)) yield* this.#catchUp(url, true);
+    if (event.kind === 'written') yield* this.#written(infoOf(event));
+    if (event.kind === 'expired' || event.kind === 'deleted') yield this.#gone(event.kind, event.key);
+    this.#last = { url, id: event.id };
+  }
+
+  /**
+   * Notes the keys that predate the watch, so that `#catchUp` can tell if one is gone. It notes no versions, because
+   * the listing may include writes that the stream has yet to report.
+   */
+  async #noteExisting(url: string): Promise<void> {
+    // If the node stalls now, the failover that follows needs this listing, so any node may provide it.
+    const urls = [...new Set([url, ...this.#nodes.urls])];
+    try {
+      for await (const item of listKeys(this.#nodes, { prefix: this.#prefix, signal: this.#signal, urls }, true)) {
+        if (typeof item === 'string') return;
+        this.#known.set(item.key, { endMs: performance.now() + item.remaining_ttl * 1000 });
+        if (this.#known.size >= MAX_FIRST_KEYS) return;
+      }
+    } catch (error) {
+      // The stream works without the listing.
+      if (!(error instanceof ClientError)) throw error;
+    }
+  }
+
+  /** Lists the node's keys and reports how they differ from `#known`. */
+  async *#catchUp(url: string, hasQuorumReads: boolean): AsyncGenerator<Change, void, undefined> {
+    const query = { prefix: this.#prefix, signal: this.#signal, urls: [url] };
+    const listed = new Set<string>();
+    const looks = new Set([...this.#known.keys()].slice(0, LOOKS_A_ROUND));
+    for await (const item of listKeys(this.#nodes, query, true)) {
+      const key = typeof item === 'string' ? item : item.key;
+      listed.add(key);
+      if (typeof item === 'string' && this.#canBeLater(key, looks)) continue;
+      yield* this.#written(await askInfo(this.#nodes, item, query));
+    }
+    yield* this.#reportMissing(url, listed, hasQuorumReads);
+  }
+
+  /** Reports the known keys that the node didn't list, if they are really gone. */
+  async *#reportMissing(
+    url: string,
+    listed: ReadonlySet<string>,
+    hasQuorumReads: boolean,
+  ): AsyncGenerator<Change, void, undefined> {
+    const missing = [...this.#known].filter(([key]) => !listed.has(key));
+    // Report expired keys first, because they need no quorum.
+    for (const [key, { endMs }] of missing) if (endMs <= performance.now()) yield this.#gone('expired', key);
+    for (const [key, state] of missing.filter(([key]) => this.#known.has(key))) {
+      if (!hasQuorumReads) {
+        // An older node may only be behind, so wait for the expiry or another node. Move the key to the back, so that
+        // it doesn't use up a look in every round.
+        this.#known.delete(key);
+        this.#known.set(key, state);
+      } else if (await this.#isGone(url, key)) {
+        yield this.#gone(state.endMs - ROUNDING_MS <= performance.now() ? 'expired' : 'deleted', key);
+      }
+    }
+  }
+
+  /**
+   * Asks a quorum, because a node that lacks a key may only be behind. Throws if there is no quorum, and the watch then
+   * reconnects and compares again.
+   */
+  async #isGone(url: string, key: string): Promise<boolean> {
+    // `fetch` can't ask for the keys `.` and `..`, so the listing has to do.
+    if (!isSendable(key)) return true;
+    const path = `${dataPath(key)}?consistency=quorum`;
+    const limits = { signal: this.#signal, timeoutMs: CONFIRM_MS };
+    const { status } = await this.#nodes.ask({ method: 'HEAD', path, value: { key, isQuorum: true }, ...limits }, [
+      url,
+    ]);
+    return status === 404;
+  }
+
+  /**
+   * When polling an older node, returns whether checking this key can wait until a later poll. Keys that existed before
+   * the watch started rarely need to be reported.
+   */
+  #canBeLater(key: string, looks: ReadonlySet<string>): boolean {
+    if (this.#known.has(key)) return !looks.has(key);
+    if (this.#hasAnswer || this.#sinceMs < 0) return false;
+    this.#known.set(key, { endMs: 0 });
+    return true;
+  }
+
+  *#written(info: KeyInfo | undefined): Generator<Change, void, undefined> {
+    if (info === undefined) return;
+    const { key, version, ttl, expiresIn } = info;
+    const known = this.#known.get(key)?.version;
+    const nowMs = performance.now();
+    this.#known.delete(key);
+    this.#known.set(key, { version, endMs: nowMs + expiresIn * 1000 });
+    const isRecent = nowMs - (ttl - expiresIn) * 1000 > this.#sinceMs - ROUNDING_MS;
+    if (known === undefined ? isRecent : known !== version) yield { kind: 'written', ...info };
+  }
+
+  #gone(kind: 'expired' | 'deleted', key: string): Change {
+    this.#known.delete(key);
+    return { kind, key };
+  }
+}
+
+function isMissing(error: unknown): boolean {
+  return error instanceof Refused && error.status === 404;
+}
+
+/**
+ * Returns the extra backoff after a failure, in milliseconds. It is 0 for a dropped connection, since the node may be
+ * back right away.
+ */
+function restMs(error: unknown): number {
+  if (error instanceof Busy && Number.isFinite(error.retryAfterMs)) return error.retryAfterMs;
+  return (error as Error).cause instanceof TimeUp ? ROUND_MS : 0;
+}
+
+/** Sessions mark their answers instead of sending this event. */
+const CUT_OFF = { kind: 'cut-off' } as WatchEvent;
+
+interface Query {
+  readonly prefix: string;
+  /** Resume after the event with this id. */
+  readonly since: number | undefined;
+  readonly signal: AbortSignal | undefined;
+}
+
+/**
+ * Streams the changes under a prefix from one node. Returns when the node closes the stream. Throws like
+ * `streamEvents`.
+ */
+async function* changesAt(nodes: Nodes, url: string, query: Query): AsyncGenerator<WatchEvent, void, undefined> {
+  const hasSession = yield* changesBySession(nodes, url, query);
+  if (hasSession) return;
+  const { prefix, since, signal } = query;
+  const path = `/v1/watch?${new URLSearchParams({ prefix })}${nodes.failoverQuery}`;
+  const headers: Record<string, string> = since === undefined ? {} : { 'last-event-id': String(since) };
+  const open = (limited: AbortSignal) => nodes.fetch(url, path, { headers, signal: limited });
+  yield* streamEvents<WatchEvent>(url, open, signal, nodes.openingMs);
+}
+
+/** Long-polls for changes over a session. Returns false if no session was available for the first poll. */
+async function* changesBySession(
+  nodes: Nodes,
+  url: string,
+  { prefix, since, signal }: Query,
+): AsyncGenerator<WatchEvent, boolean, undefined> {
+  let last = since;
+  for (let isFirst = true; ; isFirst = false) {
+    const answer = await nodes.askChanges(url, `${last ?? ''}\n${prefix}`, signal).catch((error) => {
+      signal?.throwIfAborted();
+      throw unreachable(url, error);
+    });
+    if (answer === undefined) return !isFirst;
+    const { status, body, ttl } = answer;
+    if (status !== 200) throw refusalOf(url, status, body, 1000 * ttl || Number.POSITIVE_INFINITY);
+    if (answer.isCutOff) yield CUT_OFF;
+    for (const event of new TextDecoder()
+      .decode(body)
+      .split('\n\n')
+      .flatMap(eventIn<WatchEvent>)) {
+      last = event.id;
+      // Every answer starts with a `hello`. Pass on only the first.
+      if (isFirst || event.kind !== 'hello') yield event;
+    }
+  }
+}

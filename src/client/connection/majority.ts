@@ -1,0 +1,53 @@
+import { onAbort } from '../time.js';
+import { canShareWork } from './platform.js';
+
+/** After a search that found no node, the next one starts no sooner than this, in milliseconds. */
+const REST_MS = 2000;
+
+/**
+ * For this long after a search that found no node, calls don't wait for the next search. If the other nodes are
+ * unreachable, waiting would slow down a busy client for as long as the partition lasts.
+ */
+const DOUBT_MS = 10_000;
+
+/**
+ * Looks for a node that can reach a majority, after another node has said that it is cut off. It asks all candidates
+ * at once, and concurrent calls share one search.
+ */
+export class MajoritySearch {
+  readonly #check: (url: string) => Promise<boolean>;
+  #running: Promise<string | undefined> | undefined;
+  #failedMs = Number.NEGATIVE_INFINITY;
+
+  /** @param check whether a node is ready and not cut off; it must settle within a few seconds */
+  constructor(check: (url: string) => Promise<boolean>) {
+    this.#check = check;
+  }
+
+  /** Returns the first of `urls` to pass the check, or `undefined` if the caller should stay with its node for now. */
+  async find(urls: readonly string[], signal: AbortSignal | undefined): Promise<string | undefined> {
+    signal?.throwIfAborted();
+    const agoMs = performance.now() - this.#failedMs;
+    if (agoMs < REST_MS) return undefined;
+    if (this.#running === undefined || !canShareWork()) this.#running = this.#search(urls);
+    const running = this.#running;
+    if (agoMs < DOUBT_MS) return undefined;
+    return new Promise((resolve, reject) => {
+      const forget = onAbort(signal, () => reject(signal?.reason));
+      void running.finally(forget).then(resolve);
+    });
+  }
+
+  /** Reports that the node that was found didn't serve the call. This counts as a search that found nothing. */
+  failed(): void {
+    this.#failedMs = performance.now();
+  }
+
+  async #search(urls: readonly string[]): Promise<string | undefined> {
+    const checks = urls.map(async (url) => ((await this.#check(url)) ? url : Promise.reject()));
+    const found = await Promise.any(checks).catch(() => undefined);
+    this.#failedMs = found === undefined ? performance.now() : Number.NEGATIVE_INFINITY;
+    this.#running = undefined;
+    return found;
+  }
+}

@@ -1,0 +1,452 @@
+import type { Body } from '../arguments.js';
+import { type ClientAnswer, factsIn } from '../entry.js';
+import {
+  BadUsage,
+  Busy,
+  isFromNode,
+  isPassing,
+  mayHaveHappened,
+  NotReachable,
+  OutcomeUnknown,
+  refusal,
+  refusalOf,
+  stillBusy,
+  unreachable,
+  unsendableKey,
+} from '../errors.js';
+import { CUT_OFF_HEADER, MAX_MOVES, mayMove, parseNodeUrl, READY_PATH } from '../http-api.js';
+import { KeyPaths } from '../key-paths.js';
+import { OPERATIONS } from '../session-format.js';
+import { pause, TimeUp, within } from '../time.js';
+import type { WebSocketClass } from '../types.js';
+import { MajoritySearch } from './majority.js';
+import { Pulse } from './pulse.js';
+import type { SessionAnswer } from './session-frames.js';
+import { answerOf, Sessions } from './sessions.js';
+
+/** Every node responds to this path immediately and without a token. */
+const HEALTH_PATH = '/v1/health';
+
+export interface Call {
+  readonly method: 'GET' | 'HEAD' | 'PUT' | 'DELETE';
+  /** Includes the query string. */
+  readonly path: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Body;
+  /** The same call in the form that a session needs. Set only for calls that read or write a value. */
+  readonly value?: ValueCall;
+  readonly signal?: AbortSignal | undefined;
+  /** Overrides the client's timeout. */
+  readonly timeoutMs?: number | undefined;
+  /** How long the node may hold a long poll. This time doesn't count toward the timeout. */
+  readonly waitsMs?: number;
+}
+
+interface ValueCall {
+  readonly key: string;
+  /** The TTL in seconds. */
+  readonly ttl?: number | undefined;
+  readonly isQuorum?: boolean;
+  /** The version the caller already has. */
+  readonly known?: string | undefined;
+  /** How long to wait for a new version, in seconds. */
+  readonly waitS?: number;
+  /**
+   * The condition of a conditional write or a delete, in session format. These calls must not be applied twice, so they
+   * fail over to another node only if the first attempt certainly had no effect.
+   */
+  readonly condition?: string;
+}
+
+/** Long-poll duration for changes, in seconds. Proxies may close connections that stay idle for longer. */
+const WATCH_S = 20;
+
+const NONE = Promise.resolve(undefined);
+
+/** Without this, frameworks and HTTP caches would cache responses from older nodes. */
+const UNCACHED = { cache: 'no-store' } as const;
+
+/** A proxy that compresses drops Content-Length, and only that header gives the size on earlier releases. */
+const UNCOMPRESSED = { 'accept-encoding': 'identity' } as const;
+
+/** Statuses that are returned to the caller instead of being treated as errors. */
+const EXPECTED = { GET: [200, 304, 404], HEAD: [200, 304, 404], PUT: [201, 202], DELETE: [200, 404, 412] } as const;
+const EXPECTED_OF_CHANGE: readonly number[] = [200, 201, 412];
+
+/**
+ * A node counts as hung after this many milliseconds without any response. The last node left to try gets longer, since
+ * it may just be busy.
+ */
+const HANGS_MS = 1000;
+const LAST_HANGS_MS = 10_000;
+
+/**
+ * A call that must not be applied twice is preceded by a health check, unless the node has responded within this many
+ * milliseconds. Sending the call to a dead node would leave its outcome unknown.
+ */
+const SURE_MS = 5000;
+
+/** Timeout for opening a stream if there are other nodes to try. It allows time to set up a new connection. */
+const OPENING_MS = 2000;
+
+/**
+ * Sends the client's calls to the nodes of a cluster. Each call goes to the node that last responded and fails over to
+ * the others. It uses a WebSocket session if `Sessions` has one open, and HTTP otherwise. `Pulse` detects hung nodes so
+ * that failover doesn't have to wait for the timeout. If a node says that it is cut off from its cluster,
+ * `MajoritySearch` looks for a better one.
+ */
+export class Nodes {
+  readonly timeoutMs: number;
+  readonly #token: string | undefined;
+  readonly #fetch: typeof fetch;
+  readonly #sessions: Sessions | undefined;
+  readonly #pulse: Pulse;
+  readonly #majority = new MajoritySearch((url) => this.#isWithMajority(url));
+  readonly #keyPaths = new KeyPaths();
+  /** Base URLs, starting with the node that last responded. */
+  #urls: readonly string[];
+
+  constructor(
+    nodes: readonly string[],
+    timeoutMs: number,
+    token?: string,
+    send: typeof fetch | undefined = globalThis.fetch,
+    Socket?: WebSocketClass | undefined,
+  ) {
+    if (nodes.length === 0) throw new BadUsage("connect needs at least one node URL, such as 'http://localhost:8080'");
+    if (send === undefined)
+      throw new BadUsage("fetch is not available on this platform; pass it to connect as the 'fetch' option");
+    this.#urls = [...new Set(nodes.map(baseUrl))];
+    this.timeoutMs = timeoutMs;
+    this.#token = token;
+    this.#fetch = (input, init) => send(input, init);
+    this.#pulse = new Pulse(async (url, signal) => (await this.fetch(url, HEALTH_PATH, { signal })).body?.cancel());
+    this.#sessions = Socket && new Sessions(Socket, token, (url, onHung) => this.#pulse.watch(url, HANGS_MS, onHung));
+  }
+
+  get urls(): readonly string[] {
+    return this.#urls;
+  }
+
+  get canFailOver(): boolean {
+    return this.#urls.length > 1;
+  }
+
+  /** Ends the query string of a wait or a watch. It asks the node to tell us early if it is cut off. */
+  get failoverQuery(): string {
+    return this.canFailOver ? '&failover=true' : '';
+  }
+
+  /** Timeout for a stream's response headers, which nodes send immediately. */
+  get openingMs(): number {
+    return Math.min(this.timeoutMs, this.canFailOver ? OPENING_MS : LAST_HANGS_MS);
+  }
+
+  /**
+   * Long-polls a node for changes over a session (see `OPERATIONS.WATCH`). Returns `undefined` if no session is
+   * available.
+   */
+  askChanges(url: string, body: string, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
+    const call = { operation: OPERATIONS.WATCH, key: '', body, ttl: WATCH_S, canFailOver: this.canFailOver };
+    return this.#sessions?.hold(url, call, signal) ?? NONE;
+  }
+
+  /** Sends a single request to one node, without failover. */
+  fetch(url: string, path: string, init: RequestInit): Promise<Response> {
+    return fetchWithToken(this.#fetch, this.#token, url, path, { ...init, ...UNCACHED });
+  }
+
+  /** Returns a node to use instead of `url`, which is cut off, or `undefined` if none is better for now. */
+  async betterThan(url: string, signal: AbortSignal | undefined): Promise<string | undefined> {
+    if (!this.canFailOver) return undefined;
+    const others = this.#urls.filter((other) => other !== url);
+    const found = await this.#majority.find(others, signal);
+    // A shared search may have been started because of another node.
+    return found === url ? undefined : found;
+  }
+
+  /** Reports that the node from `betterThan` failed, so that callers stay with their node for a while. */
+  wasNoBetter(): void {
+    this.#majority.failed();
+  }
+
+  /** Makes later calls try this node last. */
+  avoid(url: string): void {
+    this.#urls = [...this.#urls.filter((other) => other !== url), url];
+  }
+
+  #prefer(url: string): void {
+    this.#urls = [url, ...this.#urls.filter((other) => other !== url)];
+  }
+
+  /** Asks for readiness rather than health: a node that has just restarted isn't cut off, but has no data yet. */
+  #isWithMajority(url: string): Promise<boolean> {
+    return within(this.openingMs, undefined, async (signal) => {
+      const response = await this.fetch(url, READY_PATH, { signal });
+      await response.arrayBuffer();
+      return response.status === 200 && isFromNode(response) && !response.headers.has(CUT_OFF_HEADER);
+    });
+  }
+
+  /**
+   * Tries each node in turn, or only those in `urls`. A node that sends `Retry-After` is retried after that delay if
+   * the timeout allows.
+   *
+   * Repeating a plain PUT is harmless, since it writes the same value again. A conditional write or a delete that may
+   * have been applied rejects with `OutcomeUnknown` instead.
+   */
+  async ask(call: Call, urls?: readonly string[]): Promise<ClientAnswer> {
+    const [preferred] = this.#urls;
+    const { url, answer, endMs } = await this.#askInTurn(call, urls ?? this.#urls);
+    // A late answer from the node that we preferred at the start must not undo a move that happened since.
+    if (url !== preferred) this.#prefer(url);
+    return answer.isCutOff && urls === undefined ? this.#leave(url, call, answer, endMs) : answer;
+  }
+
+  /** Returns the first answer, the node that sent it, and the call's deadline. */
+  async #askInTurn(call: Call, urls: readonly string[]): Promise<{ url: string; answer: ClientAnswer; endMs: number }> {
+    const { signal, timeoutMs = this.timeoutMs, waitsMs = 0 } = call;
+    const faults = new Map<string, Error>();
+    const queue: Queue = urls.map((url) => ({ url, atMs: 0 }));
+    let endMs = performance.now() + timeoutMs;
+    for (let next = queue.shift(); next !== undefined && next.atMs < endMs; next = queue.shift()) {
+      const { url, atMs } = next;
+      await pause(atMs - performance.now(), signal);
+      const askedMs = performance.now();
+      // The pause can overrun the deadline if this process is busy.
+      if (askedMs >= endMs && faults.size > 0) break;
+      // Split the remaining time so that one slow node can't use all of it.
+      const shareMs = (endMs - askedMs) / (queue.length + 1);
+      const hangsMs = (queue.length > 0 ? HANGS_MS : LAST_HANGS_MS) + waitsMs;
+      const ask = call.value?.condition === undefined ? this.#askOne : this.#askOnce;
+      const outcome = await ask.call(this, url, call, shareMs + waitsMs, hangsMs);
+      // Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing immediately would be
+      // retried forever.
+      endMs += Math.min(waitsMs, performance.now() - askedMs);
+      if (!(outcome instanceof Error)) return { url, answer: outcome, endMs };
+      if (!isPassing(outcome)) throw outcome;
+      const former = faults.get(url);
+      faults.set(url, moreTelling(former, outcome));
+      askAgain(queue, url, outcome, former === undefined);
+    }
+    throw failure([...faults.values()], timeoutMs);
+  }
+
+  /**
+   * Moves to a node that can reach a majority, and repeats the call there if `answer` may be stale or unconfirmed.
+   * Returns `answer` if no node does better.
+   */
+  async #leave(url: string, call: Call, answer: ClientAnswer, endMs: number): Promise<ClientAnswer> {
+    const better = await this.betterThan(url, call.signal);
+    if (better === undefined) return answer;
+    const leftMs = endMs - performance.now();
+    const second =
+      leftMs > 0 && isWorthRepeating(call, answer) ? await this.#askOne(better, call, leftMs, HANGS_MS) : answer;
+    if (second instanceof Error) {
+      this.wasNoBetter();
+      return answer;
+    }
+    this.#prefer(better);
+    return second;
+  }
+
+  /** Returns errors instead of throwing them. Throws only if the caller aborted. */
+  async #askOne(url: string, call: Call, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
+    const startMs = performance.now();
+    const request = () => this.#askByHttp(url, call, startMs, ms, hangsMs);
+    try {
+      return (
+        (await this.#askSession(url, call, ms)) ?? (await request().catch((error) => this.#again(url, error, request)))
+      );
+    } catch (error) {
+      call.signal?.throwIfAborted();
+      return unreachable(url, error);
+    }
+  }
+
+  /**
+   * Like `#askOne`, for calls that must not be applied twice. Throws `OutcomeUnknown` if the call may have been
+   * applied.
+   */
+  async #askOnce(url: string, call: Call, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
+    const startMs = performance.now();
+    if (!this.#pulse.hasHeard(url, performance.now() - SURE_MS)) {
+      const health = await this.#askOne(url, { method: 'GET', path: HEALTH_PATH, signal: call.signal }, ms, hangsMs);
+      if (health instanceof Error) return health;
+      if (health.isCutOff && (await this.betterThan(url, call.signal)) !== undefined) {
+        return new NotReachable(`${url} is cut off from its cluster`);
+      }
+    }
+    let fault: unknown;
+    try {
+      const answer =
+        (await this.#askSession(url, call, Math.max(1, startMs + ms - performance.now()))) ??
+        (await this.#askByHttp(url, call, startMs, ms, hangsMs));
+      if (!(answer instanceof Error && mayHaveHappened(answer))) return answer;
+      fault = answer;
+    } catch (error) {
+      call.signal?.throwIfAborted();
+      fault = unreachable(url, error);
+      if (!mayHaveHappened(error)) return fault as Error;
+    }
+    const what = call.method === 'PUT' ? 'written' : 'deleted';
+    const message = `'${call.value?.key}' may or may not have been ${what}: ${(fault as Error).message}`;
+    throw new OutcomeUnknown(message, { cause: fault });
+  }
+
+  /**
+   * Retries once, because a keep-alive connection goes stale when its node restarts and we only find out by using it.
+   */
+  #again<T>(url: string, error: unknown, request: () => Promise<T>): Promise<T> {
+    if (error instanceof TimeUp || !this.#pulse.hasHeard(url)) throw error;
+    return request();
+  }
+
+  /** Returns `undefined` if the call should use HTTP instead, including when the session closed before the response. */
+  async #askSession(url: string, call: Call, ms: number): Promise<ClientAnswer | Error | undefined> {
+    const answer = await this.#sessions?.ask(url, call, ms, this.canFailOver);
+    if (answer === undefined) return undefined;
+    this.#pulse.heard(url);
+    return isExpected(call, answer.status)
+      ? answerOf(call, answer)
+      : refusalOf(url, answer.status, answer.body, 1000 * answer.ttl || Number.POSITIVE_INFINITY);
+  }
+
+  /** @param startMs when the timeout `ms` started; earlier attempts may have used part of it */
+  async #askByHttp(
+    url: string,
+    call: Call,
+    startMs: number,
+    ms: number,
+    hangsMs: number,
+  ): Promise<ClientAnswer | Error> {
+    const sessions = this.#sessions;
+    if (sessions === undefined) return this.#request(url, call, startMs, ms, hangsMs);
+    sessions.requests++;
+    try {
+      return await this.#request(url, call, startMs, ms, hangsMs);
+    } finally {
+      sessions.requests--;
+    }
+  }
+
+  #request(url: string, call: Call, startMs: number, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
+    const { method, path, body, signal } = call;
+    const headers = method === 'HEAD' ? { ...call.headers, ...UNCOMPRESSED } : (call.headers ?? {});
+    const ask = async (limited: AbortSignal, giveUp: (reason: Error) => void): Promise<ClientAnswer | Error> => {
+      const endWatch = this.#pulse.watch(url, hangsMs, () =>
+        giveUp(new TimeUp(`the node has been unresponsive for ${hangsMs / 1000} s`)),
+      );
+      try {
+        // `fetch` can resend a blob after a redirect, but not raw bytes. It rejects jsdom's `Blob`, so `Response`
+        // creates the blob.
+        const content = body === undefined || typeof body === 'string' ? body : await new Response(body).blob();
+        const reply = await this.#keyPaths.send<HttpReply>(url, path, {
+          send: (sent) => this.#read(url, sent, { method, headers, body: content ?? null, signal: limited }),
+          get: (sent) => this.#read(url, sent, { signal: limited }),
+          hasHeader: ({ response }, name) => response.headers.has(name),
+        });
+        return reply === undefined ? unsendableKey(url) : answerIn(url, call, reply);
+      } finally {
+        endWatch();
+      }
+    };
+    return within(ms, signal, ask, startMs);
+  }
+
+  async #read(url: string, path: string, init: RequestInit): Promise<HttpReply> {
+    const response = await this.fetch(url, path, init);
+    const body = new Uint8Array(await response.arrayBuffer());
+    this.#pulse.heard(url);
+    return { status: response.status, body, response };
+  }
+}
+
+interface HttpReply {
+  readonly status: number;
+  readonly body: Uint8Array<ArrayBuffer>;
+  readonly response: Response;
+}
+
+function answerIn(url: string, call: Call, { status, body, response }: HttpReply): ClientAnswer | Error {
+  const facts = factsIn(response.headers);
+  // A 404 with a body means that the path is unknown, not that the key is missing. DELETE is the exception.
+  const size = call.method === 'HEAD' ? facts.size : body.length;
+  const isUnknownPath = status === 404 && call.method !== 'DELETE' && size > 0;
+  if (!isFromNode(response) || !isExpected(call, status) || isUnknownPath) return refusal(url, response, body);
+  return { status, isCutOff: response.headers.has(CUT_OFF_HEADER), facts, bytes: body };
+}
+
+/** The nodes to try next, each with its earliest start on the `performance.now()` clock. */
+type Queue = { readonly url: string; readonly atMs: number }[];
+
+/** Requeues a failed node if a later attempt may succeed. */
+function askAgain(queue: Queue, url: string, fault: Error, isFirst: boolean): void {
+  const nowMs = performance.now();
+  if (fault instanceof Busy) queue.push({ url, atMs: nowMs + fault.retryAfterMs });
+  // Retry once after a timeout: the node may have stalled only briefly, and all the others may be down.
+  if (fault.cause instanceof TimeUp && queue.length > 0 && isFirst) queue.push({ url, atMs: nowMs });
+  queue.sort((a, b) => a.atMs - b.atMs);
+}
+
+/** Picks the more useful error. A node's `Busy` response explains more than a later timeout. */
+function moreTelling(former: Error | undefined, latter: Error): Error {
+  return former instanceof Busy && latter.cause instanceof TimeUp ? former : latter;
+}
+
+/**
+ * Whether another node may give a better answer than one that is cut off. An answer that a quorum gave is final. A long
+ * poll isn't repeated here, because only its caller knows how much longer to wait.
+ */
+function isWorthRepeating({ value, waitsMs }: Call, { status }: ClientAnswer): boolean {
+  return status !== 201 && value?.condition === undefined && !value?.isQuorum && waitsMs === undefined;
+}
+
+function isExpected({ method, value }: Call, status: number): boolean {
+  const isChange = method === 'PUT' && value?.condition !== undefined;
+  return (isChange ? EXPECTED_OF_CHANGE : (EXPECTED[method] as readonly number[])).includes(status);
+}
+
+/** Picks the error to throw, preferring a node's response to a connection error. */
+function failure(faults: readonly Error[], timeoutMs: number): Error {
+  const said = faults.find((fault) => !(fault instanceof NotReachable));
+  if (said instanceof Busy) return stillBusy(said, timeoutMs);
+  return said ?? new NotReachable(faults.map(({ message }) => message).join('; '));
+}
+
+function baseUrl(node: unknown): string {
+  const url = typeof node === 'string' ? parseNodeUrl(node) : undefined;
+  if (url !== undefined) return url.origin + url.prefix;
+  throw new BadUsage(`invalid node URL '${node}': expected a URL such as 'http://localhost:8080'`);
+}
+
+/**
+ * Sends a request with the token. A node that has been replaced redirects to its replacement, but `fetch` drops the
+ * token on cross-origin redirects. In that case the request is sent to the new URL again, with the token.
+ */
+async function fetchWithToken(
+  send: typeof fetch,
+  token: string | undefined,
+  url: string,
+  path: string,
+  init: RequestInit,
+): Promise<Response> {
+  if (token === undefined) return send(url + path, init);
+  const call = { ...init, headers: { ...(init.headers as Record<string, string>), authorization: `Bearer ${token}` } };
+  let place = url + path;
+  let response = await send(place, call);
+  for (let moves = 0; moves < MAX_MOVES && response.status === 401 && isMove(place, path, response); moves++) {
+    await response.body?.cancel();
+    place = response.url;
+    response = await send(place, call);
+  }
+  return response;
+}
+
+/**
+ * Whether the request was redirected to the same path on another node. Sending the token there leaks nothing, because
+ * the server that chose the target has already seen the token.
+ */
+function isMove(from: string, path: string, { redirected, url }: Response): boolean {
+  return redirected && url === new URL(path, url).href && mayMove(from, url);
+}

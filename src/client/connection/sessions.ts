@@ -1,0 +1,380 @@
+import { type Body, isArrayBuffer } from '../arguments.js';
+import { type ClientAnswer, whole } from '../entry.js';
+import { BY_HTTP, MAX_BATCH_BYTES, MAX_BODY_BYTES, OPERATIONS, SESSION_PATH } from '../session-format.js';
+import { noAnswerWithin, onAbort, pause } from '../time.js';
+import type { WebSocketClass, WebSocketLike } from '../types.js';
+import type { Call } from './nodes.js';
+import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from './session-frames.js';
+
+/** Interval between timeout checks. */
+const LOOK_MS = 100;
+
+/** An idle session is closed after this time. Keep it short, because an open session prevents Node.js from exiting. */
+const IDLE_MS = 300;
+
+/** Timeout for opening a session. Ordinary calls use HTTP in the meantime. */
+const OPENING_MS = 5000;
+
+interface Asked {
+  readonly sinceMs: number;
+  readonly endMs: number;
+  /** Receives `undefined` if the session closes before the answer arrives. */
+  readonly resolve: (answer: SessionAnswer | undefined) => void;
+  readonly reject: (reason: unknown) => void;
+  readonly forget: () => void;
+  /** Whether the call is a long poll. */
+  readonly isHeld: boolean;
+}
+
+interface SessionOwner {
+  /** Whether HTTP calls are in flight. If so, the session stays open, since more calls may follow when they finish. */
+  isCalling(): boolean;
+  /** Calls `onHung` if the node hangs. Returns a function that stops watching. */
+  watch(onHung: () => void): () => void;
+  /** Called when the session opens, at most once. */
+  opened(): void;
+  /** Called exactly once, when the session closes or fails to open. */
+  ended(end: SessionEnd): void;
+}
+
+/**
+ * - `unused`: we closed the session because it was idle.
+ * - `lost`: the node or the network closed it.
+ * - `refused`: it never opened.
+ * - `silent`: a call timed out and nothing else arrived in that time. A proxy may be dropping all messages.
+ */
+type SessionEnd = 'unused' | 'lost' | 'refused' | 'silent';
+
+/**
+ * Multiplexes calls to one node over a WebSocket. Calls made in the same turn of the event loop are sent as one
+ * message.
+ */
+class Session {
+  readonly #socket: WebSocketLike;
+  readonly #owner: SessionOwner;
+  /** Pending calls, oldest first. Needs no limit, since each entry has a caller waiting for it. */
+  readonly #asked = new Map<number, Asked>();
+  /**
+   * The long polls that the node hasn't answered. This includes aborted polls, which the node can't know about. Bounded
+   * by `MAX_HELD`.
+   */
+  readonly #held = new Set<number>();
+  readonly #batch = new CallBatch();
+  readonly #looking: ReturnType<typeof setInterval>;
+  #isOpen = false;
+  #isOver = false;
+  #isFlushComing = false;
+  /** Stops hang detection. Set only while calls are pending. */
+  #endWatch: (() => void) | undefined;
+  #nextId = 0;
+  #usedMs: number = performance.now();
+  #heardMs = 0;
+
+  /** Starts connecting to the node at `url`. */
+  constructor(Socket: WebSocketClass, url: string, token: string | undefined, owner: SessionOwner) {
+    this.#socket = new Socket(url.replace(/^http/, 'ws') + SESSION_PATH);
+    this.#socket.binaryType = 'arraybuffer';
+    this.#owner = owner;
+    this.#socket.onopen = () => {
+      if (token !== undefined) this.#send(-1, { operation: OPERATIONS.TOKEN, key: '', body: token });
+      this.#isOpen = !this.#isOver;
+      this.#usedMs = performance.now();
+      owner.opened();
+    };
+    this.#socket.onmessage = ({ data }: { readonly data: unknown }) => this.#receive(data);
+    this.#socket.onclose = () => this.#end();
+    this.#socket.onerror = () => this.#end();
+    this.#looking = setInterval(() => this.#look(), LOOK_MS);
+  }
+
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  get canHoldMore(): boolean {
+    return this.#held.size < MAX_HELD;
+  }
+
+  /**
+   * Resolves with the answer, or with `undefined` if the session closes first. Rejects with `TimeUp` after `ms`, or
+   * with the abort reason if `signal` aborts.
+   */
+  ask(call: SessionCall, ms: number, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
+    return new Promise((resolve, reject) => {
+      signal?.throwIfAborted();
+      const id = this.#nextId;
+      this.#nextId = (id + 1) % 2 ** 32;
+      const sinceMs = performance.now();
+      this.#usedMs = sinceMs;
+      const forget = onAbort(signal, () => this.#settle(id)?.reject(signal?.reason));
+      const isHeld = call.operation === OPERATIONS.WAIT || call.operation === OPERATIONS.WATCH;
+      this.#asked.set(id, { sinceMs, endMs: sinceMs + ms, resolve, reject, forget, isHeld });
+      if (isHeld) this.#held.add(id);
+      this.#send(id, call);
+    });
+  }
+
+  #send(id: number, call: SessionCall): void {
+    this.#batch.add(id, call);
+    if (this.#batch.size >= MAX_BATCH_BYTES) return this.#flush();
+    if (this.#isFlushComing) return;
+    this.#isFlushComing = true;
+    atEndOfTurn(() => {
+      this.#isFlushComing = false;
+      if (this.#batch.size > 0) this.#flush();
+    });
+  }
+
+  #flush(): void {
+    const message = this.#batch.take();
+    if (!this.#isOver) this.#socket.send(message);
+  }
+
+  #receive(data: unknown): void {
+    this.#heardMs = performance.now();
+    const take = (id: number, answer: SessionAnswer) => {
+      this.#held.delete(id);
+      this.#settle(id)?.resolve(answer);
+    };
+    if (!isArrayBuffer(data) || !readAnswers(data, take)) this.#end();
+  }
+
+  /** Removes and returns a pending call. Returns `undefined` if the call has already been aborted or timed out. */
+  #settle(id: number): Asked | undefined {
+    const asked = this.#asked.get(id);
+    if (asked === undefined) return undefined;
+    this.#asked.delete(id);
+    asked.forget();
+    return asked;
+  }
+
+  #look(): void {
+    const nowMs = performance.now();
+    let isSilent = false;
+    let isExpecting = false;
+    for (const [id, { sinceMs, endMs, isHeld }] of this.#asked) {
+      isExpecting ||= !isHeld;
+      if (nowMs < endMs) continue;
+      isSilent ||= this.#heardMs < sinceMs;
+      this.#settle(id)?.reject(noAnswerWithin(endMs - sinceMs));
+    }
+    if (!isExpecting) this.#forgetWatch();
+    else this.#endWatch ??= this.#owner.watch(() => this.#end());
+    const isNeeded = this.#isOpen && (this.#asked.size > 0 || this.#owner.isCalling());
+    if (isNeeded) this.#usedMs = nowMs;
+    const unusedMs = nowMs - this.#usedMs;
+    if (isSilent) this.#end('silent');
+    else if (!this.#isOpen && unusedMs >= OPENING_MS) this.#end();
+    else if (this.#isOpen && unusedMs >= IDLE_MS) this.#end('unused');
+  }
+
+  #forgetWatch(): void {
+    this.#endWatch?.();
+    this.#endWatch = undefined;
+  }
+
+  #end(end: SessionEnd = this.#isOpen ? 'lost' : 'refused'): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#isOpen = false;
+    clearInterval(this.#looking);
+    this.#forgetWatch();
+    this.#socket.close();
+    for (const id of this.#asked.keys()) this.#settle(id)?.resolve(undefined);
+    this.#owner.ended(end);
+  }
+}
+
+/** Runs `task` at the end of this turn of the event loop, so that all calls made during the turn share a batch. */
+const atEndOfTurn: (task: () => void) => void =
+  (globalThis as { setImmediate?: (task: () => void) => void }).setImmediate ?? ((task) => setTimeout(task, 0));
+
+/** A session is opened after this many calls within a second. Opening one costs about as much as two HTTP requests. */
+const BUSY_CALLS = 10;
+const BUSY_MS = 1000;
+
+/** Backoff before reopening a session, depending on how the previous one closed. */
+const REST_MS: Readonly<Record<SessionEnd, number>> = { unused: 0, lost: 1000, refused: 30_000, silent: 300_000 };
+
+/** The status that earlier releases return for an unknown operation. */
+const UNKNOWN = 400;
+
+/** Maximum number of concurrent long polls. This leaves half of a session's capacity for other calls. */
+const MAX_HELD = 512;
+
+/** Extra time allowed for an answer after a long poll's wait is over. */
+const ANSWER_MS = 10_000;
+
+/** Calls `onHung` if the node at `url` hangs. Returns a function that stops watching. */
+type WatchPulse = (url: string, onHung: () => void) => () => void;
+
+/**
+ * Manages a client's WebSocket sessions, at most one per node. `Nodes` offers each call here first and falls back to
+ * HTTP if no session is open. A session opens when the client makes many calls or starts a long poll, and closes when
+ * it is idle.
+ */
+export class Sessions {
+  readonly #Socket: WebSocketClass;
+  readonly #token: string | undefined;
+  readonly #watch: WatchPulse;
+  /** Number of HTTP calls that the client has in flight. */
+  requests = 0;
+  /** Keyed by URL, with at most one entry per configured node. */
+  readonly #lines = new Map<string, Line>();
+
+  constructor(Socket: WebSocketClass, token: string | undefined, watch: WatchPulse) {
+    this.#Socket = Socket;
+    this.#token = token;
+    this.#watch = watch;
+  }
+
+  /**
+   * Sends a call over a session. Returns `undefined` if the call should use HTTP instead. Rejects like `Session.ask`.
+   * Also rejects if the session closes after a conditional write was sent, since the write may have been applied.
+   */
+  async ask(url: string, call: Call, ms: number, canFailOver: boolean): Promise<SessionAnswer | undefined> {
+    const told = toldOf(call, canFailOver);
+    if (told === undefined) return undefined;
+    if (told.operation === OPERATIONS.WAIT) return this.hold(url, told, call.signal);
+    const session = this.#sessionWith(url);
+    const answer = await session?.ask(told, ms, call.signal);
+    if (call.value?.condition === undefined) return answer?.status === BY_HTTP ? undefined : answer;
+    if (session !== undefined && answer === undefined) throw new Error('session closed before the response arrived');
+    return answer?.status === BY_HTTP || answer?.status === UNKNOWN ? undefined : answer;
+  }
+
+  /**
+   * Sends a long poll, opening a session if needed and reopening it once if it closes. Long polls avoid HTTP because
+   * browsers allow only six connections per node across all tabs, and each poll would occupy one. Returns `undefined`
+   * if no session is available or the node doesn't support long polls over sessions.
+   */
+  async hold(url: string, told: SessionCall, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
+    const line = this.#lineOf(url);
+    const ms = 1000 * (told.ttl ?? 0) + ANSWER_MS;
+    for (let attempts = 0; attempts < 2 && line.holds; attempts++) {
+      const session = await this.#openedWith(url, line, signal);
+      if (!session?.canHoldMore) return undefined;
+      const answer = await session.ask(told, ms, signal);
+      if (answer === undefined) continue;
+      line.holds = answer.status !== UNKNOWN;
+      return line.holds && answer.status !== BY_HTTP ? answer : undefined;
+    }
+    return undefined;
+  }
+
+  async #openedWith(url: string, line: Line, signal: AbortSignal | undefined): Promise<Session | undefined> {
+    const restMs = line.restsUntilMs - performance.now();
+    if (restMs > REST_MS.lost) return undefined;
+    await pause(restMs, signal);
+    if (line.session === undefined) this.#open(url, line);
+    await new Promise<void>((resolve) => {
+      const forget = onAbort(signal, resolve);
+      void line.opening.then(forget).then(resolve);
+    });
+    return line.session?.isOpen ? line.session : undefined;
+  }
+
+  #lineOf(url: string): Line {
+    const known = this.#lines.get(url);
+    if (known !== undefined) return known;
+    const line = { ...NEW_LINE };
+    this.#lines.set(url, line);
+    return line;
+  }
+
+  #sessionWith(url: string): Session | undefined {
+    const line = this.#lineOf(url);
+    if (line.session !== undefined) return line.session.isOpen ? line.session : undefined;
+    const nowMs = performance.now();
+    if (nowMs - line.sinceMs > BUSY_MS) Object.assign(line, { sinceMs: nowMs, calls: 0 });
+    line.calls++;
+    if (line.calls >= BUSY_CALLS && nowMs >= line.restsUntilMs) this.#open(url, line);
+    return undefined;
+  }
+
+  #open(url: string, line: Line): void {
+    let opened = (): void => undefined;
+    line.opening = new Promise((resolve) => {
+      opened = resolve;
+    });
+    const ended = (end: SessionEnd): void => {
+      line.session = undefined;
+      // If sessions worked before, the node is probably restarting, so use the short backoff.
+      line.restsUntilMs = performance.now() + REST_MS[end === 'refused' && line.hasOpened ? 'lost' : end];
+      opened();
+    };
+    try {
+      line.session = new Session(this.#Socket, url, this.#token, {
+        isCalling: () => this.requests > 0,
+        watch: (onHung) => this.#watch(url, onHung),
+        opened: () => {
+          line.hasOpened = true;
+          opened();
+        },
+        ended,
+      });
+    } catch {
+      // Browsers throw if an HTTPS page opens an unencrypted WebSocket.
+      ended('refused');
+    }
+  }
+}
+
+interface Line {
+  /** Start of the window in which `calls` is counted. */
+  sinceMs: number;
+  calls: number;
+  restsUntilMs: number;
+  session: Session | undefined;
+  /** Resolves when the session opens or closes. */
+  opening: Promise<void>;
+  hasOpened: boolean;
+  /** Whether the node supports long polls. Assumed true until it rejects one. */
+  holds: boolean;
+}
+
+const NEW_LINE: Line = {
+  ...{ sinceMs: 0, calls: 0, restsUntilMs: 0, session: undefined, opening: Promise.resolve() },
+  ...{ hasOpened: false, holds: true },
+};
+
+/** Converts a call to session format. Returns `undefined` if the call needs HTTP. */
+function toldOf({ method, value, body = '' }: Call, canFailOver: boolean): SessionCall | undefined {
+  if (value === undefined) return undefined;
+  const { key, ttl = 0, isQuorum = false, known = '', waitS, condition } = value;
+  if (method === 'DELETE') return { operation: OPERATIONS.DELETE, key, canFailOver, body: condition ?? '' };
+  if (condition !== undefined) return changeOf({ key, ttl, canFailOver }, condition, body);
+  if (waitS !== undefined) return { operation: OPERATIONS.WAIT, key, canFailOver, ttl: waitS, body: known };
+  const told = method === 'PUT' ? shortBody(body) : known;
+  return told === undefined
+    ? undefined
+    : { operation: OPERATIONS[method], key, ttl, isQuorum, canFailOver, body: told };
+}
+
+function changeOf(call: Omit<SessionCall, 'operation'>, condition: string, value: Body): SessionCall | undefined {
+  const head = `${condition}\n`;
+  const short = shortBody(value);
+  if (short === undefined || head.length + short.length > MAX_BODY_BYTES) return undefined;
+  if (typeof short === 'string') return { operation: OPERATIONS.CHANGE, ...call, body: head + short };
+  const body = new Uint8Array(head.length + short.length);
+  new TextEncoder().encodeInto(head, body);
+  body.set(short, head.length);
+  return { operation: OPERATIONS.CHANGE, ...call, body };
+}
+
+function shortBody(body: Body): SessionCall['body'] | undefined {
+  if (body.length > MAX_BODY_BYTES) return undefined;
+  // A UTF-16 code unit needs at most three bytes in UTF-8.
+  if (typeof body !== 'string' || 3 * body.length <= MAX_BODY_BYTES) return body;
+  const bytes = new TextEncoder().encode(body);
+  return bytes.length > MAX_BODY_BYTES ? undefined : bytes;
+}
+
+/** Converts a session answer to the form that HTTP calls return. */
+export function answerOf(
+  { value }: Call,
+  { status, isCutOff, size, ttl, remaining, createdMs, tag, body }: SessionAnswer,
+): ClientAnswer {
+  const fence = value?.condition === undefined ? undefined : whole(new TextDecoder().decode(body));
+  return { status, isCutOff, facts: { size, ttl, expiresIn: remaining, createdMs, version: tag, fence }, bytes: body };
+}

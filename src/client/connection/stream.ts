@@ -1,0 +1,72 @@
+import { ClientError, isFromNode, refusal, unreachable } from '../errors.js';
+import { dataIn, eventsIn } from '../http-api.js';
+import { onAbort, within } from '../time.js';
+
+/** Nodes send a heartbeat every 15 s. A stream that is idle for this long is considered dead. */
+const MAX_SILENCE_MS = 45_000;
+
+/** An event from `GET /v1/watch`, in wire format. */
+export interface WatchEvent extends Details {
+  readonly id: number;
+  /** `hello`, `written`, `expired`, `deleted`, `gap` or `cut-off`. Later releases may add more kinds. */
+  readonly kind: string;
+}
+
+/** Value metadata as it appears in events and key listings. */
+export interface Details {
+  readonly key: string;
+  readonly size: number;
+  readonly original_ttl: number;
+  readonly remaining_ttl: number;
+  readonly etag: string;
+}
+
+/** Parses one block of an event stream. Returns an empty array if the block has no data. */
+export function eventIn<T>(block: string): readonly T[] {
+  const data = dataIn(block);
+  return data === undefined ? [] : [JSON.parse(data) as T];
+}
+
+/**
+ * Yields the server-sent events from the connection that `open` makes. Returns when the node closes the stream. Throws
+ * if the request is rejected, or if the connection fails or stays idle for too long.
+ */
+export async function* streamEvents<T>(
+  url: string,
+  open: (signal: AbortSignal) => Promise<Response>,
+  signal: AbortSignal | undefined,
+  timeoutMs: number,
+): AsyncGenerator<T, void, undefined> {
+  const connection = new AbortController();
+  const limited = <T>(ms: number, task: () => Promise<T>) =>
+    within(ms, signal, (time) => {
+      time.addEventListener('abort', () => connection.abort(time.reason));
+      return task();
+    });
+  // The signal may also abort between two reads, while the consumer is busy or gone.
+  const forget = onAbort(signal, () => connection.abort(signal?.reason));
+  try {
+    const response = await limited(timeoutMs, () => open(connection.signal));
+    if (response.status !== 200 || response.body === null || !isFromNode(response)) {
+      const words = await limited(timeoutMs, () => response.arrayBuffer());
+      throw refusal(url, response, new Uint8Array(words));
+    }
+    const reader = response.body.getReader();
+    const chunks = chunksOf(() => limited(MAX_SILENCE_MS, () => reader.read()));
+    for await (const event of eventsIn(chunks)) yield* eventIn<T>(event);
+  } catch (error) {
+    signal?.throwIfAborted();
+    throw error instanceof ClientError ? error : unreachable(url, error);
+  } finally {
+    forget();
+    // Also closes the connection if the consumer breaks out of its loop.
+    connection.abort();
+  }
+}
+
+/** Needed because response bodies aren't async iterable in every browser. */
+async function* chunksOf(
+  read: () => Promise<{ readonly done: boolean; readonly value?: Uint8Array | undefined }>,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  for (let next = await read(); next.value !== undefined; next = await read()) yield next.value;
+}

@@ -1,0 +1,60 @@
+import { formatHostPort, parseHostPort } from '../../gossip/address.js';
+import type { ClusterRecord } from '../../gossip/belonging/memory.js';
+import type { RosterEntry } from '../../gossip/belonging/roster.js';
+import { MAX_MEMBERS } from '../../gossip/membership/member-table.js';
+import { FieldReader, isJsonObject, parseJsonText } from '../../gossip/wire/fields.js';
+import { readIdentity } from '../../gossip/wire/node-info.js';
+
+/** Maximum size of `cluster.json`. It has room for a full member table with the longest ids and names. */
+export const MAX_CLUSTER_FILE_BYTES: number = 16 * 1024 * 1024;
+
+const FORMAT = 1;
+
+/** Serializes a record as `cluster.json`. */
+export function clusterFileText({ identity, name, network, seeds, enclave, members }: ClusterRecord): string {
+  const json = {
+    format: FORMAT,
+    cluster_id: identity.id,
+    epoch: identity.epoch,
+    cluster: name,
+    network,
+    seeds,
+    enclave,
+    members: members.map((member) => ({
+      id: member.id,
+      address: formatHostPort(member.address),
+      enclave: member.enclave,
+    })),
+  };
+  return `${JSON.stringify(json, null, 2)}\n`;
+}
+
+/** Parses `cluster.json`. Returns the record, or an error message. */
+export function readClusterFile(text: string): ClusterRecord | string {
+  const json = parseJsonText(text, 16 * MAX_MEMBERS);
+  if (json === undefined) return 'expected a JSON object';
+  if (json['format'] !== FORMAT) return `expected "format" to be ${FORMAT}`;
+  const fields = new FieldReader(json);
+  const { identity } = readIdentity(fields);
+  const name = fields.optionalId('cluster') || undefined;
+  const network = fields.id('network');
+  const seeds = fields.certain('seeds', (value) => (typeof value === 'string' ? value : undefined)) ?? '';
+  const enclave = fields.id('enclave');
+  const members = fields.certain('members', readMembers);
+  if (identity === undefined || identity.id === '') return 'invalid "cluster_id"';
+  if (members === undefined || fields.wrongField !== undefined) return `invalid "${fields.wrongField}"`;
+  return { identity, name, network, seeds, enclave, members };
+}
+
+function readMembers(entries: unknown): readonly RosterEntry[] | undefined {
+  if (!Array.isArray(entries)) return undefined;
+  const members = entries.map(readMember).filter((member) => member !== undefined);
+  return members.length === entries.length ? members : undefined;
+}
+
+function readMember(entry: unknown): RosterEntry | undefined {
+  if (!isJsonObject(entry) || typeof entry['address'] !== 'string') return undefined;
+  const fields = new FieldReader(entry);
+  const [id, enclave, address] = [fields.id('id'), fields.id('enclave'), parseHostPort(entry['address'])];
+  return address === undefined || fields.wrongField !== undefined ? undefined : { id, address, enclave };
+}

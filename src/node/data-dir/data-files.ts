@@ -1,0 +1,100 @@
+import { open, rename, stat, unlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { unwritable } from '../../omega/ports.js';
+import { writeNew } from '../omega-io/files.js';
+import { platformCode } from '../runtime/platform-code.js';
+import { quoted } from '../text.js';
+
+/**
+ * Error codes from file systems that can't sync a directory. They are ignored, because there is nothing more we can do.
+ */
+const NO_SYNC = ['EINVAL', 'ENOTSUP', 'EISDIR', 'EPERM', 'EACCES'];
+
+/** Names the directory in messages. */
+export function nameOf(directory: string): string {
+  return `--data-dir ${quoted(directory)}`;
+}
+
+/**
+ * Changes the files in the data directory of a running node, in the order of the calls. A change resolves once it is on
+ * disk, or with an error message if it failed. No method rejects.
+ */
+export class DataFiles {
+  readonly #directory: string;
+  readonly #device: number;
+  /** The end of the queue. Its callers wait for their changes, so it holds only a few. */
+  #last: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
+
+  /** @param device the id of the file system that held the directory at startup */
+  constructor(directory: string, device: number) {
+    this.#directory = directory;
+    this.#device = device;
+  }
+
+  write(name: string, text: string): Promise<string | undefined> {
+    return this.#queue(() => replace(this.#directory, name, text));
+  }
+
+  delete(name: string): Promise<string | undefined> {
+    return this.#queue(async () => {
+      await unlink(join(this.#directory, name)).catch((error: unknown) => {
+        if (platformCode(error) !== 'ENOENT') throw error;
+      });
+      await syncDirectory(this.#directory);
+    });
+  }
+
+  /** Waits for the queued changes, and fails all later ones. Another process may use the directory afterwards. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#last;
+  }
+
+  #queue(change: () => Promise<void>): Promise<string | undefined> {
+    if (this.#isClosed) return Promise.resolve(`cannot write to ${nameOf(this.#directory)}: the node has stopped`);
+    const done = this.#last.then(() => this.#apply(change));
+    this.#last = done;
+    return done;
+  }
+
+  /** Never recreates the directory or writes to the mount point of a lost disk: the next start might not look there. */
+  async #apply(change: () => Promise<void>): Promise<string | undefined> {
+    const name = nameOf(this.#directory);
+    try {
+      const { dev } = await stat(this.#directory);
+      if (dev !== this.#device) return `cannot write to ${name}: its disk was unmounted or replaced; restart the node`;
+      await change();
+      return undefined;
+    } catch (error) {
+      const code = platformCode(error);
+      return unwritable(name, code, code === 'ENOENT' ? 'the directory no longer exists' : undefined);
+    }
+  }
+}
+
+/**
+ * Replaces a file atomically and syncs it, so that it survives a machine crash. `write-file-atomic` won't do: it
+ * ignores a short write, so a nearly full disk would leave a truncated file.
+ */
+export async function replace(directory: string, name: string, text: string): Promise<void> {
+  const path = join(directory, name);
+  const unfinished = `${path}.${process.pid}`;
+  // A failing disk may have kept the last attempt's file.
+  await unlink(unfinished).catch(() => undefined);
+  await writeNew([{ path: unfinished, text, mode: 0o600 }]);
+  await rename(unfinished, path).catch(async (error: unknown) => {
+    await unlink(unfinished).catch(() => undefined);
+    throw error;
+  });
+  await syncDirectory(directory);
+}
+
+export async function syncDirectory(path: string): Promise<void> {
+  try {
+    const directory = await open(path, 'r');
+    await directory.sync().finally(() => directory.close());
+  } catch (error) {
+    if (!NO_SYNC.includes(platformCode(error))) throw error;
+  }
+}

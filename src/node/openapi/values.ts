@@ -1,0 +1,222 @@
+import { DATA_PREFIX } from '../../client/http-api.js';
+import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../gossip/wire/limits.js';
+import type { NodeConfig } from '../config/node-config.js';
+import { formatDuration, LIFETIME_FORM } from '../config/value-types.js';
+import { CONSISTENCIES, DEFAULT_TTL_SECONDS, WAIT_FORM } from '../routes/data-routes.js';
+import { KEYS_PATH } from '../routes/key-routes.js';
+import { WATCH_PATH } from '../routes/watch-routes.js';
+import {
+  type Answer,
+  FLAG,
+  inPath,
+  type Json,
+  json,
+  type Operation,
+  optional,
+  type Paths,
+  stream,
+  text,
+  withHeaders,
+} from './elements.js';
+
+const inWords = (seconds: number): string => formatDuration(seconds * 1000);
+
+const KEY = inPath(
+  'key',
+  `1 to ${MAX_KEY_BYTES} bytes of UTF-8, percent-encoded. May contain slashes, encoded or not. ` +
+    `If a proxy would rewrite the key, send it as \`${DATA_PREFIX}?key=KEY\` instead.`,
+  MAX_KEY_BYTES,
+  'notes/1',
+);
+
+/** Arbitrary bytes, sent and returned unchanged. */
+const BYTES: Json = { schema: { type: 'string', format: 'binary' } };
+
+const VALUE_HEADERS = ['ETag', 'X-Created-At', 'X-Original-TTL', 'X-Remaining-TTL'] as const;
+
+const CONDITIONS = [
+  optional(
+    'header',
+    'If-Match',
+    'Only proceed if the current value has this `ETag`, or one from a comma-separated list. `*` matches any value.',
+  ),
+  optional('header', 'If-None-Match', 'With `*`, only proceed if the key has no value.'),
+];
+
+const KNOWN = optional(
+  'header',
+  'If-None-Match',
+  'The `ETag` of the value you already have. Returns 304 if it is unchanged.',
+);
+
+const READ = [
+  KEY,
+  optional(
+    'query',
+    'consistency',
+    '`one` reads this node’s copy. `quorum` returns the newest value from a quorum of replicas.',
+    {
+      type: 'string',
+      enum: CONSISTENCIES,
+      default: CONSISTENCIES[0],
+    },
+  ),
+  optional('query', 'wait', `How long to wait for a value that you do not have yet: ${WAIT_FORM}.`),
+  optional(
+    'query',
+    'failover',
+    'With `wait`: wait at most 2 s while the node is cut off from its cluster. The response then has the header `X-REPRAM-Cut-Off`.',
+    FLAG,
+  ),
+  KNOWN,
+  optional('header', 'If-Match', 'Only return the value if it has this `ETag`, or one from a comma-separated list.'),
+];
+
+const READ_ANSWERS = {
+  304: { description: 'The value has not changed.', ...withHeaders(VALUE_HEADERS) },
+  400: text('Invalid key or parameter.'),
+  404: { description: 'The key does not exist or has expired.' },
+  412: text('The value does not match `If-Match`. The headers describe the current value.', ...VALUE_HEADERS),
+};
+
+/** Responses shared by conditional writes and deletes. */
+const CHANGE_ANSWERS = {
+  400: text('Invalid key, TTL or condition.'),
+  412: text('The condition failed and nothing was changed. The headers describe the current value.', ...VALUE_HEADERS),
+  501: text('`If-Unmodified-Since` is not supported. Use `If-Match`.'),
+  504: text('The outcome is unknown. Read the key with `consistency=quorum` to check.'),
+};
+
+const written = (description: string): Answer => text(description, ...VALUE_HEADERS, 'X-Fencing-Number');
+
+function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): Operation {
+  const clamped = `The node clamps it to between ${inWords(min)} and ${inWords(max)}. For conditional writes the minimum is one second.`;
+  const ttl = `Time to live: ${LIFETIME_FORM}. Defaults to ${inWords(DEFAULT_TTL_SECONDS)}. ${clamped}`;
+  return {
+    operationId: 'putValue',
+    summary: 'Store a value',
+    description: 'Replaces the key’s value and TTL. If several writers send the same condition, at most one succeeds.',
+    parameters: [
+      KEY,
+      optional('query', 'ttl', ttl),
+      optional('header', 'X-TTL', 'Alternative to the `ttl` parameter.'),
+      ...CONDITIONS,
+    ],
+    requestBody: {
+      description: `The value, up to ${MAX_VALUE_BYTES} bytes. The content type is ignored.`,
+      required: true,
+      content: { 'application/octet-stream': BYTES, 'text/plain': { schema: { type: 'string' }, example: 'hello' } },
+    },
+    responses: {
+      200: written('The conditional write replaced an existing value.'),
+      201: written('A majority of the replicas stored the value.'),
+      202: text('This node stored the value, but a majority did not confirm it in time.', ...VALUE_HEADERS),
+      ...CHANGE_ANSWERS,
+      408: text('The request body arrived too slowly.'),
+      413: text('The value is too large.'),
+      507: text('The node’s storage is full.'),
+    },
+  };
+}
+
+const PAGING = [
+  optional('query', 'prefix', 'Only list keys that start with this prefix.'),
+  optional('query', 'cursor', 'The `next_cursor` from the previous response.'),
+  optional('query', 'limit', 'Maximum number of keys to return. Defaults to all.', { type: 'integer', minimum: 1 }),
+  optional('query', 'details', 'Include each key’s size, TTL and `ETag`.', FLAG),
+];
+
+/** Parameters for resuming an event stream. */
+export const POSITION: readonly Json[] = [
+  optional('query', 'since', 'Resume after this event id. Use 0 to replay all retained events.', {
+    type: 'integer',
+    minimum: 0,
+  }),
+  optional(
+    'header',
+    'Last-Event-ID',
+    'The header that browsers send to resume a stream. Takes precedence over `since`.',
+  ),
+  optional('query', 'lastEventId', 'The same as `Last-Event-ID`, for `EventSource` polyfills.'),
+];
+
+const WATCHED = `id: 7
+event: written
+data: {"id":7,"at":"2026-01-01T12:00:00.000Z","kind":"written","key":"notes/1","size":5,"original_ttl":600,"remaining_ttl":600,"etag":"\\"1a-2b\\""}
+
+`;
+
+export function valuePaths(config: NodeConfig): Paths {
+  return {
+    [`${DATA_PREFIX}{key}`]: {
+      get: {
+        operationId: 'getValue',
+        summary: 'Read a value, or wait for it',
+        parameters: READ,
+        responses: {
+          ...READ_ANSWERS,
+          200: {
+            ...withHeaders(VALUE_HEADERS),
+            description: 'The value.',
+            content: { 'application/octet-stream': BYTES },
+          },
+        },
+      },
+      head: {
+        operationId: 'headValue',
+        summary: 'Check whether a value exists and get its TTL',
+        parameters: READ,
+        responses: {
+          ...READ_ANSWERS,
+          200: { ...withHeaders([...VALUE_HEADERS, 'X-Value-Size']), description: 'The value exists.' },
+        },
+      },
+      put: putValue(config),
+      delete: {
+        operationId: 'deleteValue',
+        summary: 'Delete a value',
+        parameters: [KEY, ...CONDITIONS],
+        responses: {
+          ...CHANGE_ANSWERS,
+          200: text('The value was deleted.'),
+          404: text('There was nothing to delete.'),
+        },
+      },
+    },
+    [KEYS_PATH]: {
+      get: {
+        operationId: 'listKeys',
+        summary: 'List keys',
+        description: 'Keys are sorted bytewise. If the response has a `next_cursor`, more keys follow.',
+        parameters: PAGING,
+        responses: {
+          200: json('The keys.', ['KeyPage', 'KeyDetailsPage'], {
+            keys: ['notes/1', 'notes/2'],
+            next_cursor: 'notes/2',
+          }),
+          400: text('`limit` is not a positive integer, or `details` is not `true` or `false`.'),
+        },
+      },
+    },
+    [WATCH_PATH]: {
+      get: {
+        operationId: 'watchKeys',
+        summary: 'Stream changes to keys',
+        parameters: [
+          optional('query', 'prefix', 'Only watch keys that start with this prefix.'),
+          optional(
+            'query',
+            'failover',
+            'Send a `cut-off` event every 2 s while the node is cut off from its cluster.',
+            FLAG,
+          ),
+          ...POSITION,
+        ],
+        responses: {
+          200: stream('An open-ended stream of events.', 'KeyEvent', WATCHED),
+          400: text('Invalid parameter.'),
+        },
+      },
+    },
+  };
+}

@@ -1,0 +1,124 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Clock, Counter, Metrics } from '../../gossip/ports/ports.js';
+import type { KeyQuery, Store } from '../../gossip/ports/store.js';
+import type { AnswerWriter } from '../http/answers.js';
+import { BASE_HEADERS, corsHeaders, type RawHeaders, replyMethodNotAllowed, replyText } from '../http/replies.js';
+import { countMalformed, flagIn, parameterIn } from '../http/request-target.js';
+import { factsOf } from '../store/entry-facts.js';
+import { accept, type Parsed, quoted, refuse } from '../text.js';
+
+export const KEYS_PATH = '/v1/keys';
+
+const ALLOW = 'GET, HEAD, OPTIONS';
+const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'];
+
+/**
+ * Handles `GET /v1/keys`, which lists this node's keys. It uses node:http directly because long lists need
+ * backpressure.
+ */
+export class KeyRoutes {
+  readonly #clock: Pick<Clock, 'nowMs'>;
+  readonly #store: Pick<Store, 'keys' | 'get'>;
+  readonly #answers: AnswerWriter;
+  readonly #malformed: Counter;
+
+  constructor(
+    metrics: Metrics,
+    { clock, store }: { readonly clock: Pick<Clock, 'nowMs'>; readonly store: Pick<Store, 'keys' | 'get'> },
+    answers: AnswerWriter,
+  ) {
+    this.#clock = clock;
+    this.#store = store;
+    this.#answers = answers;
+    this.#malformed = countMalformed(metrics);
+  }
+
+  handle(req: IncomingMessage, res: ServerResponse, query: string): void {
+    if (req.method !== 'GET' && req.method !== 'HEAD') return replyMethodNotAllowed(req, res, ALLOW);
+    const details = flagIn(query, 'details');
+    const wanted = keyQuery(query);
+    if (!details.ok || !wanted.ok) {
+      this.#malformed.inc();
+      const fault = details.ok ? wanted : details;
+      return replyText(req, res, 400, (!fault.ok && fault.detail) || 'Bad request');
+    }
+    const list = keyList(this.#store, wanted.value, details.value ? (key) => this.#detailsOf(key) : undefined);
+    const first = list.next();
+    const length = first.done ? ['Content-Length', String(first.value.byteLength)] : [];
+    res.writeHead(200, [...HEADERS, ...length, ...corsHeaders(req.headers.origin)]);
+    if (req.method === 'HEAD') res.end();
+    else this.#answers.endWithParts(res, first, list);
+  }
+
+  /** Returns `undefined` if the value expired after its key was listed. */
+  #detailsOf(key: string): object | undefined {
+    const entry = this.#store.get(key);
+    return entry && factsOf(entry, this.#clock.nowMs());
+  }
+}
+
+/** An empty `limit` is treated as absent, like an empty TTL. */
+function keyQuery(query: string): Parsed<Pick<KeyQuery, 'prefix' | 'cursor' | 'limit'>> {
+  const search = new URLSearchParams(query);
+  const [prefix, cursor, limit] = [search.get('prefix'), search.get('cursor'), parameterIn(search, 'limit') ?? ''];
+  const most = /^\d+$/.test(limit) ? Number(limit) : 0;
+  if (limit !== '' && most === 0) {
+    return refuse(`Invalid limit ${quoted(limit)}: expected a positive integer, or omit it to list all keys`);
+  }
+  return accept({
+    ...(prefix !== null && { prefix }),
+    ...(cursor !== null && cursor !== '' && { cursor }),
+    ...(most > 0 && { limit: most }),
+  });
+}
+
+/** Target length of one part of the streamed key list, in characters. Building a part takes a millisecond or two. */
+export const PART_LENGTH: number = 64 * 1024;
+
+/**
+ * Number of keys read from the store per batch. One batch fits within `PART_LENGTH` unless most of its characters need
+ * escaping.
+ */
+const KEYS_AT_A_TIME = 64;
+
+/**
+ * Maximum number of keys scanned per batch, including expired keys, which also take time to skip. If a batch reaches
+ * this limit, the response part built so far is sent early.
+ */
+const LOOKS_AT_A_TIME = 2000;
+
+/**
+ * Generates the key list as JSON, in parts. The last part is the generator's return value, and all others are yielded.
+ * Keys are read from the store lazily, so the list can include changes made while it is being sent.
+ *
+ * @param itemOf maps a key to its list item, or to `undefined` to omit it
+ */
+export function* keyList(
+  store: Pick<Store, 'keys'>,
+  query: Omit<KeyQuery, 'looks'>,
+  itemOf?: (key: string) => object | undefined,
+): Generator<Buffer, Buffer, undefined> {
+  let text = '{"keys":[';
+  let remaining = query.limit ?? Number.POSITIVE_INFINITY;
+  let separator = '';
+  let last: string | undefined;
+  for (let from: KeyQuery = query; ; ) {
+    // Fetch one extra key to find out whether there is another page.
+    const limit = Math.min(remaining + 1, KEYS_AT_A_TIME);
+    const { keys, nextCursor } = store.keys({ ...from, limit, looks: LOOKS_AT_A_TIME });
+    const listed = keys.slice(0, remaining);
+    const items = itemOf === undefined ? listed : listed.map(itemOf).filter((item) => item !== undefined);
+    if (items.length > 0) {
+      text += separator + JSON.stringify(items).slice(1, -1);
+      separator = ',';
+    }
+    last = listed.at(-1) ?? last;
+    remaining -= listed.length;
+    if (listed.length < keys.length) return Buffer.from(`${text}],"next_cursor":${JSON.stringify(last)}}`);
+    if (nextCursor === undefined) return Buffer.from(`${text}]}`);
+    from = { ...query, cursor: nextCursor };
+    if (text.length < PART_LENGTH && keys.length === limit) continue;
+    yield Buffer.from(text);
+    text = '';
+  }
+}

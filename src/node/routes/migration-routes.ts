@@ -1,0 +1,140 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { ClusterClock } from '../../gossip/cluster-clock.js';
+import { isName, type JsonObject, parseJsonObject } from '../../gossip/wire/fields.js';
+import { MAX_ID_BYTES } from '../../gossip/wire/limits.js';
+import type { Task } from '../../gossip/wire/message.js';
+import type { CancelAnswer, MoveAnswer, Moves, MoveWish } from '../../operations/migration/moves.js';
+import type { ClusterTask } from '../api-client/answers.js';
+import { migrationOf } from '../api-client/migration.js';
+import { didYouMean } from '../config/sources.js';
+import { MIGRATIONS_PATH, pathSegment } from '../envelope/paths.js';
+import type { BodyReader } from '../http/bodies.js';
+import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } from '../http/replies.js';
+import { accept, type Parsed, quoted, refuse } from '../text.js';
+import { replyToBadBody } from './data-routes.js';
+
+/** Converts task timestamps from cluster time to this machine's wall clock. */
+export type TaskClock = Pick<ClusterClock, 'ownAt' | 'wallAt'>;
+
+/** Converts a task to its JSON form for clients. */
+export function taskJson(
+  clock: TaskClock,
+  { id, kind, target, state, steps, by, beganMs, changedMs }: Task,
+): ClusterTask {
+  return {
+    id,
+    kind,
+    target,
+    state,
+    steps: steps.map(({ name, state, detail }) => ({ name, state, detail })),
+    by,
+    began_at: isoTime(clock, beganMs),
+    changed_at: isoTime(clock, changedMs),
+  };
+}
+
+function isoTime(clock: TaskClock, clusterMs: number): string {
+  return new Date(clock.wallAt(clock.ownAt(clusterMs))).toISOString();
+}
+
+/** The migration operations that the admin API uses. */
+export type Migrations = Pick<Moves, 'all' | 'get' | 'begin' | 'cancel'>;
+
+/** Maximum request body size. It fits two ids even if every character is escaped. */
+const MAX_WISH_BYTES = 4096;
+const FIELDS = ['source', 'target', 'dry_run'] as const;
+const FORM = '{ "source": ID, "target": ID, "dry_run": false }';
+
+const REFUSAL_STATUS: Readonly<Record<Exclude<MoveAnswer['kind'], 'accepted' | 'possible'>, number>> = {
+  unknown: 404,
+  refused: 409,
+  'no-answer': 504,
+};
+
+/** Admin routes for migrations, in which one node replaces another. `ClusterRoutes` has already checked access. */
+export class MigrationRoutes {
+  readonly #clock: TaskClock;
+  readonly #moves: Migrations;
+  readonly #bodies: Pick<BodyReader, 'read'>;
+
+  constructor(clock: TaskClock, moves: Migrations, bodies: Pick<BodyReader, 'read'>) {
+    this.#clock = clock;
+    this.#moves = moves;
+    this.#bodies = bodies;
+  }
+
+  async all(req: IncomingMessage, res: ServerResponse): Promise<void> {
+    if (req.method === 'POST') return this.#begin(req, res);
+    if (!isRead(req)) return replyMethodNotAllowed(req, res, 'GET, HEAD, POST, OPTIONS');
+    replyJson(req, res, 200, { migrations: this.#moves.all().map((task) => this.#json(task)) });
+  }
+
+  one(req: IncomingMessage, res: ServerResponse, id: string): void {
+    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
+    const task = this.#moves.get(id);
+    if (task === undefined) return replyText(req, res, 404, unknownMigration(id));
+    replyJson(req, res, 200, this.#json(task));
+  }
+
+  async #begin(req: IncomingMessage, res: ServerResponse): Promise<void> {
+    const body = await this.#bodies.read(req, MAX_WISH_BYTES, 'clients');
+    if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_WISH_BYTES);
+    const wish = wishIn(body.bytes);
+    if (!wish.ok) return replyText(req, res, 400, wish.detail ?? 'Bad request');
+    const { source, target, dryRun } = wish.value;
+    const answer = await this.#moves.begin({ source, target }, { dryRun });
+    if (answer.kind === 'possible') return replyJson(req, res, 200, { status: 'possible', source, target });
+    if (answer.kind !== 'accepted')
+      return replyText(req, res, REFUSAL_STATUS[answer.kind], `Cannot migrate: ${answer.reason}`);
+    const { task } = answer;
+    replyJson(req, res, 202, this.#json(task), ['Location', `${MIGRATIONS_PATH}/${pathSegment(task.id)}`]);
+  }
+
+  async cancel(req: IncomingMessage, res: ServerResponse, id: string): Promise<void> {
+    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    const answer = await this.#moves.cancel(id);
+    const task = this.#moves.get(id);
+    if (answer === 'unknown' || task === undefined) return replyText(req, res, 404, unknownMigration(id));
+    if (answer === 'cancelled') return replyJson(req, res, 202, this.#json(task));
+    const [status, text] = cancelRefusal(answer, task);
+    replyText(req, res, status, text);
+  }
+
+  #json(task: Task): object {
+    return migrationOf(taskJson(this.#clock, task));
+  }
+}
+
+function unknownMigration(id: string): string {
+  return `Migration ${quoted(id)} not found`;
+}
+
+function cancelRefusal(
+  answer: Exclude<CancelAnswer, 'cancelled' | 'unknown'>,
+  { by, state }: Task,
+): readonly [status: number, text: string] {
+  if (answer === 'unreachable') return [504, `The migration target ${quoted(by)} is not responding: try again`];
+  const why = state === 'running' ? 'it has already reached the cutover' : `it has already finished (${state})`;
+  return [409, `Cannot cancel the migration: ${why}`];
+}
+
+function wishIn(bytes: Uint8Array): Parsed<MoveWish & { readonly dryRun: boolean }> {
+  const wish = parseJsonObject(bytes, { maxBytes: MAX_WISH_BYTES, maxValues: MAX_WISH_BYTES });
+  if (wish === undefined) return refuse(`The body must be a JSON object: ${FORM}`);
+  const unknown = Object.keys(wish).find((name) => !FIELDS.some((known) => known === name));
+  if (unknown !== undefined) {
+    return refuse(`Expected ${FORM}, but got the unknown field ${quoted(unknown)}${didYouMean(unknown, FIELDS)}`);
+  }
+  const [source, target] = [idIn(wish, 'source'), idIn(wish, 'target')];
+  if (!source.ok) return source;
+  if (!target.ok) return target;
+  const { dry_run: dryRun = false } = wish;
+  if (typeof dryRun !== 'boolean') return refuse('Invalid dry_run: must be true or false');
+  return accept({ source: source.value, target: target.value, dryRun });
+}
+
+function idIn(wish: JsonObject, field: 'source' | 'target'): Parsed<string> {
+  const id = wish[field];
+  if (id === undefined) return refuse(`Missing field ${field}. Expected ${FORM}`);
+  return isName(id) ? accept(id) : refuse(`Invalid ${field}: must be a node id of 1 to ${MAX_ID_BYTES} bytes of text`);
+}

@@ -1,0 +1,395 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Counter, Metrics } from '../../gossip/ports/ports.js';
+import type { JoinDecision } from '../../gossip/topology/join-admission.js';
+import { TOKEN_REFUSAL } from '../../gossip/topology/refusals.js';
+import { MAX_BOOTSTRAP_REQUEST_BYTES, MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES } from '../../gossip/wire/limits.js';
+import type { BootstrapAnswer, DecodedMessage, Receipt } from '../../gossip/wire/message.js';
+import { decodeMessage, encodeAnswer, encodeNodesAnswer } from '../../gossip/wire/message-codec.js';
+import { decodeBootstrapRequest, encodeBootstrapAnswer, isDialable } from '../../gossip/wire/node-info.js';
+import { decodePutsCbor, encodeAckCbor, isPutsCbor } from '../../gossip/wire/puts-cbor.js';
+import { decodeReplicaRequest, encodeReplicaAnswer } from '../../gossip/wire/replica-codec.js';
+import type { Core } from '../core.js';
+import type { AgeBound } from '../envelope/age-bound.js';
+import { BOOTSTRAP_PATH, MESSAGE_PATH, MUX_HEADER, REPLICA_PATH } from '../envelope/paths.js';
+import { NO_SECRET, SIGNATURE_HEADER } from '../envelope/signature.js';
+import {
+  decodeValueHeader,
+  FIRST_REPORT_MS,
+  PROGRESS_HEADER,
+  REPORT_PERIOD_MS,
+  VALUE_HEADER,
+  versionName,
+} from '../envelope/transfers.js';
+import type { UnreadAnswers } from '../http/answers.js';
+import type { BodyReader } from '../http/bodies.js';
+import { type PeerReply, type RawHeaders, reply, replyMethodNotAllowed } from '../http/replies.js';
+import type { RequestAdmission } from '../http/request-admission.js';
+import { replyToBadBody } from './data-routes.js';
+
+export type PeerPath = typeof MESSAGE_PATH | typeof BOOTSTRAP_PATH | typeof REPLICA_PATH;
+
+const TEXT = { 'content-type': 'text/plain; charset=utf-8' } as const;
+const JSON_TYPE = { 'content-type': 'application/json' } as const;
+const CBOR_TYPE = { 'content-type': 'application/cbor' } as const;
+
+const ACCEPTED: PeerReply = { status: 200, headers: JSON_TYPE, body: encodeAnswer() };
+const FULL = textAnswer(507, 'Node storage capacity exceeded');
+const MISDIRECTED = textAnswer(421, 'Misdirected: this is not the node you addressed');
+const DECLINED = textAnswer(409, 'This node does not consent to a new manager right now');
+const SELF_REQUEST = textAnswer(421, 'Misdirected: you have contacted yourself');
+const ID_TAKEN = textAnswer(409, 'Node id taken: this node has the same id; ids must be unique');
+const NOT_ADMITTED = textAnswer(
+  403,
+  'Not admitted: the address belongs to this node, the joining node was removed, or the member table is full',
+);
+const BUSY = textAnswer(503, 'Too many joining nodes are being checked for reachability', { 'retry-after': '1' });
+const NOT_NEEDED = textAnswer(503, 'This value has just arrived from elsewhere: compare again', {
+  'retry-after': '1',
+  connection: 'close',
+});
+const FOREIGN = textAnswer(403, 'Wrong enclave or cluster: this node does not replicate your data');
+const NOT_A_MEMBER = textAnswer(403, 'Not a member: join the cluster first');
+const PARENT_REQUEST = textAnswer(421, 'Misdirected: this node is attached to you');
+const ATTACHED_ONLY = textAnswer(403, 'This node is attached to a parent and does not accept other nodes');
+const NO_ROOT = textAnswer(403, 'Not a root: join through a node on the signed root list');
+const DRAINING = textAnswer(503, 'Shutting down', { 'retry-after': '1', connection: 'close' });
+const PARTING = textAnswer(503, 'Removed from the cluster: this node is handing over its data', {
+  'retry-after': '10',
+});
+// Don't change the next three texts: joining nodes look for them (see refusals.ts).
+const SIGNED = textAnswer(403, NO_SECRET);
+const MISSING_SIGNATURE = textAnswer(403, 'Missing signature');
+const INVALID_SIGNATURE = textAnswer(403, 'Invalid signature');
+
+/**
+ * Handles peer requests regardless of transport: gossip messages, join requests and replica requests. It verifies and
+ * decodes each one, passes it to the gossip layer and encodes the reply. `PeerRoutes` calls it for HTTP, and
+ * `MuxServer` for WebSockets. If the cluster has a secret, every request must be signed.
+ */
+export class PeerHandler {
+  readonly #core: Pick<Core, 'gossip' | 'keys' | 'ageBound' | 'tree'>;
+  readonly #admitsJoiners: () => boolean;
+  readonly #unsigned: Counter;
+  readonly #malformed: Counter;
+  readonly #unknown: Counter;
+
+  /**
+   * @param admitsJoiners whether nodes may join through this one. On a public network with a root list, only roots
+   * admit new nodes.
+   */
+  constructor(
+    metrics: Metrics,
+    core: Pick<Core, 'gossip' | 'keys' | 'ageBound' | 'tree'>,
+    admitsJoiners: () => boolean = () => true,
+  ) {
+    this.#core = core;
+    this.#admitsJoiners = admitsJoiners;
+    this.#unsigned = metrics.counter(
+      'repram_signature_failures_total',
+      'Gossip rejected because of a missing or invalid signature.',
+    );
+    this.#malformed = metrics.counter('repram_malformed_messages_total', 'Gossip rejected as malformed.');
+    this.#unknown = metrics.counter('repram_unknown_messages_total', 'Gossip messages of an unknown type.');
+  }
+
+  /** Returns an error reply if a required signature is missing. This can be checked before the body is read. */
+  refusalOf(signature: string | undefined): PeerReply | undefined {
+    if (!this.#core.keys.areRequired || (signature !== undefined && signature !== '')) return undefined;
+    this.#unsigned.inc();
+    return MISSING_SIGNATURE;
+  }
+
+  /**
+   * Registers the large value that a request announces, before its body is read. If repair offers the value, this
+   * first waits for other transfers of the key, and declines if the value has arrived by then.
+   *
+   * @returns a function to call once the request has been handled, or a reply that declines the body
+   */
+  async expect(header: unknown): Promise<(() => void) | PeerReply | undefined> {
+    const value = decodeValueHeader(this.#core.keys, header);
+    if (value === undefined) return undefined;
+    const { key, version } = value;
+    const { repair } = this.#core.gossip;
+    if (version !== '') {
+      await repair.arrivals.ended((other) => other === key);
+      const held = repair.versionOf(key);
+      if (held !== undefined && versionName(held) === version) return NOT_NEEDED;
+    }
+    return repair.arrivals.begin(key);
+  }
+
+  /** Handles a request body that took `arrivingMs` to arrive, and returns the reply. Never throws. */
+  answer(
+    path: PeerPath,
+    body: Uint8Array,
+    signature: string | undefined,
+    arrivingMs = 0,
+  ): PeerReply | Promise<PeerReply> {
+    if (path === MESSAGE_PATH) return this.message(body, signature, arrivingMs);
+    if (path === REPLICA_PATH) return this.question(body, signature, arrivingMs);
+    const refusal = this.#checkSignature(body, signature);
+    if (refusal !== undefined) return refusal;
+    return this.#isMember ? this.#bootstrap(body, signature) : this.#referElsewhere(body);
+  }
+
+  /** Handles a request from another replica and returns the reply. Never throws. */
+  question(body: Uint8Array, signature: string | undefined, arrivingMs = 0): PeerReply {
+    const refusal = this.#checkSignature(body, signature);
+    if (refusal !== undefined) return refusal;
+    return this.#isMember ? this.#replica(body, arrivingMs) : ATTACHED_ONLY;
+  }
+
+  /** Handles a gossip message and returns the reply. Never throws. */
+  message(body: Uint8Array, signature: string | undefined, arrivingMs = 0): PeerReply {
+    const refusal = this.#checkSignature(body, signature);
+    if (refusal !== undefined) return refusal;
+    return this.#isMember ? this.#message(body, arrivingMs) : MISDIRECTED;
+  }
+
+  /** Only nodes that accept inbound connections are members and handle peer requests. */
+  get #isMember(): boolean {
+    return this.#core.tree.role === 'substrate';
+  }
+
+  #checkSignature(body: Uint8Array, signature: string | undefined): PeerReply | undefined {
+    const check = this.#core.keys.verify(body, signature);
+    if (check === 'ok') return undefined;
+    this.#unsigned.inc();
+    return check === 'missing' ? MISSING_SIGNATURE : INVALID_SIGNATURE;
+  }
+
+  #message(body: Uint8Array, arrivingMs: number): PeerReply {
+    if (isPutsCbor(body)) {
+      const puts = decodePutsCbor(body);
+      return puts === undefined ? this.#refuse('Invalid CBOR') : this.#take(puts, arrivingMs, true);
+    }
+    const decoded = decodeMessage(body);
+    if (!decoded.ok) return this.#refuse(decoded.error);
+    return this.#take(decoded.message, arrivingMs);
+  }
+
+  /** @param isCbor true for a batch of writes in CBOR, which is acknowledged in CBOR too */
+  #take(message: DecodedMessage, arrivingMs: number, isCbor = false): PeerReply {
+    if (message.type === 'UNKNOWN') {
+      this.#unknown.inc();
+      return ACCEPTED;
+    }
+    const { gossip, ageBound } = this.#core;
+    // If a PING was meant for another node, say so even if the PING is stale. Otherwise the sender would think that it
+    // reached the intended node. The reply reveals nothing secret.
+    if (!ageBound.admits(message, arrivingMs))
+      return gossip.isMisdirected(message) ? MISDIRECTED : staleAnswer(ageBound);
+    if (gossip.serving.isDraining && (message.type === 'PUT' || message.type === 'PUTS')) return DRAINING;
+    const receipt = gossip.receive(message);
+    switch (receipt.kind) {
+      case 'ok':
+        if (isCbor && message.type === 'PUTS' && receipt.reply?.type === 'ACK') {
+          return this.#signed(encodeAckCbor(receipt.reply, message.puts.length), CBOR_TYPE);
+        }
+        return this.#accepted(receipt);
+      case 'full':
+        return FULL;
+      case 'misdirected':
+        return MISDIRECTED;
+      case 'declined':
+        return DECLINED;
+    }
+  }
+
+  #bootstrap(body: Uint8Array, signature: string | undefined): PeerReply | Promise<PeerReply> {
+    const { gossip, keys, ageBound } = this.#core;
+    if (gossip.serving.isDraining) return DRAINING;
+    if (!this.#admitsJoiners()) return NO_ROOT;
+    const decoded = decodeBootstrapRequest(body);
+    if (!decoded.ok) return this.#refuse(decoded.error);
+    const { request } = decoded;
+    // Reject a signed join request if we have no secret, because the joiner would reject all our unsigned replies.
+    // Older nodes are the exception. If we rejected them, they would run alone and lose the data written to them.
+    if (!keys.areGiven && signature && request.extension) return SIGNED;
+    ageBound.met(request.nodeId, request.clockMs);
+    const clock = request.clockMs === undefined ? {} : { clockMs: ageBound.clock.wallMs() };
+    const admission = gossip.joinAdmission.receive(request);
+    const answer = (received: JoinDecision): PeerReply => {
+      const { status, headers, body } = answerTo(received, clock);
+      return status === 200 ? this.#signed(body, JSON_TYPE) : { status, headers, body };
+    };
+    return admission instanceof Promise ? admission.then(answer) : answer(admission);
+  }
+
+  /**
+   * Handles a join request on a transient. A joiner that accepts no inbound connections gets a list of possible
+   * parents. We don't reject it, because a rejected older node would assume that it is the only node in the cluster.
+   *
+   * If the request comes from our own parent, we respond with 421. The parent may be the only member, and it must not
+   * mistake us for a separate cluster.
+   */
+  #referElsewhere(body: Uint8Array): PeerReply {
+    const { members, status } = this.#core.tree.transient;
+    const peers = members.map((member) => ({ ...member, port: 0 }));
+    const decoded = decodeBootstrapRequest(body);
+    if (decoded.ok && decoded.request.nodeId === status.parent?.id) return PARENT_REQUEST;
+    if (!decoded.ok || isDialable(decoded.request) || peers.length === 0) return ATTACHED_ONLY;
+    return { status: 200, headers: JSON_TYPE, body: encodeBootstrapAnswer({ peers }) };
+  }
+
+  /** A draining or removed node still serves reads from other replicas, but accepts no new entries. */
+  #replica(body: Uint8Array, arrivingMs: number): PeerReply {
+    const { gossip, ageBound } = this.#core;
+    const decoded = decodeReplicaRequest(body, ageBound.clock);
+    if (!decoded.ok) return this.#refuse(decoded.error);
+    const { request } = decoded;
+    if (!ageBound.admitsReplica(request.from, request, body.byteLength, arrivingMs)) return staleAnswer(ageBound);
+    if (request.op === 'give') {
+      if (gossip.serving.isDraining) return DRAINING;
+      if (gossip.serving.removal !== undefined) return PARTING;
+    }
+    const receipt = gossip.replica.receive(request);
+    switch (receipt.kind) {
+      case 'ok':
+        return this.#signed(encodeReplicaAnswer(receipt.answer), CBOR_TYPE);
+      case 'foreign':
+        return FOREIGN;
+      case 'stranger':
+        return NOT_A_MEMBER;
+    }
+  }
+
+  #accepted({ reply, nodes, updates }: Extract<Receipt, { readonly kind: 'ok' }>): PeerReply {
+    if (reply === undefined && nodes === undefined) return ACCEPTED;
+    const { keys, ageBound } = this.#core;
+    const sentMs = keys.areGiven ? ageBound.clock.clusterMs() : undefined;
+    const body = nodes === undefined ? encodeAnswer(reply) : encodeNodesAnswer(nodes, updates, sentMs);
+    return this.#signed(body, JSON_TYPE);
+  }
+
+  #signed(body: Uint8Array, type: PeerReply['headers']): PeerReply {
+    const signature = this.#core.keys.sign(body);
+    const headers = signature === undefined ? type : { ...type, [SIGNATURE_HEADER]: signature };
+    return { status: 200, headers, body };
+  }
+
+  #refuse(error: string): PeerReply {
+    this.#malformed.inc();
+    return textAnswer(400, error);
+  }
+}
+
+/** Returns true if the reply rejects a request for its signature, which means that the sender is not a peer. */
+export function refusesUnsigned(answer: PeerReply): boolean {
+  return answer === MISSING_SIGNATURE || answer === INVALID_SIGNATURE;
+}
+
+function staleAnswer(ageBound: AgeBound): PeerReply {
+  return textAnswer(403, 'Stale message', ageBound.refusalHeaders());
+}
+
+function textAnswer(status: number, text: string, headers: PeerReply['headers'] = {}): PeerReply {
+  return { status, headers: { ...TEXT, ...headers }, body: Buffer.from(text) };
+}
+
+function answerTo(admission: JoinDecision, clock: Pick<BootstrapAnswer, 'clockMs'>): PeerReply {
+  switch (admission.kind) {
+    case 'welcome':
+      return { status: 200, headers: JSON_TYPE, body: encodeBootstrapAnswer({ ...admission.answer, ...clock }) };
+    case 'self':
+      return SELF_REQUEST;
+    case 'id-taken':
+      return ID_TAKEN;
+    case 'foreign':
+      // Don't change the phrase "another cluster": joining nodes look for it.
+      return textAnswer(403, `This node belongs to another cluster: ${admission.cluster}`);
+    case 'uninvited':
+      return textAnswer(403, TOKEN_REFUSAL + admission.why);
+    case 'refused':
+      return NOT_ADMITTED;
+    case 'busy':
+      return BUSY;
+  }
+}
+
+const ALLOW = 'POST, OPTIONS';
+
+/** Tells the peer that it can open a WebSocket to multiplex its messages. */
+const MUX_OFFER: RawHeaders = [MUX_HEADER, '1'];
+
+const MAX_BYTES: Readonly<Record<PeerPath, number>> = {
+  [MESSAGE_PATH]: MAX_MESSAGE_BYTES,
+  [BOOTSTRAP_PATH]: MAX_BOOTSTRAP_REQUEST_BYTES,
+  [REPLICA_PATH]: MAX_REPLICA_BYTES,
+};
+
+/**
+ * Serves the peer routes over node:http. It admits each request, reads the body and sends the reply from `PeerHandler`.
+ */
+export class PeerRoutes {
+  readonly #handler: PeerHandler;
+  readonly #admission: RequestAdmission;
+  readonly #bodies: BodyReader;
+  readonly #unread: UnreadAnswers;
+
+  constructor(handler: PeerHandler, admission: RequestAdmission, bodies: BodyReader, unread: UnreadAnswers) {
+    this.#handler = handler;
+    this.#admission = admission;
+    this.#bodies = bodies;
+    this.#unread = unread;
+  }
+
+  async handle(req: IncomingMessage, res: ServerResponse, path: PeerPath): Promise<void> {
+    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, ALLOW);
+    if (!this.#admission.admitCertificate(req, res, path === BOOTSTRAP_PATH)) return;
+    const signature = signatureOf(req);
+    const refusal = this.#handler.refusalOf(signature);
+    if (refusal !== undefined) return this.#answer(req, res, refusal);
+    if (!this.#admission.admitPeer(req, res)) return;
+    const sinceMs = performance.now();
+    const stopReports = reportProgress(req, res);
+    const expected = VALUE_HEADER in req.headers ? await this.#handler.expect(req.headers[VALUE_HEADER]) : undefined;
+    try {
+      if (typeof expected === 'object') return this.#answer(req, res, expected);
+      // The peer may have disconnected during the wait. Reading would then never end.
+      if (req.socket.destroyed) return;
+      const maxBytes = MAX_BYTES[path];
+      const body = await this.#bodies.read(req, maxBytes, 'peers');
+      if (!body.ok) return replyToBadBody(req, res, body.reason, maxBytes);
+      const answer = await this.#handler.answer(path, body.bytes, signature, performance.now() - sinceMs);
+      this.#answer(req, res, answer, path === MESSAGE_PATH && answer.status === 200 ? MUX_OFFER : undefined);
+    } finally {
+      stopReports?.();
+      if (typeof expected === 'function') expected();
+    }
+  }
+
+  /** Sends the reply. A sender without a valid signature isn't a peer, so the client rate limit applies to it. */
+  #answer(req: IncomingMessage, res: ServerResponse, answer: PeerReply, extraHeaders: RawHeaders = []): void {
+    if (refusesUnsigned(answer) && !this.#admission.admitClient(req, res)) return;
+    reply(req, res, answer.status, answer.body, [...rawHeaders(answer.headers), ...extraHeaders]);
+    this.#unread.count(res, 'peers');
+  }
+}
+
+/**
+ * Tells the sender that its request is still being received, if it asked for that. `BodyReader` rejects a body that
+ * stalls, which ends the reports. Returns a function that stops them.
+ */
+function reportProgress(req: IncomingMessage, res: ServerResponse): (() => void) | undefined {
+  // HTTP/1.0, which some proxies use, has no interim responses.
+  if (!(PROGRESS_HEADER in req.headers) || req.httpVersion !== '1.1') return undefined;
+  const report = (): void => {
+    if (res.headersSent || req.socket.destroyed) return;
+    res.writeProcessing();
+    timer = setTimeout(report, REPORT_PERIOD_MS).unref();
+  };
+  let timer = setTimeout(report, FIRST_REPORT_MS).unref();
+  return () => clearTimeout(timer);
+}
+
+function signatureOf(req: IncomingMessage): string | undefined {
+  const header = req.headers[SIGNATURE_HEADER];
+  return typeof header === 'string' ? header : undefined;
+}
+
+function rawHeaders(headers: PeerReply['headers']): RawHeaders {
+  const raw: string[] = [];
+  for (const name in headers) raw.push(name, headers[name] ?? '');
+  return raw;
+}

@@ -1,0 +1,294 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { DATA_PREFIX } from '../../client/http-api.js';
+import type { Repram } from '../../client/index.js';
+import { SESSION_PATH } from '../../client/session-format.js';
+import type { Clock, Counter, Log } from '../../gossip/ports/ports.js';
+import type { Self } from '../../gossip/self.js';
+import type { AskNode } from '../../operations/removal.js';
+import type { NodeConfig } from '../config/node-config.js';
+import type { Core } from '../core.js';
+import { BOOTSTRAP_PATH, CLUSTER_PREFIX, MESSAGE_PATH, REPLICA_PATH, TOPOLOGY_PATH } from '../envelope/paths.js';
+import type { EventLog } from '../events/event-log.js';
+import { AnswerWriter, UnreadAnswers } from '../http/answers.js';
+import { BodyReader } from '../http/bodies.js';
+import type { ClientTokens } from '../http/client-tokens.js';
+import type { RequestHandler } from '../http/http-server.js';
+import {
+  BASE_HEADERS,
+  logFailure,
+  markCutOff,
+  preflightHeaders,
+  type RawHeaders,
+  redirect,
+  replyRemoved,
+  replyText,
+} from '../http/replies.js';
+import { type Allowance, type PeerCertificates, RequestAdmission } from '../http/request-admission.js';
+import { countMalformed, parseTarget, requestFault, type Target } from '../http/request-target.js';
+import type { Omega } from '../omega-io/create-omega.js';
+import type { PrometheusMetrics } from '../runtime/metrics.js';
+import { SessionServer } from '../session/session-server.js';
+import { readinessOf } from '../status/readiness.js';
+import { MuxServer } from '../transport/mux-server.js';
+import { ClientAccess } from './client-access.js';
+import { ClusterRoutes } from './cluster-routes.js';
+import {
+  type ControlRoutes,
+  controlRoutes,
+  type Handler,
+  LIVE_PATH,
+  METRICS_PATH,
+  READY_PATH,
+  STATUS_PATH,
+} from './control-routes.js';
+import { DataRoutes } from './data-routes.js';
+import { descriptionRoute } from './description-route.js';
+import { EVENTS_PATH, EventRoutes } from './event-routes.js';
+import { GroupRoutes } from './group-routes.js';
+import { InvitationRoutes } from './invitation-routes.js';
+import { KEYS_PATH, KeyRoutes } from './key-routes.js';
+import { MCP_PATH, McpRoutes } from './mcp-routes.js';
+import { MigrationRoutes } from './migration-routes.js';
+import { OVERVIEW_PATH, PAGE_PATH, PageRoutes, wantsHtml } from './page-routes.js';
+import { PeerHandler, PeerRoutes } from './peer-handler.js';
+import { PlainRoutes } from './plain-routes.js';
+import { RolloutRoutes } from './rollout-routes.js';
+import { WATCH_PATH, WatchRoutes } from './watch-routes.js';
+
+/** Liveness and readiness probes. They bypass the rate limit and are still served during a drain. */
+export const PROBES: ReadonlySet<string> = new Set([LIVE_PATH, READY_PATH]);
+
+/** What Prometheus, `status` and the status page read. Like the admin routes, these use the operators' rate limit. */
+const MONITORING: ReadonlySet<string> = new Set([METRICS_PATH, STATUS_PATH, TOPOLOGY_PATH, OVERVIEW_PATH, PAGE_PATH]);
+
+function allowanceOf(path: string): Allowance {
+  return MONITORING.has(path) ? 'operators' : 'clients';
+}
+
+/**
+ * Aliases for the paths that load balancers, Prometheus and some MCP clients request by default. Each alias has the
+ * same access rules as the path it maps to.
+ */
+export const MEANT: ReadonlyMap<string, string> = new Map([
+  ['/metrics', METRICS_PATH],
+  [PAGE_PATH, READY_PATH],
+  [`${MCP_PATH}/`, MCP_PATH],
+]);
+
+/** Resolves an alias. Browsers that request `/` get the status page instead. */
+function meantBy(req: IncomingMessage, target: Target): Target {
+  const path = MEANT.get(target.path);
+  return path === undefined || (target.path === PAGE_PATH && wantsHtml(req)) ? target : { ...target, path };
+}
+
+/** Returns true if any node in the cluster can serve this path. The other paths report on this specific node. */
+export function isSharedPath(path: string): boolean {
+  return path.startsWith(DATA_PREFIX) || [KEYS_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path);
+}
+
+export interface RouterPorts {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly metrics: PrometheusMetrics;
+  readonly clientTokens: ClientTokens;
+  readonly askNode: AskNode;
+  /** Returns a client that reads and writes through this node. */
+  readonly notes: () => Repram;
+  /** Set if peers use TLS. */
+  readonly peerCertificates?: PeerCertificates | undefined;
+}
+
+/**
+ * The entry point of a node's HTTP API. It creates the route handlers, applies rate limits and access checks, and
+ * dispatches each request from `HttpServer`. An unexpected error in a handler is logged and becomes a 500 response.
+ */
+export class Router {
+  readonly admission: RequestAdmission;
+  readonly data: DataRoutes;
+  readonly plain: PlainRoutes;
+  /** Closes the long-lived connections: event streams and sessions. */
+  readonly events: { close(): void };
+  /** Serves the WebSockets over which peers multiplex messages. */
+  readonly muxes: MuxServer;
+  /** Serves the WebSockets over which clients multiplex calls. */
+  readonly sessions: SessionServer;
+  readonly #log: Log;
+  readonly #malformed: Counter;
+  readonly #bodies: BodyReader;
+  readonly #unread: UnreadAnswers;
+  readonly #peers: PeerRoutes;
+  /** Client routes other than `/v1/data`, by path. */
+  readonly #routes: ReadonlyMap<string, Handler>;
+  readonly #isReady: () => boolean;
+  readonly #serving: Core['serving'];
+  readonly #tree: Core['tree'];
+  readonly #access: ClientAccess;
+  readonly #cluster: ClusterRoutes;
+  readonly #page: PageRoutes;
+  readonly #control: ControlRoutes;
+
+  constructor(ports: RouterPorts, config: NodeConfig, self: Self, core: Core, events: EventLog, omega?: Omega) {
+    this.#log = ports.log;
+    this.#malformed = countMalformed(ports.metrics);
+    this.#bodies = new BodyReader(ports, config);
+    this.#unread = new UnreadAnswers(ports, config);
+    core.store.onRelease((entry) => this.#unread.releasedByStore(entry));
+    this.admission = new RequestAdmission(ports, config, core.serving, ports.peerCertificates);
+    const peers = new PeerHandler(ports.metrics, core, omega && (() => omega.admitsJoiners()));
+    this.muxes = new MuxServer(ports, peers, this.admission, config);
+    this.#peers = new PeerRoutes(peers, this.admission, this.#bodies, this.#unread);
+    const answers = new AnswerWriter(ports, this.#unread);
+    this.data = new DataRoutes(ports.metrics, core, config, this.#bodies, answers);
+    const keys = new KeyRoutes(ports.metrics, core, answers);
+    this.#isReady = () => readinessOf(core).ready;
+    this.#serving = core.serving;
+    this.#tree = core.tree;
+    this.#access = new ClientAccess(ports.clientTokens, config);
+    const { admission, data } = this;
+    this.plain = new PlainRoutes({ log: ports.log, core, admission, access: this.#access, data, unread: this.#unread });
+    const stream = new EventRoutes(ports, self.id, core.gossip.members, events, config);
+    const watch = new WatchRoutes(ports, self.id, core, config);
+    const mcp = new McpRoutes({ ...ports, host: self.address.host, access: this.#access, bodies: this.#bodies });
+    this.#routes = new Map<string, Handler>([
+      ...(config.noMcp ? [] : [[MCP_PATH, (req, res) => mcp.handle(req, res)] as [string, Handler]]),
+      [KEYS_PATH, (req, res, { query }) => keys.handle(req, res, query)],
+      [WATCH_PATH, (req, res, { query }) => watch.handle(req, res, query)],
+      [EVENTS_PATH, (req, res, { query }) => stream.handle(req, res, query)],
+    ]);
+    const parts = {
+      core,
+      admission: this.admission,
+      access: this.#access,
+      writes: data.writes,
+      waits: data.waits,
+      watch,
+    };
+    this.sessions = new SessionServer({ ...ports, clock: core.clock }, parts, config);
+    this.events = {
+      close: () => {
+        stream.close();
+        watch.close();
+        this.sessions.leave();
+        void mcp.close();
+      },
+    };
+    const { clock, operations } = core;
+    const invitations = new InvitationRoutes(core.invitations, this.#bodies);
+    const groups = new GroupRoutes(core.groups);
+    const migrations = new MigrationRoutes(clock, core.moves, this.#bodies);
+    const rollout = new RolloutRoutes(core);
+    const routes = { invitations, groups, migrations, rollout };
+    this.#cluster = new ClusterRoutes({ ...ports, clock }, config, operations, routes);
+    this.#page = new PageRoutes({
+      metrics: ports.metrics,
+      askNode: ports.askNode,
+      config,
+      self,
+      core,
+    });
+    const description = descriptionRoute(config, () => this.#paths);
+    this.#control = controlRoutes(ports, config, self, core, description, omega);
+  }
+
+  /** All client and admin routes, with path parameters in braces. */
+  get #paths(): readonly string[] {
+    const ofValues = [`${DATA_PREFIX}{key}`, ...this.#routes.keys(), SESSION_PATH];
+    return [...ofValues, ...this.#control.paths, ...MEANT.keys(), ...this.#page.paths, ...this.#cluster.paths];
+  }
+
+  readonly handle: RequestHandler = (req, res) => {
+    res.on('error', () => res.destroy());
+    const fault = requestFault(req);
+    if (fault !== undefined) return this.#refuse(req, res, fault, ['Connection', 'close']);
+    const target = parseTarget(req.url ?? '');
+    if (req.method === 'OPTIONS' && (target !== undefined || req.url === '*')) return this.#options(req, res, target);
+    if (target === undefined) return this.#refuse(req, res, 'Bad request target');
+    this.#dispatch(req, res, meantBy(req, target)).catch((error: unknown) => {
+      logFailure(this.#log, req, error);
+      replyText(req, res, 500, 'Internal error');
+    });
+  };
+
+  /**
+   * Sends 100 Continue just before the body is read. If the client gets a final response instead, it may or may not
+   * still send the body, so node:http closes the connection.
+   */
+  readonly handleExpectation: RequestHandler = (req, res) => {
+    this.#bodies.beforeReading(req, () => res.writeContinue());
+    this.handle(req, res);
+  };
+
+  readonly handleUnknownExpectation: RequestHandler = (req, res) => {
+    replyText(req, res, 417, 'Expectation failed', ['Connection', 'close']);
+  };
+
+  async #dispatch(req: IncomingMessage, res: ServerResponse, target: Target): Promise<void> {
+    const { path } = target;
+    if (path === MESSAGE_PATH || path === BOOTSTRAP_PATH || path === REPLICA_PATH) {
+      return this.#peers.handle(req, res, path);
+    }
+    if (path.startsWith(CLUSTER_PREFIX)) {
+      // The operator has to be able to follow a drain.
+      if (!this.admission.admitEvenIfDraining(req, res, 'operators')) return;
+      await this.#cluster.handle(req, res, target);
+      this.admission.countGuess(req, res, 'operators');
+      return this.#unread.count(res, 'clients');
+    }
+    markCutOff(res, this.#tree.isCutOff);
+    return PROBES.has(path) ? this.#toControl(req, res, target) : this.#toClient(req, res, target);
+  }
+
+  async #toClient(req: IncomingMessage, res: ServerResponse, target: Target): Promise<void> {
+    const { path } = target;
+    const successor = isSharedPath(path) ? this.#serving.successor : undefined;
+    // Redirect clients even during a drain, because the successor can serve them.
+    const isAdmitted = successor
+      ? this.admission.admitEvenIfDraining(req, res, 'clients')
+      : this.admission.admitClient(req, res, allowanceOf(path));
+    if (!isAdmitted) return;
+    if (!this.#access.admit(req, res, path)) return this.admission.countGuess(req, res, allowanceOf(path));
+    if (successor !== undefined) return redirect(req, res, successor, target);
+    if (this.#serving.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH)
+      return replyRemoved(req, res);
+    if (path.startsWith(DATA_PREFIX)) return this.data.handle(req, res, target);
+    const answer = this.#routes.get(path);
+    return answer === undefined ? this.#toControl(req, res, target) : answer(req, res, target);
+  }
+
+  async #toControl(req: IncomingMessage, res: ServerResponse, target: Target): Promise<void> {
+    if (this.#page.serves(req, target.path)) await this.#page.handle(req, res, target.path);
+    else await this.#control.handle(req, res, target);
+    this.#unread.count(res, 'clients');
+  }
+
+  #refuse(req: IncomingMessage, res: ServerResponse, fault: string, headers: RawHeaders = []): void {
+    this.#malformed.inc();
+    replyText(req, res, 400, fault, headers);
+  }
+
+  /**
+   * Answers OPTIONS. Browsers send it as a CORS preflight, and HAProxy as its default health check, so a probe's path
+   * gets the same status as with GET. `OPTIONS *` asks about the whole server, and counts as a readiness probe.
+   *
+   * Preflights always succeed, even over the rate limit. Browsers hide a failed preflight and its Retry-After from the
+   * page, and a success is cheaper to send than a rejection.
+   */
+  #options(req: IncomingMessage, res: ServerResponse, target: Target | undefined): void {
+    const isPreflight = req.headers['access-control-request-method'] !== undefined;
+    const path = target === undefined ? READY_PATH : (MEANT.get(target.path) ?? target.path);
+    if (isPreflight || PROBES.has(path)) {
+      const isFailing = !isPreflight && path === READY_PATH && !this.#isReady();
+      return this.#replyOptions(req, res, isFailing ? 503 : 200, target);
+    }
+    if (this.admission.admitClient(req, res, allowanceOf(path))) this.#replyOptions(req, res, 200, target);
+  }
+
+  /** Allows any origin to call the client routes, and none to call the admin routes or the MCP server. */
+  #replyOptions(req: IncomingMessage, res: ServerResponse, status: number, target: Target | undefined): void {
+    const { origin, 'access-control-request-headers': asked } = req.headers;
+    const isClosed = target?.path.startsWith(CLUSTER_PREFIX) || (target && meantBy(req, target).path) === MCP_PATH;
+    const headers = isClosed ? [] : preflightHeaders(origin, asked);
+    res.writeHead(status, [...BASE_HEADERS, ...headers, 'Content-Length', '0']);
+    res.end();
+  }
+}

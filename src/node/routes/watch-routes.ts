@@ -1,0 +1,249 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Counter, Ports, Timer } from '../../gossip/ports/ports.js';
+import { Ticker } from '../../gossip/timers.js';
+import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
+import type { Core } from '../core.js';
+import type { GapEvent } from '../events/node-event.js';
+import { formatEvent, formatRetry, isRead, READ_METHODS, replyMethodNotAllowed, replyText } from '../http/replies.js';
+import { countMalformed, flagIn } from '../http/request-target.js';
+import { KeyChanges } from '../store/key-changes.js';
+import { EventStreams, MAX_BACKLOG_BYTES, positionOf, RETRY_MS } from './event-routes.js';
+import { CUT_OFF_NOTICE_MS } from './waits.js';
+
+export const WATCH_PATH = '/v1/watch';
+
+/** Changes are batched for this long after the first change or the previous batch, in milliseconds. */
+const GATHER_MS = 10;
+
+/**
+ * Maximum batch size, which one event may overshoot. A subscriber gets the next batch after reading the previous one.
+ */
+const PIECE_BYTES = MAX_BACKLOG_BYTES / 2;
+
+/** Maximum bytes of missed changes replayed at the start of a stream. */
+const MAX_REPLAY_BYTES = 1024 * 1024;
+
+/** Maximum number of concurrent long polls. */
+const MAX_POLLS = 1024;
+
+interface Subscription {
+  readonly prefix: string;
+  /** Whether the client has other nodes, and wants to be told while this node is cut off. */
+  readonly canFailOver: boolean;
+}
+
+interface Reader extends Subscription {
+  /** The subscriber has been sent all matching changes up to this id. */
+  since: number;
+}
+
+interface Poll extends Reader {
+  readonly end: () => void;
+}
+
+/**
+ * Handles `GET /v1/watch`, which streams changes to this node's keys as server-sent events. Sessions get the same
+ * events through `poll`. Changes are only recorded while clients are watching.
+ */
+export class WatchRoutes {
+  readonly #nodeId: string;
+  readonly #clock: Core['clock'];
+  readonly #tree: Pick<Core['tree'], 'isCutOff'>;
+  /** Runs while clients are watching. */
+  readonly #notices: Ticker;
+  readonly #malformed: Counter;
+  readonly #changes: KeyChanges;
+  readonly #formatted = new EncodedOnce(formatEvent);
+  readonly #streams: EventStreams<Reader>;
+  /** Pending long polls. Bounded by `MAX_POLLS`. */
+  readonly #polls = new Set<Poll>();
+  #gathering: Timer | undefined;
+
+  constructor(
+    ports: Pick<Ports, 'clock' | 'metrics'>,
+    nodeId: string,
+    { clock, store, serving, tree }: Pick<Core, 'clock' | 'store' | 'serving' | 'tree'>,
+    options: { readonly trustProxy: boolean },
+  ) {
+    this.#nodeId = nodeId;
+    this.#clock = clock;
+    this.#tree = tree;
+    this.#notices = new Ticker(clock, CUT_OFF_NOTICE_MS, () => this.#tellIfCutOff());
+    this.#malformed = countMalformed(ports.metrics);
+    this.#changes = new KeyChanges(clock, store, () => {
+      if (this.#isRead) this.#gather();
+    });
+    const names = { readers: 'key changes', metric: 'repram_watch_streams' };
+    this.#streams = new EventStreams(ports, names, options, () => this.#endIfUnread());
+    serving.removals.subscribe(() => this.close());
+  }
+
+  handle(req: IncomingMessage, res: ServerResponse, query: string): void {
+    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
+    const search = new URLSearchParams(query);
+    const [prefix = '', ...others] = new Set(search.getAll('prefix'));
+    if (others.length > 0) return this.#refuse(req, res, 'Invalid prefix: only one prefix can be watched per request');
+    const since = positionOf(req, search);
+    if (!since.ok) return this.#refuse(req, res, since.detail ?? 'Invalid since');
+    const failover = flagIn(query, 'failover');
+    if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
+    const reader = { prefix, canFailOver: failover.value, since: 0 };
+    this.#streams.serve(req, res, reader, () => {
+      const events = this.#missed(prefix, since.value);
+      reader.since = this.#changes.lastId;
+      // The notice comes first, so that the client can leave before it relies on this node's keys.
+      const notice = reader.canFailOver && this.#tree.isCutOff ? [this.#cutOff(since.value ?? reader.since)] : [];
+      return Buffer.concat([formatRetry(RETRY_MS), ...notice, ...events]);
+    });
+  }
+
+  /**
+   * The long-polling version of `handle`. Waits for changes after `since` to keys that start with `prefix`. After `ms`
+   * without a change, it resolves with only the current event id. It resolves with `undefined` if too many polls are
+   * pending.
+   *
+   * @param onGone registers a callback to run when the client disconnects
+   */
+  poll(
+    { prefix, canFailOver }: Subscription,
+    since: number | undefined,
+    ms: number,
+    onGone: (end: () => void) => void,
+  ): Promise<Buffer | undefined> {
+    if (this.#polls.size >= MAX_POLLS) return Promise.resolve(undefined);
+    const events = this.#missed(prefix, since);
+    if (since === undefined || events.length > 1) {
+      this.#endIfUnread();
+      return Promise.resolve(Buffer.concat(events));
+    }
+    return new Promise((resolve) => {
+      const poll: Poll = {
+        prefix,
+        canFailOver,
+        since: this.#changes.lastId,
+        end: () => this.#endPoll(poll, timer, resolve),
+      };
+      const timer = this.#clock.setTimer(ms, poll.end);
+      this.#polls.add(poll);
+      onGone(poll.end);
+    });
+  }
+
+  #endPoll(poll: Poll, timer: Timer, resolve: (events: Buffer) => void): void {
+    if (!this.#polls.delete(poll)) return;
+    timer.cancel();
+    resolve(Buffer.concat(this.#eventsAfter(poll.prefix, poll.since)));
+    this.#endIfUnread();
+  }
+
+  /** Closes all streams and polls so that clients reconnect to another node. */
+  close(): void {
+    this.#notices.stop();
+    this.#streams.close();
+    for (const { end } of this.#polls) end();
+  }
+
+  get #isRead(): boolean {
+    return this.#streams.size + this.#polls.size > 0;
+  }
+
+  #endIfUnread(): void {
+    if (!this.#isRead) this.#changes.end();
+  }
+
+  /** Sends a `cut-off` event to streams, and ends polls, whose answers carry the mark. */
+  #tellIfCutOff(): void {
+    if (!this.#isRead) return this.#notices.stop();
+    if (!this.#tree.isCutOff) return;
+    this.#streams.broadcast(({ canFailOver, since }) => (canFailOver ? this.#cutOff(since) : undefined));
+    for (const { canFailOver, end } of this.#polls) if (canFailOver) end();
+  }
+
+  /** @param id the position that the subscriber would resume from */
+  #cutOff(id: number): Buffer {
+    const event = { id, at: this.#now(), kind: 'cut-off' };
+    return formatEvent(event);
+  }
+
+  #refuse(req: IncomingMessage, res: ServerResponse, fault: string): void {
+    this.#malformed.inc();
+    replyText(req, res, 400, fault);
+  }
+
+  #missed(prefix: string, since: number | undefined): readonly Buffer[] {
+    this.#changes.begin();
+    this.#notices.start();
+    return this.#eventsAfter(prefix, since);
+  }
+
+  /**
+   * Returns `hello` followed by the changes that the client missed. If they exceed `MAX_REPLAY_BYTES`, only the newest
+   * are included.
+   */
+  #eventsAfter(prefix: string, since: number | undefined): readonly Buffer[] {
+    const begin = since ?? this.#changes.lastId;
+    const { from, hasGap, events } = this.#changes.after(begin);
+    const missed: Buffer[] = [];
+    let [bytes, after] = [0, from];
+    for (const change of events.toReversed()) {
+      if (!change.key.startsWith(prefix)) continue;
+      const event = this.#formatted.of(change);
+      bytes += event.byteLength;
+      if (bytes > MAX_REPLAY_BYTES) {
+        after = change.id;
+        break;
+      }
+      missed.push(event);
+    }
+    const hello = { id: begin, at: this.#now(), kind: 'hello', node_id: this.#nodeId };
+    const isGapReported = (hasGap || after !== from) && since !== 0;
+    const gap = isGapReported ? [this.#gap(begin, after)] : [];
+    return [formatEvent(hello), ...gap, ...missed.reverse()];
+  }
+
+  #gather(): void {
+    this.#gathering ??= this.#clock.setTimer(GATHER_MS, () => this.#send());
+  }
+
+  /** Sends each subscriber its next batch of changes. */
+  #send(): void {
+    this.#gathering = undefined;
+    const { lastId } = this.#changes;
+    this.#streams.broadcast((reader, isIdle) => {
+      const piece = isIdle ? this.#pieceFor(reader) : undefined;
+      if (reader.since < lastId) this.#gather();
+      return piece;
+    });
+    for (const poll of this.#polls) {
+      const { hasGap, events } = this.#changes.after(poll.since);
+      if (hasGap || events.some(({ key }) => key.startsWith(poll.prefix))) poll.end();
+      else poll.since = lastId;
+    }
+  }
+
+  #pieceFor(reader: Reader): Buffer | 'lost' | undefined {
+    const { hasGap, events } = this.#changes.after(reader.since);
+    if (hasGap) return 'lost';
+    const piece: Buffer[] = [];
+    let bytes = 0;
+    for (const change of events) {
+      if (bytes > PIECE_BYTES) break;
+      reader.since = change.id;
+      if (!change.key.startsWith(reader.prefix)) continue;
+      const event = this.#formatted.of(change);
+      bytes += event.byteLength;
+      piece.push(event);
+    }
+    return piece.length === 0 ? undefined : Buffer.concat(piece);
+  }
+
+  /** Tells the subscriber that the changes between `after` and `id` are lost. */
+  #gap(after: number, id: number): Buffer {
+    const event: GapEvent = { id, at: this.#now(), kind: 'gap', after };
+    return formatEvent(event);
+  }
+
+  #now(): string {
+    return new Date(this.#clock.wallMs()).toISOString();
+  }
+}

@@ -1,0 +1,77 @@
+import { DEFAULT_ENCLAVE, type NodeInfo } from '../../gossip/wire/message.js';
+import type { Problems } from '../../operations/assessment.js';
+import type { Storage } from '../../operations/operations.js';
+import type { AskNode } from '../../operations/removal.js';
+import type { Topology, TopologyPeer } from '../api-client/answers.js';
+import { TOPOLOGY_PATH } from '../envelope/paths.js';
+import { nodeTokensOf } from '../envelope/signature.js';
+import type { DialTls } from '../transport/dialing.js';
+import { PeerConnections } from '../transport/peer-connections.js';
+import { ATTEMPT_MS, type PeerResult } from '../transport/peer-link.js';
+
+/** Maximum response size in bytes. Enough for a node that lists ten thousand peers. */
+const MAX_BYTES: number = 4 * 1024 * 1024;
+
+/**
+ * Returns a function that fetches the topology from a node of any implementation. It uses the client API, but
+ * authenticates with a node token. The response parser is loaded on first use.
+ *
+ * While the cluster secret is being rotated, the other node may not know our signing secret, so every token is tried.
+ */
+export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: DialTls): AskNode {
+  const tokens = nodeTokensOf(config);
+  return async (address, timeoutMs) => {
+    const connections = new PeerConnections(address, () => undefined, ATTEMPT_MS.wan, tls);
+    const call = { method: 'GET', path: TOPOLOGY_PATH, body: new Uint8Array(0), timeoutMs, lane: 'join' } as const;
+    const result = await askWith(tokens, (headers) => connections.post({ ...call, headers }, MAX_BYTES));
+    if ('failure' in result || result.answer.status !== 200) return undefined;
+    const { headers, body } = result.answer;
+    try {
+      const { topology } = await import('../api-client/answers.js');
+      const { success, data } = topology.safeParse(JSON.parse(Buffer.from(body).toString()));
+      if (!success) return undefined;
+      const version = headers['x-repram-node'];
+      return {
+        role: data.role === 'transient' ? 'transient' : 'substrate',
+        children: (data.children ?? []).map(({ id }) => id),
+        peers: data.peers.map(({ id }) => id),
+        dead: (data.dead ?? []).map(infoOf),
+        ...(typeof version === 'string' && { version }),
+        ...(data.storage && { storage: storageOf(data.storage) }),
+        ...problemsIn(data),
+        ...(data.voters && { voters: { ...data.voters, canVote: data.voters.can_vote } }),
+      };
+    } catch {
+      return undefined;
+    }
+  };
+}
+
+function problemsIn({ waiting, stalled, full, unwritable }: Topology): Problems {
+  return {
+    ...(waiting !== undefined && { waiting }),
+    ...(stalled !== undefined && { stalled }),
+    ...(full && { full }),
+    ...(unwritable && { unwritable }),
+  };
+}
+
+function infoOf({ id, address, http_port: httpPort, enclave = DEFAULT_ENCLAVE, x = {} }: TopologyPeer): NodeInfo {
+  const { incarnation, instance } = x;
+  const extension = incarnation === undefined || instance === undefined ? {} : { extension: { incarnation, instance } };
+  return { id, address, port: 0, httpPort, enclave, ...extension };
+}
+
+/** Tries the tokens in order until the response is not a 403. */
+async function askWith(
+  [token, ...others]: readonly string[],
+  ask: (headers: { readonly authorization: string }) => Promise<PeerResult>,
+): Promise<PeerResult> {
+  const result = await ask({ authorization: `Bearer ${token}` });
+  const isRefused = 'answer' in result && result.answer.status === 403;
+  return isRefused && others.length > 0 ? askWith(others, ask) : result;
+}
+
+function storageOf({ keys, bytes, max_bytes }: NonNullable<Topology['storage']>): Storage {
+  return { values: keys, bytes, maxBytes: max_bytes ?? Number.POSITIVE_INFINITY };
+}

@@ -1,0 +1,140 @@
+import { formatHostPort } from '../../gossip/address.js';
+import { lastSignMs, type Member } from '../../gossip/membership/member.js';
+import type { Self } from '../../gossip/self.js';
+import { enclavesOf } from '../../operations/assessment.js';
+import type { NodeAnswer } from '../../operations/operations.js';
+import type { AskNode } from '../../operations/removal.js';
+import type { Candidate } from '../../tree/frame.js';
+import type { NodeConfig } from '../config/node-config.js';
+import type { Core } from '../core.js';
+import { problemsOf, storageOf } from '../routes/control-routes.js';
+import type { PrometheusMetrics } from '../runtime/metrics.js';
+import { VERSION } from '../version.js';
+import { byId, viewOf } from './cluster-view.js';
+import type { Overview, OverviewNode } from './overview-json.js';
+import { readinessOf } from './readiness.js';
+import { Survey } from './survey.js';
+
+export interface OverviewParts {
+  readonly metrics: PrometheusMetrics;
+  readonly config: NodeConfig;
+  readonly self: Self;
+  readonly core: Core;
+  readonly askNode: AskNode;
+}
+
+/**
+ * Builds the data for the status page. It combines this node's view of the cluster with what the other nodes report
+ * about themselves, such as their children.
+ */
+export class ClusterOverview {
+  readonly #parts: OverviewParts;
+  readonly #startedMs: number;
+  readonly #survey: Survey;
+
+  constructor(parts: OverviewParts, startedMs: number) {
+    this.#parts = parts;
+    this.#startedMs = startedMs;
+    this.#survey = new Survey(parts.core.clock, parts.askNode);
+  }
+
+  current(): Overview {
+    const { config, self, core } = this.#parts;
+    const { role, transient } = core.tree;
+    if (role === 'substrate') this.#survey.ask(core.gossip.members.live());
+    const { members, facts, assessment } = viewOf(core, problemsOf(core), this.#survey);
+    const others = role === 'substrate' ? members.map((member) => this.#memberNode(member)) : this.#candidates();
+    return {
+      node_id: self.id,
+      version: VERSION,
+      network: config.network,
+      cluster: self.cluster ?? null,
+      cluster_id: self.identity.id || null,
+      other_clusters: core.belonging.otherClusters.map(({ id, address }) => ({ id, address: formatHostPort(address) })),
+      enclave: self.enclave,
+      role,
+      parent: role === 'transient' ? (transient.status.parent?.id ?? null) : null,
+      ...(role === 'transient' && transient.status.isParentCutOff && { parent_cut_off: true }),
+      uptime_ms: Math.round(core.clock.monotonicMs() - this.#startedMs),
+      memory_bytes: process.memoryUsage.rss(),
+      storage: storageOf(core.store),
+      writes: this.#writes(),
+      alone: core.belonging.alone?.detail ?? null,
+      unready: readinessOf(core).failed,
+      assessment,
+      enclaves: role === 'substrate' ? enclavesOf(facts, config.replication) : [],
+      nodes: [this.#own(), ...others],
+    };
+  }
+
+  #writes(): Overview['writes'] {
+    const { metrics, core } = this.#parts;
+    const outcome = (name: string) => metrics.valueOf('repram_writes_total', { outcome: name });
+    return {
+      quorum: outcome('quorum'),
+      pending: outcome('pending'),
+      refused: outcome('full') + outcome('overloaded'),
+      received: metrics.valueOf('repram_writes_received_total'),
+      waiting: core.tree.role === 'transient' ? core.tree.transient.status.outbox.writes : 0,
+    };
+  }
+
+  #own(): OverviewNode {
+    const { self, core } = this.#parts;
+    return {
+      id: self.id,
+      address: self.address.host,
+      http_port: self.address.port,
+      enclave: self.enclave,
+      state: core.serving.removal === undefined ? 'alive' : 'removed',
+      last_heard_ms: 0,
+      failed_probes: 0,
+      self: true,
+      children: core.tree.role === 'substrate' ? core.tree.substrate.children.map(({ id }) => id) : [],
+      keys: core.store.held.values,
+      version: VERSION,
+    };
+  }
+
+  #memberNode(member: Member): OverviewNode {
+    const { id, address, enclave, state, failedProbes, sinceMs } = member;
+    const nowMs = this.#parts.core.clock.monotonicMs();
+    const lastMs = lastSignMs(member);
+    return {
+      id,
+      address: address.host,
+      http_port: address.port,
+      enclave,
+      state,
+      ...(sinceMs > Number.NEGATIVE_INFINITY && { since_ms: Math.round(nowMs - sinceMs) }),
+      ...(lastMs > Number.NEGATIVE_INFINITY && { last_heard_ms: Math.round(nowMs - lastMs) }),
+      failed_probes: failedProbes,
+      self: false,
+      ...ownWord(this.#survey.answerOf(id)),
+    };
+  }
+
+  /**
+   * Lists a transient's possible parents. A transient sends no probes, so each candidate is shown as alive unless it
+   * fails to answer our status polls (see `Survey`).
+   */
+  #candidates(): readonly OverviewNode[] {
+    const candidates = [...this.#parts.core.tree.transient.members].sort(byId);
+    this.#survey.ask(
+      candidates.map(({ id, address, httpPort }) => ({ id, address: { host: address, port: httpPort } })),
+    );
+    return candidates.map((candidate) => this.#candidateNode(candidate));
+  }
+
+  #candidateNode({ id, address, httpPort, enclave }: Candidate): OverviewNode {
+    const state = this.#survey.isSilent(id) ? 'suspect' : 'alive';
+    const word = ownWord(this.#survey.answerOf(id));
+    return { id, address, http_port: httpPort, enclave, state, failed_probes: 0, self: false, ...word };
+  }
+}
+
+function ownWord(answer: NodeAnswer | undefined): Partial<OverviewNode> {
+  if (answer === undefined) return {};
+  const { children, storage, version } = answer;
+  return { children, ...(storage && { keys: storage.values }), ...(version !== undefined && { version }) };
+}

@@ -1,0 +1,84 @@
+import { describe, expect, test } from 'vitest';
+import { OPTIONS, SETTING_NAMES } from '../../../src/node/config/options.js';
+import { flagOf, variableOf } from '../../../src/node/config/value-types.js';
+import { VERSION } from '../../../src/node/version.js';
+import { COMMANDS, run } from './harness.js';
+
+describe('a usage error exits with 2 and writes only to stderr', () => {
+  test.each([
+    [['statsu'], 'unknown command "statsu"; did you mean status?'],
+    [['start', 'now'], 'unknown command "now"'],
+    [['help', 'statsu'], 'unknown command "statsu"; did you mean status?'],
+    [['--http-port', '1', 'status'], 'the command "status" must come before any flags'],
+    [['\u001b[2J'], 'unknown command "\\x1b[2J"'],
+    [['--htp-port', '1'], 'Did you mean --http-port?'],
+    [['--http-port'], 'argument missing'],
+    [['get'], "missing required argument 'key'"],
+    [['get', 'a', 'b'], 'too many arguments'],
+    [['get', ''], 'key must be 1 to 1024 bytes'],
+    [['get', 'k'.repeat(1025)], 'key must be 1 to 1024 bytes'],
+    [['get', '\ud800'], 'key must be 1 to 1024 bytes'],
+    [['get', 'k', '--url', 'ftp://h'], 'invalid URL "ftp://h"; expected http://host:port'],
+    [['get', 'k', '--url', 'h:99999'], 'expected http://host:port'],
+    [['get', 'k', '--url', 'http://user:pw@h'], 'expected http://host:port'],
+    [['get', 'k', '--timeout', 'soon'], 'Expected a duration'],
+    [['get', 'k', '--timeout', '0'], 'Expected a duration'],
+    [['put', 'k', 'v', '--ttl', '1.5'], 'Expected a positive duration in whole seconds'],
+    [['put', 'k', 'v', '--ttl', '0'], 'Expected a positive duration in whole seconds'],
+    [['put', 'k', 'v', '--ttl', '2147483648'], 'Expected a positive duration in whole seconds'],
+    [['put', 'k', 'v', '--file', 'f'], 'not both'],
+    [['put', 'k'], 'missing value: pass it as an argument, use --file FILE, or use -'],
+    [['ls', '--limit', '0'], 'Expected an integer from 1 to 100000'],
+    [['ls', '--limit', 'all'], 'Expected an integer from 1 to 100000'],
+    [['watch', '--kinds', 'joined,evictd'], 'did you mean evicted?'],
+    [['watch', '--kinds', ''], 'Expected one or more of joined, returned,'],
+    [['completion'], "missing required argument 'shell'"],
+    [['completion', 'tcsh'], 'Allowed choices are bash, zsh, fish'],
+  ])('%j', async (args, message) => {
+    const ran = await run({}, ...args);
+    expect(ran).toMatchObject({ code: 2, stdout: '', calls: [] });
+    expect(ran.stderr).toContain(message);
+    expect(ran.stderr).toMatch(/^repram-node: /);
+  });
+
+  test('names REPRAM_URL if its value is invalid', async () => {
+    const ran = await run({ env: { REPRAM_URL: 'nonsense:port' } }, 'status');
+    expect(ran).toMatchObject({ code: 2, stderr: expect.stringContaining('REPRAM_URL: invalid URL "nonsense:port"') });
+  });
+});
+
+describe('help', () => {
+  test.each([[['start', '--help']], [['help', 'start']], [['--http-port', '1', '--help']], [['--http-port=1', '-h']]])(
+    '%j lists every node flag with its variable',
+    async (args) => {
+      const { code, stdout, stderr } = await run({}, ...args);
+      expect([code, stderr]).toEqual([0, '']);
+      const words = stdout.replace(/\s+/g, ' ');
+      for (const name of SETTING_NAMES) {
+        const option = OPTIONS[name];
+        if (option.isSecret) expect(words).not.toContain(`${flagOf(option)} `);
+        else expect(words).toContain(`${flagOf(option)} `);
+        if (!option.isSecret) expect(words).toContain(`[${variableOf(option)};`);
+      }
+    },
+  );
+
+  test('--help is a short list of the commands that points to the node options', async () => {
+    const { stdout } = await run({}, '--help');
+    expect(stdout.split('\n').length).toBeLessThan(65);
+    expect(stdout).toMatch(/Examples:.*Run a node:.*Options:.*repram-node start --help/s);
+    for (const command of COMMANDS) expect(stdout).toMatch(new RegExp(`^ {2}${command}\\b`, 'm'));
+  });
+
+  test.each(COMMANDS)('for %s includes examples', async (command) => {
+    const { code, stdout } = await run({}, command, '--help');
+    expect(code).toBe(0);
+    expect(stdout).toContain(`Examples:`);
+    expect(stdout).toContain(`repram-node ${command}`);
+  });
+
+  test('--version prints only the package version', async () => {
+    expect(await run({}, '--version')).toMatchObject({ code: 0, stdout: `${VERSION}\n`, stderr: '' });
+    expect(VERSION).toMatch(/^\d+\.\d+\.\d+/);
+  });
+});

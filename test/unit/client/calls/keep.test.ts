@@ -1,0 +1,107 @@
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { connect } from '../../../../src/client/index.js';
+import { type Asked, answerWith, asked, useScriptedFetch } from '../scripted-fetch.js';
+
+useScriptedFetch();
+
+function kindOf({ headers }: Asked): string {
+  return headers['if-match'] ? 'replace' : headers['if-none-match'] ? 'create' : 'put';
+}
+
+const writes = () => asked.filter(({ method }) => method === 'PUT').map((call) => `${kindOf(call)} ${call.ms}`);
+
+function stored(ttl: number, more: object = {}): Response {
+  return new Response('OK', { status: 201, headers: { etag: '"1"', 'x-original-ttl': `${ttl}`, ...more } });
+}
+
+/** A node with a TTL range of 300 to 600 s. `conditional` may override its response to a conditional write. */
+function useNode(conditional: (call: Asked) => Response | undefined = () => undefined): void {
+  answerWith((call) => {
+    if (call.method !== 'PUT') return new Response('healthy');
+    const ttl = Math.min(600, Number(/ttl=(\d+)/.exec(call.path)?.[1] ?? 600));
+    if (kindOf(call) === 'put') return stored(Math.max(300, ttl));
+    return conditional(call) ?? stored(ttl, { 'x-fencing-number': '7' });
+  });
+}
+
+const undecided = () => new Response('Nothing was changed', { status: 503, headers: { 'retry-after': '1' } });
+
+async function start(ttl: number) {
+  const onWarning = vi.fn();
+  const presence = await connect('a', { onWarning }).keep('k', 'v', { ttl });
+  onTestFinished(() => presence.stop());
+  return { presence, onWarning };
+}
+
+test('keep switches to conditional writes if the node raises its TTL', async () => {
+  useNode();
+  const { presence, onWarning } = await start(6);
+  expect(presence.ttl).toBe(6);
+  await vi.advanceTimersByTimeAsync(4000);
+  presence.stop();
+  await vi.advanceTimersByTimeAsync(10_000);
+  expect(writes()).toEqual(['put 0', 'replace 0', 'replace 2000', 'replace 4000']);
+  expect(onWarning).not.toHaveBeenCalled();
+});
+
+test('keep waits for a node that has just started to accept conditional writes', async () => {
+  useNode(({ ms }) => (ms < 3000 ? undecided() : undefined));
+  const starting = start(3);
+  await vi.advanceTimersByTimeAsync(3000);
+  expect((await starting).presence.ttl).toBe(3);
+});
+
+test('keep takes its key back after another client deleted and created it', async () => {
+  const isMet = [true, false, false, true];
+  useNode(() => (isMet.shift() ? undefined : new Response('No', { status: 412 })));
+  await start(6);
+  await vi.advanceTimersByTimeAsync(2000);
+  expect(writes().slice(2)).toEqual(['replace 2000', 'create 2000', 'replace 2000']);
+});
+
+test('keep falls back to plain writes while there is no majority, and says so', async () => {
+  useNode(({ ms }) => (ms > 0 && ms < 5000 ? undecided() : undefined));
+  const { presence, onWarning } = await start(6);
+  await vi.advanceTimersByTimeAsync(4000);
+  expect([presence.ttl, writes().at(-1), onWarning.mock.calls.length]).toEqual([300, 'put 4000', 1]);
+  await vi.advanceTimersByTimeAsync(2000);
+  expect([presence.ttl, writes().at(-1)]).toEqual([6, 'replace 6000']);
+});
+
+test('keep with a TTL of one second falls back before the value expires', async () => {
+  useNode(({ ms }) => (ms > 0 ? undecided() : undefined));
+  const { presence } = await start(1);
+  await vi.advanceTimersByTimeAsync(900);
+  expect(presence.ttl).toBe(300);
+});
+
+test('keep without a TTL accepts the minimum of the node, and needs no majority', async () => {
+  answerWith(() => stored(900));
+  const presence = await connect('a').keep('k', 'v');
+  await vi.advanceTimersByTimeAsync(301_000);
+  presence.stop();
+  expect(writes()).toEqual(['put 0', 'put 300000']);
+});
+
+test('keep reports the longer TTL of an older node, and renews at that pace', async () => {
+  useNode(() => stored(300));
+  const { presence, onWarning } = await start(6);
+  await vi.advanceTimersByTimeAsync(100_000);
+  expect(presence.ttl).toBe(300);
+  expect(writes()).toEqual(['put 0', 'replace 0', 'replace 100000', 'put 100000']);
+  expect(onWarning.mock.calls).toEqual([['the node stored "k" for 300 s instead of 6 s because of its --min-ttl']]);
+});
+
+test.each(['put', 'create', 'claim', 'keep'] as const)('%s warns once per client about a cut TTL', async (method) => {
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  useNode();
+  const repram = connect('a');
+  const call = (ttl?: number) => (method === 'claim' ? repram.claim('k', { ttl }) : repram[method]('k', 'v', { ttl }));
+  await Promise.all([call(), call(400)]);
+  expect(warn).not.toHaveBeenCalled();
+  expect([(await call(900))?.ttl, (await call(800))?.ttl]).toEqual([600, 600]);
+  expect(warn.mock.calls).toEqual([
+    ['repram: the node stored "k" for 600 s instead of 900 s because of its --max-ttl'],
+  ]);
+});
