@@ -1,11 +1,37 @@
 import type { Gossip } from '../gossip/gossip.js';
 import type { Clock, Log } from '../gossip/ports/ports.js';
 import type { HandOver } from '../gossip/replication/hand-over.js';
+import type { TaskStep } from '../gossip/wire/message.js';
 import type { Substrate } from '../tree/substrate/substrate.js';
 import type { TreeManager } from '../tree/tree-manager.js';
-import type { LeftBehind } from './node-stop.js';
-import { namesOf, type StepEnd, type StepListener, StopSteps } from './stop-steps.js';
 import { counted } from './text.js';
+
+/**
+ * The steps of a shutdown:
+ * - `readiness`: the node reports that it is not ready and rejects clients.
+ * - `children`: attached nodes move to other parents.
+ * - `writes`: pending writes are answered.
+ * - `data`: other nodes receive the values they are missing.
+ * - `goodbye`: the node tells its peers that it is leaving.
+ */
+export const STOP_STEPS = ['readiness', 'children', 'writes', 'data', 'goodbye'] as const;
+export type StopStepName = (typeof STOP_STEPS)[number];
+
+/** @param isLast true for the final step, after which the node only closes its connections */
+export type StepListener = (step: TaskStep, isLast: boolean) => void;
+
+/** The outcome of a step. */
+export type StepEnd = Pick<TaskStep, 'state' | 'detail'>;
+
+/** The data that is lost when a node stops. */
+export interface LeftBehind {
+  /** Number of values that no other node is known to have. */
+  readonly values: number;
+  /**
+   * Whether there were other nodes that could have stored these values. Dead nodes count, because they may come back.
+   */
+  readonly hadOthers: boolean;
+}
 
 interface Stoppable {
   stop(): void;
@@ -173,4 +199,92 @@ function endOfHandOver(handOver: HandOver, left: number): StepEnd {
   return holders >= wanted
     ? { state: 'done', detail }
     : { state: 'failed', detail: `${detail}, but a quorum needs ${wanted}` };
+}
+
+/** Runs a node's shutdown exactly once, however many callers request it, and reports each step to their listeners. */
+export class NodeStop {
+  /** Resolves when the shutdown has finished or failed. */
+  readonly stopped: Promise<void>;
+  readonly #run: (onStep: StepListener) => Promise<LeftBehind>;
+  /** Finished steps, replayed to late listeners. Each step appears at most once. */
+  readonly #ended: (readonly [step: TaskStep, isLast: boolean])[] = [];
+  /** This list stays small: only a drain task adds a listener, and there is only one such task. */
+  readonly #listeners: StepListener[] = [];
+  #resolveStopped: () => void = () => undefined;
+  #stopping: Promise<void> | undefined;
+  #leftBehind: LeftBehind = { values: 0, hadOthers: false };
+
+  /** @param run stops the node */
+  constructor(run: (onStep: StepListener) => Promise<LeftBehind>) {
+    this.#run = run;
+    this.stopped = new Promise((resolve) => {
+      this.#resolveStopped = resolve;
+    });
+  }
+
+  /**
+   * The number of values lost in the shutdown. A standalone node is expected to lose its data, so it reports 0 unless
+   * it was drained.
+   */
+  get leftBehind(): number {
+    const { values, hadOthers } = this.#leftBehind;
+    return hadOthers || this.#listeners.length > 0 ? values : 0;
+  }
+
+  /**
+   * Stops the node. Every call returns the same promise. `onStep` receives every step, including those that have
+   * already finished.
+   */
+  begin(onStep?: StepListener): Promise<void> {
+    if (onStep !== undefined) {
+      for (const ended of this.#ended) onStep(...ended);
+      this.#listeners.push(onStep);
+    }
+    if (this.#stopping === undefined) {
+      this.#stopping = this.#stop();
+      // A caller may ignore the promise, so handle the rejection here. Callers that await it still see the error.
+      this.#stopping.then(this.#resolveStopped, this.#resolveStopped);
+    }
+    return this.#stopping;
+  }
+
+  async #stop(): Promise<void> {
+    this.#leftBehind = await this.#run((...ended) => {
+      this.#ended.push(ended);
+      for (const listener of this.#listeners) listener(...ended);
+    });
+  }
+}
+
+/** Logs and reports each shutdown step once, when it finishes. */
+export class StopSteps {
+  readonly #log: Log;
+  readonly #onStep: StepListener;
+  readonly #open = new Set<StopStepName>(STOP_STEPS);
+
+  constructor(log: Log, onStep: StepListener) {
+    this.#log = log;
+    this.#onStep = onStep;
+  }
+
+  /** Only the first call for each step has an effect. */
+  end(name: StopStepName, { state, detail }: StepEnd): void {
+    if (!this.#open.delete(name)) return;
+    this.#log.info(`shutdown: ${name} ${state === 'done' ? 'finished' : state}`, { step: name, state, detail });
+    this.#onStep({ name, state, detail }, this.#open.size === 0);
+  }
+
+  /** Marks all unfinished steps as failed when the drain times out. */
+  cutOff(): void {
+    for (const name of [...this.#open]) this.end(name, { state: 'failed', detail: 'timed out' });
+  }
+}
+
+/** Maximum number of ids listed in a step's detail, which is gossiped to every node. */
+const MAX_NAMES = 10;
+
+/** Lists the first `MAX_NAMES` ids and counts the rest. */
+function namesOf(ids: readonly string[]): string {
+  const more = ids.length - MAX_NAMES;
+  return ids.slice(0, MAX_NAMES).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }

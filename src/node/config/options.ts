@@ -1,23 +1,27 @@
 import { PROFILE_NAMES, PROFILES } from '../../gossip/membership/timing.js';
-import { MAX_WIRE_TTL_S } from '../../gossip/wire/limits.js';
+import { MAX_GROUP_BYTES, MAX_GROUP_SIZE, MAX_WIRE_TTL_S } from '../../gossip/wire/limits.js';
 import { DEFAULT_ENCLAVE } from '../../gossip/wire/message.js';
+import { START_ID } from '../../gossip/wire/node-info.js';
 import { KEEP_ALIVE_HINT_S, KEEP_ALIVE_MS } from '../http/replies.js';
-import { GROUP_OPTIONS } from './group-options.js';
-import { INBOUND_MODES, LOG_FORMATS, LOG_LEVELS, NETWORKS } from './node-config.js';
+import { accept, refuse } from '../text.js';
+import { INBOUND_MODES, JOIN_POLICIES, LOG_FORMATS, LOG_LEVELS, NETWORKS, TLS_MODES } from './node-config.js';
 import { documentUrl, domainName, publicKeyList, resolverList, rootListLine } from './omega-types.js';
-import { SECURITY_OPTIONS } from './security-options.js';
 import {
   advertisedHost,
   bindHost,
   choice,
+  extraSecret,
   identifier,
   joinTokenText,
   path,
+  pathList,
   peerList,
+  secretText,
   seedDomainList,
   YES_NO_WORDS,
   yesNo,
 } from './text-types.js';
+import { bearerToken } from './tokens.js';
 import {
   duration,
   durationOrOff,
@@ -26,13 +30,61 @@ import {
   listeningPort,
   mebibytes,
   type OptionsOf,
+  positiveNumber,
   type SettingName,
+  type ValueType,
   wholeNumber,
 } from './value-types.js';
 
 const SECOND = 1000;
 const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
+
+/**
+ * Requests per second per address if `--rate-limit` isn't set. It is far more than a normal program sends, and still
+ * less than a small cluster can write.
+ */
+export const DEFAULT_RATE_LIMIT = 10_000;
+
+/** Default for `--heal-after`, in milliseconds: how long a manager must be missing before it is replaced. */
+export const HEAL_AFTER_MS: number = 20 * SECOND;
+/** Default for `--heal-timeout`, in milliseconds. */
+export const HEAL_TIMEOUT_MS: number = MINUTE;
+
+/** Group names have a lower length limit than other identifiers, because a logical id gets appended to them. */
+const groupName: ValueType<string> = {
+  ...identifier,
+  allowed: `a name of up to ${MAX_GROUP_BYTES} bytes`,
+  parse: (text) => {
+    const name = identifier.parse(text);
+    return name.ok && Buffer.byteLength(name.value) > MAX_GROUP_BYTES ? refuse() : name;
+  },
+};
+
+const LOGICAL_ID = /^L([1-9]\d?)$/i;
+
+const logicalId: ValueType<number> = {
+  placeholder: 'id',
+  allowed: `L1 to L${MAX_GROUP_SIZE}`,
+  parse: (text) => {
+    const place = Number(LOGICAL_ID.exec(text.trim())?.[1]);
+    return place <= MAX_GROUP_SIZE ? accept(place) : refuse();
+  },
+  format: (place) => `L${place}`,
+};
+
+const startId: ValueType<string> = {
+  placeholder: 'id',
+  allowed: 'up to 64 lowercase letters, digits and hyphens',
+  parse: (text) => (START_ID.test(text.trim()) ? accept(text.trim()) : refuse()),
+};
+
+const command: ValueType<string> = {
+  placeholder: 'command',
+  allowed: 'a command line',
+  parse: (text) => (text.trim() === '' ? refuse() : accept(text.trim())),
+  isShellLine: true,
+};
 
 /**
  * All node options. Flags, variables, config file keys, help, completion and documentation are generated from this
@@ -242,8 +294,169 @@ export const OPTIONS: OptionsOf<SettingName> = {
       fallback: 30 * SECOND,
     },
   }),
-  ...GROUP_OPTIONS,
-  ...SECURITY_OPTIONS,
+  ...inGroup('Healing', {
+    group: {
+      name: 'group',
+      summary: 'Self-healing manager group to join',
+      type: groupName,
+    },
+    groupSize: {
+      name: 'group-size',
+      summary: 'Number of managers; must match across the group',
+      type: wholeNumber({ min: 1, max: MAX_GROUP_SIZE }),
+    },
+    logicalId: {
+      name: 'logical-id',
+      summary: "This manager's unique slot in the group, such as L1",
+      type: logicalId,
+    },
+    healAfterMs: {
+      name: 'heal-after',
+      summary: 'How long to wait before replacing a missing manager',
+      type: duration({ min: SECOND, max: HOUR }),
+      fallback: HEAL_AFTER_MS,
+    },
+    healTimeoutMs: {
+      name: 'heal-timeout',
+      summary: 'Timeout for the provisioner, and then for the new manager to join',
+      type: duration({ min: SECOND, max: HOUR }),
+      fallback: HEAL_TIMEOUT_MS,
+    },
+    healCommand: {
+      name: 'heal-command',
+      summary: 'Provisioner command, run with start, describe or destroy appended',
+      type: command,
+    },
+    healStart: {
+      name: 'heal-start',
+      summary: "ID of this manager's launch, passed on by the provisioner",
+      type: startId,
+    },
+    healUrl: {
+      name: 'heal-url',
+      summary: 'Provisioner service to POST to, instead of --heal-command',
+      type: documentUrl,
+    },
+    healToken: {
+      name: 'heal-token',
+      summary: 'Bearer token for --heal-url',
+      type: bearerToken,
+      isSecret: true,
+    },
+    healTokenFile: {
+      name: 'heal-token-file',
+      summary: 'File containing the bearer token for --heal-url',
+      type: path('file'),
+    },
+  }),
+  ...inGroup('Limits and security', {
+    clusterSecret: {
+      name: 'cluster-secret',
+      summary: 'Shared secret for signing messages between nodes',
+      type: secretText,
+      unset: 'none, messages are unsigned',
+      isSecret: true,
+    },
+    clusterSecretFile: {
+      name: 'cluster-secret-file',
+      summary: 'File containing the cluster secret; a trailing newline is ignored',
+      type: path('file'),
+    },
+    alsoAcceptSecrets: {
+      name: 'also-accept-secret',
+      summary: 'Additional secret to accept during rotation',
+      type: extraSecret,
+      isSecret: true,
+    },
+    alsoAcceptSecretFiles: {
+      name: 'also-accept-secret-file',
+      summary: 'Files with additional secrets to accept; up to 8 secrets in total',
+      type: pathList,
+    },
+    alsoAcceptUnsigned: {
+      name: 'also-accept-unsigned',
+      summary: 'Accept unsigned messages while turning signing on or off',
+      type: yesNo,
+      fallback: false,
+    },
+    joinPolicy: {
+      name: 'join-policy',
+      summary: 'Join policy: open, or token (unknown nodes not in --peers need a join token)',
+      type: choice(JOIN_POLICIES, 'policy'),
+      fallback: 'open',
+    },
+    maxMessageAgeMs: {
+      name: 'max-message-age',
+      summary: 'Maximum age of a signed message',
+      // A message can be resent after 5 s, and a shorter limit would reject the retry.
+      type: durationOrOff({ min: 10 * SECOND, max: 24 * HOUR }),
+      fallback: 5 * MINUTE,
+    },
+    adminToken: {
+      name: 'admin-token',
+      summary: 'Token required for admin routes',
+      type: bearerToken,
+      unset: 'none, loopback access only',
+      isSecret: true,
+    },
+    adminTokenFile: {
+      name: 'admin-token-file',
+      summary: 'File containing the admin token',
+      type: path('file'),
+    },
+    clientToken: {
+      name: 'client-token',
+      summary: 'Token required from clients; without tokens, anyone can read and write',
+      type: bearerToken,
+      isSecret: true,
+    },
+    clientTokensFile: {
+      name: 'client-tokens-file',
+      summary: 'File of client tokens and their permissions, reloaded on change',
+      type: path('file'),
+    },
+    protectMetrics: {
+      name: 'protect-metrics',
+      summary: 'Require a client token for /v1/metrics',
+      type: yesNo,
+      fallback: false,
+    },
+    rateLimit: {
+      name: 'rate-limit',
+      summary: 'Requests per second per client address; bursts may be twice that',
+      type: positiveNumber(1_000_000),
+      unset: `${DEFAULT_RATE_LIMIT}, and no limit on loopback`,
+    },
+    trustProxy: {
+      name: 'trust-proxy',
+      summary: 'Trust X-Forwarded-For or X-Real-IP; your proxy must set or strip X-Forwarded-For',
+      type: yesNo,
+      fallback: false,
+    },
+    tlsCertFile: {
+      name: 'tls-cert-file',
+      summary: 'PEM certificate chain of this node; enables HTTPS',
+      type: path('file'),
+      unset: 'none, plain HTTP',
+    },
+    tlsKeyFile: {
+      name: 'tls-key-file',
+      summary: 'Unencrypted PEM private key for the certificate',
+      type: path('file'),
+    },
+    tlsCaFile: {
+      name: 'tls-ca-file',
+      summary: 'PEM CA certificates for verifying other nodes',
+      type: path('file'),
+      unset: 'none, members need no certificate',
+    },
+    tlsMode: {
+      name: 'tls-mode',
+      summary: 'TLS rollout stage: allow (accept HTTPS and HTTP), prefer (also dial with TLS), require (HTTPS only)',
+      type: choice(TLS_MODES, 'mode'),
+      unset: 'require, if a certificate is set',
+    },
+  }),
   ...inGroup('Operation', {
     logLevel: {
       name: 'log-level',

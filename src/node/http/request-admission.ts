@@ -5,7 +5,7 @@ import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
 import type { Serving } from '../../gossip/serving.js';
 import { fullBucket, type TokenBucket, type TokenLimit, takeToken } from '../../gossip/timers.js';
 import { isLoopback } from '../config/checks.js';
-import { DEFAULT_RATE_LIMIT } from '../config/security-options.js';
+import { DEFAULT_RATE_LIMIT } from '../config/options.js';
 import { digestOf, shownToken } from './admin-access.js';
 import { type PeerReply, rawResponse, replyText } from './replies.js';
 

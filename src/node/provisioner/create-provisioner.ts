@@ -1,7 +1,6 @@
 import type { ManagerOrder, Provisioner } from '../../operations/healing/provisioning.js';
-import { HEAL_TIMEOUT_MS } from '../config/group-options.js';
 import type { NodeConfig } from '../config/node-config.js';
-import { OPTIONS } from '../config/options.js';
+import { HEAL_TIMEOUT_MS, OPTIONS } from '../config/options.js';
 import { type Option, type SettingName, type Settings, textOf, variableOf } from '../config/value-types.js';
 import { printable } from '../text.js';
 import { CommandProvisioner } from './command.js';

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type LeftBehind, NodeStop } from '../../../src/node/node-stop.js';
-import { type StepListener, StopSteps } from '../../../src/node/stop-steps.js';
+import { type LeftBehind, NodeStop, type StepListener, StopSteps } from '../../../src/node/shutdown.js';
 import { RecordingLog } from '../../support/ports.js';
 
 const READINESS = { name: 'readiness', state: 'done', detail: 'off' } as const;
