@@ -8,7 +8,7 @@ import { eventually, signalGroup, startGroup } from '../scripts/lib/node-process
 import type { KindNode } from '../scripts/live-wire-compat/cluster/nodes.js';
 import { put } from './load.js';
 import type { Conditions, Measurement, Sample } from './measurement.js';
-import { cpuSecondsOf, withNodes } from './measurements.js';
+import { cpuSecondsOf, withNodes } from './nodes.js';
 
 const CHILDREN = 3000;
 const HOST = fileURLToPath(new URL('attached-host.js', import.meta.url));

@@ -3,7 +3,7 @@ import { percentile } from '../scripts/lib/figures.js';
 import type { KindNode } from '../scripts/live-wire-compat/cluster/nodes.js';
 import { put } from './load.js';
 import type { Conditions, Figure, Measurement, Sample } from './measurement.js';
-import { cpuSecondsOf, untilRested, withNodes } from './measurements.js';
+import { cpuSecondsOf, untilRested, withNodes } from './nodes.js';
 
 const SIZES = [3, 6, 12, 24] as const;
 const WRITERS = 8;

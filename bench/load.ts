@@ -8,8 +8,9 @@ import autocannon from 'autocannon';
 import { percentile } from '../scripts/lib/figures.js';
 import { startGroup } from '../scripts/lib/node-process.js';
 import type { KindNode } from '../scripts/live-wire-compat/cluster/nodes.js';
+import type { Generator, Load, LoadResult } from './generator.js';
 import type { Conditions, Figure, Sample } from './measurement.js';
-import { cpuSecondsOf } from './measurements.js';
+import { cpuSecondsOf } from './nodes.js';
 
 /** Runs `use` with a temporary folder, and removes the folder afterwards. */
 export async function withFolder<T>(use: (folder: string) => Promise<T>): Promise<T> {
@@ -30,28 +31,6 @@ const VALUE_BYTES = 1024;
 
 /** The number of keys that a load cycles through. Large enough that writes to the same key never overlap. */
 export const LOAD_KEYS = 6400;
-
-export interface Load {
-  readonly url: URL;
-  readonly method: 'GET' | 'PUT';
-  readonly connections: number;
-  readonly seconds: number;
-}
-
-export interface LoadResult {
-  readonly requests: number;
-  readonly perSecond: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  /** Requests that got no response, or a status other than 201 (PUT) or 200 (GET). */
-  readonly unexpected: number;
-}
-
-/** Keeps one request in flight on each of `connections` connections. */
-export interface Generator {
-  readonly name: string;
-  run(load: Load): Promise<LoadResult>;
-}
 
 function expectedStatus(method: Load['method']): number {
   return method === 'PUT' ? 201 : 200;

@@ -1,7 +1,6 @@
 import { alignColumns, formatNumber, MACHINE, median } from '../scripts/lib/figures.js';
 import type { Kind } from '../scripts/live-wire-compat/cluster/nodes.js';
-import type { Generator } from './load.js';
-import type { Options } from './options.js';
+import type { Generator } from './generator.js';
 
 type Unit = '/s' | 'ms' | 'µs' | 'MiB' | '%' | '';
 
@@ -139,7 +138,8 @@ interface Circumstances {
   readonly startedAt: Date;
   readonly generator: string;
   readonly subjects: readonly Subject[];
-  readonly options: Options;
+  /** The parsed flags, copied into the report. */
+  readonly options: object;
 }
 
 export function renderJson(circumstances: Circumstances, results: readonly MeasurementResult[]): string {

@@ -7,7 +7,7 @@ import { CLI } from '../scripts/lib/node-process.js';
 import type { KindNode } from '../scripts/live-wire-compat/cluster/nodes.js';
 import { type CostedResult, LOAD_KEYS, loadFigures, loadPath, loadSample, runLoad, VALUE, withFolder } from './load.js';
 import type { Conditions, Figure, Measurement, Sample } from './measurement.js';
-import { withNodes } from './measurements.js';
+import { withNodes } from './nodes.js';
 
 const CONNECTIONS = 16;
 const METHODS = ['PUT', 'GET'] as const;

@@ -3,10 +3,11 @@ import { get } from 'node:http';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePort } from '../../scripts/lib/node-process.js';
+import { PROBE_TIMEOUT_MS, RawConnection } from '../../scripts/lib/raw-connection.js';
 import { kindOf, OWN_WORD } from '../../scripts/live-wire-compat/cluster/nodes.js';
 import { loadPath, put, VALUE, withFolder } from '../load.js';
-import { withNode } from '../measurements.js';
-import { http, PROBE_TIMEOUT_MS, RawConnection } from './raw-client.js';
+import { withNode } from '../nodes.js';
+import { http } from './raw-client.js';
 import { type Servers, type System, withProcesses } from './system.js';
 
 const PROGRAM = fileURLToPath(new URL('./bare-http-server.js', import.meta.url));

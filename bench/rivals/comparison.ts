@@ -1,8 +1,9 @@
+import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
 import { loadFigures, loadSample, runLoad } from '../load.js';
 import type { Conditions, Figure, Plan, Sample, Subject } from '../measurement.js';
 import { bareGo, bareHttp } from './bare-servers.js';
 import { nats } from './nats.js';
-import { creationGenerator, fill, LOOPBACK, rawGenerator } from './raw-client.js';
+import { creationGenerator, fill, rawGenerator } from './raw-client.js';
 import { redis } from './redis.js';
 import { ours, session } from './session.js';
 import { LOAD_NAMES, type LoadName, type Servers, type System, versionOf } from './system.js';

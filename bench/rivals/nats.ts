@@ -1,17 +1,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '../../scripts/lib/node-process.js';
+import { LINE_END, LOOPBACK, PROBE_TIMEOUT_MS, RawConnection } from '../../scripts/lib/raw-connection.js';
 import { VALUE, withFolder } from '../load.js';
-import {
-  greet,
-  LINE_END,
-  LOOPBACK,
-  type Operation,
-  PROBE_TIMEOUT_MS,
-  type Protocol,
-  RawConnection,
-  TTL_SECONDS,
-} from './raw-client.js';
+import { greet, type Operation, type Protocol, TTL_SECONDS } from './raw-client.js';
 import { SERVERS, type System, withProcesses } from './system.js';
 
 /** A NATS key-value bucket is a stream with one subject per key. */

@@ -1,13 +1,13 @@
 import { randomBytes } from 'node:crypto';
-import { connect, type Socket } from 'node:net';
-import { type Generator, LOAD_KEYS, type Load, type LoadResult, resultSince, VALUE } from '../load.js';
+import { answeredWith, headOf, type Judge, type RawClient, RawConnection } from '../../scripts/lib/raw-connection.js';
+import type { Generator, Load, LoadResult } from '../generator.js';
+import { LOAD_KEYS, resultSince, VALUE } from '../load.js';
 
 /** One kind of request, and how to check its response. */
 export interface Operation {
   /** @param connection the connection's index, for protocols that need a reply address */
   readonly request: (key: string, connection: number) => Uint8Array;
-  /** Returns whether the response is the expected one, or `undefined` if it is incomplete. */
-  readonly judge: (answer: Buffer) => boolean | undefined;
+  readonly judge: Judge;
 }
 
 /** The raw requests in a server's own wire protocol. */
@@ -25,83 +25,15 @@ export interface Protocol {
 
 export interface Creation extends Operation {
   /** Returns whether the server rejected the write because the key exists. */
-  readonly judgeRefusal: Operation['judge'];
+  readonly judgeRefusal: Judge;
 }
-
-export const LOOPBACK = '127.0.0.1';
-
-export const LINE_END = '\r\n';
 
 /** How long a write may wait for its second copy. */
 export const REPLICATION_TIMEOUT_MS = 5000;
 
 export const TTL_SECONDS = 3600;
 
-/** Generous, because a server on a busy machine can stall for many seconds. */
-const ANSWER_TIMEOUT_MS = 60_000;
-/** The timeout for readiness probes. It is short because a server that isn't ready may never answer. */
-export const PROBE_TIMEOUT_MS = 2000;
-const READ_BYTES = 16 * 1024;
 const NOTHING = Buffer.alloc(0);
-
-interface Asked {
-  readonly judge: Operation['judge'];
-  readonly resolve: (isGood: boolean) => void;
-  readonly reject: (error: Error) => void;
-}
-
-/** A client with at most one request in flight. */
-export interface RawClient {
-  /** Resolves with whether the response was the expected one. */
-  ask(request: Uint8Array, judge: Operation['judge']): Promise<boolean>;
-  close(): void;
-}
-
-export class RawConnection implements RawClient {
-  readonly #socket: Socket;
-  #asked: Asked | undefined;
-  /** The start of an incomplete response. */
-  #held: Buffer = NOTHING;
-
-  constructor(port: number, timeoutMs: number = ANSWER_TIMEOUT_MS) {
-    const onread = {
-      buffer: Buffer.allocUnsafe(READ_BYTES),
-      callback: (size: number, buffer: Uint8Array): boolean => {
-        this.#receive(Buffer.from(buffer.buffer, buffer.byteOffset, size));
-        return true;
-      },
-    };
-    this.#socket = connect({ host: LOOPBACK, port, noDelay: true, onread });
-    this.#socket.setTimeout(timeoutMs, () => this.#socket.destroy(new Error(`no response from port ${port}`)));
-    this.#socket.on('error', (error) => this.#asked?.reject(error));
-    this.#socket.on('close', () => this.#asked?.reject(new Error(`port ${port} closed the connection`)));
-  }
-
-  get isClosed(): boolean {
-    return this.#socket.destroyed;
-  }
-
-  ask(request: Uint8Array, judge: Operation['judge']): Promise<boolean> {
-    return new Promise((resolve, reject) => {
-      if (this.isClosed) reject(new Error('the connection is closed'));
-      this.#asked = { judge, resolve, reject };
-      this.#socket.write(request);
-    });
-  }
-
-  close(): void {
-    this.#asked = undefined;
-    this.#socket.destroy();
-  }
-
-  #receive(chunk: Buffer): void {
-    const answer = this.#held.length === 0 ? chunk : Buffer.concat([this.#held, chunk]);
-    const isGood = this.#asked?.judge(answer);
-    // Copy the bytes, because the next chunk reuses the buffer.
-    this.#held = isGood === undefined ? Buffer.from(answer) : NOTHING;
-    if (isGood !== undefined) this.#asked?.resolve(isGood);
-  }
-}
 
 /** Uses plain sockets and prebuilt requests, so the client costs the same for every protocol. */
 export function rawGenerator(protocol: Protocol): Generator {
@@ -210,10 +142,6 @@ export async function greet(client: RawClient, { greeting }: Protocol, connectio
   }
 }
 
-const HEAD_END = LINE_END + LINE_END;
-const STATUS_AT = 'HTTP/1.1 '.length;
-const STATUS_LENGTH = 3;
-
 /** The HTTP API of repram-node. */
 export const http: Protocol = {
   PUT: { request: (key) => putOf(key), judge: answeredWith('201') },
@@ -227,32 +155,4 @@ export const http: Protocol = {
 
 function putOf(key: string, ...headers: readonly string[]): Uint8Array {
   return Buffer.concat([Buffer.from(headOf('PUT', key, `Content-Length: ${VALUE.byteLength}`, ...headers)), VALUE]);
-}
-
-/** @param key may include a query string */
-export function headOf(method: string, key: string, ...headers: readonly string[]): string {
-  return [`${method} /v1/data/${key} HTTP/1.1`, `Host: ${LOOPBACK}`, ...headers, '', ''].join(LINE_END);
-}
-
-interface HttpAnswer {
-  readonly status: string;
-  readonly body: Buffer;
-}
-
-/** Returns `undefined` if the response is incomplete. Requires a Content-Length header. */
-export function httpAnswerIn(answer: Buffer): HttpAnswer | undefined {
-  const headBytes = answer.indexOf(HEAD_END);
-  if (headBytes < 0) return undefined;
-  const head = answer.toString('latin1', 0, headBytes);
-  const start = headBytes + HEAD_END.length;
-  const end = start + Number(/\r\ncontent-length: *(\d+)/i.exec(head)?.[1] ?? 0);
-  if (answer.length < end) return undefined;
-  return { status: head.slice(STATUS_AT, STATUS_AT + STATUS_LENGTH), body: answer.subarray(start, end) };
-}
-
-export function answeredWith(status: string): Operation['judge'] {
-  return (answer) => {
-    const whole = httpAnswerIn(answer);
-    return whole && whole.status === status;
-  };
 }

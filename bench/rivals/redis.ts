@@ -1,14 +1,7 @@
 import { freePorts } from '../../scripts/lib/node-process.js';
+import { LINE_END, LOOPBACK, PROBE_TIMEOUT_MS, RawConnection } from '../../scripts/lib/raw-connection.js';
 import { VALUE, withFolder } from '../load.js';
-import {
-  LINE_END,
-  LOOPBACK,
-  PROBE_TIMEOUT_MS,
-  type Protocol,
-  RawConnection,
-  REPLICATION_TIMEOUT_MS,
-  TTL_SECONDS,
-} from './raw-client.js';
+import { type Protocol, REPLICATION_TIMEOUT_MS, TTL_SECONDS } from './raw-client.js';
 import { SERVERS, type System, withProcesses } from './system.js';
 
 /** A write is a SET pipelined with a WAIT for one replica. */

@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
+import { LINE_END, LOOPBACK, type RawClient } from '../../scripts/lib/raw-connection.js';
 import { kindOf, OWN_COMMAND, OWN_WORD } from '../../scripts/live-wire-compat/cluster/nodes.js';
 import { ANSWER, CALL, IF_ABSENT, MAX_BATCH_BYTES, OPERATIONS, SESSION_PATH } from '../../src/client/session-format.js';
 import { VALUE } from '../load.js';
-import { withNodes } from '../measurements.js';
-import type { RawClient } from './raw-client.js';
-import { http, LINE_END, LOOPBACK, type Operation, type Protocol } from './raw-client.js';
+import { withNodes } from '../nodes.js';
+import { http, type Operation, type Protocol } from './raw-client.js';
 import { bound, SERVERS, type System } from './system.js';
 
 const HEAD_END = LINE_END + LINE_END;

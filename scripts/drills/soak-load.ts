@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { headOf, httpAnswerIn, RawConnection } from '../../bench/rivals/raw-client.js';
 import { formatNumber } from '../lib/figures.js';
+import { headOf, httpAnswerIn, RawConnection } from '../lib/raw-connection.js';
 import type { DrillNode } from './nodes.js';
 
 const VALUE_BYTES = 1024;
