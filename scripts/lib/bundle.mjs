@@ -58,7 +58,9 @@ export async function bundleCli() {
     sourcemapPathTransform: (path, map) => relative(ROOT, join(dirname(map), path)),
   });
   await bundle.close();
-  writeFileSync(join(folder, 'LICENSES.txt'), licencesOf(output.flatMap(({ moduleIds = [] }) => moduleIds)));
+  const packages = packagesOf(output.flatMap(({ moduleIds = [] }) => moduleIds));
+  writeFileSync(join(folder, 'LICENSES.txt'), packages.map(licenceOf).join(`\n${'-'.repeat(80)}\n\n`));
+  writeFileSync(join(ROOT, 'dist', 'bundled.cdx.json'), sbomOf(packages));
   writeFileSync(join(folder, 'package.json'), '{ "type": "commonjs" }\n');
   // The library uses the bundled MCP server, so the MCP packages needn't be installed.
   const mcp = join(ROOT, 'dist', 'node', 'mcp');
@@ -126,12 +128,9 @@ export function completeCommonJs() {
   copyTypes(join('node', 'index.d.ts'));
 }
 
-function licencesOf(modules) {
+function packagesOf(modules) {
   const names = modules.filter((id) => id.startsWith(PACKAGES)).map(packageOf);
-  return [...new Set(names)]
-    .sort()
-    .map(licenceOf)
-    .join(`\n${'-'.repeat(80)}\n\n`);
+  return [...new Set(names)].sort();
 }
 
 /** Returns the folder of a module's package, relative to node_modules. */
@@ -147,4 +146,24 @@ function licenceOf(name) {
   const file = readdirSync(folder).find((entry) => /^licen[cs]e/i.test(entry));
   const text = file === undefined ? `Licence: ${license}\n` : readFileSync(join(folder, file), 'utf8');
   return `${name} ${version}\n\n${text}`;
+}
+
+/**
+ * Lists the bundled packages as a CycloneDX SBOM for vulnerability scanners. `npm audit` sees only installed packages,
+ * which lack some of the bundled ones and may have other versions.
+ */
+function sbomOf(packages) {
+  const components = packages.map((folder) => {
+    const { name, version } = JSON.parse(readFileSync(join(PACKAGES, folder, 'package.json'), 'utf8'));
+    return { type: 'library', name, version, purl: `pkg:npm/${name.replace('@', '%40')}@${version}` };
+  });
+  const sbom = {
+    bomFormat: 'CycloneDX',
+    specVersion: '1.5',
+    version: 1,
+    metadata: { component: { type: 'application', name: 'repram-node', version: VERSION } },
+    // The same version of a package can be installed in several folders, but CycloneDX forbids duplicates.
+    components: [...new Map(components.map((component) => [component.purl, component])).values()],
+  };
+  return `${JSON.stringify(sbom, null, 2)}\n`;
 }
