@@ -9,7 +9,7 @@ import {
   type Member,
   type MemberEvent,
 } from '../gossip/membership/member.js';
-import type { Finding } from '../gossip/membership/probe.js';
+import type { Finding } from '../gossip/membership/presence.js';
 import { newMember } from '../gossip/membership/transitions.js';
 import type { Log } from '../gossip/ports/ports.js';
 import type { Self } from '../gossip/self.js';

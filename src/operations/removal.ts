@@ -1,7 +1,7 @@
 import type { HostPort } from '../gossip/address.js';
 import type { Gossip } from '../gossip/gossip.js';
 import { type Member, speaksExtension } from '../gossip/membership/member.js';
-import type { Finding } from '../gossip/membership/probe.js';
+import type { Finding } from '../gossip/membership/presence.js';
 import type { Clock } from '../gossip/ports/ports.js';
 import type { NodeAnswer } from './operations.js';
 import type { Step, StepResult } from './task-runner.js';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { MAX_WAITING_MESSAGES } from '../../src/gossip/peers.js';
+import { MAX_WAITING_MESSAGES } from '../../src/gossip/sender.js';
 import { type Mux, openMux, PROMPT_MS, SILENT_MS } from '../../src/node/transport/mux-client.js';
 import { MAX_MESSAGE_BYTES, MAX_POST_BYTES } from '../../src/node/transport/mux-frames.js';
 import { HOLD_MS, MAX_HELD, MuxedLink, RETRY_MS } from '../../src/node/transport/muxed-link.js';

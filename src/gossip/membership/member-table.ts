@@ -1,11 +1,13 @@
 import { sameHostPort } from '../address.js';
 import { Identity } from '../belonging/identity.js';
+import { OtherClusters } from '../belonging/other-clusters.js';
 import { EventQueue } from '../event-queue.js';
 import type { Clock, Ports } from '../ports/ports.js';
 import { isForeign, type Self } from '../self.js';
+import type { JoinGate } from '../topology/join-gate.js';
 import type { NodeInfo, Tombstone } from '../wire/message.js';
 import { isDialable } from '../wire/node-info.js';
-import { FlapDamping, type JoinGate, OtherClusters } from './kept-out.js';
+import { FlapDamping } from './flap-damping.js';
 import { type Headcount, headcounts, type Majority, majorityOf } from './majority.js';
 import {
   countsForQuorum,

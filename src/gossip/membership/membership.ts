@@ -20,9 +20,11 @@ import type {
 } from '../wire/message.js';
 import { Capacities } from './capacity.js';
 import { FailureDetector } from './failure-detector.js';
+import { IndirectProbes } from './indirect-probes.js';
 import { incarnationOf, isGone, lastSignMs, type Member, memberInfo, speaksExtension } from './member.js';
 import type { MemberTable } from './member-table.js';
-import { IndirectProbes, PresenceCheck, ProbeRound } from './probe.js';
+import { PresenceCheck } from './presence.js';
+import { ProbeRound } from './probe.js';
 import { Reunion } from './reunion.js';
 import { SuspicionWatch } from './suspicion.js';
 import { TaskBook } from './task-book.js';

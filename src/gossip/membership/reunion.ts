@@ -1,6 +1,7 @@
 import { EventQueue } from '../event-queue.js';
-import { type Peers, SEND_TIMEOUT_MS } from '../peers.js';
+import type { Peers } from '../peers.js';
 import type { Clock, Counter, Log, Ports } from '../ports/ports.js';
+import { SEND_TIMEOUT_MS } from '../sender.js';
 import { MAX_UPDATES } from '../wire/limits.js';
 import type { MembershipUpdate, NodeInfo, Tombstone } from '../wire/message.js';
 import { isGone, isLive, speaksExtension } from './member.js';

@@ -1,9 +1,10 @@
 import { countsForQuorum, incarnationOf, isCapable, type Member, speaksExtension } from '../membership/member.js';
 import type { MemberTable } from '../membership/member-table.js';
-import { type Peers, SEND_TIMEOUT_MS } from '../peers.js';
+import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Ports } from '../ports/ports.js';
 import type { Entry } from '../ports/store.js';
+import { SEND_TIMEOUT_MS } from '../sender.js';
 import { isLive } from '../voting/register.js';
 import { AntiEntropySession, SETTLING_MS } from './anti-entropy-session.js';
 import type { HintedHandoff } from './hinted-handoff.js';

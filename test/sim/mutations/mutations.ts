@@ -7,7 +7,6 @@ import { FailureDetector } from '../../../src/gossip/membership/failure-detector
 import type { Member } from '../../../src/gossip/membership/member.js';
 import { MemberTable } from '../../../src/gossip/membership/member-table.js';
 import { Tombstones } from '../../../src/gossip/membership/tombstones.js';
-import { Sender } from '../../../src/gossip/peers.js';
 import type { Entry } from '../../../src/gossip/ports/store.js';
 import { Dedup } from '../../../src/gossip/replication/dedup.js';
 import { HandOver } from '../../../src/gossip/replication/hand-over.js';
@@ -15,6 +14,7 @@ import { QuorumReader } from '../../../src/gossip/replication/quorum-reader.js';
 import { Applier, Receiver } from '../../../src/gossip/replication/receiver.js';
 import { Writer } from '../../../src/gossip/replication/writer.js';
 import type { Self } from '../../../src/gossip/self.js';
+import { Sender } from '../../../src/gossip/sender.js';
 import { Joiner } from '../../../src/gossip/topology/joiner.js';
 import { MemoryStore } from '../../../src/node/store/memory-store.js';
 import { ClusterKeys } from '../../../src/node/wire/cluster-keys.js';

@@ -1,8 +1,9 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ClusterClock } from '../../../src/gossip/cluster-clock.js';
 import type { MemberTable } from '../../../src/gossip/membership/member-table.js';
-import { Peers, type Sender } from '../../../src/gossip/peers.js';
+import { Peers } from '../../../src/gossip/peers.js';
 import type { SendOutcome } from '../../../src/gossip/ports/transport.js';
+import type { Sender } from '../../../src/gossip/sender.js';
 import type { Message } from '../../../src/gossip/wire/message.js';
 import { infoOf, putOf, SELF } from '../../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog } from '../../support/ports.js';

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
-import { PresenceCheck } from '../../../../src/gossip/membership/probe.js';
+import { PresenceCheck } from '../../../../src/gossip/membership/presence.js';
 import { PROFILES } from '../../../../src/gossip/membership/timing.js';
 import { Peers } from '../../../../src/gossip/peers.js';
 import { infoOf, SELF } from '../../../support/gossip-bench.js';
