@@ -1,8 +1,7 @@
 import { formatSeed } from '../address.js';
 import type { MemberTable } from '../membership/member-table.js';
 import type { Self } from '../self.js';
-import type { Refusal } from '../topology/refusals.js';
-import type { ConfiguredSeeds, SeedBook } from './seed-book.js';
+import type { ConfiguredSeeds, Refusal, SeedBook } from './seed-book.js';
 import { refusalText, strangersText } from './start-rule.js';
 
 /**

@@ -2,8 +2,14 @@ import { formatHostPort, formatSeed, type Seed, seedIsAt } from '../address.js';
 import type { MemberTable } from '../membership/member-table.js';
 import type { Clock } from '../ports/ports.js';
 import type { Self } from '../self.js';
-import { oddAnswerText, type Refusal } from '../topology/refusals.js';
 import type { NodeInfo, OtherCluster } from '../wire/message.js';
+
+/** Why a running seed rejects this node. `token` means that this node is unknown and has no valid join token. */
+export interface Refusal {
+  readonly cause: 'id-taken' | 'secret' | 'tls' | 'cluster' | 'token' | 'refused';
+  /** Human-readable explanation. The word "it" in this text refers to the seed. */
+  readonly detail: string;
+}
 
 /** The seeds from `--peers`, from a join token, or from the source that `label` describes. */
 export interface SeedGroup {
@@ -184,4 +190,15 @@ export class SeedBook {
 
 function familyOf(ip: string): 'v4' | 'v6' {
   return ip.includes(':') ? 'v6' : 'v4';
+}
+
+/** Describes a response that neither admits nor rejects this node, and what may have sent it. */
+function oddAnswerText(status: number): string {
+  return `answers with HTTP ${status} (${likelySender(status)})`;
+}
+
+function likelySender(status: number): string {
+  if (status === 502 || status === 504) return 'probably a proxy that cannot reach the node';
+  if (status === 429 || status === 503) return 'the node is busy or unavailable, or a proxy cannot reach it';
+  return 'not a list of nodes: check the address, and any proxy or login page in front of it';
 }

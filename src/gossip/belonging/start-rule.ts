@@ -2,9 +2,8 @@ import { formatHostPort, formatSeed, type Seed, sameHostPort } from '../address.
 import type { Member } from '../membership/member.js';
 import type { MemberTable } from '../membership/member-table.js';
 import type { Self } from '../self.js';
-import type { Refusal } from '../topology/refusals.js';
 import type { ClusterRecord } from './memory.js';
-import type { ConfiguredSeeds, SeedBook } from './seed-book.js';
+import type { ConfiguredSeeds, Refusal, SeedBook } from './seed-book.js';
 
 /** The inputs for deciding whether a starting node has found its cluster. */
 export interface StartFacts {

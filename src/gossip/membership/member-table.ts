@@ -2,7 +2,7 @@ import { sameHostPort } from '../address.js';
 import { Identity } from '../belonging/identity.js';
 import { OtherClusters } from '../belonging/other-clusters.js';
 import { EventQueue } from '../event-queue.js';
-import type { Clock, Ports } from '../ports/ports.js';
+import type { Clock, Counter, Metrics, Ports } from '../ports/ports.js';
 import { isForeign, type Self } from '../self.js';
 import type { JoinGate } from '../topology/join-gate.js';
 import type { NodeInfo, Tombstone } from '../wire/message.js';
@@ -21,7 +21,6 @@ import {
   spreads,
   verifiedByEnclave,
 } from './member.js';
-import { MemberMetrics } from './member-metrics.js';
 import { Tombstones } from './tombstones.js';
 import {
   accused,
@@ -459,5 +458,38 @@ export class MemberTable {
     }
     if (event.kind === 'evicted') this.#metrics.evictions.inc();
     this.#events.add({ ...event, member: { ...event.member } });
+  }
+}
+
+class MemberMetrics {
+  readonly joins: Counter;
+  readonly evictions: Counter;
+  readonly refusedFull: Counter;
+  readonly barred: Counter;
+
+  constructor(metrics: Metrics, members: Pick<MemberTable, 'live' | 'dead' | 'replicaCount'>) {
+    this.joins = metrics.counter('repram_peer_joins_total', 'Nodes that joined or rejoined.');
+    this.evictions = metrics.counter('repram_peer_evictions_total', 'Members evicted.');
+    this.refusedFull = metrics.counter(
+      'repram_members_refused_total',
+      'Nodes rejected because the member table was full.',
+    );
+    this.barred = metrics.counter('repram_members_barred_total', 'Reports about removed nodes that were ignored.');
+    metrics.gauge('repram_peers_active', 'Members that are alive or suspect.', () => members.live().length);
+    metrics.gauge(
+      'repram_peers_suspect',
+      'Members that are suspected to have failed.',
+      () => members.live().filter((member) => member.state === 'suspect').length,
+    );
+    metrics.gauge(
+      'repram_quorum_basis',
+      'Nodes in the enclave that the quorum is calculated from, including this node.',
+      () => members.replicaCount(),
+    );
+    metrics.gauge(
+      'repram_peers_dead',
+      'Evicted members that are still in the member table.',
+      () => members.dead().length,
+    );
   }
 }

@@ -17,7 +17,7 @@ export interface TokenKeys {
 }
 
 /**
- * Why a join token was rejected. A seed sends these texts to the joiner, which matches them (see `refusals.ts`), so
+ * Why a join token was rejected. A seed sends these texts to the joiner, which matches them (see `joiner.ts`), so
  * they must not change.
  */
 export const TOKEN_FAULTS = {
@@ -31,6 +31,9 @@ export const TOKEN_FAULTS = {
   crowded: 'too many that can be used once are in use',
 } as const;
 export type TokenFault = keyof typeof TOKEN_FAULTS;
+
+/** Prefix of a seed's response if the join token is missing or invalid. Joiners match it, so it must not change. */
+export const TOKEN_REFUSAL = 'Join token: ';
 
 /** The reasons for rejecting a join token, worded for logs and error messages. */
 export const TOKEN_PROBLEMS: Readonly<Record<TokenFault, string>> = {

@@ -1,7 +1,7 @@
 import { formatSeed, type Seed, sameHostPort, seedIsAt } from '../address.js';
 import type { Belonging } from '../belonging/belonging.js';
 import { DIAL_AGAIN_MS } from '../belonging/reachability.js';
-import type { Finding } from '../belonging/seed-book.js';
+import type { Finding, Refusal } from '../belonging/seed-book.js';
 import { addressOf } from '../membership/transitions.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
@@ -11,7 +11,7 @@ import { DUPLICATE_ID_WARNING, raiseAbove, selfBootstrapRequest, UNIQUE_IDS } fr
 import { SEND_TIMEOUT_MS } from '../sender.js';
 import { within } from '../timers.js';
 import type { BootstrapAnswer, BootstrapRequest, NodeInfo, OtherCluster } from '../wire/message.js';
-import { type Refusal, refusalFor } from './refusals.js';
+import { TOKEN_FAULTS, TOKEN_PROBLEMS, TOKEN_REFUSAL, type TokenFault } from './join-tokens.js';
 
 /**
  * How long to wait before contacting a seed again, if its address doesn't belong to any known node. Such a seed may be
@@ -309,4 +309,65 @@ function anyOf(outcomes: readonly Promise<boolean>[]): Promise<boolean> {
     for (const outcome of outcomes) void outcome.then((isTrue) => isTrue && resolve(true));
     void Promise.all(outcomes).then((all) => resolve(all.includes(true)));
   });
+}
+
+/**
+ * Maps a seed's rejection text to a cause and a suggested fix. Other releases send and match the same phrases, so they
+ * must not change. The phrases about signatures are shared with the older nodes.
+ */
+const REFUSALS: readonly (readonly [RegExp, Refusal])[] = [
+  [
+    /missing signature/i,
+    { cause: 'secret', detail: 'it has a cluster secret but this node has none; start this node with the same secret' },
+  ],
+  [
+    /no cluster secret/i,
+    {
+      cause: 'secret',
+      detail:
+        'it has no cluster secret but this node has one; start this node with --also-accept-unsigned until all nodes have the secret',
+    },
+  ],
+  [
+    /invalid signature/i,
+    { cause: 'secret', detail: 'it has a different cluster secret; start this node with the same secret' },
+  ],
+  [/another cluster/i, { cause: 'cluster', detail: 'it belongs to another cluster; check --cluster' }],
+  [
+    /speaks HTTPS/i,
+    {
+      cause: 'tls',
+      detail: 'it requires TLS but this node connects without TLS; start this node with --tls-mode prefer',
+    },
+  ],
+  [
+    /not speak TLS/i,
+    {
+      cause: 'tls',
+      detail: 'it has TLS disabled but this node connects with TLS; start this node with --tls-mode allow',
+    },
+  ],
+  [
+    /dials others with TLS/i,
+    {
+      cause: 'tls',
+      detail: 'it connects with TLS but this node has TLS disabled; start this node with --tls-mode allow',
+    },
+  ],
+  [
+    /dials others without TLS/i,
+    {
+      cause: 'tls',
+      detail: 'it connects without TLS but this node requires TLS; start this node with --tls-mode prefer',
+    },
+  ],
+  [/certificate/i, { cause: 'tls', detail: "one node rejects the other's certificate; see the log for details" }],
+];
+
+function refusalFor(reason: string): Refusal {
+  const faults = Object.keys(TOKEN_FAULTS) as TokenFault[];
+  const fault = faults.find((each) => reason.includes(TOKEN_REFUSAL + TOKEN_FAULTS[each]));
+  if (fault !== undefined) return { cause: 'token', detail: `it requires a join token, but ${TOKEN_PROBLEMS[fault]}` };
+  const known = REFUSALS.find(([words]) => words.test(reason));
+  return known?.[1] ?? { cause: 'refused', detail: `it responded with ${reason}` };
 }

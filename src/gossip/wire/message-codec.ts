@@ -1,4 +1,12 @@
-import { FieldReader, isCount, isJsonObject, type JsonObject, parseJsonObject } from './fields.js';
+import {
+  encodeBase64,
+  FieldReader,
+  isCount,
+  isJsonObject,
+  isName,
+  type JsonObject,
+  parseJsonObject,
+} from './fields.js';
 import {
   MAX_CAPACITY,
   MAX_GROUP_BYTES,
@@ -10,15 +18,19 @@ import {
   MAX_PROBE_TIMEOUT_MS,
   MAX_PUTS_VALUES,
   MAX_TIMESTAMP_MS,
+  MAX_TIMESTAMP_S,
+  MAX_WIRE_TTL_S,
 } from './limits.js';
 import {
   type AckMessage,
+  type AckNotes,
   type DecodedMessage,
   type MembershipUpdate,
   type Message,
   MOVE_ASKS,
   type MoveMessage,
   type NodeInfo,
+  type Part,
   type PingMessage,
   type PingReqMessage,
   type PongMessage,
@@ -36,22 +48,12 @@ import {
   nodeExtensionJson,
   nodeInfoJson,
   nodeListText,
+  readCluster,
   readNodeExtension,
   readNodeInfo,
   readNodeList,
 } from './node-info.js';
 import { readUpdates, updateJson } from './update-codec.js';
-import {
-  ackFields,
-  putFields,
-  putJson,
-  putsJson,
-  readAckExtension,
-  readBase,
-  readPut,
-  readPutsExtension,
-  timestamp,
-} from './write-codec.js';
 
 /**
  * Encodes a gossip message in wire v1. The output matches the older TypeScript nodes byte for byte: fields are in the
@@ -371,4 +373,125 @@ export function decodeNodesAnswer(bytes: Uint8Array): NodeList | undefined {
     ...(updates.length > 0 && { updates }),
     ...(isCount(sentMs, MAX_TIMESTAMP_MS) && { sentMs }),
   };
+}
+
+function putFields(message: PutMessage): Readonly<Record<string, unknown>> {
+  const { wantsReply: reply, enclave, cluster, sentMs: at, ageMs: age } = message;
+  const isPlain = reply === undefined && enclave === undefined && cluster === undefined && at === undefined;
+  return {
+    type: message.type,
+    from: message.from,
+    timestamp: message.timestampS,
+    message_id: message.messageId,
+    key: message.key,
+    data: message.data,
+    ttl: message.ttlSeconds,
+    x: isPlain ? undefined : { reply, enclave, cluster, at, age },
+  };
+}
+
+function ackFields(message: AckMessage): Readonly<Record<string, unknown>> {
+  const { lacking, overtaken, clusterMs: at } = message;
+  return {
+    type: message.type,
+    from: message.from,
+    timestamp: message.timestampS,
+    message_id: message.messageId,
+    to: message.to || undefined,
+    key: message.key || undefined,
+    x: (lacking ?? overtaken ?? at) === undefined ? undefined : { lacking, overtaken, at },
+  };
+}
+
+/** Returns the JSON form of a write. The value is base64, and empty fields are omitted. */
+function putJson(message: PutMessage): Readonly<Record<string, unknown>> {
+  const { data, ttlSeconds } = message;
+  return { ...putFields(message), data: encodeBase64(data) || undefined, ttl: ttlSeconds || undefined };
+}
+
+function putsJson(message: PutsMessage): Readonly<Record<string, unknown>> {
+  const { part, sentMs } = message;
+  return {
+    type: message.type,
+    from: message.from,
+    timestamp: message.timestampS,
+    message_id: message.messageId,
+    x: { reply: true, at: sentMs, part: part && [part.from, part.until], puts: message.puts.map(putJson) },
+  };
+}
+
+function readPut(fields: FieldReader): PutMessage {
+  return {
+    type: 'PUT',
+    from: fields.id('from'),
+    timestampS: timestamp(fields),
+    messageId: fields.messageId('message_id'),
+    key: fields.key('key'),
+    data: fields.value('data'),
+    ttlSeconds: fields.optionalCount('ttl', MAX_WIRE_TTL_S),
+    ...fields.optional('x', readPutExtension),
+  };
+}
+
+function readPutsExtension(x: FieldReader): Pick<PutsMessage, 'puts' | 'sentMs' | 'part'> {
+  const part = x.parsed('part', readPart);
+  return {
+    puts: x.certain('puts', readPuts) ?? [],
+    sentMs: x.count('at', MAX_TIMESTAMP_MS),
+    ...(part && { part }),
+  };
+}
+
+/** Returns `undefined` if any of the writes is malformed. */
+function readPuts(entries: unknown): readonly PutMessage[] | undefined {
+  if (!Array.isArray(entries)) return undefined;
+  const puts: PutMessage[] = [];
+  for (const entry of entries) {
+    if (!isJsonObject(entry)) return undefined;
+    const fields = new FieldReader(entry);
+    puts.push(readPut(fields));
+    if (fields.wrongField !== undefined) return undefined;
+  }
+  return puts;
+}
+
+function readPart(ids: unknown): Part | undefined {
+  const [from, until] = Array.isArray(ids) ? (ids as readonly unknown[]) : [];
+  return isName(from) && isName(until) ? { from, until } : undefined;
+}
+
+function readAckExtension(x: FieldReader): AckNotes {
+  const [lacking, overtaken] = [x.parsed('lacking', readPositions), x.parsed('overtaken', readPositions)];
+  return {
+    ...(lacking && { lacking }),
+    ...(overtaken && { overtaken }),
+    ...(x.has('at') && { clusterMs: x.count('at', MAX_TIMESTAMP_MS) }),
+  };
+}
+
+function readPositions(positions: unknown): readonly number[] | undefined {
+  return Array.isArray(positions) && positions.every((at) => isCount(at, MAX_PUTS_VALUES)) ? positions : undefined;
+}
+
+function readPutExtension(x: FieldReader): Pick<PutMessage, 'wantsReply' | 'enclave' | 'cluster' | 'sentMs' | 'ageMs'> {
+  const enclave = x.optionalId('enclave');
+  return {
+    ...(enclave !== '' && { enclave }),
+    ...readCluster(x),
+    ...(x.has('at') && { sentMs: x.count('at', MAX_TIMESTAMP_MS) }),
+    ...(x.has('age') && { ageMs: x.count('age', MAX_WIRE_TTL_S * 1000) }),
+    ...(x.flag('reply') && { wantsReply: true }),
+  };
+}
+
+function readBase(fields: FieldReader): { from: string; timestampS: number; messageId: string } {
+  return {
+    from: fields.id('from'),
+    timestampS: timestamp(fields),
+    messageId: fields.optionalMessageId('message_id'),
+  };
+}
+
+function timestamp(fields: FieldReader): number {
+  return fields.optionalCount('timestamp', MAX_TIMESTAMP_S);
 }

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Counter, Metrics } from '../../gossip/ports/ports.js';
 import type { JoinDecision } from '../../gossip/topology/join-admission.js';
-import { TOKEN_REFUSAL } from '../../gossip/topology/refusals.js';
+import { TOKEN_REFUSAL } from '../../gossip/topology/join-tokens.js';
 import { MAX_BOOTSTRAP_REQUEST_BYTES, MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES } from '../../gossip/wire/limits.js';
 import type { BootstrapAnswer, DecodedMessage, Receipt } from '../../gossip/wire/message.js';
 import { decodeMessage, encodeAnswer, encodeNodesAnswer } from '../../gossip/wire/message-codec.js';
