@@ -3,7 +3,7 @@ import { connect, type Repram } from '../client/index.js';
 import { formatHostPort } from '../gossip/address.js';
 import type { RepramError } from '../gossip/error.js';
 import type { Clock, Log } from '../gossip/ports/ports.js';
-import { BRANCHES } from '../gossip/replication/key-space.js';
+import { BRANCHES } from '../gossip/replication/repair/key-space.js';
 import { within } from '../gossip/timers.js';
 import { createAskNode } from './ask-node.js';
 import { createAgent, fetchOver } from './client/http.js';

@@ -1,6 +1,6 @@
 import type { Gossip } from '../gossip/gossip.js';
 import type { Clock, Log } from '../gossip/ports/ports.js';
-import type { HandOver } from '../gossip/replication/hand-over.js';
+import type { HandOver } from '../gossip/replication/repair/hand-over.js';
 import type { Substrate } from '../tree/substrate/substrate.js';
 import type { TreeManager } from '../tree/tree-manager.js';
 import type { LeftBehind } from './node-stop.js';

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Writer } from '../../src/gossip/replication/writer.js';
+import { Writer } from '../../src/gossip/replication/writes/writer.js';
 import { ConditionalWriter } from '../../src/gossip/voting/conditional-writer.js';
 import type { ChangeOutcome } from '../../src/gossip/voting/outcomes.js';
 import { defaultConfig } from '../../src/node/config/resolve.js';

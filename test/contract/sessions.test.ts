@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { BY_HTTP, MAX_BODY_BYTES, MAX_MESSAGE_BYTES, OPERATIONS } from '../../src/client/session-format.js';
 import type { SessionCall } from '../../src/client/session-frames.js';
 import { QuorumReader } from '../../src/gossip/replication/quorum-reader.js';
-import { Writer } from '../../src/gossip/replication/writer.js';
+import { Writer } from '../../src/gossip/replication/writes/writer.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { MAX_CALLS } from '../../src/node/session/session-server.js';
 import { ask, metric } from './support/ask.js';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type ClientRequest, request } from 'node:http';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { LARGE_VALUE_BYTES } from '../../src/gossip/replication/arrivals.js';
+import { LARGE_VALUE_BYTES } from '../../src/gossip/replication/repair/arrivals.js';
 import { formatMessageId } from '../../src/gossip/version.js';
 import { encodeMessage } from '../../src/gossip/wire/message-codec.js';
 import type { RunningNode } from '../../src/node/node.js';

@@ -1,6 +1,6 @@
 import { fc, it, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import { BRANCHES, EntryHash, LEAVES_PER_BRANCH, leafOf } from '../../src/gossip/replication/key-space.js';
+import { BRANCHES, EntryHash, LEAVES_PER_BRANCH, leafOf } from '../../src/gossip/replication/repair/key-space.js';
 import { base36, isoTime } from '../../src/node/store/entry-facts.js';
 import { sortable } from '../../src/node/store/key-index.js';
 import { MemoryStore } from '../../src/node/store/memory-store.js';

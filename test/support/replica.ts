@@ -4,9 +4,9 @@ import {
   AntiEntropySession,
   type Ask,
   type SessionOptions,
-} from '../../src/gossip/replication/anti-entropy-session.js';
-import type { Arrivals } from '../../src/gossip/replication/arrivals.js';
-import { LocalReplica, WARM_UP_MS } from '../../src/gossip/replication/local-replica.js';
+} from '../../src/gossip/replication/repair/anti-entropy-session.js';
+import type { Arrivals } from '../../src/gossip/replication/repair/arrivals.js';
+import { LocalReplica, WARM_UP_MS } from '../../src/gossip/replication/repair/local-replica.js';
 import { RepairAnswers } from '../../src/gossip/replication/replica-handler.js';
 import type { QuestionOf, ReplicaOp, ReplicaQuestion, ReplicaReply } from '../../src/gossip/replication/requests.js';
 import { compareVersions } from '../../src/gossip/version.js';

@@ -1,4 +1,4 @@
-import type { Lineage, Remark } from '../replication/remarks.js';
+import type { Lineage, Remark } from '../replication/writes/remarks.js';
 import type { Version } from '../version.js';
 import type { Change, ChangeOutcome } from '../voting/outcomes.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';

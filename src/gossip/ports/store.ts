@@ -108,7 +108,7 @@ export interface Store {
 
 /**
  * Summarizes a store's contents, including deletions and markers, so that two nodes can compare them. Keys are grouped
- * into the ranges of `replication/key-space.ts`. A range's digest is the 8-byte XOR of its entries' hashes, or zero if
+ * into the ranges of `repair/key-space.ts`. A range's digest is the 8-byte XOR of its entries' hashes, or zero if
  * the range is empty.
  *
  * Digests exclude entries that expired before the current second, unless so many expired at once that the sweep is

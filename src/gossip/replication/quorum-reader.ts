@@ -8,10 +8,10 @@ import { within } from '../timers.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
 import type { ConditionalWriter } from '../voting/conditional-writer.js';
 import { forwards, type QuorumOptions, readQuorumSize } from './quorum.js';
-import type { Applier } from './receiver.js';
-import type { Repair } from './repair.js';
+import type { Repair } from './repair/repair.js';
 import type { ReplicaClient } from './replica-client.js';
 import type { ReplicaReply } from './requests.js';
+import type { Applier } from './writes/receiver.js';
 
 /** Maximum number of concurrent quorum reads. */
 export const MAX_PENDING_READS = 1000;

@@ -4,9 +4,9 @@ import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Counter } from '../ports/ports.js';
 import type { ReplicaOutcome } from '../ports/transport.js';
-import type { Applier } from './receiver.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply, ReplicaRequest } from './requests.js';
 import { hasStalled } from './stalls.js';
+import type { Applier } from './writes/receiver.js';
 
 /** Maximum number of attempts for a repair request that times out. Only members that are still `alive` are retried. */
 const MAX_ATTEMPTS = 3;

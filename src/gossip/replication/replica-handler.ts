@@ -7,11 +7,11 @@ import type { Entry, Store } from '../ports/store.js';
 import { isForeign } from '../self.js';
 import { compareVersions } from '../version.js';
 import { MAX_VALUE_BYTES } from '../wire/limits.js';
-import { sameDigest, walkLeaves } from './key-space.js';
-import { entryCost, type LocalReplica, livesUnder, MAX_BATCH_BYTES } from './local-replica.js';
-import type { Applier } from './receiver.js';
-import type { Repair } from './repair.js';
+import { sameDigest, walkLeaves } from './repair/key-space.js';
+import { entryCost, type LocalReplica, livesUnder, MAX_BATCH_BYTES } from './repair/local-replica.js';
+import type { Repair } from './repair/repair.js';
 import type { HeldKey, QuestionOf, ReplicaAnswer, ReplicaOp, ReplicaReply, ReplicaRequest } from './requests.js';
+import type { Applier } from './writes/receiver.js';
 
 /** Maximum number of entries scanned or returned for one reply. */
 const MAX_ENTRIES = 4096;

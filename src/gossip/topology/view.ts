@@ -2,7 +2,7 @@ import { type Member, memberInfo } from '../membership/member.js';
 import type { MemberTable } from '../membership/member-table.js';
 import type { Tombstones } from '../membership/tombstones.js';
 import { type Rng, randomInt } from '../ports/ports.js';
-import { fmix32 } from '../replication/key-space.js';
+import { fmix32 } from '../replication/repair/key-space.js';
 import { type Self, selfInfo } from '../self.js';
 import { MAX_UPDATES } from '../wire/limits.js';
 import type { MembershipUpdate, NodeInfo, Tombstone, ViewDigest } from '../wire/message.js';

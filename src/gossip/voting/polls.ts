@@ -1,6 +1,6 @@
 import type { ClusterClock } from '../cluster-clock.js';
 import type { Peers } from '../peers.js';
-import { LARGE_VALUE_BYTES } from '../replication/arrivals.js';
+import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
 import type { QuestionOf, ReplicaAnswer } from '../replication/requests.js';
 import { type Deadline, Deadlines } from '../timers.js';
 import { compareVersions } from '../version.js';

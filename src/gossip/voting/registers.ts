@@ -2,7 +2,7 @@ import { Node, Yallist } from 'yallist';
 import type { ClusterClock } from '../cluster-clock.js';
 import type { Metrics, Timer } from '../ports/ports.js';
 import type { Store } from '../ports/store.js';
-import { LARGE_VALUE_BYTES } from '../replication/arrivals.js';
+import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
 import { compareReadings, compareVersions, isShareable, type Version } from '../version.js';
 import {
   type Ballot,

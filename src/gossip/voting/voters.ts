@@ -3,7 +3,7 @@ import type { Belonging } from '../belonging/belonging.js';
 import { isGone, isLive } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Repair } from '../replication/repair.js';
+import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import type { QuestionOf, ReplicaAnswer, ReplicaReply, ReplicaRequest } from '../replication/requests.js';
 import { isDeletion } from '../version.js';

@@ -1,6 +1,6 @@
 import type { ClusterClock } from '../cluster-clock.js';
 import type { Entry } from '../ports/store.js';
-import { BRANCHES, DIGEST_BYTES, LEAVES } from '../replication/key-space.js';
+import { BRANCHES, DIGEST_BYTES, LEAVES } from '../replication/repair/key-space.js';
 import type {
   ExpiredKey,
   HeldKey,

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Entry } from '../../gossip/ports/store.js';
-import type { WriteOutcome } from '../../gossip/replication/writer.js';
+import type { WriteOutcome } from '../../gossip/replication/writes/writer.js';
 import type { ChangeOutcome, Condition, PresentValue } from '../../gossip/voting/outcomes.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 

@@ -1,7 +1,7 @@
 import { formatHostPort } from '../../gossip/address.js';
 import { sightingText } from '../../gossip/belonging/sightings.js';
-import type { CatchUpState, RepairStatus } from '../../gossip/replication/anti-entropy.js';
-import { BRANCHES } from '../../gossip/replication/key-space.js';
+import type { CatchUpState, RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
+import { BRANCHES } from '../../gossip/replication/repair/key-space.js';
 import type { Core } from '../core.js';
 
 /** One condition for readiness. */

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import type { Entry } from '../../gossip/ports/store.js';
-import { EntryHash } from '../../gossip/replication/key-space.js';
+import { EntryHash } from '../../gossip/replication/repair/key-space.js';
 import { isDeletion, isShareable } from '../../gossip/version.js';
 
 const hash = new EntryHash();

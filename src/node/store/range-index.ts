@@ -7,7 +7,7 @@ import {
   EntryHash,
   LEAVES,
   LEAVES_PER_BRANCH,
-} from '../../gossip/replication/key-space.js';
+} from '../../gossip/replication/repair/key-space.js';
 import { BTree } from './key-index.js';
 import { NONE, SlotLists } from './slot-lists.js';
 import type { Slots } from './slots.js';

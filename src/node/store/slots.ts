@@ -1,5 +1,5 @@
 import { type Entry, endOf } from '../../gossip/ports/store.js';
-import type { EntryHash } from '../../gossip/replication/key-space.js';
+import type { EntryHash } from '../../gossip/replication/repair/key-space.js';
 import { isDeletion, type Version } from '../../gossip/version.js';
 import { ownedText } from '../../gossip/wire/fields.js';
 import { grown } from './slot-lists.js';

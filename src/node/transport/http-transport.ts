@@ -8,7 +8,7 @@ import type {
   SendOutcome,
   Transport,
 } from '../../gossip/ports/transport.js';
-import { LARGE_VALUE_BYTES } from '../../gossip/replication/arrivals.js';
+import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
 import type { ReplicaOp, ReplicaQuestion, ReplicaRequest } from '../../gossip/replication/requests.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
 import { MAX_BOOTSTRAP_ANSWER_BYTES, MAX_REPLICA_BYTES } from '../../gossip/wire/limits.js';

@@ -1,9 +1,9 @@
 import type { ClusterClock } from '../../gossip/cluster-clock.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Clock, Counter, Timer, UplinkWrite } from '../../gossip/ports/ports.js';
-import { Bandwidth } from '../../gossip/replication/bandwidth.js';
 import { quorumSize } from '../../gossip/replication/quorum.js';
-import type { Remark } from '../../gossip/replication/remarks.js';
+import { Bandwidth } from '../../gossip/replication/repair/bandwidth.js';
+import type { Remark } from '../../gossip/replication/writes/remarks.js';
 import type { Self } from '../../gossip/self.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
 import { costOf, MAX_QUEUED_UP_BYTES, MAX_WELCOME_MEMBERS, type ViewFrame, type WelcomeFrame } from '../frame.js';

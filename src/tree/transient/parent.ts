@@ -1,6 +1,6 @@
 import type { HostPort, Seed } from '../../gossip/address.js';
 import type { Clock, Counter, Ports, Timer } from '../../gossip/ports/ports.js';
-import { LARGE_VALUE_BYTES } from '../../gossip/replication/arrivals.js';
+import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
 import type { Self } from '../../gossip/self.js';
 import type { PingMessage } from '../../gossip/wire/message.js';
 import type { AnswerFrame, AskFrame, AskKind, Frame, WelcomeFrame } from '../frame.js';

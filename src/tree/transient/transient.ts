@@ -1,9 +1,9 @@
 import type { Gossip } from '../../gossip/gossip.js';
 import type { Clock, Counter, Histogram, Ports, Uplink, UplinkRead, UplinkWrite } from '../../gossip/ports/ports.js';
 import type { Entry } from '../../gossip/ports/store.js';
-import type { RepairStatus } from '../../gossip/replication/anti-entropy.js';
-import { type Remark, remarkIn } from '../../gossip/replication/remarks.js';
+import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import type { QuestionOf } from '../../gossip/replication/requests.js';
+import { type Remark, remarkIn } from '../../gossip/replication/writes/remarks.js';
 import type { Self } from '../../gossip/self.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/sender.js';
 import { Ticker } from '../../gossip/timers.js';

@@ -1,9 +1,14 @@
 import type { Gossip } from '../../gossip/gossip.js';
 import type { Clock } from '../../gossip/ports/ports.js';
-import { AntiEntropy, type Partner, type Partners, type RepairStatus } from '../../gossip/replication/anti-entropy.js';
-import type { SessionOutcome } from '../../gossip/replication/anti-entropy-session.js';
-import { LARGE_VALUE_BYTES } from '../../gossip/replication/arrivals.js';
-import { LocalReplica, type LocalReplicaOptions } from '../../gossip/replication/local-replica.js';
+import {
+  AntiEntropy,
+  type Partner,
+  type Partners,
+  type RepairStatus,
+} from '../../gossip/replication/repair/anti-entropy.js';
+import type { SessionOutcome } from '../../gossip/replication/repair/anti-entropy-session.js';
+import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
+import { LocalReplica, type LocalReplicaOptions } from '../../gossip/replication/repair/local-replica.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../gossip/replication/requests.js';
 import type { Stalls } from '../../gossip/replication/stalls.js';
 import type { Self } from '../../gossip/self.js';

@@ -3,7 +3,7 @@ import type { ClusterFile, ClusterRecord } from '../../../src/gossip/belonging/m
 import { memberInfo } from '../../../src/gossip/membership/member.js';
 import type { Clock, Rng } from '../../../src/gossip/ports/ports.js';
 import type { ReadOutcome } from '../../../src/gossip/replication/quorum-reader.js';
-import type { WriteOutcome } from '../../../src/gossip/replication/writer.js';
+import type { WriteOutcome } from '../../../src/gossip/replication/writes/writer.js';
 import type { Self } from '../../../src/gossip/self.js';
 import { type ClaimsFile, type Clocks, type FormerVoter, leftSince } from '../../../src/gossip/voting/claims-memory.js';
 import type { Change, ChangeOutcome } from '../../../src/gossip/voting/outcomes.js';

@@ -1,5 +1,5 @@
 import { formatHostPort } from '../../../../src/gossip/address.js';
-import { QUIET_PERIOD_MS } from '../../../../src/gossip/replication/anti-entropy.js';
+import { QUIET_PERIOD_MS } from '../../../../src/gossip/replication/repair/anti-entropy.js';
 import type { WriteOperation } from '../../world/host.js';
 import type { SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';

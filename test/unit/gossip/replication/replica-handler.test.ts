@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Entry } from '../../../../src/gossip/ports/store.js';
-import { LEAVES, leafOf } from '../../../../src/gossip/replication/key-space.js';
-import { MAX_BATCH_BYTES } from '../../../../src/gossip/replication/local-replica.js';
+import { LEAVES, leafOf } from '../../../../src/gossip/replication/repair/key-space.js';
+import { MAX_BATCH_BYTES } from '../../../../src/gossip/replication/repair/local-replica.js';
 import type { QuestionOf, ReplicaOp } from '../../../../src/gossip/replication/requests.js';
 import { MAX_UNORDERED } from '../../../../src/node/store/range-index.js';
 import { Slots } from '../../../../src/node/store/slots.js';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { ReplicaOutcome, SendOutcome } from '../../../../src/gossip/ports/transport.js';
-import { GIVE_UP_MS } from '../../../../src/gossip/replication/anti-entropy.js';
+import { GIVE_UP_MS } from '../../../../src/gossip/replication/repair/anti-entropy.js';
 import { FORGOTTEN_AFTER_MS } from '../../../../src/gossip/replication/stalls.js';
 import { answerOf, GossipBench, infoOf } from '../../../support/gossip-bench.js';
 import { Replica } from '../../../support/replica.js';

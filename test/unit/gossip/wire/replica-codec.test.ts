@@ -1,7 +1,7 @@
 import { Encoder } from 'cbor-x/index-no-eval';
 import { describe, expect, test } from 'vitest';
 import type { Entry } from '../../../../src/gossip/ports/store.js';
-import { MAX_BATCH_BYTES } from '../../../../src/gossip/replication/local-replica.js';
+import { MAX_BATCH_BYTES } from '../../../../src/gossip/replication/repair/local-replica.js';
 import { decodeCbor, encodeCbor } from '../../../../src/gossip/wire/cbor.js';
 import {
   MAX_KEY_BYTES,

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { DEDUP_WINDOW_MS } from '../../../../src/gossip/replication/dedup.js';
+import { DEDUP_WINDOW_MS } from '../../../../src/gossip/replication/writes/dedup.js';
 import type { AckMessage } from '../../../../src/gossip/wire/message.js';
 import { MAX_WAITING_BYTES, MAX_WAITING_WRITES } from '../../../../src/tree/substrate/child-writes.js';
 import type { FakeLink } from '../../../support/fake-link-substrate.js';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { GIVE_UP_MS, HURRY_MS } from '../../../../src/gossip/replication/anti-entropy.js';
+import { GIVE_UP_MS, HURRY_MS } from '../../../../src/gossip/replication/repair/anti-entropy.js';
 import type { ReplicaQuestion, ReplicaReply } from '../../../../src/gossip/replication/requests.js';
 import { encodeReplicaAnswer } from '../../../../src/gossip/wire/replica-codec.js';
 import { CATCHING_UP_MS } from '../../../../src/tree/transient/upstream-repair.js';

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { MAX_PULLED_BYTES } from '../../../../src/gossip/replication/anti-entropy-session.js';
-import { Replica } from '../../../support/replica.js';
-import { settle, VirtualClock } from '../../../support/virtual-clock.js';
+import { MAX_PULLED_BYTES } from '../../../../../src/gossip/replication/repair/anti-entropy-session.js';
+import { Replica } from '../../../../support/replica.js';
+import { settle, VirtualClock } from '../../../../support/virtual-clock.js';
 
 let clock: VirtualClock;
 let here: Replica;

@@ -1,17 +1,17 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { ReplicaOutcome } from '../../../../src/gossip/ports/transport.js';
+import type { ReplicaOutcome } from '../../../../../src/gossip/ports/transport.js';
 import {
   GIVE_UP_MS,
   HURRY_MS,
   LEFT_ALONE_MS,
   QUIET_PERIOD_MS,
-} from '../../../../src/gossip/replication/anti-entropy.js';
-import { MET_MS } from '../../../../src/gossip/replication/repair.js';
-import { FakeSeeds } from '../../../support/belonging.js';
-import { entry } from '../../../support/entries.js';
-import { answerOf, GossipBench, infoOf } from '../../../support/gossip-bench.js';
-import { Replica } from '../../../support/replica.js';
-import { VirtualClock } from '../../../support/virtual-clock.js';
+} from '../../../../../src/gossip/replication/repair/anti-entropy.js';
+import { MET_MS } from '../../../../../src/gossip/replication/repair/repair.js';
+import { FakeSeeds } from '../../../../support/belonging.js';
+import { entry } from '../../../../support/entries.js';
+import { answerOf, GossipBench, infoOf } from '../../../../support/gossip-bench.js';
+import { Replica } from '../../../../support/replica.js';
+import { VirtualClock } from '../../../../support/virtual-clock.js';
 
 let bench: GossipBench;
 /** The other members' stores, by host. */

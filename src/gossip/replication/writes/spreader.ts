@@ -1,14 +1,14 @@
-import { isCapable, isLive, type Member, type MemberEvent, spreads } from '../membership/member.js';
-import type { Peers } from '../peers.js';
-import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Clock, Timer } from '../ports/ports.js';
-import { Ticker } from '../timers.js';
-import { VOTE_TIMEOUT_MS } from '../voting/polls.js';
-import type { VoterKeeper } from '../voting/voter-keeper.js';
-import type { Part, PutMessage, PutsMessage } from '../wire/message.js';
-import { FULL_FAN_OUT, fanOut, type QuorumOptions } from './quorum.js';
+import { isCapable, isLive, type Member, type MemberEvent, spreads } from '../../membership/member.js';
+import type { Peers } from '../../peers.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Clock, Timer } from '../../ports/ports.js';
+import { Ticker } from '../../timers.js';
+import { VOTE_TIMEOUT_MS } from '../../voting/polls.js';
+import type { VoterKeeper } from '../../voting/voter-keeper.js';
+import type { Part, PutMessage, PutsMessage } from '../../wire/message.js';
+import { FULL_FAN_OUT, fanOut, type QuorumOptions } from '../quorum.js';
+import type { Repair } from '../repair/repair.js';
 import { bothRemarks, type Remark } from './remarks.js';
-import type { Repair } from './repair.js';
 import { type Batch, type BatchListener, type Pace, type Waiter, type Write, WriteBatcher } from './write-batcher.js';
 
 /** How long a member that missed writes is skipped as a relay. */

@@ -1,17 +1,17 @@
-import { countsForQuorum, incarnationOf, isCapable, type Member, speaksExtension } from '../membership/member.js';
-import type { MemberTable } from '../membership/member-table.js';
-import type { Peers } from '../peers.js';
-import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Ports } from '../ports/ports.js';
-import type { Entry } from '../ports/store.js';
-import { SEND_TIMEOUT_MS } from '../sender.js';
-import { isLive } from '../voting/register.js';
+import { countsForQuorum, incarnationOf, isCapable, type Member, speaksExtension } from '../../membership/member.js';
+import type { MemberTable } from '../../membership/member-table.js';
+import type { Peers } from '../../peers.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Ports } from '../../ports/ports.js';
+import type { Entry } from '../../ports/store.js';
+import { SEND_TIMEOUT_MS } from '../../sender.js';
+import { isLive } from '../../voting/register.js';
+import { quorumSize } from '../quorum.js';
+import type { ReplicaClient } from '../replica-client.js';
 import { AntiEntropySession, SETTLING_MS } from './anti-entropy-session.js';
 import type { HintedHandoff } from './hinted-handoff.js';
 import { LEAVES } from './key-space.js';
 import { batches, costOf, type LocalReplica } from './local-replica.js';
-import { quorumSize } from './quorum.js';
-import type { ReplicaClient } from './replica-client.js';
 
 /** Number of members to send to in parallel, since some may not answer or may be missing everything. */
 const AT_A_TIME = 3;

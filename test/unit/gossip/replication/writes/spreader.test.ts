@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { isWithin, placeOf } from '../../../../src/gossip/replication/spreader.js';
-import { entry } from '../../../support/entries.js';
-import { answerOf, GossipBench, infoOf, putOf } from '../../../support/gossip-bench.js';
+import { isWithin, placeOf } from '../../../../../src/gossip/replication/writes/spreader.js';
+import { entry } from '../../../../support/entries.js';
+import { answerOf, GossipBench, infoOf, putOf } from '../../../../support/gossip-bench.js';
 
 /** Together with this node, these nodes form two groups of seven. The relays are `a` and `r`. */
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'r', 's', 't', 'u', 'v', 'w'];

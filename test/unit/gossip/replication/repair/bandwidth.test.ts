@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { Bandwidth } from '../../../../src/gossip/replication/bandwidth.js';
-import { VirtualClock } from '../../../support/virtual-clock.js';
+import { Bandwidth } from '../../../../../src/gossip/replication/repair/bandwidth.js';
+import { VirtualClock } from '../../../../support/virtual-clock.js';
 
 const FOREVER = new AbortController().signal;
 let clock: VirtualClock;

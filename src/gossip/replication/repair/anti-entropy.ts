@@ -1,7 +1,7 @@
-import type { Belonging } from '../belonging/belonging.js';
-import type { ClusterClock } from '../cluster-clock.js';
-import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Counter, Log, Timer } from '../ports/ports.js';
+import type { Belonging } from '../../belonging/belonging.js';
+import type { ClusterClock } from '../../cluster-clock.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Counter, Log, Timer } from '../../ports/ports.js';
 import { AntiEntropySession, type Ask, type OneWay, type SessionOutcome } from './anti-entropy-session.js';
 import { BRANCHES } from './key-space.js';
 import type { LocalReplica } from './local-replica.js';

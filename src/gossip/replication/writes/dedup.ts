@@ -1,5 +1,5 @@
-import { budgetsOf, FULL_BUDGETS } from '../ports/budgets.js';
-import type { Clock, Counter, Ports } from '../ports/ports.js';
+import { budgetsOf, FULL_BUDGETS } from '../../ports/budgets.js';
+import type { Clock, Counter, Ports } from '../../ports/ports.js';
 
 /** Minimum time that a message id is remembered (wire v1). */
 export const DEDUP_WINDOW_MS = 60_000;

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { DEDUP_WINDOW_MS, Dedup, MAX_DEDUP_IDS } from '../../../../src/gossip/replication/dedup.js';
-import { ReadableMetrics } from '../../../support/ports.js';
-import { VirtualClock } from '../../../support/virtual-clock.js';
+import { DEDUP_WINDOW_MS, Dedup, MAX_DEDUP_IDS } from '../../../../../src/gossip/replication/writes/dedup.js';
+import { ReadableMetrics } from '../../../../support/ports.js';
+import { VirtualClock } from '../../../../support/virtual-clock.js';
 
 let clock: VirtualClock;
 let metrics: ReadableMetrics;

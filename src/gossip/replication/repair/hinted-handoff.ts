@@ -1,10 +1,10 @@
-import { isGone, type Member, speaksExtension } from '../membership/member.js';
-import type { Peers } from '../peers.js';
-import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Counter } from '../ports/ports.js';
-import type { Entry } from '../ports/store.js';
-import { Ticker } from '../timers.js';
-import { compareVersions, type Version } from '../version.js';
+import { isGone, type Member, speaksExtension } from '../../membership/member.js';
+import type { Peers } from '../../peers.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Counter } from '../../ports/ports.js';
+import type { Entry } from '../../ports/store.js';
+import { Ticker } from '../../timers.js';
+import { compareVersions, type Version } from '../../version.js';
 
 /** Maximum number of hints, across all older nodes. */
 export const MAX_HINTS = 65_536;

@@ -1,4 +1,4 @@
-import type { Belonging } from '../belonging/belonging.js';
+import type { Belonging } from '../../belonging/belonging.js';
 import {
   incarnationOf,
   isCapable,
@@ -8,12 +8,15 @@ import {
   type MemberEvent,
   type MemberEventKind,
   speaksExtension,
-} from '../membership/member.js';
-import type { MemberTable } from '../membership/member-table.js';
-import type { Peers } from '../peers.js';
-import type { GossipPorts } from '../ports/gossip-ports.js';
-import { type Clock, type Ports, type Rng, randomInt } from '../ports/ports.js';
-import type { Version } from '../version.js';
+} from '../../membership/member.js';
+import type { MemberTable } from '../../membership/member-table.js';
+import type { Peers } from '../../peers.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import { type Clock, type Ports, type Rng, randomInt } from '../../ports/ports.js';
+import type { Version } from '../../version.js';
+import { FULL_FAN_OUT } from '../quorum.js';
+import type { ReplicaClient } from '../replica-client.js';
+import type { Stalls } from '../stalls.js';
 import {
   AntiEntropy,
   type CatchUpState,
@@ -28,9 +31,6 @@ import type { Arrivals } from './arrivals.js';
 import { HandOver, LastDuty } from './hand-over.js';
 import { HintedHandoff } from './hinted-handoff.js';
 import type { LocalReplica } from './local-replica.js';
-import { FULL_FAN_OUT } from './quorum.js';
-import type { ReplicaClient } from './replica-client.js';
-import type { Stalls } from './stalls.js';
 
 /** Member events after which a member may have missed writes. */
 const ALARMING: ReadonlySet<MemberEventKind> = new Set(['suspected', 'cleared', 'evicted', 'returned', 'restarted']);

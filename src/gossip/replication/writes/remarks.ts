@@ -1,8 +1,8 @@
-import type { ClusterClock } from '../cluster-clock.js';
-import type { Entry } from '../ports/store.js';
-import { compareVersions, type Version } from '../version.js';
-import { MAX_FORMER } from '../voting/register.js';
-import type { AckMessage } from '../wire/message.js';
+import type { ClusterClock } from '../../cluster-clock.js';
+import type { Entry } from '../../ports/store.js';
+import { compareVersions, type Version } from '../../version.js';
+import { MAX_FORMER } from '../../voting/register.js';
+import type { AckMessage } from '../../wire/message.js';
 
 /**
  * A warning in an ACK that the write may be lost.

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { MAX_HINTS, RESEND_TO_OLDER_MS } from '../../../../src/gossip/replication/hinted-handoff.js';
-import { entry } from '../../../support/entries.js';
-import { answerOf, GossipBench, infoOf } from '../../../support/gossip-bench.js';
+import { MAX_HINTS, RESEND_TO_OLDER_MS } from '../../../../../src/gossip/replication/repair/hinted-handoff.js';
+import { entry } from '../../../../support/entries.js';
+import { answerOf, GossipBench, infoOf } from '../../../../support/gossip-bench.js';
 
 let bench: GossipBench;
 /** Whether the older node refuses writes. */

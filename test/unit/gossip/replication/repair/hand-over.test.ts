@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { ReplicaOutcome } from '../../../../src/gossip/ports/transport.js';
-import type { Copies } from '../../../../src/gossip/replication/hand-over.js';
-import { DELETED } from '../../../../src/gossip/version.js';
-import { entry } from '../../../support/entries.js';
-import { answerOf, GossipBench, infoOf } from '../../../support/gossip-bench.js';
-import { Replica } from '../../../support/replica.js';
+import type { ReplicaOutcome } from '../../../../../src/gossip/ports/transport.js';
+import type { Copies } from '../../../../../src/gossip/replication/repair/hand-over.js';
+import { DELETED } from '../../../../../src/gossip/version.js';
+import { entry } from '../../../../support/entries.js';
+import { answerOf, GossipBench, infoOf } from '../../../../support/gossip-bench.js';
+import { Replica } from '../../../../support/replica.js';
 
 let bench: GossipBench;
 let replicas: Map<string, Replica>;

@@ -1,6 +1,6 @@
-import type { Belonging } from '../belonging/belonging.js';
-import type { ClusterClock } from '../cluster-clock.js';
-import { faultOf } from '../error.js';
+import type { Belonging } from '../../belonging/belonging.js';
+import type { ClusterClock } from '../../cluster-clock.js';
+import { faultOf } from '../../error.js';
 import {
   countsForQuorum,
   isAnotherProcess,
@@ -8,20 +8,20 @@ import {
   type Member,
   type MemberEvent,
   spreads,
-} from '../membership/member.js';
-import type { Peers } from '../peers.js';
-import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Counter, Log, Uplink } from '../ports/ports.js';
-import type { Entry } from '../ports/store.js';
-import { Deadlines, within } from '../timers.js';
-import type { ConditionalWriter } from '../voting/conditional-writer.js';
-import { VOTE_TIMEOUT_MS } from '../voting/polls.js';
-import type { AckMessage, PutMessage } from '../wire/message.js';
+} from '../../membership/member.js';
+import type { Peers } from '../../peers.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Counter, Log, Uplink } from '../../ports/ports.js';
+import type { Entry } from '../../ports/store.js';
+import { Deadlines, within } from '../../timers.js';
+import type { ConditionalWriter } from '../../voting/conditional-writer.js';
+import { VOTE_TIMEOUT_MS } from '../../voting/polls.js';
+import type { AckMessage, PutMessage } from '../../wire/message.js';
+import { forwards, quorumSize } from '../quorum.js';
+import type { Repair } from '../repair/repair.js';
 import { PendingValues } from './pending-values.js';
-import { forwards, quorumSize } from './quorum.js';
 import type { Applier } from './receiver.js';
 import { bothRemarks, fateOf, type Remark } from './remarks.js';
-import type { Repair } from './repair.js';
 import type { Spreader } from './spreader.js';
 import type { Waiter } from './write-batcher.js';
 

@@ -1,9 +1,10 @@
-import type { ClusterClock } from '../cluster-clock.js';
-import type { GossipPorts } from '../ports/gossip-ports.js';
-import { type Rng, randomInt } from '../ports/ports.js';
-import type { Entry, Store } from '../ports/store.js';
-import { compareVersions, type Version } from '../version.js';
-import { MAX_VALUE_BYTES } from '../wire/limits.js';
+import type { ClusterClock } from '../../cluster-clock.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import { type Rng, randomInt } from '../../ports/ports.js';
+import type { Entry, Store } from '../../ports/store.js';
+import { compareVersions, type Version } from '../../version.js';
+import { MAX_VALUE_BYTES } from '../../wire/limits.js';
+import type { ExpiredKey, HeldKey, KeyVersion, QuestionOf, ReplicaOp, ReplicaReply, Terms } from '../requests.js';
 import { LARGE_VALUE_BYTES } from './arrivals.js';
 import {
   BRANCHES,
@@ -16,7 +17,6 @@ import {
   walkLeaves,
 } from './key-space.js';
 import { batches, costOf, entryCost, type LocalReplica, livesUnder } from './local-replica.js';
-import type { ExpiredKey, HeldKey, KeyVersion, QuestionOf, ReplicaOp, ReplicaReply, Terms } from './requests.js';
 
 /**
  * - `equal`: nothing differs, except perhaps recent writes that are still in flight.

@@ -1,9 +1,9 @@
-import { countsForQuorum, isGone } from '../membership/member.js';
-import type { Peers } from '../peers.js';
-import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Counter, OnAck, Timer } from '../ports/ports.js';
-import type { AckMessage, PutMessage } from '../wire/message.js';
-import { type QuorumOptions, quorumSize, writeTargets } from './quorum.js';
+import { countsForQuorum, isGone } from '../../membership/member.js';
+import type { Peers } from '../../peers.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Counter, OnAck, Timer } from '../../ports/ports.js';
+import type { AckMessage, PutMessage } from '../../wire/message.js';
+import { type QuorumOptions, quorumSize, writeTargets } from '../quorum.js';
 import type { Applier } from './receiver.js';
 import { withRemark } from './remarks.js';
 import type { Spreader } from './spreader.js';

@@ -1,10 +1,10 @@
-import type { Member } from '../membership/member.js';
-import type { Peers } from '../peers.js';
-import type { Ports, Timer } from '../ports/ports.js';
-import type { SendOutcome } from '../ports/transport.js';
-import type { AckMessage, Part, PutMessage, PutsMessage } from '../wire/message.js';
+import type { Member } from '../../membership/member.js';
+import type { Peers } from '../../peers.js';
+import type { Ports, Timer } from '../../ports/ports.js';
+import type { SendOutcome } from '../../ports/transport.js';
+import type { AckMessage, Part, PutMessage, PutsMessage } from '../../wire/message.js';
+import { askTimeoutMs } from '../replica-client.js';
 import { type Remark, remarkIn } from './remarks.js';
-import { askTimeoutMs } from './replica-client.js';
 
 /**
  * How urgently a member needs a write.

@@ -1,12 +1,12 @@
-import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Clock, Counter, Metrics } from '../ports/ports.js';
-import { type Entry, endOf, type PutOutcome, type Store } from '../ports/store.js';
-import { compareVersions } from '../version.js';
-import { MAX_VALUE_BYTES } from '../wire/limits.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Clock, Counter, Metrics } from '../../ports/ports.js';
+import { type Entry, endOf, type PutOutcome, type Store } from '../../ports/store.js';
+import { compareVersions } from '../../version.js';
+import { MAX_VALUE_BYTES } from '../../wire/limits.js';
+import type { ExpiredKey, HeldKey, KeyVersion, Terms } from '../requests.js';
+import type { TtlRange } from '../writes/receiver.js';
 import { Arrivals } from './arrivals.js';
 import { Bandwidth } from './bandwidth.js';
-import type { TtlRange } from './receiver.js';
-import type { ExpiredKey, HeldKey, KeyVersion, Terms } from './requests.js';
 
 /**
  * Maximum size of one repair request or reply, measured by `entryCost`. A larger entry is sent on its own. Encoding,

@@ -1,13 +1,17 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
-import type { SendOutcome } from '../../../../src/gossip/ports/transport.js';
-import { quorumSize } from '../../../../src/gossip/replication/quorum.js';
-import { MAX_PENDING_WRITES, PendingWrite, type WriteOutcome } from '../../../../src/gossip/replication/writer.js';
-import { SEND_TIMEOUT_MS } from '../../../../src/gossip/sender.js';
-import type { PutMessage } from '../../../../src/gossip/wire/message.js';
-import { FakeSeeds, meet } from '../../../support/belonging.js';
-import { answerOf, GossipBench, infoOf } from '../../../support/gossip-bench.js';
-import { settle } from '../../../support/virtual-clock.js';
+import { FULL_BUDGETS } from '../../../../../src/gossip/ports/budgets.js';
+import type { SendOutcome } from '../../../../../src/gossip/ports/transport.js';
+import { quorumSize } from '../../../../../src/gossip/replication/quorum.js';
+import {
+  MAX_PENDING_WRITES,
+  PendingWrite,
+  type WriteOutcome,
+} from '../../../../../src/gossip/replication/writes/writer.js';
+import { SEND_TIMEOUT_MS } from '../../../../../src/gossip/sender.js';
+import type { PutMessage } from '../../../../../src/gossip/wire/message.js';
+import { FakeSeeds, meet } from '../../../../support/belonging.js';
+import { answerOf, GossipBench, infoOf } from '../../../../support/gossip-bench.js';
+import { settle } from '../../../../support/virtual-clock.js';
 
 describe('PendingWrite', () => {
   it.each<[string, number, string | undefined, string, boolean]>([

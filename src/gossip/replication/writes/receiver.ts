@@ -1,18 +1,18 @@
-import type { ClusterClock } from '../cluster-clock.js';
-import { EventQueue } from '../event-queue.js';
-import { type Member, speaksExtension } from '../membership/member.js';
-import type { Peers } from '../peers.js';
-import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Counter } from '../ports/ports.js';
-import { type Entry, endOf, expiredEntry, type PutOutcome, type Store } from '../ports/store.js';
-import { isForeign } from '../self.js';
-import { compareVersions, RAISED, readingAfter, type Version, versionOf, writeIdOf } from '../version.js';
-import type { Registers } from '../voting/registers.js';
-import type { AckNotes, PutMessage, PutsMessage } from '../wire/message.js';
+import type { ClusterClock } from '../../cluster-clock.js';
+import { EventQueue } from '../../event-queue.js';
+import { type Member, speaksExtension } from '../../membership/member.js';
+import type { Peers } from '../../peers.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Counter } from '../../ports/ports.js';
+import { type Entry, endOf, expiredEntry, type PutOutcome, type Store } from '../../ports/store.js';
+import { isForeign } from '../../self.js';
+import { compareVersions, RAISED, readingAfter, type Version, versionOf, writeIdOf } from '../../version.js';
+import type { Registers } from '../../voting/registers.js';
+import type { AckNotes, PutMessage, PutsMessage } from '../../wire/message.js';
+import { forwards, writeTargets } from '../quorum.js';
+import type { ExpiredKey } from '../requests.js';
 import { Dedup } from './dedup.js';
-import { forwards, writeTargets } from './quorum.js';
 import type { Remark } from './remarks.js';
-import type { ExpiredKey } from './requests.js';
 
 /** The longest that a write from an older node can be in flight. Equals the request timeout of older nodes. */
 const ON_ITS_WAY_MS = 5000;

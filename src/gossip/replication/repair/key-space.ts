@@ -1,4 +1,4 @@
-import type { Entry, Inventory } from '../ports/store.js';
+import type { Entry, Inventory } from '../../ports/store.js';
 
 /**
  * Defines how keys are divided into ranges, and how ranges are hashed, for comparing replicas. This is part of the

@@ -1,11 +1,15 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { type Ask, MAX_PULLED_BYTES, MAX_SESSION_MS } from '../../../../src/gossip/replication/anti-entropy-session.js';
-import { costOf, MAX_BATCH_BYTES } from '../../../../src/gossip/replication/local-replica.js';
-import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../../../src/gossip/replication/requests.js';
-import { footprint } from '../../../../src/node/store/storage-use.js';
-import { keysOfLeafZero } from '../../../support/crafted-keys.js';
-import { type CompareOptions, Replica } from '../../../support/replica.js';
-import { VirtualClock } from '../../../support/virtual-clock.js';
+import {
+  type Ask,
+  MAX_PULLED_BYTES,
+  MAX_SESSION_MS,
+} from '../../../../../src/gossip/replication/repair/anti-entropy-session.js';
+import { costOf, MAX_BATCH_BYTES } from '../../../../../src/gossip/replication/repair/local-replica.js';
+import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../../../../src/gossip/replication/requests.js';
+import { footprint } from '../../../../../src/node/store/storage-use.js';
+import { keysOfLeafZero } from '../../../../support/crafted-keys.js';
+import { type CompareOptions, Replica } from '../../../../support/replica.js';
+import { VirtualClock } from '../../../../support/virtual-clock.js';
 
 let clock: VirtualClock;
 let here: Replica;

@@ -1,4 +1,4 @@
-import type { Clock } from '../ports/ports.js';
+import type { Clock } from '../../ports/ports.js';
 
 /** Bucket size, in milliseconds at the full rate. A node that stalls for up to this long loses no throughput. */
 const BURST_MS = 250;

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { DELETED, formatMessageId, versionOf } from '../../../../src/gossip/version.js';
-import { GossipBench, infoOf, putOf } from '../../../support/gossip-bench.js';
-import { settle, VIRTUAL_START_MS } from '../../../support/virtual-clock.js';
+import { DELETED, formatMessageId, versionOf } from '../../../../../src/gossip/version.js';
+import { GossipBench, infoOf, putOf } from '../../../../support/gossip-bench.js';
+import { settle, VIRTUAL_START_MS } from '../../../../support/virtual-clock.js';
 
 describe('Receiver', () => {
   let bench: GossipBench;

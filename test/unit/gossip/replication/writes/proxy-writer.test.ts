@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { MAX_PROXIED_WRITES } from '../../../../src/gossip/replication/proxy-writer.js';
-import { formatMessageId } from '../../../../src/gossip/version.js';
-import type { AckMessage, PutMessage } from '../../../../src/gossip/wire/message.js';
-import { answerOf, GossipBench, infoOf, putOf, SELF } from '../../../support/gossip-bench.js';
+import { MAX_PROXIED_WRITES } from '../../../../../src/gossip/replication/writes/proxy-writer.js';
+import { formatMessageId } from '../../../../../src/gossip/version.js';
+import type { AckMessage, PutMessage } from '../../../../../src/gossip/wire/message.js';
+import { answerOf, GossipBench, infoOf, putOf, SELF } from '../../../../support/gossip-bench.js';
 
 const WRITE_TIMEOUT_MS = 5000;
 
