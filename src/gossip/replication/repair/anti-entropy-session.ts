@@ -1,0 +1,431 @@
+import type { ClusterClock } from '../../cluster-clock.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import { type Rng, randomInt } from '../../ports/ports.js';
+import type { Entry, Store } from '../../ports/store.js';
+import { compareVersions, type Version } from '../../version.js';
+import { MAX_VALUE_BYTES } from '../../wire/limits.js';
+import type { ExpiredKey, HeldKey, KeyVersion, QuestionOf, ReplicaOp, ReplicaReply, Terms } from '../requests.js';
+import { LARGE_VALUE_BYTES } from './arrivals.js';
+import {
+  BRANCHES,
+  DIGEST_BYTES,
+  differingPositions,
+  diffLeaves,
+  LEAVES_PER_BRANCH,
+  leadsOn,
+  leafOf,
+  walkLeaves,
+} from './key-space.js';
+import { batches, costOf, entryCost, type LocalReplica, livesUnder } from './local-replica.js';
+
+/**
+ * - `equal`: nothing differs, except perhaps recent writes that are still in flight.
+ * - `repaired`: the comparison finished, and some entries were transferred.
+ * - `differs`: the comparison finished, but the differing entries could not be transferred.
+ * - `failed`: the peer stopped answering, or this node is stopping. Entries already transferred are kept.
+ */
+export type SessionOutcome = 'equal' | 'repaired' | 'differs' | 'failed';
+
+/**
+ * Sends a request to the peer. On failure or timeout, resolves with `undefined` and passes a readable reason to
+ * `tellWhy`. `bytes` is the size of the entries in the request and reply, and extends the timeout. Never rejects.
+ */
+export type Ask = <Op extends ReplicaOp>(
+  question: QuestionOf<Op>,
+  bytes?: number,
+  tellWhy?: (reason: string) => void,
+) => Promise<ReplicaReply<Op> | undefined>;
+
+/** Restricts a session to one direction: `take` only receives entries, `give` only sends them. */
+export type OneWay = 'take' | 'give';
+
+export interface SessionOptions {
+  readonly signal: AbortSignal;
+  /**
+   * Minimum age of a write before it is transferred, in milliseconds. Leave it at `SETTLING_MS` unless no writes can be
+   * in flight.
+   */
+  readonly settlingMs?: number;
+  readonly only?: OneWay | undefined;
+  /** While this returns true, no entries are sent, because they may already be queued for the peer as writes. */
+  readonly isUploading?: (() => boolean) | undefined;
+}
+
+/** The result of comparing individual keys. */
+interface KeyDiff {
+  /** Keys for which the peer has a newer version. */
+  readonly wanted: HeldKey[];
+  /** Keys for which this node has a newer version. */
+  readonly given: string[];
+  /** Keys that the peer still stores, although a newer version has expired here. */
+  readonly expired: ExpiredKey[];
+}
+
+/** Number of branches whose leaves are compared in one request. */
+const BRANCHES_AT_A_TIME = 32;
+/** Maximum number of local keys compared in one batch, and of differences collected before a transfer. */
+const KEYS_AT_A_TIME = 4096;
+/** Writes newer than this may still be in flight, so a replica doesn't count as having missed them yet. */
+export const SETTLING_MS = 1000;
+/** After this long, a session ends with its current request, so that another replica can be tried. */
+export const MAX_SESSION_MS = 120_000;
+/**
+ * The largest value transferred by `pull`. The size of the reply isn't known in advance, so the timeout assumes this
+ * size.
+ */
+export const MAX_PULLED_BYTES = 500_000;
+/** How long to wait before retrying when the peer has used up its bandwidth. */
+const PAUSE_MS = 100;
+
+/**
+ * One anti-entropy session with a peer. Afterwards, both replicas have the newer version of every key.
+ *
+ * A session that stops early needs no resume state, because the next one finds the transferred entries equal and skips
+ * them. Memory use is bounded by the local keys in 32 branches, one page of the peer's keys, and one batch.
+ */
+export class AntiEntropySession {
+  readonly #clock: ClusterClock;
+  readonly #rng: Rng;
+  readonly #store: Store;
+  readonly #local: LocalReplica;
+  readonly #askOther: Ask;
+  readonly #options: SessionOptions;
+  readonly #selection: Selection;
+  readonly #deadlineMs: number;
+  /** Branches that may still differ. `undefined` until the peer has sent its digests. */
+  #branches: readonly number[] | undefined;
+  #moved = 0;
+  #movedMs = Number.NEGATIVE_INFINITY;
+  #isReceiving = false;
+  /** When the session last finished waiting for values from elsewhere. */
+  #awaitedMs = Number.NEGATIVE_INFINITY;
+  #stuck = 0;
+  /** Entries that the peer rejected, plus those left unsent after a rejection. */
+  #refused = 0;
+  /** Entries received from the peer that did not fit in the store. */
+  #unheld = 0;
+  #failure = 'its reply does not match the request';
+
+  constructor(ports: Pick<GossipPorts, 'clock' | 'rng'>, local: LocalReplica, ask: Ask, options: SessionOptions) {
+    this.#clock = ports.clock;
+    this.#rng = ports.rng;
+    this.#store = local.store;
+    this.#local = local;
+    this.#askOther = ask;
+    this.#options = options;
+    this.#selection = new Selection(ports.clock, local.store, options);
+    this.#deadlineMs = ports.clock.monotonicMs() + MAX_SESSION_MS;
+  }
+
+  /** Number of branches that may still differ. */
+  get branchesLeft(): number {
+    return this.#branches?.length ?? 0;
+  }
+
+  /**
+   * Number of local values that the peer may be missing. Counts the values it had no room for and the values in
+   * branches not yet compared.
+   */
+  get unshared(): number {
+    if (this.#branches === undefined) return Number.POSITIVE_INFINITY;
+    const { inventory } = this.#store;
+    let unshared = this.#refused + this.#selection.leftOut;
+    for (const branch of this.#branches) {
+      for (let leaf = 0; leaf < LEAVES_PER_BRANCH; leaf++)
+        unshared += inventory.entries(branch * LEAVES_PER_BRANCH + leaf).length;
+    }
+    return unshared;
+  }
+
+  /** Number of the peer's values that this node has no room for. */
+  get unheld(): number {
+    return this.#unheld + this.#selection.unheld;
+  }
+
+  /** Entries transferred so far, in either direction. */
+  get moved(): number {
+    return this.#moved;
+  }
+
+  /** A readable reason, if the outcome is `failed`. */
+  get failure(): string {
+    return this.#failure;
+  }
+
+  /** Monotonic time of the last transfer, or -Infinity if there was none. */
+  get movedMs(): number {
+    return this.#movedMs;
+  }
+
+  /** Like `movedMs`, but a transfer that is under way counts as progress, because it times out if it stalls. */
+  get progressedMs(): number {
+    return this.#isReceiving ? this.#clock.monotonicMs() : Math.max(this.#movedMs, this.#awaitedMs);
+  }
+
+  /** Call only once. Never rejects. */
+  async run(): Promise<SessionOutcome> {
+    const { inventory } = this.#store;
+    const answer = await this.#ask({ op: 'digest', root: inventory.root() });
+    if (answer === undefined) return 'failed';
+    if (answer.branches === undefined) {
+      this.#branches = [];
+      return 'equal';
+    }
+    if (answer.branches.length !== BRANCHES * DIGEST_BYTES) return 'failed';
+    const differing = differingPositions(inventory.branches(), answer.branches);
+    // Start at a random branch, so that repeatedly failing sessions don't always miss the same branches.
+    const start = randomInt(this.#rng, differing.length);
+    const branches = [...differing.slice(start), ...differing.slice(0, start)];
+    for (let at = 0; at < branches.length; at += BRANCHES_AT_A_TIME) {
+      this.#branches = branches.slice(at);
+      if (!(await this.#compare(branches.slice(at, at + BRANCHES_AT_A_TIME)))) return 'failed';
+    }
+    this.#branches = [];
+    if (this.#moved > 0) return 'repaired';
+    return this.#stuck + this.#selection.leftOut > 0 ? 'differs' : 'equal';
+  }
+
+  /** Syncs the leaves of the given branches. Like the methods below, returns `false` if the peer doesn't answer. */
+  async #compare(branches: readonly number[]): Promise<boolean> {
+    const answer = await this.#ask({ op: 'leaves', branches });
+    if (answer?.leaves.length !== branches.length * LEAVES_PER_BRANCH * DIGEST_BYTES) return false;
+    await this.#awaitArrivals((key) => branches.includes(Math.floor(leafOf(key) / LEAVES_PER_BRANCH)));
+    const { inventory } = this.#store;
+    this.#selection.there = answer;
+    const diff = diffLeaves(branches, answer.leaves, inventory.leaves(branches));
+    const lacking = this.#options.only === 'give' ? [] : diff.lacking;
+    if (lacking.length > 0 && !(await this.#pull(lacking))) return false;
+    for (const leaves of this.#inPortions(diff.differing)) if (!(await this.#exchange(leaves))) return false;
+    const surplus = diff.surplus.flatMap((leaf) => inventory.entries(leaf));
+    return this.#give(surplus.filter((entry) => this.#selection.gives(entry)).map(keyOf));
+  }
+
+  /** Copies whole leaves that are empty on this node. Large values are fetched by key afterwards. */
+  async #pull(leaves: readonly number[]): Promise<boolean> {
+    let areLonger = false;
+    let cursor: string | undefined;
+    do {
+      const from = cursor === undefined ? {} : { cursor };
+      const { capacity = MAX_PULLED_BYTES, ...others } = this.#local.terms;
+      const terms = { ...others, capacity: Math.min(capacity, MAX_PULLED_BYTES) };
+      const answer = await this.#receiving(this.#ask({ op: 'pull', leaves, ...from, ...terms }, MAX_PULLED_BYTES));
+      if (answer === undefined) return false;
+      const { entries } = answer;
+      const isPutOff = entries.length === 0 && answer.cursor !== undefined && answer.cursor === cursor;
+      if (isPutOff) await this.#clock.sleep(PAUSE_MS, this.#options.signal);
+      else if (answer.cursor !== undefined && !leadsOn(leaves, answer.cursor, cursor)) return false;
+      await this.#receive(entries.filter(({ version }) => this.#selection.isSettled(version)));
+      if (!(await this.#tell(this.#local.expiredSince(entries)))) return false;
+      areLonger ||= answer.longer === true;
+      cursor = answer.cursor;
+    } while (cursor !== undefined);
+    return !areLonger || this.#exchange(leaves);
+  }
+
+  /**
+   * Compares leaves key by key when both sides have entries in them, and transfers the newer versions in both
+   * directions.
+   */
+  async #exchange(leaves: readonly number[]): Promise<boolean> {
+    const { capacity: _, ...terms } = this.#local.terms;
+    let diff: KeyDiff = { wanted: [], given: [], expired: [] };
+    let from: string | undefined;
+    do {
+      const answer = await this.#ask({ op: 'list', leaves, ...terms, ...(from !== undefined && { cursor: from }) });
+      if (answer === undefined) return false;
+      const { items, cursor } = answer;
+      if (cursor !== undefined && !leadsOn(leaves, cursor, from)) return false;
+      this.#local.keepVersions(items);
+      this.#addPage(diff, items, this.#heldUpTo(cursor, leaves, from));
+      from = cursor;
+      const { wanted, given, expired } = diff;
+      if (wanted.length + given.length + expired.length < KEYS_AT_A_TIME && cursor !== undefined) continue;
+      if (!(await this.#fetch(wanted)) || !(await this.#tell(expired)) || !(await this.#give(given))) return false;
+      diff = { wanted: [], given: [], expired: [] };
+    } while (from !== undefined);
+    return true;
+  }
+
+  /** Compares a page of the peer's keys with the local entries in the same range. */
+  #addPage(diff: KeyDiff, items: readonly HeldKey[], held: Iterable<Entry>): void {
+    const theirs = new Map(items.map((item) => [item.key, item]));
+    diff.expired.push(...this.#local.expiredSince(items));
+    for (const item of theirs.values()) if (this.#selection.wants(item)) diff.wanted.push(item);
+    for (const entry of held) if (this.#selection.gives(entry, theirs.get(entry.key))) diff.given.push(entry.key);
+  }
+
+  /** Yields the local entries in `leaves` after the key `from`, up to `cursor` or the end. */
+  *#heldUpTo(
+    cursor: string | undefined,
+    leaves: readonly number[],
+    from: string | undefined,
+  ): Generator<Entry, void, undefined> {
+    const last = cursor === undefined ? undefined : leafOf(cursor);
+    const until = last === undefined ? leaves : leaves.slice(0, leaves.indexOf(last) + 1);
+    for (const entry of walkLeaves(this.#store.inventory, until, from)) {
+      if (cursor !== undefined && entry.key > cursor && leafOf(entry.key) === last) return;
+      yield entry;
+    }
+  }
+
+  /** Notifies the peer of newer versions that it never received and that have already expired here. */
+  async #tell(expired: readonly ExpiredKey[]): Promise<boolean> {
+    for (const batch of batches(expired, ({ key }) => entryCost(key, 0))) {
+      if ((await this.#ask({ op: 'give', entries: [], expired: batch })) === undefined) return false;
+      this.#stuck += batch.length;
+    }
+    return true;
+  }
+
+  async #fetch(wanted: readonly HeldKey[]): Promise<boolean> {
+    for (const batch of batches(wanted, ({ key, bytes }) => entryCost(key, bytes))) {
+      await this.#awaitArrivals((key) => batch.some((item) => item.key === key));
+      // On a slow line, the listing may be minutes old by now.
+      const missing = batch.filter((item) => this.#selection.isNewer(item));
+      if (missing.length > 0 && !(await this.#fetchBatch(missing))) return false;
+    }
+    return true;
+  }
+
+  async #fetchBatch(batch: readonly HeldKey[]): Promise<boolean> {
+    const expected = batch.reduce((sum, item) => sum + item.bytes, 0);
+    const large = batch.filter(({ bytes }) => bytes > LARGE_VALUE_BYTES);
+    const ends = large.map(({ key }) => this.#local.arrivals.begin(key));
+    const answer = await this.#receiving(this.#ask({ op: 'fetch', keys: batch.map(keyOf) }, expected));
+    if (answer !== undefined) await this.#receive(answer.entries);
+    for (const end of ends) end();
+    return answer !== undefined;
+  }
+
+  /** Waits for the matching values that are already on their way to this node. */
+  async #awaitArrivals(matches: (key: string) => boolean): Promise<void> {
+    if (this.#options.only === 'give') return;
+    const ended = this.#local.arrivals.ended(matches, this.#options.signal);
+    if (ended === undefined) return;
+    await this.#receiving(ended);
+    this.#awaitedMs = this.#clock.monotonicMs();
+  }
+
+  async #receiving<T>(transfer: Promise<T>): Promise<T> {
+    this.#isReceiving = true;
+    const result = await transfer;
+    this.#isReceiving = false;
+    return result;
+  }
+
+  async #give(keys: readonly string[]): Promise<boolean> {
+    const held = (key: string): readonly Entry[] => [this.#store.entryOrMarker(key) ?? []].flat();
+    let left = keys.length;
+    for (const batch of batches(keys, (key) => costOf(held(key)))) {
+      const entries = batch.flatMap(held);
+      left -= batch.length;
+      if (entries.length === 0) continue;
+      const answer = await this.#ask({ op: 'give', entries }, costOf(entries));
+      if (answer === undefined) return false;
+      const taken = Math.min(answer.taken, entries.length);
+      const stored = Math.min(answer.stored ?? taken, taken);
+      this.#count(stored, entries.length - taken);
+      await this.#local.gave(entries, stored, this.#options.signal);
+      if (taken === entries.length) continue;
+      // The peer is full. Its next reply will report how much capacity it has left.
+      this.#refused += entries.length - taken + left;
+      return true;
+    }
+    return true;
+  }
+
+  async #receive(entries: readonly Entry[]): Promise<void> {
+    const { stored, full } = await this.#local.receive(entries, this.#options.signal);
+    this.#count(stored, entries.length - stored);
+    this.#unheld += full;
+  }
+
+  #count(moved: number, stuck: number): void {
+    this.#moved += moved;
+    this.#stuck += stuck;
+    if (moved > 0) this.#movedMs = this.#clock.monotonicMs();
+  }
+
+  #ask<Op extends ReplicaOp>(question: QuestionOf<Op>, bytes = 0): Promise<ReplicaReply<Op> | undefined> {
+    const isLate = this.#clock.monotonicMs() >= this.#deadlineMs;
+    if (isLate) this.#failure = `it took longer than ${MAX_SESSION_MS / 1000} s`;
+    if (isLate || this.#options.signal.aborted) return Promise.resolve(undefined);
+    return this.#askOther(question, bytes, (reason) => {
+      this.#failure = reason;
+    });
+  }
+
+  /** Splits the leaves into batches of about `KEYS_AT_A_TIME` local keys. */
+  #inPortions(leaves: readonly number[]): Generator<readonly number[], void, undefined> {
+    const { inventory } = this.#store;
+    return batches(leaves, (leaf) => inventory.entries(leaf).length, KEYS_AT_A_TIME);
+  }
+}
+
+/**
+ * Decides which entries to transfer. An entry must be newer on one side, no longer in flight, and acceptable to the
+ * receiver. Without these checks, every session would resend entries that the receiver drops.
+ */
+class Selection {
+  /** The peer's limits on the entries it accepts. */
+  there: Terms = {};
+  /** Number of values skipped because the receiver has no room for them. */
+  leftOut = 0;
+  /** How many of the `leftOut` values were skipped because this node, not the peer, is full. */
+  unheld = 0;
+  readonly #clock: ClusterClock;
+  readonly #store: Store;
+  readonly #settlingMs: number;
+  readonly #only: OneWay | undefined;
+  readonly #isUploading: SessionOptions['isUploading'];
+
+  constructor(clock: ClusterClock, store: Store, { settlingMs = SETTLING_MS, only, isUploading }: SessionOptions) {
+    this.#clock = clock;
+    this.#store = store;
+    this.#settlingMs = settlingMs;
+    this.#only = only;
+    this.#isUploading = isUploading;
+  }
+
+  /** Whether to fetch this key from the peer. */
+  wants({ key, version, bytes, gone }: HeldKey): boolean {
+    if (this.#only === 'give') return false;
+    const held = this.#store.entryOrMarker(key);
+    if (gone && held === undefined) return false;
+    if (!this.isNewer({ key, version }) || !this.isSettled(version)) return false;
+    const fits = this.#fits(bytes, this.#store.capacity + (held?.bytes.byteLength ?? 0));
+    if (!fits) this.unheld++;
+    return fits;
+  }
+
+  /** Whether the peer's version is newer than any that this node knows. */
+  isNewer({ key, version }: KeyVersion): boolean {
+    const known = this.#store.lastVersion(key);
+    return known === undefined || compareVersions(version, known) > 0;
+  }
+
+  /** Whether to send this entry to the peer. `theirs` is the peer's version of the key, if any. */
+  gives(entry: Entry, theirs?: HeldKey): boolean {
+    if (this.#only === 'take' || this.#isUploading?.()) return false;
+    const { version, bytes } = entry;
+    const isNewer = theirs === undefined || compareVersions(version, theirs.version) > 0;
+    if (!isNewer || !this.isSettled(version)) return false;
+    // An entry that would already be expired on the peer is sent only if it replaces an older value.
+    if (theirs === undefined && !livesUnder(this.there, entry, this.#clock.nowMs())) return false;
+    return this.#fits(bytes.byteLength, (this.there.capacity ?? MAX_VALUE_BYTES) + (theirs?.bytes ?? 0));
+  }
+
+  /** Whether the write is too old to still be in flight. */
+  isSettled({ ms }: Version): boolean {
+    return Math.abs(this.#clock.clusterMs() - ms) >= this.#settlingMs;
+  }
+
+  #fits(bytes: number, capacity: number): boolean {
+    if (bytes > capacity) this.leftOut++;
+    return bytes <= capacity;
+  }
+}
+
+function keyOf({ key }: { readonly key: string }): string {
+  return key;
+}

@@ -1,0 +1,407 @@
+import type { Belonging } from '../../belonging/belonging.js';
+import type { ClusterClock } from '../../cluster-clock.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Counter, Log, Timer } from '../../ports/ports.js';
+import { AntiEntropySession, type Ask, type OneWay, type SessionOutcome } from './anti-entropy-session.js';
+import { BRANCHES } from './key-space.js';
+import type { LocalReplica } from './local-replica.js';
+
+/** Normal interval between sessions. `HURRIED_PERIOD_MS` applies while writes may be missing. */
+export const QUIET_PERIOD_MS = 10_000;
+const HURRIED_PERIOD_MS = 1000;
+/** How long sessions stay frequent after the last sign of a missed write, so that the write can reach every replica. */
+export const HURRY_MS = 15_000;
+/** Delay between back-to-back sessions with the same partner. `MAX_IN_A_ROW` limits their number. */
+const AGAIN_MS = 50;
+const MAX_IN_A_ROW = 8;
+/**
+ * Sessions return to the normal rate after this many useless ones in a row. A session is useless if it fails, or if it
+ * finds differences but transfers nothing. Two nodes may never agree if writes keep arriving, their TTL limits differ,
+ * or one clock is far ahead.
+ */
+const MAX_FRUITLESS = 15;
+/** How often to check whether catch-up is done while there is no partner to sync with. */
+const LOOK_MS = 100;
+/**
+ * How long members wait before they initiate a sync with a newly started node. The node catches up by itself, and would
+ * otherwise receive all the data from every member.
+ */
+export const LEFT_ALONE_MS = 60_000;
+/** A starting node stops waiting for its remaining partners after this long without progress. */
+export const GIVE_UP_MS = 30_000;
+
+type Settling = Pick<Belonging, 'isSettled' | 'settled'>;
+
+/** A replica that this node can sync with. */
+export interface Partner {
+  readonly id: string;
+  /** Identifies the partner's current process. */
+  readonly instance: string;
+  readonly ask: Ask;
+  /** See `SessionOptions.isUploading`. */
+  readonly isUploading?: () => boolean;
+  /**
+   * Set while this node may have missed very recent writes. The session then also transfers writes that may still be in
+   * flight, and the next session starts after `periodMs`.
+   */
+  readonly rush?: { readonly periodMs: number; readonly only?: OneWay };
+}
+
+/**
+ * How much data this node may be missing.
+ *
+ * - `catching-up`: it hasn't finished its initial sync with all required partners.
+ * - `new`: it started recently and hasn't synced with any partner.
+ * - `settled`: it is as up to date as any other node.
+ */
+export type Phase = 'catching-up' | 'new' | 'settled';
+
+/** The replicas that this node can sync with: the members of its enclave, or its parent if it is a transient. */
+export interface Partners {
+  /** Whether there are any partners, even if none is available right now. */
+  readonly exist: boolean;
+  /** Ids of the partners that this node must still sync with to catch up. */
+  awaited(): readonly string[];
+  /** If true, catch-up can't time out before at least one session has completed. */
+  readonly mustTell: boolean;
+  /** Picks the next partner, preferring `again`. Returns `undefined` if none is available right now. */
+  choose(phase: Phase, again: string | undefined): Partner | undefined;
+  /** Called after each session. `unheld` is the number of the partner's values that this node has no room for. */
+  compared(partner: Partner, outcome: SessionOutcome, unheld: number): void;
+}
+
+/**
+ * - `alone`: there are no partners.
+ * - `catching-up`: this node is new, and `branchesLeft` of the 256 key ranges remain to be compared.
+ * - `equal`: this node had the same data as `memberId`, `ageMs` ago.
+ * - `comparing`: all keys have been compared, but no session has found a partner equal yet.
+ */
+export type RepairStatus =
+  | { readonly kind: 'alone' | 'comparing' }
+  | { readonly kind: 'catching-up'; readonly branchesLeft: number }
+  | { readonly kind: 'equal'; readonly memberId: string; readonly ageMs: number };
+
+/**
+ * - `looking`: the node is still searching for other nodes through its seeds.
+ * - `comparing`: the node has yet to sync with `members` members. Without progress, it stops waiting for them in
+ *   `givesUpMs` milliseconds. If `givesUpMs` is absent, it waits indefinitely.
+ * - `over`: as far as the node can tell, it has all of its enclave's data.
+ */
+export type CatchUpState =
+  | { readonly kind: 'looking' | 'over' }
+  | { readonly kind: 'comparing'; readonly members: number; readonly givesUpMs?: number };
+
+/**
+ * Schedules anti-entropy sessions, one at a time. `Partners` picks the peer, and `AntiEntropySession` does the
+ * comparison and transfer. Sessions run more often after a start or a sign of missed writes. This class also tracks
+ * whether the node has caught up since it started.
+ */
+export class AntiEntropy {
+  readonly #ports: Omit<GossipPorts, 'store' | 'transport'>;
+  readonly #local: LocalReplica;
+  readonly #partners: Partners;
+  readonly #catchUp: CatchUp;
+  readonly #outcomes: Readonly<Record<SessionOutcome, Counter>>;
+  #stopping: AbortController | undefined;
+  #timer: Timer | undefined;
+  #dueMs = Number.POSITIVE_INFINITY;
+  #session: AntiEntropySession | undefined;
+  /** Resolves when the current session finishes. */
+  #running: Promise<void> = Promise.resolve();
+  #startedMs = 0;
+  #hurriedMs = Number.NEGATIVE_INFINITY;
+  #hasCompared = false;
+  /** Consecutive sessions that transferred something. `#failures` counts consecutive failed sessions. */
+  #inARow = 0;
+  #failures = 0;
+  /** Whether the latest partner was picked at random rather than requested. */
+  #wasDrawn = false;
+  /**
+   * Consecutive sessions that found differences but transferred nothing, by partner id. Bounded by the number of
+   * partners.
+   */
+  readonly #fruitless = new Map<string, number>();
+  #last: { readonly memberId: string; readonly atMs: number } | undefined;
+
+  constructor(
+    ports: Omit<GossipPorts, 'store' | 'transport'>,
+    local: LocalReplica,
+    partners: Partners,
+    belonging?: Settling,
+  ) {
+    this.#ports = ports;
+    this.#local = local;
+    this.#partners = partners;
+    this.#catchUp = new CatchUp(ports, partners, belonging);
+    const counter = (outcome: SessionOutcome): Counter =>
+      ports.metrics.counter('repram_repair_sessions_total', 'Anti-entropy sessions with other replicas, by outcome.', {
+        outcome,
+      });
+    this.#outcomes = {
+      equal: counter('equal'),
+      repaired: counter('repaired'),
+      differs: counter('differs'),
+      failed: counter('failed'),
+    };
+  }
+
+  /** Starts the schedule. The first session runs immediately if there is a partner. */
+  start(): void {
+    if (this.#stopping !== undefined) return;
+    this.#stopping = new AbortController();
+    this.#startedMs = this.#ports.clock.monotonicMs();
+    this.#hurriedMs = this.#startedMs;
+    this.#fruitless.clear();
+    this.#catchUp.start();
+    this.#begin(undefined);
+  }
+
+  /** Resolves when the current session, if any, has finished. */
+  stop(): Promise<void> {
+    this.#stopping?.abort();
+    this.#stopping = undefined;
+    this.#catchUp.stop();
+    this.#disarm();
+    return this.#running;
+  }
+
+  /** Catch-up progress since this node started. Once the state is `over`, only `catchUpAgain` can change it. */
+  get catchUp(): CatchUpState {
+    return this.#catchUp.check(this.#session?.progressedMs);
+  }
+
+  /** Resolves when this node has all of its enclave's data, as far as it can tell. */
+  get caughtUp(): Promise<void> {
+    return this.#catchUp.over;
+  }
+
+  get status(): RepairStatus {
+    if (!this.#partners.exist) return { kind: 'alone' };
+    if (this.phase !== 'settled') {
+      if (this.branchesLeft === 0 && this.#hasCompared) return { kind: 'comparing' };
+      return { kind: 'catching-up', branchesLeft: this.branchesLeft || BRANCHES };
+    }
+    if (this.#last === undefined) return { kind: 'comparing' };
+    const { memberId, atMs } = this.#last;
+    return { kind: 'equal', memberId, ageMs: this.#ports.clock.monotonicMs() - atMs };
+  }
+
+  get phase(): Phase {
+    const { kind } = this.catchUp;
+    // Once a node has synced with all known partners, it follows the normal schedule, even if it is still looking for
+    // its cluster.
+    if (kind === 'comparing' || (kind === 'looking' && !this.#hasCompared)) return 'catching-up';
+    // A node that found no partner within `LEFT_ALONE_MS` has nothing to catch up with.
+    return !this.#hasCompared && this.ageMs < LEFT_ALONE_MS ? 'new' : 'settled';
+  }
+
+  /** Number of key ranges that the current session has yet to compare. */
+  get branchesLeft(): number {
+    return this.#session?.branchesLeft ?? 0;
+  }
+
+  /** Time since `start`. */
+  get ageMs(): number {
+    return this.#ports.clock.monotonicMs() - this.#startedMs;
+  }
+
+  catchUpAgain(): void {
+    if (this.#catchUp.reopen()) this.compareWithin(0);
+  }
+
+  /**
+   * Runs sessions more often for a while, because writes may be missing somewhere. The next session is with `partner`.
+   */
+  hurry(partner?: string): void {
+    this.#hurriedMs = this.#ports.clock.monotonicMs();
+    this.compareWithin(this.#periodMs(), partner);
+  }
+
+  /**
+   * Called when a partner missed a write. Runs sessions more often, unless recent sessions with this partner
+   * transferred nothing. Every second session uses a random partner, so that one failing node can't starve the others.
+   */
+  missed(id: string): void {
+    if (!this.#isFruitless(id)) this.hurry(this.#wasDrawn ? id : undefined);
+  }
+
+  /** Called when a partner is gone. */
+  forget(id: string): void {
+    this.#fruitless.delete(id);
+  }
+
+  /** Schedules a session within `ms`, preferably with the partner `again`. */
+  compareWithin(ms: number, again?: string): void {
+    const dueMs = this.#ports.clock.monotonicMs() + ms;
+    if (this.#stopping === undefined || dueMs >= this.#dueMs) return;
+    this.#disarm();
+    this.#dueMs = dueMs;
+    this.#timer = this.#ports.clock.setTimer(ms, () => {
+      this.#disarm();
+      this.#begin(again);
+    });
+  }
+
+  #disarm(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#dueMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** Starts a session unless one is running. A running session schedules the next when it finishes. */
+  #begin(again: string | undefined): void {
+    if (this.#session === undefined) this.#running = this.#compare(again);
+  }
+
+  async #compare(again: string | undefined): Promise<void> {
+    const signal = this.#stopping?.signal;
+    if (signal === undefined) return;
+    const { phase } = this;
+    this.#wasDrawn = again === undefined;
+    const partner = this.#partners.choose(phase, again);
+    if (partner === undefined) return this.compareWithin(phase === 'catching-up' ? LOOK_MS : this.#periodMs());
+    const { ask, rush, isUploading } = partner;
+    const options = { signal, isUploading, ...(rush && { settlingMs: 0, only: rush.only }) };
+    const session = new AntiEntropySession(this.#ports, this.#local, ask, options);
+    this.#session = session;
+    const outcome = await session.run();
+    this.#session = undefined;
+    // Check again whether to run a session, because `start` may have been called since the abort.
+    if (signal.aborted) return this.#compare(undefined);
+    this.#catchUp.compared(session, outcome);
+    this.#partners.compared(partner, outcome, session.unheld);
+    this.#count(partner, outcome, session);
+    this.#next(partner, outcome);
+  }
+
+  #count({ id, rush }: Partner, outcome: SessionOutcome, { moved: keys, failure: reason }: AntiEntropySession): void {
+    const { clock, log } = this.#ports;
+    this.#outcomes[outcome].inc();
+    if (outcome === 'failed') log.info('repair: session failed; will retry', { peer: id, keys, reason });
+    else log.debug(`repair: ${outcome}`, { peer: id, keys });
+    this.#hasCompared ||= outcome !== 'failed';
+    // A one-way session doesn't detect differences in the other direction.
+    if (outcome === 'equal' && rush?.only === undefined) this.#last = { memberId: id, atMs: clock.monotonicMs() };
+    this.#inARow = outcome === 'repaired' ? this.#inARow + 1 : 0;
+    this.#failures = outcome === 'failed' ? this.#failures + 1 : 0;
+    if (outcome !== 'differs') this.#fruitless.delete(id);
+    else this.#fruitless.set(id, (this.#fruitless.get(id) ?? 0) + 1);
+  }
+
+  #next({ id, rush }: Partner, outcome: SessionOutcome): void {
+    const isFruitless = this.#isFruitless(id) || this.#failures >= MAX_FRUITLESS;
+    if (outcome !== 'equal' && !isFruitless) this.#hurriedMs = this.#ports.clock.monotonicMs();
+    // Repeat until both sides are equal. They may still differ in writes that were in flight during the session.
+    if (outcome === 'repaired' && this.#inARow < MAX_IN_A_ROW) this.compareWithin(AGAIN_MS, id);
+    else if (rush !== undefined && outcome !== 'failed') this.compareWithin(rush.periodMs);
+    else this.compareWithin(outcome === 'failed' ? this.#retryMs() : this.#periodMs());
+  }
+
+  #isFruitless(id: string): boolean {
+    return (this.#fruitless.get(id) ?? 0) >= MAX_FRUITLESS;
+  }
+
+  #periodMs(): number {
+    const { clock, rng } = this.#ports;
+    const isHurried = this.phase !== 'settled' || clock.monotonicMs() - this.#hurriedMs < HURRY_MS;
+    return Math.round((isHurried ? HURRIED_PERIOD_MS : QUIET_PERIOD_MS) * (0.8 + 0.4 * rng.next()));
+  }
+
+  /** After a failure, a new node retries almost immediately, then backs off exponentially. */
+  #retryMs(): number {
+    const periodMs = this.#periodMs();
+    return this.phase === 'settled' ? periodMs : Math.min(periodMs, AGAIN_MS * 2 ** Math.min(this.#failures, 10));
+  }
+}
+
+/** Tracks whether a newly started node has caught up, meaning that it has synced with every awaited partner. */
+class CatchUp {
+  /** Resolves when the node has caught up. */
+  readonly over: Promise<void>;
+  readonly #clock: ClusterClock;
+  readonly #log: Log;
+  readonly #partners: Partners;
+  readonly #startedMs: number;
+  #end: () => void = () => undefined;
+  #isActive = true;
+  readonly #belonging: Settling | undefined;
+  #isOver = false;
+  #progressedMs: number;
+  /** Number of entries transferred in finished sessions. */
+  #keys = 0;
+  #hasCompared = false;
+
+  /**
+   * @param belonging delays the end of catch-up until the node has searched for its cluster and knows whether it is
+   * alone
+   */
+  constructor(ports: Pick<GossipPorts, 'clock' | 'log'>, partners: Partners, belonging: Settling | undefined) {
+    this.#clock = ports.clock;
+    this.#log = ports.log;
+    this.#partners = partners;
+    this.#startedMs = ports.clock.monotonicMs();
+    this.#progressedMs = this.#startedMs;
+    this.#belonging = belonging;
+    void belonging?.settled.then(() => {
+      this.#progressedMs = this.#clock.monotonicMs();
+    });
+    this.over = new Promise((resolve) => {
+      this.#end = resolve;
+    });
+  }
+
+  start(): void {
+    this.#isActive = true;
+    this.#progressedMs = this.#clock.monotonicMs();
+  }
+
+  /** Suspends catch-up. Otherwise a stopped node would see no partners and wrongly conclude that it has caught up. */
+  stop(): void {
+    this.#isActive = false;
+    // A transient that loses its parent gets the full time to find the next one.
+    if (this.#partners.mustTell) this.#progressedMs = this.#clock.monotonicMs();
+  }
+
+  /** Restarts catch-up. Returns false if it is still in progress. */
+  reopen(): boolean {
+    if (!this.#isOver) return false;
+    this.#isOver = false;
+    this.#progressedMs = this.#clock.monotonicMs();
+    return true;
+  }
+
+  compared({ moved, progressedMs }: AntiEntropySession, outcome: SessionOutcome): void {
+    this.#keys += moved;
+    this.#progressedMs = Math.max(this.#progressedMs, outcome === 'failed' ? progressedMs : this.#clock.monotonicMs());
+    this.#hasCompared ||= outcome !== 'failed';
+  }
+
+  /**
+   * Returns the current state, and finishes catch-up if there is nothing left to wait for.
+   *
+   * @param progressedMs when the current session last made progress
+   */
+  check(progressedMs = Number.NEGATIVE_INFINITY): CatchUpState {
+    if (this.#isOver) return { kind: 'over' };
+    const left = this.#partners.awaited();
+    const members = left.length;
+    if (members > 0 && !this.#hasCompared && this.#partners.mustTell) return { kind: 'comparing', members };
+    const givesUpMs = Math.max(this.#progressedMs, progressedMs) + GIVE_UP_MS - this.#clock.monotonicMs();
+    if (members > 0 && givesUpMs > 0) return { kind: 'comparing', members, givesUpMs };
+    if (this.#belonging?.isSettled === false || (left.length === 0 && !this.#isActive)) return { kind: 'looking' };
+    this.#isOver = true;
+    this.#end();
+    this.#tell(left);
+    return { kind: 'over' };
+  }
+
+  #tell(left: readonly string[]): void {
+    const seconds = Math.round((this.#clock.monotonicMs() - this.#startedMs) / 1000);
+    if (left.length > 0)
+      this.#log.warn('repair: timed out syncing with some members; continuing without their data', {
+        peers: left.join(),
+        seconds,
+      });
+    else if (this.#hasCompared) this.#log.info('repair: caught up', { keys: this.#keys, seconds });
+  }
+}

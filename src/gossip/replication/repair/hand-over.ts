@@ -1,0 +1,352 @@
+import { countsForQuorum, incarnationOf, isCapable, type Member, speaksExtension } from '../../membership/member.js';
+import type { MemberTable } from '../../membership/member-table.js';
+import type { Peers } from '../../peers.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Ports } from '../../ports/ports.js';
+import type { Entry } from '../../ports/store.js';
+import { SEND_TIMEOUT_MS } from '../../sender.js';
+import { isLive } from '../../voting/register.js';
+import { quorumSize } from '../quorum.js';
+import type { ReplicaClient } from '../replica-client.js';
+import { AntiEntropySession, SETTLING_MS } from './anti-entropy-session.js';
+import type { HintedHandoff } from './hinted-handoff.js';
+import { LEAVES } from './key-space.js';
+import { batches, costOf, type LocalReplica } from './local-replica.js';
+
+/** Number of members to send to in parallel, since some may not answer or may be missing everything. */
+const AT_A_TIME = 3;
+/** A member that has accepted nothing for this long stops counting towards `AT_A_TIME`. */
+const STALLED_MS = 2000;
+/** Initial backoff before retrying a member. Also the interval between progress checks. */
+const AGAIN_MS = 100;
+/** Maximum backoff for a member that keeps accepting nothing. */
+const MAX_AGAIN_MS = 500;
+/** An empty transfer that checks whether a member is shutting down too. The member has `STAYS_MS` to answer. */
+const OFFER = { op: 'give', entries: [] } as const;
+const STAYS_MS = 1000;
+
+/**
+ * After this many rejected requests, send a member ordinary writes instead. The first rejections may only mean that it
+ * doesn't know this node yet.
+ */
+const REFUSALS = 3;
+/** Approximate batch size when values are sent as ordinary writes. */
+const WRITTEN_BYTES = 16 * 1024;
+
+/** Delay before retrying when no other node could accept the remaining values. */
+const OFFERED_AGAIN_MS = 1000;
+
+/** How well this node's values are replicated on other nodes. */
+export interface Copies {
+  readonly values: number;
+  /** Number of remaining members that have all the values. */
+  readonly holders: number;
+  /** Number of `holders` needed for a quorum once this node is gone. */
+  readonly wanted: number;
+}
+
+/** The state of the handover to one member. */
+interface Taker {
+  /** The member is stopping too, and accepts nothing. */
+  isLeaving: boolean;
+  /** The member has no room for more values. */
+  isFull: boolean;
+  /** Number of attempts that transferred nothing although the member is missing values. */
+  failures: number;
+  /** The maximum number of values that the member may be missing. Infinity until a session has finished. */
+  lacked: number;
+  /** Resolves when the current attempt finishes. */
+  giving?: Promise<void> | undefined;
+  /** When the current attempt started. */
+  sinceMs: number;
+  /** Set while a session with the member is running. */
+  session?: AntiEntropySession | undefined;
+}
+
+/**
+ * Copies a stopping node's values to a quorum of the remaining nodes, so that an acknowledged write survives even if
+ * another node fails right afterwards. It runs send-only anti-entropy sessions with several members in parallel, and
+ * flushes the hints for older nodes.
+ */
+export class HandOver {
+  readonly #ports: GossipPorts;
+  readonly #local: LocalReplica;
+  readonly #peers: Peers;
+  readonly #members: MemberTable;
+  readonly #client: ReplicaClient;
+  readonly #hints: HintedHandoff;
+  readonly #replication: number;
+  /** Keyed by member id. Bounded by the size of the enclave. */
+  readonly #takers = new Map<string, Taker>();
+  /** Whether all writes have finished, so that this node's data is final. */
+  #isSettled = false;
+  /** Whether dead members have been tried too, in case they are back. */
+  #hasAskedDead = false;
+  /** Number of entries to hand over, including deletions and markers. */
+  #held: number;
+  #values: number;
+  /** Number of writes missed by whichever older node has missed the fewest. */
+  #missed = Number.POSITIVE_INFINITY;
+
+  /** @param replication the configured number of copies of each value */
+  constructor(
+    ports: GossipPorts,
+    local: LocalReplica,
+    peers: Peers,
+    client: ReplicaClient,
+    hints: HintedHandoff,
+    replication: number,
+  ) {
+    this.#ports = ports;
+    this.#local = local;
+    this.#peers = peers;
+    this.#members = peers.members;
+    this.#client = client;
+    this.#hints = hints;
+    this.#replication = replication;
+    this.#held = this.#countHeld(() => true);
+    this.#values = this.#countValues();
+  }
+
+  /** Number of values with no known copy on a remaining node. */
+  get unshared(): number {
+    if (!this.#isSettled) return this.#countValues();
+    const underWay = [...this.#takers.values()].map(({ session }) => session?.unshared ?? this.#held);
+    return Math.min(this.#values, this.#leastLacked(), ...underWay);
+  }
+
+  get copies(): Copies {
+    const members = this.#staying().filter(countsForQuorum);
+    const older = this.#members.enclavePeers().filter((member) => member.verified && !speaksExtension(member));
+    const quorum = quorumSize(members.length + older.length, this.#replication);
+    const holders = members.filter((member) => this.#lackedBy(member) === 0).length;
+    return { values: this.#values, holders, wanted: Math.min(quorum, members.length) };
+  }
+
+  /**
+   * Sends other nodes the values they are missing. Stops when a quorum of the remaining nodes has everything, the
+   * others are full, or `signal` aborts. If this node has the only copy of a value, it keeps trying as long as any
+   * member remains. After `settled` resolves, it syncs with the members again to cover writes that arrived in the
+   * meantime. Call only once.
+   *
+   * Older nodes can't be queried. They are assumed to have everything except the writes they are known to have missed.
+   */
+  async run(settled: Promise<unknown>, signal: AbortSignal): Promise<void> {
+    void this.#askDead();
+    const settling = new AbortController();
+    void settled.then(() => settling.abort());
+    const early = AbortSignal.any([signal, settling.signal]);
+    // `settled` usually resolves right away. Waiting briefly for it saves a second session.
+    await this.#ports.clock.sleep(AGAIN_MS, early);
+    await this.#share(early);
+    await settled;
+    this.#isSettled = true;
+    for (const taker of this.#takers.values()) {
+      Object.assign(taker, { isFull: false, lacked: Number.POSITIVE_INFINITY, session: undefined });
+    }
+    this.#held = this.#countHeld(() => true);
+    this.#values = this.#countValues();
+    const flushed = this.#hints.flush().then((missed) => {
+      this.#missed = missed;
+    });
+    await this.#share(signal);
+    await flushed;
+  }
+
+  /** Tries the dead members. Any that answers is marked alive and receives values like the others. */
+  async #askDead(): Promise<void> {
+    const { enclave } = this.#peers.self;
+    const dead = this.#members.dead().filter((member) => member.enclave === enclave && speaksExtension(member));
+    await Promise.all(dead.map((member) => this.#client.ask(member, OFFER, STAYS_MS)));
+    this.#hasAskedDead = true;
+  }
+
+  async #share(signal: AbortSignal): Promise<void> {
+    const done = new AbortController();
+    const isOver = AbortSignal.any([signal, done.signal]);
+    while (!isOver.aborted && !this.#isShared()) {
+      for (const member of this.#next()) this.#begin(member, isOver);
+      const givings = [...this.#takers.values()].flatMap(({ giving }) => giving ?? []);
+      await Promise.race([...givings, this.#ports.clock.sleep(AGAIN_MS, isOver)]);
+    }
+    done.abort();
+  }
+
+  #isShared(): boolean {
+    const staying = this.#staying();
+    if (this.#leastLacked() > 0) return staying.length === 0 && this.#hasAskedDead;
+    const { holders, wanted } = this.copies;
+    const mayTake = (member: Member): boolean =>
+      countsForQuorum(member) && this.#lackedBy(member) > 0 && !this.#takerOf(member).isFull;
+    return holders >= wanted || !staying.some(mayTake);
+  }
+
+  /** Live members that are not stopping. */
+  #staying(): readonly Member[] {
+    const isStaying = (member: Member): boolean => speaksExtension(member) && !this.#takerOf(member).isLeaving;
+    return this.#members.enclavePeers().filter(isStaying);
+  }
+
+  /**
+   * Picks the members to send to next. The longest-running come first, because they are missing the least. A full
+   * member is retried only if this node has the last copy of a value.
+   */
+  #next(): readonly Member[] {
+    const stalledMs = this.#ports.clock.monotonicMs() - STALLED_MS;
+    const isBusy = ({ giving, sinceMs, session }: Taker): boolean =>
+      giving !== undefined && Math.max(sinceMs, session?.movedMs ?? sinceMs) > stalledMs;
+    const busy = [...this.#takers.values()].filter(isBusy).length;
+    const { holders, wanted } = this.copies;
+    const places = Math.max(AT_A_TIME, wanted - holders) - busy;
+    const isLastCopy = this.#leastLacked() > 0;
+    const failures = (member: Member): number => this.#takerOf(member).failures;
+    return this.#staying()
+      .filter((member) => isCapable(member) && this.#lackedBy(member) > 0)
+      .filter((member) => this.#takerOf(member).giving === undefined && (isLastCopy || !this.#takerOf(member).isFull))
+      .sort((a, b) => failures(a) - failures(b) || incarnationOf(a) - incarnationOf(b))
+      .slice(0, Math.max(0, places));
+  }
+
+  #begin(member: Member, signal: AbortSignal): void {
+    const taker = this.#takerOf(member);
+    taker.sinceMs = this.#ports.clock.monotonicMs();
+    taker.giving = this.#give(member, taker, signal).then(() => {
+      taker.giving = undefined;
+      taker.session = undefined;
+    });
+  }
+
+  async #give(member: Member, taker: Taker, signal: AbortSignal): Promise<void> {
+    // First check whether the member is stopping too, in which case it answers `busy`. A stopping member must not count
+    // as a copy, even if it is already in sync.
+    const offer = await this.#client.ask(member, OFFER, STAYS_MS);
+    if (offer.kind === 'busy') taker.isLeaving = true;
+    if (offer.kind === 'busy' || signal.aborted) return;
+    if (offer.kind === 'ok' && (await this.#compare(member, taker, signal))) return;
+    const isDeaf = offer.kind === 'rejected' && taker.failures >= REFUSALS;
+    if (isDeaf && (await this.#write(member, signal))) taker.lacked = 0;
+    else await this.#ports.clock.sleep(Math.min(AGAIN_MS * 2 ** taker.failures++, MAX_AGAIN_MS), signal);
+  }
+
+  /**
+   * Sends a member all values as ordinary writes. Earlier releases reject replica requests from a removed node, but
+   * still accept its writes. Returns whether the member accepted them all.
+   */
+  async #write(member: Member, signal: AbortSignal): Promise<boolean> {
+    const { clock } = this.#ports;
+    const { composer, sender } = this.#peers;
+    for (const batch of batches(this.#entries(), (entry) => costOf([entry]), WRITTEN_BYTES)) {
+      const unexpired = batch.filter(({ expiresAtMs }) => expiresAtMs > clock.nowMs());
+      const writes = unexpired.map(({ key, bytes, ttlSeconds, version, createdMs }) => {
+        const ageMs = Math.max(0, Math.round(clock.nowMs() - createdMs));
+        const put = { ...composer.put(key, bytes, ttlSeconds, version), ageMs, wantsReply: true } as const;
+        return sender.once(member, put, SEND_TIMEOUT_MS);
+      });
+      const outcomes = await Promise.all(writes);
+      if (signal.aborted || outcomes.some(({ kind }) => kind !== 'ok')) return false;
+      await this.#local.gave(batch, batch.length, signal);
+    }
+    return true;
+  }
+
+  /** Returns whether the session made progress. */
+  async #compare(member: Member, taker: Taker, signal: AbortSignal): Promise<boolean> {
+    const session = new AntiEntropySession(
+      this.#ports,
+      this.#local,
+      (question, bytes) => this.#client.askForRepair(member, question, bytes),
+      // Skip writes that may still be in flight. Once this node's data is final, send everything.
+      { signal, settlingMs: this.#isSettled ? 0 : SETTLING_MS, only: 'give' },
+    );
+    taker.session = session;
+    const outcome = await session.run();
+    // Ignore the result of a session that started before this node's data was final.
+    if (taker.session === undefined) return true;
+    const { unshared, moved } = session;
+    taker.lacked = Math.min(unshared, taker.lacked);
+    if (unshared > 0 && moved === 0 && outcome !== 'failed') taker.isFull = true;
+    return unshared === 0 || moved > 0;
+  }
+
+  #takerOf({ id }: Member): Taker {
+    const known = this.#takers.get(id);
+    if (known !== undefined) return known;
+    const taker = { isLeaving: false, isFull: false, failures: 0, lacked: Number.POSITIVE_INFINITY, sinceMs: 0 };
+    this.#takers.set(id, taker);
+    return taker;
+  }
+
+  #lackedBy(member: Member): number {
+    return Math.min(this.#held, this.#takerOf(member).lacked);
+  }
+
+  #leastLacked(): number {
+    return Math.min(this.#held, this.#missed, ...this.#staying().map((member) => this.#lackedBy(member)));
+  }
+
+  #countValues(): number {
+    const nowMs = this.#ports.clock.nowMs();
+    return this.#countHeld((entry) => isLive(entry, nowMs));
+  }
+
+  #countHeld(isCounted: (entry: Entry) => boolean): number {
+    let held = 0;
+    for (const entry of this.#entries()) if (isCounted(entry)) held++;
+    return held;
+  }
+
+  *#entries(): Generator<Entry, void, undefined> {
+    const { inventory } = this.#local.store;
+    for (let leaf = 0; leaf < LEAVES; leaf++) yield* inventory.entries(leaf);
+  }
+}
+
+/**
+ * Hands over the values that exist only on this node after an operator has removed it. The node may have been
+ * partitioned at the time and may have acknowledged writes since. Retries indefinitely, until other nodes have
+ * everything.
+ */
+export class LastDuty {
+  readonly #ports: Pick<Ports, 'clock' | 'log'>;
+  readonly #begin: () => HandOver;
+  readonly #stopping = new AbortController();
+  #handOver: HandOver;
+  #isDone = false;
+
+  /** @param begin creates a fresh `HandOver` for each attempt */
+  constructor(ports: Pick<Ports, 'clock' | 'log'>, begin: () => HandOver) {
+    this.#ports = ports;
+    this.#begin = begin;
+    this.#handOver = begin();
+  }
+
+  get isDone(): boolean {
+    return this.#isDone;
+  }
+
+  /** Number of values with no known copy on another node. */
+  get left(): number {
+    return this.#isDone ? 0 : this.#handOver.unshared;
+  }
+
+  /** Resolves with true when the handover is complete, or with false if it was stopped. */
+  async run(): Promise<boolean> {
+    const { clock, log } = this.#ports;
+    const { signal } = this.#stopping;
+    for (let isFirst = true; ; isFirst = false) {
+      // The node has rejected clients since its removal, so there are no writes to wait for.
+      await this.#handOver.run(Promise.resolve(), signal);
+      if (signal.aborted) return false;
+      this.#isDone = this.#handOver.unshared === 0;
+      if (this.#isDone) return true;
+      const { left: values } = this;
+      if (isFirst) log.warn('no other node has accepted the values that exist only on this node; retrying', { values });
+      await clock.sleep(OFFERED_AGAIN_MS, signal);
+      this.#handOver = this.#begin();
+    }
+  }
+
+  stop(): void {
+    this.#stopping.abort();
+  }
+}

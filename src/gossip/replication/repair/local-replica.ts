@@ -1,0 +1,183 @@
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Clock, Counter, Metrics } from '../../ports/ports.js';
+import { type Entry, endOf, type PutOutcome, type Store } from '../../ports/store.js';
+import { compareVersions } from '../../version.js';
+import { MAX_VALUE_BYTES } from '../../wire/limits.js';
+import type { ExpiredKey, HeldKey, KeyVersion, Terms } from '../requests.js';
+import type { TtlRange } from '../writes/receiver.js';
+import { Arrivals } from './arrivals.js';
+import { Bandwidth } from './bandwidth.js';
+
+/**
+ * Maximum size of one repair request or reply, measured by `entryCost`. A larger entry is sent on its own. Encoding,
+ * decoding or storing a batch of this size blocks the node for only a few milliseconds.
+ */
+export const MAX_BATCH_BYTES: number = 128 * 1024;
+
+/** Per-entry overhead in bytes, on top of key and value. It covers both framing and processing. */
+const ENTRY_COST = 128;
+
+/**
+ * Time over which a new node ramps up to the full inbound repair rate. Until its code is JIT-compiled, the node needs
+ * several times more CPU, and it may share that CPU with a node that is serving writes.
+ */
+export const WARM_UP_MS = 5000;
+
+/** Merges an entry from another replica into the store, if it is newer. */
+export type MergeEntry = (entry: Entry) => PutOutcome;
+
+export interface LocalReplicaOptions {
+  /** The range of TTLs that this node allows. */
+  readonly ttl: TtlRange;
+  /** Repair bandwidth limit in bytes per second, for each direction. 0 means no limit. */
+  readonly repairBandwidth: number;
+}
+
+/**
+ * Repair's view of the local store. It merges entries from other replicas, reports which entries this node accepts, and
+ * enforces the repair bandwidth limit in both directions.
+ */
+export class LocalReplica {
+  readonly store: Store;
+  readonly arrivals: Arrivals = new Arrivals();
+  readonly #clock: Clock;
+  readonly #merge: MergeEntry;
+  readonly #ttl: TtlRange;
+  readonly #inbound: Bandwidth;
+  readonly #outbound: Bandwidth;
+  readonly #received: Flow;
+  readonly #given: Flow;
+
+  constructor(
+    ports: Pick<GossipPorts, 'clock' | 'store' | 'metrics'>,
+    merge: MergeEntry,
+    { ttl, repairBandwidth }: LocalReplicaOptions,
+  ) {
+    this.store = ports.store;
+    this.#clock = ports.clock;
+    this.#merge = merge;
+    this.#ttl = ttl;
+    this.#inbound = new Bandwidth(ports.clock, repairBandwidth, WARM_UP_MS);
+    this.#outbound = new Bandwidth(ports.clock, repairBandwidth);
+    this.#received = flow(ports.metrics, 'received');
+    this.#given = flow(ports.metrics, 'given');
+  }
+
+  /** This node's current limits on the entries it accepts. */
+  get terms(): Terms {
+    const { capacity } = this.store;
+    return { ...(capacity < MAX_VALUE_BYTES && { capacity }), maxTtl: this.#ttl.maxSeconds, markers: true };
+  }
+
+  /** Whether the bandwidth limit allows another reply with entries. */
+  get maySend(): boolean {
+    return this.#outbound.isOpen;
+  }
+
+  /** Counts the entries in a reply against the outbound bandwidth limit. */
+  sent(entries: readonly Entry[]): void {
+    this.#outbound.spend(costOf(entries));
+  }
+
+  /**
+   * Merges entries from another replica, then waits until the bandwidth limit allows more or `signal` aborts. Returns
+   * how many entries were stored and how many didn't fit.
+   */
+  async receive(entries: readonly Entry[], signal: AbortSignal): Promise<{ readonly stored: number; full: number }> {
+    const outcomes = entries.map((entry) => this.#merge(entry));
+    const stored = outcomes.filter((outcome) => outcome === 'stored').length;
+    count(this.#received, entries, stored);
+    await this.#inbound.take(costOf(entries), signal);
+    return { stored, full: outcomes.filter((outcome) => outcome === 'full').length };
+  }
+
+  /**
+   * Records entries sent to another replica, which stored `stored` of them. Then waits for the bandwidth limit, like
+   * `receive`.
+   */
+  async gave(entries: readonly Entry[], stored: number, signal: AbortSignal): Promise<void> {
+    count(this.#given, entries, stored);
+    await this.#outbound.take(costOf(entries), signal);
+  }
+
+  /**
+   * Reads from a peer's key listing how long each key's version must be remembered after it expires. This node can't
+   * always work that out itself, because it may never have seen the key's older value.
+   */
+  keepVersions(held: readonly HeldKey[]): void {
+    for (const { key, keptMs } of held) {
+      if (keptMs !== undefined)
+        this.store.keepVersion(key, this.#clock.nowMs() + Math.min(keptMs, this.#ttl.maxSeconds * 1000));
+    }
+  }
+
+  /**
+   * Finds the keys in `held` for which a newer version has already expired here. The other replica must be notified of
+   * them.
+   */
+  expiredSince(held: readonly KeyVersion[]): readonly ExpiredKey[] {
+    return held.flatMap(({ key, version }) => {
+      const known = this.store.expired(key);
+      if (known === undefined || compareVersions(known.version, version) <= 0) return [];
+      return [{ key, version: known.version, expiresAtMs: known.expiresAtMs }];
+    });
+  }
+}
+
+/** The cost of transferring an entry, in bytes. */
+export function entryCost(key: string, valueBytes: number): number {
+  return ENTRY_COST + key.length + valueBytes;
+}
+
+export function costOf(entries: readonly Entry[]): number {
+  let bytes = 0;
+  for (const entry of entries) bytes += entryCost(entry.key, entry.bytes.byteLength);
+  return bytes;
+}
+
+/** Splits `items` into batches that cost at most `most`. A more expensive item gets a batch of its own. */
+export function* batches<T>(
+  items: Iterable<T>,
+  cost: (item: T) => number,
+  most: number = MAX_BATCH_BYTES,
+): Generator<readonly T[], void, undefined> {
+  let batch: T[] = [];
+  let sum = 0;
+  for (const item of items) {
+    const more = cost(item);
+    if (batch.length > 0 && sum + more > most) {
+      yield batch;
+      batch = [];
+      sum = 0;
+    }
+    batch.push(item);
+    sum += more;
+  }
+  if (batch.length > 0) yield batch;
+}
+
+/** Whether a replica with these limits would keep the entry or its marker. */
+export function livesUnder(
+  { maxTtl = Number.POSITIVE_INFINITY, markers }: Terms,
+  entry: Entry,
+  nowMs: number,
+): boolean {
+  return Math.min(markers ? endOf(entry) : entry.expiresAtMs, entry.createdMs + maxTtl * 1000) > nowMs;
+}
+
+interface Flow {
+  readonly keys: Counter;
+  readonly bytes: Counter;
+}
+
+function flow(metrics: Metrics, direction: string): Flow {
+  return {
+    keys: metrics.counter('repram_repair_keys_total', 'Keys brought up to date by repair.', { direction }),
+    bytes: metrics.counter('repram_repair_bytes_total', 'Bytes of entries transferred by repair.', { direction }),
+  };
+}
+
+function count({ keys, bytes }: Flow, entries: readonly Entry[], lacking: number): void {
+  keys.inc(lacking);
+  bytes.inc(costOf(entries));
+}

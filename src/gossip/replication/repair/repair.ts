@@ -1,0 +1,337 @@
+import type { Belonging } from '../../belonging/belonging.js';
+import {
+  incarnationOf,
+  isCapable,
+  isGone,
+  isLive,
+  type Member,
+  type MemberEvent,
+  type MemberEventKind,
+  speaksExtension,
+} from '../../membership/member.js';
+import type { MemberTable } from '../../membership/member-table.js';
+import type { Peers } from '../../peers.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import { type Clock, type Ports, type Rng, randomInt } from '../../ports/ports.js';
+import type { Version } from '../../version.js';
+import { FULL_FAN_OUT } from '../quorum.js';
+import type { ReplicaClient } from '../replica-client.js';
+import type { Stalls } from '../stalls.js';
+import {
+  AntiEntropy,
+  type CatchUpState,
+  LEFT_ALONE_MS,
+  type Partner,
+  type Partners,
+  type Phase,
+  type RepairStatus,
+} from './anti-entropy.js';
+import type { SessionOutcome } from './anti-entropy-session.js';
+import type { Arrivals } from './arrivals.js';
+import { HandOver, LastDuty } from './hand-over.js';
+import { HintedHandoff } from './hinted-handoff.js';
+import type { LocalReplica } from './local-replica.js';
+
+/** Member events after which a member may have missed writes. */
+const ALARMING: ReadonlySet<MemberEventKind> = new Set(['suspected', 'cleared', 'evicted', 'returned', 'restarted']);
+/**
+ * Delay before the first session with a new or returned member, so that many members arriving at once trigger only one
+ * session.
+ */
+const SOON_MS = 300;
+/** Maximum random delay added per enclave member, to spread out sessions in a large enclave. */
+const SPREAD_MS = 5;
+/**
+ * For this long after it starts, a node doesn't delay syncing with new members, because the whole cluster may be
+ * starting together.
+ */
+const YOUNG_MS = 15_000;
+/** Time for the two sides of a merge to exchange their values before a rollout may continue. */
+const MERGING_MS = 30_000;
+
+/**
+ * Brings the replicas of an enclave back in sync after missed writes. It runs `AntiEntropy` against the members, and
+ * uses `HintedHandoff` for older nodes, which have no anti-entropy. It also creates the `HandOver` when this node stops
+ * or is removed.
+ */
+export class Repair {
+  /** Writes that older nodes missed. */
+  readonly hints: HintedHandoff;
+  readonly arrivals: Arrivals;
+  readonly stalls: Stalls;
+  readonly #ports: GossipPorts;
+  readonly #peers: Peers;
+  readonly #local: LocalReplica;
+  readonly #client: ReplicaClient;
+  readonly #partners: MemberPartners;
+  readonly #antiEntropy: AntiEntropy;
+  readonly #replication: number;
+  #lastDuty: LastDuty | undefined;
+  #isStopping = false;
+  #mergedMs = Number.NEGATIVE_INFINITY;
+
+  /** @param replication the configured number of copies of each value */
+  constructor(
+    ports: GossipPorts,
+    peers: Peers,
+    local: LocalReplica,
+    client: ReplicaClient,
+    replication: number,
+    belonging: Pick<Belonging, 'isSettled' | 'settled'>,
+  ) {
+    this.#ports = ports;
+    this.#peers = peers;
+    this.#local = local;
+    this.arrivals = local.arrivals;
+    this.stalls = peers.stalls;
+    this.#client = client;
+    this.#replication = replication;
+    this.#partners = new MemberPartners(ports, peers, client);
+    this.#antiEntropy = new AntiEntropy(ports, local, this.#partners, belonging);
+    this.hints = new HintedHandoff(ports, peers);
+    ports.metrics.gauge(
+      'repram_repair_ranges_left',
+      'Key ranges that the current anti-entropy session has yet to compare.',
+      () => this.#antiEntropy.branchesLeft,
+    );
+    ports.metrics.gauge(
+      'repram_repair_equal_age_seconds',
+      'Time since this replica was last found equal to another, or -1 if it never was.',
+      () => (this.status.kind === 'equal' ? this.status.ageMs / 1000 : -1),
+    );
+    peers.members.subscribe((event) => this.#memberChanged(event));
+  }
+
+  get status(): RepairStatus {
+    return this.#antiEntropy.status;
+  }
+
+  /** Catch-up progress since this node started. */
+  get catchUp(): CatchUpState {
+    return this.#antiEntropy.catchUp;
+  }
+
+  /** False while this node may still be missing writes that it acknowledged before it restarted. */
+  get hasCaughtUp(): boolean {
+    return this.catchUp.kind === 'over';
+  }
+
+  /** Number of the enclave's values that this node had no room for. Stays 0 once the node has had a complete copy. */
+  get unheld(): number {
+    return this.#partners.unheld;
+  }
+
+  /** Resolves when this node has all of its enclave's data, as far as it can tell. */
+  get caughtUp(): Promise<void> {
+    return this.#antiEntropy.caughtUp;
+  }
+
+  /** Called when a node that was alone finds its enclave. The node isn't ready until it has that enclave's values. */
+  catchUpAgain(): void {
+    this.#antiEntropy.catchUpAgain();
+  }
+
+  /** Whether two clusters, or two halves of one, have just merged and may still be exchanging values. */
+  get isMerging(): boolean {
+    return this.#ports.clock.monotonicMs() - this.#mergedMs < MERGING_MS;
+  }
+
+  /**
+   * Called after a merge. Cancels the usual delay before syncing with new members, because these members won't catch up
+   * by themselves.
+   */
+  merged(): void {
+    this.#mergedMs = this.#ports.clock.monotonicMs();
+    this.#partners.forgetNewcomers();
+    this.#antiEntropy.hurry();
+  }
+
+  /** The version of the value that this node stores for a key. */
+  versionOf(key: string): Version | undefined {
+    return this.#local.store.entry(key)?.version;
+  }
+
+  /** Runs sessions more often for a while. */
+  hurry(): void {
+    this.#antiEntropy.hurry();
+  }
+
+  /** Called when an enclave member missed a write. */
+  missed(member: Member, key: string): void {
+    if (speaksExtension(member)) this.#antiEntropy.missed(member.id);
+    else this.hints.add(member, key);
+  }
+
+  /** Stops anti-entropy and returns the handover for a node that is shutting down. */
+  handOver(): HandOver {
+    this.#isStopping = true;
+    this.#lastDuty?.stop();
+    return this.#handOver();
+  }
+
+  /** Set once an operator has removed this node. */
+  get lastDuty(): LastDuty | undefined {
+    return this.#lastDuty;
+  }
+
+  /**
+   * Hands over all values after this node was removed. Resolves with true once other nodes have them, or with false if
+   * this node stops first.
+   */
+  giveAll(): Promise<boolean> {
+    if (this.#isStopping) return Promise.resolve(false);
+    this.#lastDuty = new LastDuty(this.#ports, () => this.#handOver());
+    return this.#lastDuty.run();
+  }
+
+  #handOver(): HandOver {
+    void this.#antiEntropy.stop();
+    return new HandOver(this.#ports, this.#local, this.#peers, this.#client, this.hints, this.#replication);
+  }
+
+  start(): void {
+    this.hints.start();
+    this.#antiEntropy.start();
+  }
+
+  stop(): void {
+    this.#lastDuty?.stop();
+    this.hints.stop();
+    void this.#antiEntropy.stop();
+  }
+
+  #memberChanged(event: MemberEvent): void {
+    const { kind, member } = event;
+    if (!isLive(member)) this.stalls.forget(member.id);
+    if (member.enclave !== this.#peers.self.enclave) return;
+    const ageMs = Math.min(this.#antiEntropy.ageMs, this.#ports.clock.monotonicMs() - this.#mergedMs);
+    this.#partners.memberChanged(event, ageMs < YOUNG_MS);
+    if (kind === 'evicted' || isGone(member)) this.#antiEntropy.forget(member.id);
+    if (isGone(member)) this.hints.forget(member.id);
+    if (ALARMING.has(kind)) this.#antiEntropy.hurry();
+    const isNew = this.#antiEntropy.phase !== 'settled';
+    if (kind === 'returned') this.#antiEntropy.compareWithin(this.#soonMs(isNew), member.id);
+    else if (kind === 'joined' && isNew) this.#antiEntropy.compareWithin(this.#soonMs(isNew));
+  }
+
+  #soonMs(isNew: boolean): number {
+    const spreadMs = isNew ? 0 : SPREAD_MS * this.#peers.members.enclavePeers().length;
+    return SOON_MS + this.#ports.rng.next() * spreadMs;
+  }
+}
+
+/**
+ * Minimum delay before syncing with a member that has just joined. Only this delay applies if the member has been
+ * running for longer than `LEFT_ALONE_MS`. Such a member isn't catching up, and may have values that others are
+ * missing.
+ */
+export const MET_MS = 15_000;
+/** While catching up, this node syncs with each member once and only receives entries. */
+const CATCH_UP = { periodMs: 50, only: 'take' } as const;
+
+/** Picks anti-entropy partners from the members of the enclave. */
+class MemberPartners implements Partners {
+  readonly #clock: Clock;
+  readonly #rng: Rng;
+  readonly #members: MemberTable;
+  readonly #stalls: Stalls;
+  readonly #client: ReplicaClient;
+  /** When each new member may first be picked as a partner, keyed by member id. Bounded by the size of the enclave. */
+  readonly #newcomers = new Map<string, number>();
+  /** The instance ids of the members that this node has synced with since it started. Holds at most `FULL_FAN_OUT`. */
+  readonly #through = new Set<string>();
+  /**
+   * Number of each member's values that this node had no room for, by member id. Bounded by the size of the enclave.
+   */
+  readonly #unheld = new Map<string, number>();
+  #hasHeldAll = false;
+
+  constructor(ports: Pick<Ports, 'clock' | 'rng'>, { members, stalls }: Peers, client: ReplicaClient) {
+    this.#clock = ports.clock;
+    this.#rng = ports.rng;
+    this.#members = members;
+    this.#stalls = stalls;
+    this.#client = client;
+  }
+
+  get exist(): boolean {
+    return this.#members.enclavePeers().some(speaksExtension);
+  }
+
+  get mustTell(): boolean {
+    return this.#members.enclavePeers().some((member) => speaksExtension(member) && this.#awaits(member));
+  }
+
+  get unheld(): number {
+    return this.#hasHeldAll ? 0 : Math.max(0, ...this.#unheld.values());
+  }
+
+  /**
+   * Returns the members that this node must still sync with. Ten are enough in a larger enclave, because every write is
+   * forwarded to all members.
+   */
+  awaited(): readonly string[] {
+    return this.#members
+      .enclavePeers()
+      .filter((member) => this.#awaits(member))
+      .slice(0, FULL_FAN_OUT - this.#through.size)
+      .map(({ id }) => id);
+  }
+
+  /** Picks the member with id `again` if possible, and otherwise a random verified, live member. */
+  choose(phase: Phase, again: string | undefined): Partner | undefined {
+    const nowMs = this.#clock.monotonicMs();
+    for (const [id, untilMs] of this.#newcomers) if (untilMs <= nowMs) this.#newcomers.delete(id);
+    const able = this.#members
+      .enclavePeers()
+      .filter((member) => isCapable(member) && (phase !== 'catching-up' || this.#awaits(member)))
+      .filter(({ id }) => phase !== 'settled' || !this.#newcomers.has(id));
+    const member = able.find(({ id }) => id === again) ?? able[randomInt(this.#rng, able.length)];
+    if (member?.extension === undefined) return undefined;
+    return {
+      id: member.id,
+      instance: member.extension.instance,
+      ask: (question, bytes, tellWhy) => this.#client.askForRepair(member, question, bytes, tellWhy),
+      ...(phase === 'catching-up' && { rush: CATCH_UP }),
+    };
+  }
+
+  compared({ id, instance }: Partner, outcome: SessionOutcome, unheld: number): void {
+    if (outcome === 'failed') return;
+    this.#stalls.succeeded(id);
+    if (this.#through.size < FULL_FAN_OUT) this.#through.add(instance);
+    this.#unheld.set(id, unheld);
+    this.#hasHeldAll ||= this.unheld === 0 && this.awaited().length === 0;
+  }
+
+  /** @param isYoung true if this node recently started or merged. Syncing with a joining member is then not delayed */
+  memberChanged({ kind, member }: MemberEvent, isYoung: boolean): void {
+    if (!isYoung && (kind === 'joined' || kind === 'restarted')) {
+      this.#newcomers.set(member.id, this.#clock.monotonicMs() + this.#leftAloneMs(member));
+    }
+    if (kind !== 'evicted' && !isGone(member)) return;
+    this.#newcomers.delete(member.id);
+    this.#unheld.delete(member.id);
+  }
+
+  forgetNewcomers(): void {
+    this.#newcomers.clear();
+  }
+
+  /** Whether this node must still sync with the member. */
+  #awaits(member: Member): boolean {
+    if (speaksExtension(member)) return !this.#through.has(member.extension.instance);
+    // Older nodes can't sync, so they aren't awaited. But wait for a member that hasn't answered yet, because it may
+    // turn out to run repram-node.
+    return member.state === 'alive' && !member.reachable && member.failedProbes === 0;
+  }
+
+  /**
+   * Returns how long to delay the first sync with a new member. The member's uptime is estimated from its incarnation
+   * number, which is initially its start time.
+   */
+  #leftAloneMs(member: Member): number {
+    const sinceStartMs = Math.max(0, this.#clock.nowMs() - incarnationOf(member));
+    return Math.max(MET_MS, LEFT_ALONE_MS - sinceStartMs);
+  }
+}

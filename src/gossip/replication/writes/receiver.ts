@@ -1,0 +1,341 @@
+import type { ClusterClock } from '../../cluster-clock.js';
+import { EventQueue } from '../../event-queue.js';
+import { type Member, speaksExtension } from '../../membership/member.js';
+import type { Peers } from '../../peers.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Counter } from '../../ports/ports.js';
+import { type Entry, endOf, expiredEntry, type PutOutcome, type Store } from '../../ports/store.js';
+import { isForeign } from '../../self.js';
+import { compareVersions, RAISED, readingAfter, type Version, versionOf, writeIdOf } from '../../version.js';
+import type { Registers } from '../../voting/registers.js';
+import type { AckNotes, PutMessage, PutsMessage } from '../../wire/message.js';
+import { forwards, writeTargets } from '../quorum.js';
+import type { ExpiredKey } from '../requests.js';
+import { Dedup } from './dedup.js';
+import type { Remark } from './remarks.js';
+
+/** The longest that a write from an older node can be in flight. Equals the request timeout of older nodes. */
+const ON_ITS_WAY_MS = 5000;
+
+/** The range of TTLs that a node allows. */
+export interface TtlRange {
+  readonly minSeconds: number;
+  readonly maxSeconds: number;
+}
+
+function clampTtl(ttlSeconds: number, range: TtlRange): number {
+  return Math.min(range.maxSeconds, Math.max(range.minSeconds, ttlSeconds));
+}
+
+/**
+ * Applies writes to the store, whether they come from clients, members or repair, and determines each write's version
+ * and local expiry. The newest version wins, and no value outlives this node's maximum TTL.
+ */
+export class Applier {
+  /** Message ids of the writes that this node has seen. */
+  readonly dedup: Dedup;
+  /**
+   * Emits each write from a client or member that was stored on arrival. Also emits writes from members that didn't fit
+   * in the store.
+   */
+  readonly writes: EventQueue<PutMessage>;
+  readonly #clock: ClusterClock;
+  readonly #store: Store;
+  readonly #ttl: TtlRange;
+  readonly #merged: Counter;
+
+  constructor(ports: Omit<GossipPorts, 'transport'>, ttl: TtlRange) {
+    this.dedup = new Dedup(ports);
+    this.writes = new EventQueue(ports.log, 'writes');
+    this.#clock = ports.clock;
+    this.#store = ports.store;
+    this.#ttl = ttl;
+    this.#merged = ports.metrics.counter(
+      'repram_replica_entries_adopted_total',
+      'Entries adopted from other replicas because they were newer than the local copy.',
+    );
+  }
+
+  /**
+   * Stores a client's write under a new version. `origin` is this node's id. Returns `undefined` if the store is full.
+   */
+  create(origin: string, key: string, bytes: Uint8Array, ttlSeconds: number): Entry | undefined {
+    const ttl = clampTtl(ttlSeconds, this.#ttl);
+    const version = this.#clock.version(origin, this.#store.lastVersion(key));
+    const createdMs = this.#clock.nowMs();
+    const entry = { key, bytes, createdMs, ttlSeconds: ttl, expiresAtMs: createdMs + ttl * 1000, version };
+    return this.#store.put(entry, true) === 'full' ? undefined : entry;
+  }
+
+  /** Applies a write. Its expiry may be shortened, but is never extended. */
+  apply(entry: Entry): PutOutcome {
+    this.#clock.follow(entry.version);
+    return this.#store.put(this.#bounded(entry));
+  }
+
+  /**
+   * Whether the stored value came from this exact write. Always false for older nodes, whose writes carry no version.
+   */
+  holds(message: PutMessage): boolean {
+    const { key } = message;
+    const known = this.#store.lastVersion(key);
+    const id = known && writeIdOf(message);
+    if (known === undefined || id === undefined || compareVersions(known, id.version) !== 0) return false;
+    // Read the entry only if the versions match. Reading it stops the store from overwriting the value in place later.
+    return this.#store.entry(key) !== undefined;
+  }
+
+  /**
+   * Merges an entry or marker from another replica. If this node already knows the same or a later version, even an
+   * expired one, it only updates how long to remember that version. A new marker counts as `stored`.
+   */
+  merge(entry: Entry): PutOutcome {
+    const known = this.#store.lastVersion(entry.key);
+    const order = known === undefined ? 1 : compareVersions(entry.version, known);
+    if (order <= 0) {
+      const bounded = this.#bounded(entry);
+      this.#store.keepVersion(entry.key, order < 0 ? endOf(bounded) : (bounded.keptUntilMs ?? 0));
+      return 'stale';
+    }
+    const applied = this.apply(entry);
+    const outcome = applied === 'expired' && this.#store.entryOrMarker(entry.key) !== undefined ? 'stored' : applied;
+    if (outcome === 'stored') this.#merged.inc();
+    return outcome;
+  }
+
+  /**
+   * Merges a version that has expired on another replica. This removes any older local value, to match the nodes that
+   * received the newer version in time.
+   */
+  mergeExpired(expired: ExpiredKey): void {
+    const known = this.#store.lastVersion(expired.key);
+    if (known !== undefined && compareVersions(known, expired.version) >= 0) return;
+    this.apply(expiredEntry(expired.key, expired));
+  }
+
+  /**
+   * Builds the entry for a write from another node. Writes from repram-node carry their creation time, so all copies
+   * expire together. Older nodes count the TTL from arrival, and this node does the same for their writes.
+   *
+   * @param isFromOlder true if the sender itself is an older node, false if a repram-node peer forwarded an older
+   * node's write
+   */
+  entryOf(message: PutMessage, isFromOlder: boolean): Entry {
+    const stamped = versionOf(message);
+    const version = stamped.exact ? stamped.version : this.#afterHeld(message, stamped.version, isFromOlder);
+    // A repram-node writer has already clamped the TTL to its own range. Raising it here would make the copies expire
+    // at different times.
+    const ttlSeconds = stamped.exact
+      ? Math.min(message.ttlSeconds, this.#ttl.maxSeconds)
+      : clampTtl(message.ttlSeconds, this.#ttl);
+    const createdMs = stamped.exact ? this.#createdMs(message, version, ttlSeconds) : this.#clock.nowMs();
+    const expiresAtMs = createdMs + ttlSeconds * 1000;
+    return { key: message.key, bytes: message.data, createdMs, ttlSeconds, expiresAtMs, version };
+  }
+
+  /**
+   * Returns when the write was created, in local time. `sentMs` is missing if an older node forwarded the write or an
+   * earlier release sent it. In that case, use the local copy of the same write if there is one, and otherwise the time
+   * in the version.
+   */
+  #createdMs({ key, sentMs, ageMs = 0 }: PutMessage, version: Version, ttlSeconds: number): number {
+    const nowMs = this.#clock.nowMs();
+    if (sentMs !== undefined) return nowMs - ageMs - this.#clock.sinceMs(sentMs);
+    const known = this.#store.entry(key) ?? this.#store.expired(key);
+    const isHeld = known !== undefined && compareVersions(known.version, version) === 0;
+    return isHeld ? known.expiresAtMs - ttlSeconds * 1000 : Math.min(nowMs, version.ms);
+  }
+
+  /**
+   * Chooses a version for a write from an older node. Older nodes have no versions and keep whichever write arrives
+   * last. The write therefore beats the local value, unless that value was created while the write was in flight. The
+   * transit time is estimated from the write's timestamp, if that is plausible.
+   *
+   * Two writes sent directly by the same older node share a clock, so the later one wins regardless of arrival order.
+   */
+  #afterHeld({ key, timestampS }: PutMessage, derived: Version, isFromOlder: boolean): Version {
+    const known = this.#store.lastVersion(key);
+    if (known === undefined || compareVersions(derived, known) > 0) return derived;
+    const heldForMs = this.#clock.nowMs() - (this.#store.entry(key)?.createdMs ?? Number.NEGATIVE_INFINITY);
+    const isOwn = isFromOlder && isStampedBy(derived, known);
+    // Timestamps have one-second resolution, so assume that the write was sent at the end of that second. The result
+    // may be negative.
+    const sinceMs = this.#clock.wallMs() - (timestampS * 1000 + 999);
+    const onItsWayMs = isOwn ? ON_ITS_WAY_MS : sinceMs <= ON_ITS_WAY_MS ? sinceMs : 0;
+    return heldForMs < onItsWayMs ? derived : raisedAbove(known, derived);
+  }
+
+  #bounded(entry: Entry): Entry {
+    const { maxSeconds } = this.#ttl;
+    const lastMs = entry.createdMs + maxSeconds * 1000;
+    if (endOf(entry) <= lastMs) return entry;
+    const { key, bytes, createdMs, ttlSeconds, expiresAtMs, version } = entry;
+    if (ttlSeconds > maxSeconds) return { key, bytes, createdMs, ttlSeconds: maxSeconds, expiresAtMs: lastMs, version };
+    return { key, bytes, createdMs, ttlSeconds, expiresAtMs, version, keptUntilMs: lastMs };
+  }
+}
+
+/** Whether both versions come from the same writer's clock, and so reflect the order of its writes. */
+function isStampedBy({ origin }: Version, known: Version): boolean {
+  return known.origin === origin && known.logical < RAISED;
+}
+
+function raisedAbove({ ms, logical }: Version, { origin }: Version): Version {
+  return { ...readingAfter({ ms, logical: Math.max(logical, RAISED - 1) }), origin };
+}
+
+/**
+ * - `applied`: this node has stored the write and should acknowledge it.
+ * - `outdated`: like `applied`, but this node has a newer version of the key.
+ * - `repeated`: the write is a duplicate and was already applied.
+ * - `ignored`: the write is this node's own, has expired, or is for another enclave or cluster.
+ * - `full`: the store has no room. The write may be retried.
+ */
+export type ReceiveOutcome = 'applied' | 'outdated' | 'repeated' | 'ignored' | 'full';
+
+/**
+ * Handles writes from other nodes. It applies each write once through `Applier`, and forwards the write if its origin
+ * doesn't send it to the whole enclave.
+ */
+export class Receiver {
+  readonly #ports: Pick<GossipPorts, 'clock' | 'rng' | 'metrics'>;
+  readonly #peers: Peers;
+  readonly #applier: Applier;
+  readonly #registers: Pick<Registers, 'mayOvertake'>;
+  readonly #applied: Counter;
+  readonly #repeated: Counter;
+  readonly #foreign: Counter;
+
+  constructor(
+    ports: Pick<GossipPorts, 'clock' | 'rng' | 'metrics'>,
+    peers: Peers,
+    applier: Applier,
+    registers: Pick<Registers, 'mayOvertake'>,
+  ) {
+    this.#registers = registers;
+    this.#ports = ports;
+    this.#peers = peers;
+    this.#applier = applier;
+    const { metrics } = ports;
+    this.#applied = metrics.counter('repram_writes_received_total', 'Writes from other nodes that were applied.');
+    this.#repeated = metrics.counter('repram_writes_repeated_total', 'Duplicate writes received from other nodes.');
+    this.#foreign = metrics.counter(
+      'repram_writes_foreign_total',
+      'Writes dropped because they were for another enclave or cluster.',
+    );
+  }
+
+  /**
+   * Applies a batch of writes and returns the notes for its ACK. Returns `undefined` if the batch is for another
+   * enclave or cluster.
+   */
+  receiveAll({ from, puts }: PutsMessage): AckNotes | undefined {
+    const { self, members } = this.#peers;
+    const lacking: number[] = [];
+    const overtaken: number[] = [];
+    let isOutdated = false;
+    for (const [at, put] of puts.entries()) {
+      const origin = members.get(put.from);
+      if (this.#isForeign(put, origin)) {
+        this.#foreign.inc();
+        return undefined;
+      }
+      const outcome = put.from === self.id ? 'repeated' : this.#take(put, origin);
+      if (outcome === 'full' || outcome === 'ignored') lacking.push(at);
+      else if (this.#mayBeOvertaken(put)) overtaken.push(at);
+      isOutdated ||= outcome === 'outdated';
+    }
+    const readsRemarks = members.get(from)?.extension?.remarks;
+    return {
+      ...(lacking.length > 0 && { lacking }),
+      ...(readsRemarks && overtaken.length > 0 && { overtaken }),
+      ...(readsRemarks && isOutdated && { clusterMs: this.#ports.clock.clusterMs() }),
+    };
+  }
+
+  /** Returns the remark (a possible-loss warning) for a write that this node applied for an attached node. */
+  remarkOn(put: PutMessage): Remark {
+    const isOutdated = writeIdOf(put) !== undefined && !this.#applier.holds(put);
+    return { isOvertaken: this.#mayBeOvertaken(put), clusterMs: isOutdated ? this.#ports.clock.clusterMs() : 0 };
+  }
+
+  #mayBeOvertaken(put: PutMessage): boolean {
+    const id = writeIdOf(put);
+    return id !== undefined && this.#registers.mayOvertake(put.key, id.version);
+  }
+
+  /** Applies a write, and forwards it if its origin relies on forwarding. */
+  receive(message: PutMessage): ReceiveOutcome {
+    const { self, members } = this.#peers;
+    const origin = members.get(message.from);
+    if (message.from === self.id) return 'ignored';
+    if (this.#isForeign(message, origin)) {
+      this.#foreign.inc();
+      return 'ignored';
+    }
+    // Only the origin sets `wantsReply`, so the flag proves that the origin is alive, even on a duplicate. A forwarded
+    // write proves nothing about the origin.
+    if (message.wantsReply) members.heard(message.from);
+    const outcome = this.#take(message, origin);
+    if ((outcome === 'applied' || outcome === 'outdated') && !this.isSpread(message)) this.#forward(message);
+    return outcome;
+  }
+
+  /**
+   * Deduplicates and applies a write. A write that carries its own version is deduplicated by that version, so its id
+   * isn't stored. Writes from older nodes are deduplicated by id, because those nodes keep forwarding a write as long
+   * as any node treats it as new.
+   */
+  #take(message: PutMessage, origin: Member | undefined): ReceiveOutcome {
+    const { dedup, writes } = this.#applier;
+    const isStamped = message.writeId !== undefined;
+    if (!isStamped && !dedup.add(message.messageId)) {
+      this.#repeated.inc();
+      return 'repeated';
+    }
+    if (this.#applier.holds(message)) {
+      this.#repeated.inc();
+      return 'applied';
+    }
+    const outcome = this.#applier.apply(this.#applier.entryOf(message, isOlder(origin)));
+    if (outcome === 'full' || outcome === 'expired') {
+      if (!isStamped) dedup.remove(message.messageId);
+      if (outcome === 'full') writes.add(message);
+      return outcome === 'full' ? 'full' : 'ignored';
+    }
+    this.#applied.inc();
+    if (outcome === 'stale') return 'outdated';
+    writes.add(message);
+    return 'applied';
+  }
+
+  /** Whether the write reaches the whole enclave without this node forwarding it. Writes from older nodes don't. */
+  isSpread({ from }: PutMessage): boolean {
+    const { self, members } = this.#peers;
+    const origin = members.get(from);
+    return origin?.extension?.spreads === true && origin.speaksExtension && origin.enclave === self.enclave;
+  }
+
+  /**
+   * Whether the write is meant for another enclave or cluster. Checks the message's own fields first, because the
+   * sender may have meant a node that used this address before.
+   */
+  #isForeign(message: PutMessage, origin: Member | undefined): boolean {
+    const { self } = this.#peers;
+    const enclave = message.enclave ?? origin?.enclave ?? self.enclave;
+    return enclave !== self.enclave || isForeign(self, message);
+  }
+
+  /** Forwards a write without asking for a reply. The receivers send their ACKs to the origin, not to this node. */
+  #forward(message: PutMessage): void {
+    const peers = this.#peers.members.enclavePeers();
+    if (!forwards(peers.length)) return;
+    const { wantsReply: _, ...forwarded } = message;
+    const targets = writeTargets(this.#ports.rng, peers, message.from);
+    for (const member of targets) void this.#peers.sender.send(member, forwarded);
+  }
+}
+
+function isOlder(member: Member | undefined): boolean {
+  return member === undefined || !speaksExtension(member);
+}

@@ -1,0 +1,334 @@
+import { isCapable, isLive, type Member, type MemberEvent, spreads } from '../../membership/member.js';
+import type { Peers } from '../../peers.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { Clock, Timer } from '../../ports/ports.js';
+import { Ticker } from '../../timers.js';
+import { VOTE_TIMEOUT_MS } from '../../voting/polls.js';
+import type { VoterKeeper } from '../../voting/voter-keeper.js';
+import type { Part, PutMessage, PutsMessage } from '../../wire/message.js';
+import { FULL_FAN_OUT, fanOut, type QuorumOptions } from '../quorum.js';
+import type { Repair } from '../repair/repair.js';
+import { bothRemarks, type Remark } from './remarks.js';
+import { type Batch, type BatchListener, type Pace, type Waiter, type Write, WriteBatcher } from './write-batcher.js';
+
+/** How long a member that missed writes is skipped as a relay. */
+const PASSED_OVER_MS = 5000;
+/** Interval for refreshing the connections used for writes. Must be shorter than the idle timeout. */
+const KEEP_MS = 20_000;
+/** Delay between the last membership change and refreshing the connections, since changes come in bursts. */
+const SETTLED_MS = 1000;
+
+/**
+ * Delivers each write to every member of the enclave, with few duplicates. `WriteBatcher` does the sending, and missed
+ * writes go to `Repair`.
+ *
+ * A large enclave is split into groups, and the first eligible member of each group is its relay. A node sends its
+ * writes to its own group's relay, which forwards them to the rest of that group and to the other relays.
+ */
+export class Spreader implements BatchListener {
+  readonly #ports: GossipPorts;
+  readonly #peers: Peers;
+  readonly #repair: Repair;
+  readonly #voters: Pick<VoterKeeper, 'awaited'>;
+  readonly #options: QuorumOptions;
+  readonly #everybody: Part;
+  readonly #batcher: WriteBatcher;
+  readonly #heldAcks: HeldAcks;
+  readonly #ticker: Ticker;
+  #connecting: Timer | undefined;
+  /** Decided writes waiting to be announced. Flushed on the next turn of the event loop. */
+  #decided: Write[] = [];
+  /** Time until which each member is skipped as a relay, by member id. Bounded by the size of the enclave. */
+  readonly #passedOver = new Map<string, number>();
+  #known: { readonly enclave: readonly Member[]; readonly place: Place } | undefined;
+
+  constructor(
+    ports: GossipPorts,
+    peers: Peers,
+    repair: Repair,
+    voters: Pick<VoterKeeper, 'awaited'>,
+    options: QuorumOptions,
+  ) {
+    this.#voters = voters;
+    this.#ports = ports;
+    this.#peers = peers;
+    this.#repair = repair;
+    this.#options = options;
+    this.#everybody = { from: peers.self.id, until: peers.self.id };
+    this.#batcher = new WriteBatcher(ports, peers, options.timeoutMs, this);
+    this.#heldAcks = new HeldAcks(ports.clock);
+    this.#ticker = new Ticker(ports.clock, KEEP_MS, () => this.#connect());
+    peers.members.subscribe((event) => this.#memberChanged(event));
+  }
+
+  start(): void {
+    this.#ticker.start();
+  }
+
+  /** Stops the timers and flushes all queued writes. */
+  stop(): void {
+    this.#ticker.stop();
+    this.#connecting?.cancel();
+    this.#connecting = undefined;
+    this.#announce();
+    this.#batcher.flush();
+  }
+
+  /**
+   * Sends one of this node's writes to the enclave. The first `acks` members get it immediately. The message itself
+   * doesn't set `wantsReply`.
+   */
+  begin(write: Write, acks: number): void {
+    const { message, waiter } = write;
+    const { awaited } = this.#voters;
+    if (waiter === undefined || awaited.length === 0) return this.#start([write], acks);
+    const { members } = this.#place;
+    this.#start([{ message, waiter: this.#heldAcks.hold(waiter, awaited) }], members.length);
+  }
+
+  /**
+   * Sends a write that the voters have decided to the enclave. Waits one event loop turn first, so that the client gets
+   * its answer sooner.
+   */
+  announce(message: PutMessage): void {
+    this.#decided.push({ message });
+    if (this.#decided.length === 1) this.#ports.clock.setTimer(0, () => this.#announce());
+  }
+
+  /** Relays writes to the part of the enclave that the sender specified. */
+  passOn({ from, puts }: PutsMessage, part: Part): void {
+    // Subtract two copies, because the writer and this node already have the write.
+    const soon = this.#options.replication - 2;
+    const writes = puts.map((message) => ({ message }));
+    this.#cover(part, writes, 0, soon, from);
+  }
+
+  late({ writes }: Batch): void {
+    if (this.#place.otherGroups.length === 0) return;
+    for (const write of writes) if (write.waiter?.isWaiting) this.#ask(write, 1);
+  }
+
+  missed({ member, part, writes }: Batch): void {
+    for (const { message } of writes) this.#repair.missed(member, message.key);
+    if (part === undefined) return;
+    this.#passedOver.set(member.id, this.#ports.clock.monotonicMs() + PASSED_OVER_MS);
+    if (isWhole(part)) this.#start(writes, 1);
+    else this.#handOn(part, writes, 'later');
+  }
+
+  /**
+   * This node's position in the ring. Includes unverified members that haven't failed a probe, so that a node that has
+   * just started reaches all members.
+   */
+  get #place(): Place {
+    const enclave = this.#peers.members.enclavePeers();
+    if (this.#known?.enclave !== enclave) {
+      const members = enclave.filter((member) => member.verified || member.failedProbes === 0);
+      this.#known = { enclave, place: placeOf(this.#peers.self.id, members) };
+    }
+    return this.#known.place;
+  }
+
+  /** The relay of this node's group, or `undefined` if this node is the relay or there is only one group. */
+  get #relay(): Member | undefined {
+    const { group, otherGroups } = this.#place;
+    if (otherGroups.length === 0) return undefined;
+    return group.find((member) => member.id < this.#peers.self.id && this.#canRelay(member));
+  }
+
+  #relayOf(part: Part): Member | undefined {
+    const members = this.#place.members.filter(({ id }) => isWithin(part, id));
+    return members.find((member) => this.#canRelay(member)) ?? members.find((member) => this.#mayRelay(member));
+  }
+
+  #canRelay(member: Member): boolean {
+    return isCapable(member) && this.#mayRelay(member);
+  }
+
+  #mayRelay(member: Member): boolean {
+    const untilMs = this.#passedOver.get(member.id);
+    const isPassedOver = untilMs !== undefined && untilMs > this.#ports.clock.monotonicMs();
+    return spreads(member) && member.state === 'alive' && !isPassedOver;
+  }
+
+  #announce(): void {
+    const decided = this.#decided;
+    this.#decided = [];
+    if (decided.length > 0) this.#start(decided, 0);
+  }
+
+  #start(writes: readonly Write[], acks: number): void {
+    const relay = this.#relay;
+    if (relay === undefined) return this.#cover(this.#everybody, writes, acks, this.#options.replication - 1 - acks);
+    this.#batcher.add(relay, this.#everybody, writes, acks > 0 ? 'now' : 'soon');
+    for (const write of writes) {
+      write.asked ??= [];
+      write.asked.push(relay.id);
+      if (acks > 1) this.#ask(write, acks - 1);
+    }
+  }
+
+  /** Sends a write directly to `count` more members to get their ACKs. They will also receive it from the relay. */
+  #ask(write: Write, count: number): void {
+    write.asked ??= [];
+    const { asked } = write;
+    const others = this.#place.members.filter((member) => this.#canRelay(member) && !asked.includes(member.id));
+    for (const member of others.slice(0, count)) {
+      asked.push(member.id);
+      this.#batcher.add(member, undefined, [write], 'now');
+    }
+  }
+
+  /**
+   * Sends writes to each member in `part`. If `part` is the whole enclave, sends them to this node's group and to the
+   * other groups' relays.
+   *
+   * @param acks number of members that get the writes at pace `now`
+   * @param soon number of further members that get them at pace `soon`
+   * @param except a member that already has them
+   */
+  #cover(part: Part, writes: readonly Write[], acks = 0, soon = 0, except?: string): void {
+    const { members, group, otherGroups } = this.#place;
+    const near = isWhole(part) ? group : members.filter(({ id }) => isWithin(part, id));
+    let rank = 0;
+    for (const member of near) {
+      if (member.id === except || !spreads(member)) continue;
+      this.#batcher.add(member, undefined, writes, isCapable(member) ? paceOf(rank++, acks, soon) : 'later');
+    }
+    if (!isWhole(part)) return;
+    for (const other of otherGroups) this.#handOn(other, writes, paceOf(rank++, acks, soon));
+    const older = members.filter((member) => !spreads(member) && member.id !== except);
+    if (older.length > 0) for (const write of writes) this.#sendToOlder(older, write);
+  }
+
+  /** Sends the writes to another group's relay, or directly to the group's members if it has no relay. */
+  #handOn(part: Part, writes: readonly Write[], pace: Pace): void {
+    const relay = this.#relayOf(part);
+    if (relay === undefined) this.#cover(part, writes);
+    else this.#batcher.add(relay, part, writes, pace);
+  }
+
+  /** Older nodes don't accept batches, and relays don't forward writes to them, so each gets every write directly. */
+  #sendToOlder(members: readonly Member[], { message, waiter }: Write): void {
+    const isOwn = message.from === this.#peers.self.id;
+    const put: PutMessage = isOwn ? { ...message, wantsReply: true } : message;
+    const verified = members.filter((member) => member.verified);
+    const fresh = members.filter((member) => !member.verified);
+    for (const member of [...verified, ...fanOut(this.#ports.rng, fresh)]) {
+      void this.#peers.sender.send(member, put, this.#options.timeoutMs).then(({ kind }) => {
+        if (kind === 'ok') return;
+        this.#repair.missed(member, put.key);
+        waiter?.settled(member, false);
+      });
+    }
+  }
+
+  #memberChanged({ kind, member }: MemberEvent): void {
+    if (kind === 'left') this.#heldAcks.left(member);
+    if (!isLive(member)) this.#passedOver.delete(member.id);
+    this.#connecting?.cancel();
+    this.#connecting = this.#ports.clock.setTimer(SETTLED_MS, () => this.#connect());
+  }
+
+  /** Keeps connections open to the members that this node sends writes to, so that no write waits for a handshake. */
+  #connect(): void {
+    const relay = this.#relay;
+    const relays = this.#place.otherGroups.flatMap((part) => this.#relayOf(part) ?? []);
+    const members = relay === undefined ? [...this.#place.group, ...relays] : [relay];
+    for (const { address } of members) this.#ports.transport.keepConnected(address);
+  }
+}
+
+/** @param rank the member's position among the recipients, starting at 0 */
+function paceOf(rank: number, acks: number, soon: number): Pace {
+  if (rank < acks) return 'now';
+  return rank < acks + soon ? 'soon' : 'later';
+}
+
+/** A node's position in its enclave. The members form a ring, sorted by id. */
+export interface Place {
+  /** All other members in ring order, starting with the one after this node. */
+  readonly members: readonly Member[];
+  /** The other members of this node's group. */
+  readonly group: readonly Member[];
+  /** The id ranges of the other groups. */
+  readonly otherGroups: readonly Part[];
+}
+
+/**
+ * Splits the enclave into groups of equal size. A group has up to 11 nodes, or √n if that is larger, so a small enclave
+ * is one group.
+ */
+export function placeOf(selfId: string, others: readonly Member[]): Place {
+  const ids = [selfId, ...others.map(({ id }) => id)].sort();
+  const count = Math.ceil(ids.length / Math.max(FULL_FAN_OUT + 1, Math.sqrt(ids.length)));
+  const startOf = (group: number): string => ids[Math.floor((group * ids.length) / count)] ?? selfId;
+  const parts = Array.from({ length: count }, (_, at) => ({ from: startOf(at), until: startOf((at + 1) % count) }));
+  const sorted = [...others].sort((a, b) => (a.id < b.id ? -1 : 1));
+  const members = [...sorted.filter(({ id }) => id > selfId), ...sorted.filter(({ id }) => id < selfId)];
+  const own = parts.find((part) => isWithin(part, selfId));
+  return {
+    members,
+    group: members.filter(({ id }) => own !== undefined && isWithin(own, id)),
+    otherGroups: parts.filter((part) => part !== own),
+  };
+}
+
+export function isWithin({ from, until }: Part, id: string): boolean {
+  return from < until ? id >= from && id < until : id >= from || id < until;
+}
+
+export function isWhole({ from, until }: Part): boolean {
+  return from === until;
+}
+
+/**
+ * The remark to assume when a voter is stopping. Such a voter rejects writes, so it can't report whether a conditional
+ * write has overtaken them.
+ */
+const UNSAID: Remark = { isOvertaken: true, clusterMs: 0 };
+
+/**
+ * Holds back a write's ACKs until the given voters have answered, so that their remarks arrive before the quorum is
+ * reached.
+ */
+class HeldAcks {
+  readonly #clock: Clock;
+  /** Maps each held write to the ids of the voters it is waiting for. Entries last at most `VOTE_TIMEOUT_MS`. */
+  readonly #waiting = new Map<Waiter, Set<string>>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Wraps `waiter` so that it gets no ACKs until all `voters` have answered, or until `VOTE_TIMEOUT_MS` has passed. */
+  hold(waiter: Waiter, voters: readonly Member[]): Waiter {
+    const silent = new Set(voters.map(({ id }) => id));
+    const acks: (readonly [Member, boolean])[] = [];
+    let remarks: Remark | undefined;
+    const release = (): void => {
+      timer.cancel();
+      silent.clear();
+      this.#waiting.delete(holder);
+      for (const [member, isTaken] of acks.splice(0)) waiter.settled(member, isTaken, remarks);
+    };
+    const timer = this.#clock.setTimer(VOTE_TIMEOUT_MS, release);
+    const holder: Waiter = {
+      get isWaiting() {
+        return waiter.isWaiting;
+      },
+      settled: (member, isTaken, remark) => {
+        acks.push([member, isTaken]);
+        remarks = bothRemarks(remarks, remark);
+        silent.delete(member.id);
+        if (silent.size === 0) release();
+      },
+    };
+    this.#waiting.set(holder, silent);
+    return holder;
+  }
+
+  left(member: Member): void {
+    for (const [holder, silent] of this.#waiting) if (silent.has(member.id)) holder.settled(member, false, UNSAID);
+  }
+}

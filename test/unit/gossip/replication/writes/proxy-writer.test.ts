@@ -1,0 +1,156 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { MAX_PROXIED_WRITES } from '../../../../../src/gossip/replication/writes/proxy-writer.js';
+import { formatMessageId } from '../../../../../src/gossip/version.js';
+import type { AckMessage, PutMessage } from '../../../../../src/gossip/wire/message.js';
+import { answerOf, GossipBench, infoOf, putOf, SELF } from '../../../../support/gossip-bench.js';
+
+const WRITE_TIMEOUT_MS = 5000;
+
+let bench: GossipBench;
+let acks: AckMessage[];
+
+beforeEach(async () => {
+  acks = [];
+  bench = new GossipBench({ maxBytes: 10_000, writeTimeoutMs: WRITE_TIMEOUT_MS });
+  await bench.verify(infoOf('a', { incarnation: 1 }), infoOf('b', { incarnation: 1 }));
+});
+
+afterEach(() => bench.gossip.stop());
+
+const write = (put: PutMessage, enclave = 'default') =>
+  bench.gossip.proxyWriter.write(put, enclave, (ack) => void acks.push(ack));
+
+const ackOf = (from: string, messageId: string): AckMessage => ({
+  type: 'ACK',
+  from,
+  timestampS: 1_795_215_340,
+  messageId,
+  key: 'k',
+  to: SELF.id,
+});
+
+const authors = (): string[] => acks.map(({ from }) => from);
+
+describe('ProxyWriter', () => {
+  it('stores a write and forwards it as its own, keeping the message id', async () => {
+    expect(write(putOf('child', 'm1'))).toBe('held');
+    await bench.clock.run(0);
+    expect(Buffer.from(bench.store.get('k')?.bytes ?? '').toString()).toBe('value');
+    const sent = bench.transport.of('PUT');
+    expect(sent.map(({ to }) => to.host).sort()).toEqual(['a.test', 'b.test']);
+    for (const { message } of sent) {
+      expect(message).toMatchObject({ messageId: 'm1', from: SELF.id, enclave: 'default', wantsReply: true });
+    }
+  });
+
+  it('forwards a delayed write with the current send time and its accumulated age', async () => {
+    const nowMs = bench.clock.nowMs();
+    write(
+      putOf('child', 'hlc.1795215300000.0.ab.child', {
+        timestampS: 1_795_215_300,
+        sentMs: nowMs - 30_000,
+        ageMs: 5000,
+      }),
+    );
+    await bench.clock.run(0);
+    expect(bench.transport.of('PUT')[0]?.message).toMatchObject({ sentMs: nowMs, ageMs: 35_000 });
+    expect(bench.store.get('k')?.expiresAtMs).toBe(nowMs + 565_000);
+  });
+
+  it('passes on one ACK per member, never synchronously', async () => {
+    bench.transport.onSend = answerOf;
+    write(putOf('child', 'm1'));
+    expect(acks).toEqual([]);
+    await bench.clock.run(0);
+    expect(authors().sort()).toEqual(['a', 'b']);
+    bench.gossip.receive(ackOf('a', 'm1'));
+    expect(acks).toHaveLength(2);
+  });
+
+  it('ignores ACKs from unknown, unverified and departed nodes, and from other enclaves', async () => {
+    await bench.verify(infoOf('far', { enclave: 'other', incarnation: 1 }));
+    bench.gossip.members.learn(infoOf('unverified'), 'hearsay');
+    bench.gossip.members.leave('b');
+    write(putOf('child', 'm1'));
+    for (const id of ['stranger', 'far', 'unverified', 'b', SELF.id])
+      bench.gossip.proxyWriter.receiveAck(ackOf(id, 'm1'));
+    bench.gossip.proxyWriter.receiveAck(ackOf('a', 'another write'));
+    expect(acks).toEqual([]);
+    bench.gossip.proxyWriter.receiveAck(ackOf('a', 'm1'));
+    expect(authors()).toEqual(['a']);
+  });
+
+  it('drops an ACK that arrives after the write timeout', async () => {
+    write(putOf('child', 'm1'));
+    await bench.clock.run(WRITE_TIMEOUT_MS - 1);
+    bench.gossip.proxyWriter.receiveAck(ackOf('a', 'm1'));
+    await bench.clock.run(1);
+    bench.gossip.proxyWriter.receiveAck(ackOf('b', 'm1'));
+    expect(authors()).toEqual(['a']);
+  });
+
+  it('forwards a repeated write again without storing it, and passes its ACKs to the latest sender', async () => {
+    write(putOf('child', 'm1'));
+    await bench.clock.run(0);
+    const [before, sent] = [bench.store.get('k'), bench.transport.of('PUT').length];
+    const later: string[] = [];
+    const again = bench.gossip.proxyWriter.write(putOf('child', 'm1'), 'default', ({ from }) => void later.push(from));
+    expect(again).toBe('repeated');
+    await bench.clock.run(0);
+    bench.gossip.proxyWriter.receiveAck(ackOf('a', 'm1'));
+    expect([acks, later]).toEqual([[], ['a']]);
+    expect(bench.store.get('k')).toEqual(before);
+    expect(bench.transport.of('PUT')).toHaveLength(2 * sent);
+  });
+
+  it('keeps the version of a write that already arrived from a member', () => {
+    bench.gossip.receive(putOf('a', 'm1'));
+    const before = bench.store.get('k');
+    expect(write(putOf('child', 'm1'))).toBe('repeated');
+    expect(bench.store.get('k')).toEqual(before);
+  });
+
+  it('does not store a write again that already arrived in a batch', () => {
+    const version = { ms: bench.clock.nowMs(), logical: 0, origin: 'child' };
+    const put = putOf('a', formatMessageId(version, 'ab'), {
+      timestampS: Math.floor(version.ms / 1000),
+      sentMs: version.ms,
+      writeId: { version, instance: 'ab' },
+    });
+    const base = { from: 'a', timestampS: put.timestampS, messageId: 'm1', sentMs: version.ms };
+    const stored: string[] = [];
+    bench.store.observe({ stored: ({ key }) => stored.push(key), removed: () => undefined });
+    bench.gossip.receive({ type: 'PUTS', ...base, puts: [put], wantsReply: true });
+    const { writeId: _, ...fromChild } = put;
+    expect(write({ ...fromChild, from: 'child' })).toBe('repeated');
+    expect(stored).toEqual(['k']);
+  });
+
+  it('forwards a write that does not fit in the store, and accepts a retry', async () => {
+    const large = putOf('child', 'large', { data: new Uint8Array(20_000) });
+    expect(write(large)).toBe('passed');
+    await bench.clock.run(0);
+    expect(bench.store.get('k')).toBeUndefined();
+    expect(bench.transport.of('PUT').map(({ to }) => to.host)).toEqual(['a.test', 'b.test']);
+    bench.gossip.proxyWriter.receiveAck(ackOf('a', 'large'));
+    expect(authors()).toEqual(['a']);
+    expect(write({ ...large, data: new Uint8Array(10) })).toBe('held');
+  });
+
+  it('drops an expired write without sending it', async () => {
+    const ms = bench.clock.nowMs() - 400_000;
+    const messageId = formatMessageId({ ms, logical: 0, origin: 'child' }, 'ab');
+    const late = { timestampS: Math.floor(ms / 1000), ttlSeconds: 300 };
+    expect(write(putOf('child', messageId, late))).toBe('dropped');
+    await bench.clock.run(0);
+    expect(bench.transport.of('PUT')).toEqual([]);
+  });
+
+  it('evicts the oldest pending write when there are too many, and counts it', () => {
+    bench.gossip.members.leave('a');
+    bench.gossip.members.leave('b');
+    for (let i = 0; i <= MAX_PROXIED_WRITES; i++) write(putOf('child', `m${i}`), 'other');
+    expect(bench.metrics.value('repram_relayed_writes_displaced_total')).toBe(1);
+    expect(bench.metrics.value('repram_relayed_writes_total')).toBe(MAX_PROXIED_WRITES + 1);
+  });
+});
