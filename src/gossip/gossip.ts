@@ -152,15 +152,12 @@ export class Gossip {
     const local = new LocalReplica(ports, (entry) => applier.merge(entry), options);
     const client = new ReplicaClient(ports, peers, applier, options.timing);
     this.repair = new Repair(ports, peers, local, client, options.replication, belonging);
-    const voting = new Voting(
-      ports,
-      peers,
-      client,
-      belonging,
-      this.repair,
-      { timeoutMs, maxSeconds: options.ttl.maxSeconds, tagOf: options.tagOf, claimsFile: options.claimsFile },
-      (entry, isOnlyCopy) => this.writer.spread(entry, isOnlyCopy),
-    );
+    const voting = new Voting(ports, peers, client, belonging, this.repair, {
+      timeoutMs,
+      maxSeconds: options.ttl.maxSeconds,
+      tagOf: options.tagOf,
+      claimsFile: options.claimsFile,
+    });
     this.conditional = voting.writer;
     this.voters = voting.keeper;
     this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.repair);
@@ -174,6 +171,7 @@ export class Gossip {
 
     const help = 'Gossip messages received, by type.';
     this.#received = countMessages(ports.metrics, 'repram_messages_received_total', help);
+    voting.onDecided = (entry, isOnlyCopy) => this.writer.spread(entry, isOnlyCopy);
     peers.sender.replies.subscribe((reply) => this.#receiveReply(reply));
     members.subscribe((event) => this.#memberChanged(event));
     this.serving.removals.subscribe((tombstone) => this.#removed(tombstone));

@@ -1,28 +1,23 @@
 import type { Belonging } from '../gossip/belonging/belonging.js';
 import type { ClusterFile } from '../gossip/belonging/memory.js';
+import { buildGossip } from '../gossip/build.js';
 import { ClusterClock } from '../gossip/cluster-clock.js';
-import { Gossip } from '../gossip/gossip.js';
+import type { Gossip } from '../gossip/gossip.js';
 import { PROFILES, tuned } from '../gossip/membership/timing.js';
-import type { Ports } from '../gossip/ports/ports.js';
 import type { Self } from '../gossip/self.js';
 import type { Serving } from '../gossip/serving.js';
-import { JoinTokens, shareTokenUses } from '../gossip/topology/join-tokens.js';
+import { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { ClaimsFile } from '../gossip/voting/claims-memory.js';
+import { buildDiscovery } from '../omega/build.js';
 import type { ResolveName } from '../omega/seed-names.js';
-import { SeedSearch } from '../omega/seed-search.js';
-import { type SeedSource, Seeds, throttled } from '../omega/seeds.js';
-import { ClusterGroups, type Groups } from '../operations/healing/cluster-groups.js';
-import { Healer, type HealerParts } from '../operations/healing/healer.js';
-import { type Place, type Provisioner, SPARE } from '../operations/healing/provisioning.js';
-import { Invitations } from '../operations/invitations.js';
-import { Moves } from '../operations/migration/moves.js';
-import type { MoveMemory, Reached, Remembered } from '../operations/migration/record.js';
-import { ClusterOperations, type NodeAnswer, type Operations } from '../operations/operations.js';
-import type { AskNode } from '../operations/removal.js';
-import { TaskRunner } from '../operations/task-runner.js';
-import { createFrameCodec } from '../tree/messages/codecs.js';
+import type { SeedSearch } from '../omega/seed-search.js';
+import { type SeedSource, Seeds } from '../omega/seeds.js';
+import { buildOperations, type ControlPlane, type OperationsPorts } from '../operations/build.js';
+import { type Place, SPARE } from '../operations/healing/provisioning.js';
+import type { NodeAnswer } from '../operations/operations.js';
+import { buildTree } from '../tree/build.js';
 import type { LinkDialer } from '../tree/ports.js';
-import { TreeManager } from '../tree/tree-manager.js';
+import type { TreeManager } from '../tree/tree-manager.js';
 import type { NodeConfig } from './config/node-config.js';
 import { HEAL_AFTER_MS, HEAL_TIMEOUT_MS, OPTIONS } from './config/options.js';
 import { AgeBound } from './envelope/age-bound.js';
@@ -37,27 +32,21 @@ import { VERSION } from './version.js';
 /** Default time after which an interrupted migration is aborted instead of resumed, in milliseconds. */
 const ABORT_AFTER_MS = 60 * 60 * 1000;
 
-export interface CorePorts extends Ports {
+export interface CorePorts extends OperationsPorts {
   readonly dial: DialPeer;
   readonly dialer: LinkDialer;
-  readonly askNode: AskNode;
-  /** Starts managers. Only set if a provisioner is configured. */
-  readonly provisioner?: Provisioner | undefined;
-  /** Storage for the migration record, and the record found at startup. */
-  readonly moves?: { readonly memory: MoveMemory; readonly remembered: Remembered } | undefined;
   /** Stores how long this node's votes remain valid, so that a restart doesn't forget them. */
   readonly claimsFile?: ClaimsFile | undefined;
   /** Stores the cluster's identity and members across restarts. */
   readonly clusterFile?: ClusterFile | undefined;
   /** If omitted, a seed's host name is dialled without resolving it first. */
   readonly resolveName?: ResolveName | undefined;
-  readonly reached?: Reached;
   /** Reports whether this process was paused a moment ago. */
   readonly standstill?: { readonly isRecent: boolean };
 }
 
-/** The parts that make a node a member of a cluster, without its HTTP server. */
-export interface Core {
+/** The parts that store values and keep the node in its cluster. They don't depend on the control plane. */
+export interface DataPlane {
   readonly self: Self;
   /** Whether the operator configured the address that other nodes should dial. */
   readonly hasOwnAddress: boolean;
@@ -73,39 +62,55 @@ export interface Core {
   readonly tree: TreeManager;
   readonly seeds: Seeds;
   readonly belonging: Belonging;
-  readonly operations: Operations & Pick<ClusterOperations, 'stopBy'>;
-  readonly invitations: Invitations;
-  readonly groups: Groups;
-  readonly moves: Pick<Moves, 'all' | 'get' | 'begin' | 'cancel'>;
-  /** Only set if this node is a manager. */
-  readonly healer: Healer | undefined;
 }
 
-/** Creates the core components (store, gossip, tree, operations) and wires them together. */
-export function createCore(
+/** The parts that make a node a member of a cluster, without its HTTP server. */
+export interface Core extends DataPlane, ControlPlane {}
+
+interface CoreOptions {
+  readonly localHealth: boolean;
+  readonly sources: readonly SeedSource[];
+}
+
+/** Builds the core from the bottom layer up. Each layer subscribes to the layers that were built before it. */
+export function createCore(config: NodeConfig, self: Self, platform: CorePorts, options: CoreOptions): Core {
+  const dataPlane = buildDataPlane(config, self, platform, options);
+  const controlPlane = buildOperations(
+    platform,
+    { ...dataPlane, answer: () => answerOf(dataPlane) },
+    {
+      place: placeOf(config),
+      healAfterMs: config.healAfterMs ?? HEAL_AFTER_MS,
+      healTimeoutMs: config.healTimeoutMs ?? HEAL_TIMEOUT_MS,
+      replication: config.replication,
+      abortAfterMs: config.migrationAbortAfterMs ?? ABORT_AFTER_MS,
+    },
+  );
+  return { ...dataPlane, ...controlPlane };
+}
+
+function buildDataPlane(
   config: NodeConfig,
   self: Self,
   platform: CorePorts,
-  { localHealth, sources }: { readonly localHealth: boolean; readonly sources: readonly SeedSource[] },
-): Core {
+  { localHealth, sources }: CoreOptions,
+): DataPlane {
   const clock = new ClusterClock(platform.clock);
   const ports = { ...platform, clock };
   const seeds = new Seeds(config.peers, sources, platform.resolveName && { clock, resolve: platform.resolveName });
   const store = new MemoryStore(ports, { maxBytes: config.maxStorageBytes }, config.maxTtlSeconds);
   const keys = new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned);
   const tokens = new JoinTokens(ports, self, keys);
-  // Members from the cluster file need no join token. After a full cluster restart the member table is empty, so they
-  // would otherwise be rejected as unknown.
-  const remembered = platform.clusterFile?.former?.members.map(({ address }) => address) ?? [];
-  const invited = config.joinPolicy === 'token' ? { tokens, exempt: [...config.peers, ...remembered] } : undefined;
   const ageBound = new AgeBound(ports, { maxAgeMs: keys.areRequired ? config.maxMessageAgeMs : 0 });
   const transport = new HttpTransport(ports.metrics, ports.dial, { keys, ageBound, tlsMode: config.tlsMode });
+
   const ttl = { minSeconds: config.minTtlSeconds, maxSeconds: config.maxTtlSeconds };
   const timing = tuned(PROFILES[config.profile], config.pingIntervalMs, config.pingTimeoutMs);
-  const gossip = new Gossip(
+  const requiresToken = config.joinPolicy === 'token';
+  const gossip = buildGossip(
     { ...ports, transport, store },
     self,
-    { ...config, ttl, timing, localHealth, invited, tagOf: entityTag, claimsFile: platform.claimsFile },
+    { ...config, ttl, timing, localHealth, tokens, requiresToken, tagOf: entityTag, claimsFile: platform.claimsFile },
     {
       seeds,
       network: config.network,
@@ -114,74 +119,16 @@ export function createCore(
       checksReachability: config.inbound === 'auto',
     },
   );
-  shareTokenUses(clock, self.id, tokens, { tasks: gossip.tasks, tell: (task) => gossip.notices.tell(task) });
-  const search = new SeedSearch(ports, { intervalMs: config.recoveryIntervalMs }, gossip, seeds);
-  const codecs = { json: createFrameCodec('json', keys), cbor: createFrameCodec('cbor', keys) };
-  const tree = new TreeManager(
-    { ...ports, store, age: ageBound, codecs },
+  const { search, parentSeeds } = buildDiscovery(ports, { intervalMs: config.recoveryIntervalMs }, gossip, seeds);
+  const tree = buildTree(
+    { ...ports, store, age: ageBound, signer: keys },
     self,
     { ...config, ttl, answerTimeoutMs: 2 * timing.timeoutMs },
     gossip,
-    {
-      current: () => seeds.current(),
-      // Limit seed refreshes to one per recovery interval, as for any other isolated node. The first refresh already
-      // happened at startup.
-      refresh: throttled(clock, config.recoveryIntervalMs, () => seeds.refresh()),
-    },
+    parentSeeds,
   );
-  seeds.subscribe(() => tree.seedsChanged());
-  gossip.belonging.actions.subscribe((action) => {
-    if (action !== 'attach') return;
-    search.stop();
-    tree.becomeTransient();
-  });
-  gossip.serving.removals.subscribe(() => {
-    search.stop();
-    seeds.stop();
-    tree.removed();
-  });
-  const runner = new TaskRunner(clock, self.id, gossip);
-  const answer = (): NodeAnswer => ({
-    role: tree.role,
-    children: tree.substrate.children.map(({ id }) => id),
-    peers: gossip.members.live().map(({ id }) => id),
-    version: VERSION,
-    storage: { ...store.held, maxBytes: store.maxBytes },
-    ...problemsOf(core),
-    voters: gossip.voters.report,
-  });
-  const operations = new ClusterOperations({
-    runner,
-    clock,
-    log: ports.log,
-    self,
-    gossip,
-    askNode: ports.askNode,
-    answer,
-  });
-  const invitations = new Invitations({ clock, rng: ports.rng, self, tokens, gossip, seeds, tree });
-  const healAfterMs = config.healAfterMs ?? HEAL_AFTER_MS;
-  const groups = new ClusterGroups({ clock, self, gossip, runner, healAfterMs });
-  const place = placeOf(config);
-  const healerParts: HealerParts = {
-    ...{ ...ports, clock, self, gossip, runner, groups, seeds, invitations, tree, healAfterMs },
-    provisioner: platform.provisioner,
-    healTimeoutMs: config.healTimeoutMs ?? HEAL_TIMEOUT_MS,
-    askNode: ports.askNode,
-    remove: (id) => operations.remove(id, { force: false, isReplaced: true }),
-    stepDown: (why) => void operations.drain(why),
-  };
-  const healer = place && new Healer(healerParts, place);
-  const moves = new Moves({
-    ...{ ...ports, clock, self, gossip, store, runner, healer, answer },
-    memory: platform.moves?.memory,
-    reached: platform.reached ?? (() => Promise.resolve()),
-    replication: config.replication,
-    abortAfterMs: config.migrationAbortAfterMs ?? ABORT_AFTER_MS,
-    stop: (why) => void operations.drain(why),
-  });
-  moves.resume(platform.moves?.remembered);
-  const core: Core = {
+
+  return {
     self,
     hasOwnAddress: config.inbound === 'auto' && config.address !== OPTIONS.address.fallback,
     keys,
@@ -196,13 +143,21 @@ export function createCore(
     seeds,
     tree,
     belonging: gossip.belonging,
-    operations,
-    invitations,
-    groups,
-    moves,
-    healer,
   };
-  return core;
+}
+
+/** Returns the status that this node reports about itself. */
+function answerOf(dataPlane: DataPlane): NodeAnswer {
+  const { store, gossip, tree } = dataPlane;
+  return {
+    role: tree.role,
+    children: tree.substrate.children.map(({ id }) => id),
+    peers: gossip.members.live().map(({ id }) => id),
+    version: VERSION,
+    storage: { ...store.held, maxBytes: store.maxBytes },
+    ...problemsOf(dataPlane),
+    voters: gossip.voters.report,
+  };
 }
 
 /** Returns the slot in a manager group that the node is configured to fill, if any. */

@@ -28,11 +28,12 @@ export class Voting {
   readonly keeper: VoterKeeper;
   readonly writer: ConditionalWriter;
   readonly decider: Decider;
-
   /**
-   * @param spread sends a decision to all replicas. If there is only one voter, it returns a promise that delays the
-   * reply to the client
+   * Sends a decision to all replicas. If there is only one voter, it returns a promise that delays the reply to the
+   * client.
    */
+  onDecided: ((entry: Entry, isOnlyCopy: boolean) => Promise<unknown> | undefined) | undefined;
+
   constructor(
     ports: GossipPorts,
     peers: Peers,
@@ -40,7 +41,6 @@ export class Voting {
     belonging: Pick<Belonging, 'isSettled'>,
     repair: Pick<Repair, 'hasCaughtUp'>,
     options: VotingOptions,
-    spread: (entry: Entry, isOnlyCopy: boolean) => Promise<unknown> | undefined,
   ) {
     const recalls = new PendingValues(ports);
     // A recall sends the value to every voter again. If it doesn't fit now, the registers report the key again later.
@@ -59,7 +59,7 @@ export class Voting {
     this.keeper = new VoterKeeper(ports, peers, client, this.voters);
     const polls = new Polls(ports.clock, peers, this.voters);
     this.decider = new Decider(ports, peers.self, polls, options.timeoutMs, (entry) =>
-      spread(entry, this.voters.list?.voters.length === 1),
+      this.onDecided?.(entry, this.voters.list?.voters.length === 1),
     );
     this.writer = new ConditionalWriter(ports, options, this.voters, this.keeper, this.decider, this.registers);
   }

@@ -10,7 +10,7 @@ import type { AskNode } from '../../operations/removal.js';
 import type { ReattachmentStatus, TransientStatus } from '../../tree/transient/transient.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
 import type { NodeConfig } from '../config/node-config.js';
-import type { Core } from '../core.js';
+import type { Core, DataPlane } from '../core.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../envelope/paths.js';
 import {
   isRead,
@@ -166,7 +166,7 @@ function isVerbose(query: string): boolean {
 }
 
 /** Returns what this node reports about itself for the assessment. */
-export function problemsOf(core: Core): Problems {
+export function problemsOf(core: DataPlane): Problems {
   return {
     ...waitingOf(core),
     ...stalledOf(core),

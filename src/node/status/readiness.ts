@@ -2,7 +2,7 @@ import { formatHostPort } from '../../gossip/address.js';
 import { sightingText } from '../../gossip/belonging/sightings.js';
 import type { CatchUpState, RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import { BRANCHES } from '../../gossip/replication/repair/key-space.js';
-import type { Core } from '../core.js';
+import type { DataPlane } from '../core.js';
 
 /** One condition for readiness. */
 export interface ReadinessCheck {
@@ -24,7 +24,7 @@ export interface ReadinessReport {
  * Reports whether the node should receive requests. A single failed check makes it not ready. Checks that always pass
  * are informational.
  */
-export function readinessOf(core: Core): ReadinessReport {
+export function readinessOf(core: DataPlane): ReadinessReport {
   return reportOf([
     servingCheck(core),
     memberCheck(core),
@@ -39,7 +39,7 @@ export function readinessOf(core: Core): ReadinessReport {
  * Returns the `waiting` field for status responses. It explains why the node is not ready, and is absent if the node is
  * ready.
  */
-export function waitingOf(core: Core): { readonly waiting?: string } {
+export function waitingOf(core: DataPlane): { readonly waiting?: string } {
   const { failed } = readinessOf(core);
   return failed.length === 0 ? {} : { waiting: failed.join('; ') };
 }
@@ -52,7 +52,7 @@ export function reportOf(checks: readonly ReadinessCheck[]): ReadinessReport {
   return { ready, summary, text: `${[...lines, summary].join('\n')}\n`, failed };
 }
 
-function servingCheck({ serving: { successor, isDraining } }: Core): ReadinessCheck {
+function servingCheck({ serving: { successor, isDraining } }: DataPlane): ReadinessCheck {
   if (successor !== undefined) {
     const detail = `replaced by ${formatHostPort(successor)}; clients are redirected there`;
     return { name: 'serving', ok: false, detail };
@@ -64,7 +64,7 @@ function servingCheck({ serving: { successor, isDraining } }: Core): ReadinessCh
  * Fails if the node was removed from its cluster, because it then rejects clients. The detail says whether the node has
  * handed over its data and can be restarted.
  */
-function memberCheck({ serving: { removal }, gossip: { repair } }: Core): ReadinessCheck {
+function memberCheck({ serving: { removal }, gossip: { repair } }: DataPlane): ReadinessCheck {
   if (removal === undefined) return { name: 'member', ok: true, detail: 'not removed' };
   const { isDone = false, left = 0 } = repair.lastDuty ?? {};
   const rest = isDone
@@ -76,7 +76,7 @@ function memberCheck({ serving: { removal }, gossip: { repair } }: Core): Readin
 /**
  * This check never fails. Finding another cluster at a seed's address must not take a healthy cluster out of service.
  */
-function clusterCheck({ self, belonging }: Core): ReadinessCheck {
+function clusterCheck({ self, belonging }: DataPlane): ReadinessCheck {
   const others = belonging.otherClusters.map((sighting) => `${sightingText(sighting)}; the clusters are kept separate`);
   return { name: 'cluster', ok: true, detail: [self.identity.id || 'none yet', ...others].join('; ') };
 }
@@ -85,7 +85,7 @@ function clusterCheck({ self, belonging }: Core): ReadinessCheck {
  * Fails if the node is unsure which cluster it belongs to, or if its peers can't reach it. This stops a rollout before
  * the next node restarts with the same problem.
  */
-function peersCheck({ gossip, belonging, tree, self }: Core): ReadinessCheck {
+function peersCheck({ gossip, belonging, tree, self }: DataPlane): ReadinessCheck {
   const live = `${gossip.members.live().length} live`;
   const report = belonging.alone;
   const why = report === undefined ? '' : `; this node is alone: ${report.detail}`;
@@ -106,7 +106,7 @@ function peersCheck({ gossip, belonging, tree, self }: Core): ReadinessCheck {
  * The check fails if the node became a transient only because its configured address is unreachable. Copies on a
  * transient don't count towards a quorum, so a cluster of such nodes would have no replicas.
  */
-function treeCheck({ self, hasOwnAddress, tree: { role, substrate, transient } }: Core): ReadinessCheck {
+function treeCheck({ self, hasOwnAddress, tree: { role, substrate, transient } }: DataPlane): ReadinessCheck {
   if (role === 'substrate')
     return { name: 'tree', ok: true, detail: `substrate, ${substrate.children.length} attached` };
   const { parent, state, isParentCutOff } = transient.status;
@@ -123,7 +123,7 @@ function treeCheck({ self, hasOwnAddress, tree: { role, substrate, transient } }
 /**
  * A new node is not ready until it has caught up with its enclave. Members that join later don't make it unready again.
  */
-function dataCheck({ gossip: { repair }, tree: { role, transient } }: Core): ReadinessCheck {
+function dataCheck({ gossip: { repair }, tree: { role, transient } }: DataPlane): ReadinessCheck {
   const { catchUp } = repair;
   const isAttached = role === 'transient';
   const ok = catchUp.kind === 'over' || (isAttached && transient.hasCaughtUp);

@@ -1,0 +1,33 @@
+import type { Gossip } from '../gossip/gossip.js';
+import type { Ports } from '../gossip/ports/ports.js';
+import { SeedSearch, type SeedSearchOptions } from './seed-search.js';
+import { type Seeds, throttled } from './seeds.js';
+
+interface Discovery {
+  /** Contacts the seeds for as long as this node is a member. */
+  readonly search: SeedSearch;
+  /** The seeds for a transient, which looks for a parent instead of running the search. */
+  readonly parentSeeds: Pick<Seeds, 'current' | 'subscribe'> & { refresh(): void };
+}
+
+/** Builds seed discovery, and stops the search when this node becomes a transient or is removed. */
+export function buildDiscovery(ports: Ports, options: SeedSearchOptions, gossip: Gossip, seeds: Seeds): Discovery {
+  const search = new SeedSearch(ports, options, gossip, seeds);
+  gossip.belonging.actions.subscribe((action) => {
+    if (action === 'attach') search.stop();
+  });
+  gossip.serving.removals.subscribe(() => {
+    search.stop();
+    seeds.stop();
+  });
+  return {
+    search,
+    parentSeeds: {
+      current: () => seeds.current(),
+      subscribe: (listener) => seeds.subscribe(listener),
+      // Limit seed refreshes to one per recovery interval, as for any other isolated node. The first refresh already
+      // happened at startup.
+      refresh: throttled(ports.clock, options.intervalMs, () => seeds.refresh()),
+    },
+  };
+}

@@ -1,0 +1,73 @@
+import type { ClusterClock } from '../gossip/cluster-clock.js';
+import type { Gossip } from '../gossip/gossip.js';
+import type { Ports } from '../gossip/ports/ports.js';
+import type { Self } from '../gossip/self.js';
+import type { JoinTokens } from '../gossip/topology/join-tokens.js';
+import type { Seeds } from '../omega/seeds.js';
+import type { TreeManager } from '../tree/tree-manager.js';
+import { ClusterGroups, type Groups } from './healing/cluster-groups.js';
+import { Healer } from './healing/healer.js';
+import type { Place, Provisioner } from './healing/provisioning.js';
+import { Invitations } from './invitations.js';
+import { type MoveParts, Moves } from './migration/moves.js';
+import type { MoveMemory, Reached, Remembered } from './migration/record.js';
+import { ClusterOperations, type NodeAnswer, type Operations } from './operations.js';
+import type { AskNode } from './removal.js';
+import { TaskRunner } from './task-runner.js';
+
+export interface OperationsPorts extends Ports {
+  readonly askNode: AskNode;
+  /** Starts managers. Only set if a provisioner is configured. */
+  readonly provisioner?: Provisioner | undefined;
+  /** Storage for the migration record, and the record found at startup. */
+  readonly moves?: { readonly memory: MoveMemory; readonly remembered: Remembered } | undefined;
+  readonly reached?: Reached;
+}
+
+/** The lower layers that the operations act on. */
+interface Layers {
+  readonly clock: ClusterClock;
+  readonly self: Self;
+  readonly tokens: JoinTokens;
+  readonly store: MoveParts['store'];
+  readonly gossip: Gossip;
+  readonly seeds: Seeds;
+  readonly tree: TreeManager;
+  /** Returns this node's own status, as `askNode` would. */
+  readonly answer: () => NodeAnswer;
+}
+
+interface Options extends Pick<MoveParts, 'replication' | 'abortAfterMs'> {
+  /** Only set if this node is a manager. */
+  readonly place: Place | undefined;
+  readonly healAfterMs: number;
+  readonly healTimeoutMs: number;
+}
+
+/** The parts that change the cluster, for an operator or on their own. */
+export interface ControlPlane {
+  readonly operations: Operations & Pick<ClusterOperations, 'stopBy'>;
+  readonly invitations: Invitations;
+  readonly groups: Groups;
+  readonly moves: Pick<Moves, 'all' | 'get' | 'begin' | 'cancel'>;
+  /** Only set if this node is a manager. */
+  readonly healer: Healer | undefined;
+}
+
+/** Builds the operations, and resumes a migration that a restart interrupted. */
+export function buildOperations(ports: OperationsPorts, layers: Layers, options: Options): ControlPlane {
+  const runner = new TaskRunner(layers.clock, layers.self.id, layers.gossip);
+  const parts = { ...ports, ...layers, ...options, runner };
+  const operations = new ClusterOperations(parts);
+  const invitations = new Invitations(parts);
+  const groups = new ClusterGroups(parts);
+
+  const remove = (id: string) => operations.remove(id, { force: false, isReplaced: true });
+  const stop = (why: string) => void operations.drain(why);
+  const { provisioner, reached = () => Promise.resolve() } = ports;
+  const healer =
+    options.place && new Healer({ ...parts, groups, invitations, provisioner, remove, stepDown: stop }, options.place);
+  const moves = new Moves({ ...parts, healer, memory: ports.moves?.memory, reached, stop });
+  moves.resume(ports.moves?.remembered);
+  return { operations, invitations, groups, moves, healer };
+}

@@ -1,0 +1,23 @@
+import type { Gossip } from '../gossip/gossip.js';
+import type { Self } from '../gossip/self.js';
+import { createFrameCodec } from './messages/codecs.js';
+import type { SeedList, Signer, TreePorts } from './ports.js';
+import { TreeManager, type TreeOptions } from './tree-manager.js';
+
+/** Builds the tree, and subscribes it to new seeds and to the end of this node's membership. */
+export function buildTree(
+  ports: Omit<TreePorts, 'codecs'> & { readonly signer: Signer },
+  self: Self,
+  options: TreeOptions,
+  gossip: Gossip,
+  seeds: SeedList & { subscribe(listener: () => void): void },
+): TreeManager {
+  const codecs = { json: createFrameCodec('json', ports.signer), cbor: createFrameCodec('cbor', ports.signer) };
+  const tree = new TreeManager({ ...ports, codecs }, self, options, gossip, seeds);
+  seeds.subscribe(() => tree.seedsChanged());
+  gossip.belonging.actions.subscribe((action) => {
+    if (action === 'attach') tree.becomeTransient();
+  });
+  gossip.serving.removals.subscribe(() => tree.removed());
+  return tree;
+}
