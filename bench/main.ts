@@ -6,7 +6,14 @@ import { errorText } from '../src/gossip/error.js';
 import type { Generator } from './generator.js';
 import { autocannonGenerator, isWrkInstalled, wrkGenerator } from './load.js';
 import { type MeasurementResult, renderJson, renderTable, runInTurn, type Subject } from './measurement.js';
-import { type GeneratorName, HELP, MEASUREMENTS, measurementsOf, type Options, parseOptions } from './options.js';
+import {
+  type BenchmarkOptions,
+  type GeneratorName,
+  HELP,
+  MEASUREMENTS,
+  measurementsOf,
+  parseOptions,
+} from './options.js';
 import { COMPARED, comparison, findSystems, tolerant } from './rivals/comparison.js';
 
 const EXIT_OK = 0;
@@ -19,7 +26,7 @@ function generatorOf(name: GeneratorName): Generator {
   return autocannonGenerator;
 }
 
-interface Report {
+interface BenchReport {
   readonly generator: string;
   readonly subjects: readonly Subject[];
   readonly results: readonly MeasurementResult[];
@@ -27,7 +34,7 @@ interface Report {
   readonly failures: readonly string[];
 }
 
-async function measureNodes(options: Options): Promise<Report> {
+async function measureNodes(options: BenchmarkOptions): Promise<BenchReport> {
   const generator = generatorOf(options.generator);
   const subjects = [OWN_WORD, ...(options.against === undefined ? [] : [options.against])].map(kindOf);
   const conditions = { ...options, generator, evictionTimeoutMs: options.evictionTimeoutSeconds * 1000 };
@@ -42,7 +49,7 @@ async function measureNodes(options: Options): Promise<Report> {
   return { generator: generator.name, subjects, results, failures: [] };
 }
 
-async function measureRivals(options: Options): Promise<Report> {
+async function measureRivals(options: BenchmarkOptions): Promise<BenchReport> {
   const generator = 'plain sockets';
   const { systems, missing } = findSystems(options.only);
   introduce(options, generator);
@@ -58,7 +65,7 @@ async function measureRivals(options: Options): Promise<Report> {
   return { generator, subjects: systems, results: [result], failures };
 }
 
-function introduce({ runs }: Options, generator: string): void {
+function introduce({ runs }: BenchmarkOptions, generator: string): void {
   process.stdout.write(
     `${MACHINE.cores} cores, Node ${MACHINE.node}; load generator: ${generator}; medians of ${runs}, range in brackets\n`,
   );
@@ -68,7 +75,7 @@ function progress(text: string): void {
   process.stderr.write(`${text}\n`);
 }
 
-async function measure(options: Options): Promise<number> {
+async function measure(options: BenchmarkOptions): Promise<number> {
   const startedAt = new Date();
   const { results, failures, ...circumstances } = await (options.rivals
     ? measureRivals(options)
@@ -87,7 +94,7 @@ async function main(args: readonly string[]): Promise<number> {
   return EXIT_OK;
 }
 
-function listOf({ rivals }: Options): string {
+function listOf({ rivals }: BenchmarkOptions): string {
   if (rivals) return `${COMPARED.join('\n')}\n`;
   return MEASUREMENTS.map(({ id, title }) => `${id.padEnd(10)}${title}\n`).join('');
 }

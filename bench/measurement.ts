@@ -36,19 +36,19 @@ export interface Measurement {
 }
 
 /** A figure and its values for each subject, in subject order. */
-interface Row {
+interface FigureRow {
   readonly figure: Figure;
   readonly samples: readonly (readonly number[])[];
-  readonly summaries: readonly (Summary | undefined)[];
+  readonly summaries: readonly (SampleSummary | undefined)[];
 }
 
 export interface MeasurementResult {
   readonly id: string;
   readonly title: string;
-  readonly rows: readonly Row[];
+  readonly rows: readonly FigureRow[];
 }
 
-type Progress = (text: string) => void;
+type BenchProgress = (text: string) => void;
 
 /** A system under test: one column of the table. */
 export interface Subject {
@@ -57,7 +57,7 @@ export interface Subject {
   readonly template: string;
 }
 
-export interface Plan<S extends Subject> {
+export interface MeasurementPlan<S extends Subject> {
   readonly id: string;
   readonly title: string;
   readonly figures: readonly Figure[];
@@ -66,10 +66,10 @@ export interface Plan<S extends Subject> {
 
 /** Alternates between the subjects for `runs` rounds, so that noise on the machine affects them all equally. */
 export async function runInTurn<S extends Subject>(
-  { id, title, figures, run }: Plan<S>,
+  { id, title, figures, run }: MeasurementPlan<S>,
   subjects: readonly S[],
   runs: number,
-  progress: Progress,
+  progress: BenchProgress,
 ): Promise<MeasurementResult> {
   const taken: Sample[][] = subjects.map(() => []);
   for (let round = 1; round <= runs; round += 1) {
@@ -78,7 +78,7 @@ export async function runInTurn<S extends Subject>(
       taken[index]?.push(await run(subject));
     }
   }
-  const rows = figures.map((figure): Row => {
+  const rows = figures.map((figure): FigureRow => {
     const samples = taken.map((samplesOfOne) => samplesOfOne.flatMap((sample) => numberOf(sample[figure.id])));
     return { figure, samples, summaries: samples.map(summarise) };
   });
@@ -89,13 +89,13 @@ function numberOf(value: number | undefined): readonly number[] {
   return value === undefined || Number.isNaN(value) ? [] : [value];
 }
 
-interface Summary {
+interface SampleSummary {
   readonly median: number;
   readonly min: number;
   readonly max: number;
 }
 
-function summarise(values: readonly number[]): Summary | undefined {
+function summarise(values: readonly number[]): SampleSummary | undefined {
   if (values.length === 0) return undefined;
   return { median: median(values), min: Math.min(...values), max: Math.max(...values) };
 }
@@ -118,14 +118,14 @@ export function renderTable(result: MeasurementResult, subjects: readonly Subjec
 }
 
 /** Formats the median, with the range in brackets if the runs differ. */
-function cellOf(summary: Summary | undefined): string {
+function cellOf(summary: SampleSummary | undefined): string {
   if (summary === undefined) return 'none';
   const { median, min, max } = summary;
   return min === max ? formatNumber(median) : `${formatNumber(median)} (${formatNumber(min)}–${formatNumber(max)})`;
 }
 
 /** Divides our median by each other subject's median. */
-function ratiosOf({ summaries: [ours, ...others] }: Row): readonly string[] {
+function ratiosOf({ summaries: [ours, ...others] }: FigureRow): readonly string[] {
   return others.map((theirs) => {
     if (ours === undefined || theirs === undefined || theirs.median === 0) return '';
     return `${formatNumber(ours.median / theirs.median)}×`;

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { cpuSeconds, eventually } from '../scripts/lib/node-process.js';
-import { Cluster, type Kind, type KindNode } from '../scripts/live-wire-compat/cluster/nodes.js';
+import { type Kind, type KindNode, MixedCluster } from '../scripts/live-wire-compat/cluster/nodes.js';
 
 /** Older nodes may not have a complete topology until their sync, which runs every 30 s. */
 const TOPOLOGY_TIMEOUT_MS = 90_000;
@@ -19,11 +19,11 @@ const ENVIRONMENT = { REPRAM_RATE_LIMIT: '1000000', REPRAM_LOG_LEVEL: 'warn' };
 export async function withNodes<T>(
   kind: Kind,
   count: number,
-  use: (nodes: readonly KindNode[], cluster: Cluster) => Promise<T>,
+  use: (nodes: readonly KindNode[], cluster: MixedCluster) => Promise<T>,
   environment: Readonly<Record<string, string>> = {},
 ): Promise<T> {
   const prefix = `bench-${randomBytes(3).toString('hex')}`;
-  const cluster = new Cluster({ prefix, environment: { ...ENVIRONMENT, ...environment } });
+  const cluster = new MixedCluster({ prefix, environment: { ...ENVIRONMENT, ...environment } });
   try {
     for (let index = 0; index < count; index += 1) await cluster.add(kind);
     await cluster.untilComplete(TOPOLOGY_TIMEOUT_MS);

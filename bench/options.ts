@@ -18,7 +18,7 @@ export function measurementsOf(names: readonly string[]): readonly Measurement[]
 const GENERATORS = ['auto', 'autocannon', 'wrk'] as const;
 export type GeneratorName = (typeof GENERATORS)[number];
 
-export interface Options {
+export interface BenchmarkOptions {
   readonly against?: string;
   readonly rivals: boolean;
   readonly only: readonly string[];
@@ -57,7 +57,7 @@ const FLAGS = {
 } as const;
 
 /** @throws UsageError that names the flag and its allowed values */
-export function parseOptions(args: readonly string[]): Options {
+export function parseOptions(args: readonly string[]): BenchmarkOptions {
   const given = parseFlags(args, FLAGS);
   const names = namesIn(given.only ?? []);
   const values = { ...given, rivals: given.rivals || names.some(isOnlyCompared) };

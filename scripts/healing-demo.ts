@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { mostStartsAnHour } from '../src/operations/healing/plan.js';
 import { CLEAR, lineOf } from './lib/figures.js';
-import { Managers, type Plan } from './lib/managers.js';
+import { type HealingPlan, Managers } from './lib/managers.js';
 import { runTool } from './lib/usage.js';
 
 const WIDTHS = [7, 20, 9] as const;
@@ -21,7 +21,7 @@ async function tableOf(managers: Managers): Promise<string> {
   return 'No managers are left to start replacements.';
 }
 
-function planText({ detail, starts }: Plan): string {
+function planText({ detail, starts }: HealingPlan): string {
   const next = starts.map(({ logical_id: id, by_logical_id: by }) => `${by} starts ${id}`);
   return [detail, ...next].join('; ');
 }

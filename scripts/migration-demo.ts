@@ -24,7 +24,7 @@ interface Migration {
   readonly steps: readonly { readonly name: string; readonly state: string; readonly detail: string }[];
 }
 
-interface Topology {
+interface StorageReport {
   readonly storage: { readonly keys: number };
 }
 
@@ -40,7 +40,7 @@ async function tableOf(
   });
   const members = await other.members();
   const rowOf = async (node: DrillNode): Promise<readonly string[]> => {
-    const topology = await node.json<Topology>('/v1/topology').catch(() => undefined);
+    const topology = await node.json<StorageReport>('/v1/topology').catch(() => undefined);
     if (topology === undefined) return [node.id, '', 'stopped'];
     const counts = members.get(node.id)?.learner ? 'not counted in the quorum' : 'counted in the quorum';
     return [node.id, String(topology.storage.keys), counts];

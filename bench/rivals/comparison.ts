@@ -1,6 +1,6 @@
 import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
 import { loadFigures, loadSample, runLoad } from '../load.js';
-import type { Conditions, Figure, Plan, Sample, Subject } from '../measurement.js';
+import type { Conditions, Figure, MeasurementPlan, Sample, Subject } from '../measurement.js';
 import { bareGo, bareHttp } from './bare-servers.js';
 import { nats } from './nats.js';
 import { creationGenerator, fill, rawGenerator } from './raw-client.js';
@@ -16,7 +16,10 @@ const MOST_FAILURES = 2;
  *
  * @param failed called for every failure
  */
-export function tolerant<S extends Subject>(plan: Plan<S>, failed: (subject: S, error: unknown) => void): Plan<S> {
+export function tolerant<S extends Subject>(
+  plan: MeasurementPlan<S>,
+  failed: (subject: S, error: unknown) => void,
+): MeasurementPlan<S> {
   const failures = new Map<S, number>();
   return {
     ...plan,
@@ -112,7 +115,7 @@ const WARM_UP_CONNECTIONS = 64;
 export function comparison(
   conditions: Pick<Conditions, 'loadSeconds' | 'warmUpSeconds'>,
   only: readonly string[],
-): Plan<System> {
+): MeasurementPlan<System> {
   const names = loadsOf(only);
   return {
     id: 'rivals',

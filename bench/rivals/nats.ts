@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { freePorts } from '../../scripts/lib/node-process.js';
 import { LINE_END, LOOPBACK, PROBE_TIMEOUT_MS, RawConnection } from '../../scripts/lib/raw-connection.js';
 import { VALUE, withFolder } from '../load.js';
-import { greet, type Operation, type Protocol, TTL_SECONDS } from './raw-client.js';
+import { type BenchOperation, greet, type Protocol, TTL_SECONDS } from './raw-client.js';
 import { SERVERS, type System, withProcesses } from './system.js';
 
 /** A NATS key-value bucket is a stream with one subject per key. */
@@ -44,7 +44,7 @@ const protocol: Protocol = {
   },
 };
 
-function saying(words: RegExp): Operation['judge'] {
+function saying(words: RegExp): BenchOperation['judge'] {
   return (answer) => {
     const reply = replyIn(answer);
     return reply && words.test(reply.payload.toString('latin1'));
@@ -151,7 +151,7 @@ function publish(
   return Buffer.concat([Buffer.from(line + headers), payload, Buffer.from(LINE_END)]);
 }
 
-interface Reply {
+interface NatsReply {
   /** The reply's body, without headers. Empty if the server returned an error. */
   readonly payload: Buffer;
 }
@@ -164,7 +164,7 @@ const PING = `PING${LINE_END}`;
  * `undefined` if the reply is incomplete. Allows repeated spaces, because a server that has the value itself puts two
  * spaces before the sizes.
  */
-function replyIn(answer: Buffer): Reply | undefined {
+function replyIn(answer: Buffer): NatsReply | undefined {
   const from = answer.toString('latin1', 0, PING.length) === PING ? PING.length : 0;
   const lineEnd = answer.indexOf(LINE_END, from);
   if (lineEnd < 0) return undefined;

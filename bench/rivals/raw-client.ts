@@ -4,7 +4,7 @@ import type { Generator, Load, LoadResult } from '../generator.js';
 import { LOAD_KEYS, resultSince, VALUE } from '../load.js';
 
 /** One kind of request, and how to check its response. */
-export interface Operation {
+export interface BenchOperation {
   /** @param connection the connection's index, for protocols that need a reply address */
   readonly request: (key: string, connection: number) => Uint8Array;
   readonly judge: Judge;
@@ -13,17 +13,17 @@ export interface Operation {
 /** The raw requests in a server's own wire protocol. */
 export interface Protocol {
   /** The first exchange on a new connection. */
-  readonly greeting?: Operation;
+  readonly greeting?: BenchOperation;
   /** Opens clients that share one connection. By default each client has its own. */
   readonly open?: (port: number, count: number) => readonly RawClient[];
   /** A replicated write, acknowledged once two of three servers have the value. */
-  readonly PUT: Operation;
-  readonly GET: Operation;
+  readonly PUT: BenchOperation;
+  readonly GET: BenchOperation;
   /** Like PUT, but succeeds only if the key doesn't exist. */
   readonly CREATE?: Creation;
 }
 
-export interface Creation extends Operation {
+export interface Creation extends BenchOperation {
   /** Returns whether the server rejected the write because the key exists. */
   readonly judgeRefusal: Judge;
 }
@@ -71,13 +71,13 @@ export function creationGenerator(protocol: Protocol): Generator {
  * Sends one request and resolves with whether the response was the expected one. `count` is the number of earlier
  * requests from this client.
  */
-type Exchange = (client: RawClient, connection: number, count: number) => Promise<boolean>;
+type LoadStep = (client: RawClient, connection: number, count: number) => Promise<boolean>;
 
-function generatorOf(protocol: Protocol, exchangeFor: (load: Load) => Exchange): Generator {
+function generatorOf(protocol: Protocol, exchangeFor: (load: Load) => LoadStep): Generator {
   return { name: 'plain sockets', run: (load) => run(protocol, load, exchangeFor(load)) };
 }
 
-async function run(protocol: Protocol, { url, connections, seconds }: Load, exchange: Exchange): Promise<LoadResult> {
+async function run(protocol: Protocol, { url, connections, seconds }: Load, exchange: LoadStep): Promise<LoadResult> {
   return withClients(protocol, Number(url.port), connections, async (clients) => {
     const latenciesMs: number[] = [];
     let unexpected = 0;

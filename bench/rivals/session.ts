@@ -5,7 +5,7 @@ import { kindOf, OWN_COMMAND, OWN_WORD } from '../../scripts/live-wire-compat/cl
 import { ANSWER, CALL, IF_ABSENT, MAX_BATCH_BYTES, OPERATIONS, SESSION_PATH } from '../../src/client/session-format.js';
 import { VALUE } from '../load.js';
 import { withNodes } from '../nodes.js';
-import { http, type Operation, type Protocol } from './raw-client.js';
+import { type BenchOperation, http, type Protocol } from './raw-client.js';
 import { bound, SERVERS, type System } from './system.js';
 
 const HEAD_END = LINE_END + LINE_END;
@@ -50,7 +50,7 @@ export const session: System = {
   loads: ['put', 'get', 'create'],
 };
 
-function answeredWith(status: number): Operation['judge'] {
+function answeredWith(status: number): BenchOperation['judge'] {
   return (answer) => answer.readUInt16LE(ANSWER.status) === status;
 }
 
@@ -78,8 +78,8 @@ const HEAD_BYTES = 14;
 const SPACE_BYTES = 2 * MAX_BATCH_BYTES;
 const NOTHING = Buffer.alloc(0);
 
-interface Asked {
-  readonly judge: Operation['judge'];
+interface PendingSessionCall {
+  readonly judge: BenchOperation['judge'];
   readonly resolve: (isGood: boolean) => void;
   readonly reject: (error: Error) => void;
 }
@@ -91,7 +91,7 @@ interface Asked {
 class SharedSession {
   readonly #socket: Socket;
   /** The calls that are waiting for a response, keyed by client index. */
-  readonly #asked = new Map<number, Asked>();
+  readonly #asked = new Map<number, PendingSessionCall>();
   /** Reused buffers for outgoing and incoming messages. Garbage collection would take a core from the servers. */
   #space = Buffer.allocUnsafeSlow(SPACE_BYTES);
   readonly #input = Buffer.allocUnsafeSlow(SPACE_BYTES);
@@ -126,7 +126,7 @@ class SharedSession {
     }));
   }
 
-  #ask(id: number, request: Uint8Array, judge: Operation['judge']): Promise<boolean> {
+  #ask(id: number, request: Uint8Array, judge: BenchOperation['judge']): Promise<boolean> {
     return new Promise((resolve, reject) => {
       this.#asked.set(id, { judge, resolve, reject });
       this.#requests.push(request);

@@ -1,15 +1,15 @@
 import { alignColumns, formatNumber, MACHINE, percentile } from '../lib/figures.js';
-import type { DrillName, Options } from './options.js';
+import type { DrillName, DrillOptions } from './options.js';
 
 type Unit = 'ms' | '/s' | '×' | 'KiB' | '';
 
-export interface Target {
+export interface FigureLimit {
   readonly of: 'p50' | 'p99' | 'max';
   readonly most: number;
 }
 
 /** A limit of zero, for counting things that must never happen. */
-export const NONE: Target = { of: 'max', most: 0 };
+export const NONE: FigureLimit = { of: 'max', most: 0 };
 
 /** A quantity that is measured once per run. */
 export interface Figure {
@@ -18,16 +18,16 @@ export interface Figure {
   readonly samples: readonly number[];
   /** The number of runs that timed out. */
   readonly missed: number;
-  readonly target?: Target;
+  readonly target?: FigureLimit;
 }
 
-interface Summary {
+interface Percentiles {
   readonly p50: number;
   readonly p99: number;
   readonly max: number;
 }
 
-function summaryOf({ samples }: Figure): Summary | undefined {
+function summaryOf({ samples }: Figure): Percentiles | undefined {
   if (samples.length === 0) return undefined;
   const sorted = [...samples].sort((a, b) => a - b);
   return { p50: percentile(sorted, 50), p99: percentile(sorted, 99), max: percentile(sorted, 100) };
@@ -47,7 +47,12 @@ export function fieldsOf<Run>(runs: readonly Run[]): <Name extends keyof Run>(na
 }
 
 /** Builds a figure from one value per run. An `undefined` value means that the run timed out. */
-export function figureOf(title: string, unit: Unit, values: readonly (number | undefined)[], target?: Target): Figure {
+export function figureOf(
+  title: string,
+  unit: Unit,
+  values: readonly (number | undefined)[],
+  target?: FigureLimit,
+): Figure {
   const samples = values.filter((value) => value !== undefined);
   const missed = values.length - samples.length;
   return { title, unit, samples, missed, ...(target !== undefined && { target }) };
@@ -89,10 +94,10 @@ function verdictOf(figure: Figure): string {
 
 export const REPORT_SCHEMA = 'repram-drill/1';
 
-export interface Outcome {
+export interface DrillResult {
   readonly drill: DrillName;
   readonly command: string;
-  readonly options: Options;
+  readonly options: DrillOptions;
   readonly startedAt: Date;
   readonly figures: readonly Figure[];
 }
@@ -108,7 +113,7 @@ export function circumstances(startedAt: Date): string {
   return `${day}, ${MACHINE.cores} cores, Node ${MACHINE.node}`;
 }
 
-export function renderJson({ drill, command, options, startedAt, figures }: Outcome): string {
+export function renderJson({ drill, command, options, startedAt, figures }: DrillResult): string {
   const report = {
     schema: REPORT_SCHEMA,
     drill,

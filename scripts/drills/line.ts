@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { run } from './network.js';
-import type { Place } from './nodes.js';
+import type { NodeLocation } from './nodes.js';
 
 /** Relative to the project's root, where npm runs the drills. */
 const RELAY = 'scripts/drills/line.py';
@@ -14,7 +14,7 @@ export interface LineOptions {
 }
 
 /** A slow line between one node and the others. Traffic between the node and this process doesn't use it. */
-export interface Line {
+export interface SlowLink {
   /** Returns the bytes of all IP packets carried so far, in both directions. */
   traffic(): Promise<number>;
   /** Silently drops packets above this size. Without a size, all packets pass again. */
@@ -24,11 +24,11 @@ export interface Line {
 
 /** @param router a namespace without a node, where the line joins the others' network */
 export async function openLine(
-  behind: Place,
-  router: Place,
-  others: readonly Place[],
+  behind: NodeLocation,
+  router: NodeLocation,
+  others: readonly NodeLocation[],
   { bitsPerSecond, delayMs }: LineOptions,
-): Promise<Line> {
+): Promise<SlowLink> {
   const ends = [behind, router].map((place) => ({ place, number: place.host.split('.').at(-1) }));
   const [near = '', far = ''] = ends.map(({ number }) => `line-${number}`);
   const relay = spawn('python3', [RELAY, near, far, String(bitsPerSecond), String(delayMs)], {

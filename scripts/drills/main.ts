@@ -18,7 +18,7 @@ import { restart } from './drills/restart.js';
 import { SEED_DRILLS } from './drills/seeds.js';
 import { soak } from './drills/soak.js';
 import { tasks } from './drills/tasks.js';
-import { circumstances, isPassed, type Outcome, renderJson, renderTable } from './figures.js';
+import { circumstances, type DrillResult, isPassed, renderJson, renderTable } from './figures.js';
 import { isInside, runInside, whyNoNamespaces } from './network.js';
 import { type CommandLine, commandOf, type Drill, type DrillName, HELP, parseCommandLine } from './options.js';
 
@@ -69,7 +69,7 @@ async function hold(drill: Drill, { options, json }: CommandLine): Promise<numbe
   const command = commandOf(drill.name, options);
   const progress = (text: string) => process.stderr.write(`${drill.name}: ${text}\n`);
   const figures = await drill.run(options, progress, (text) => process.stdout.write(`${text}\n`));
-  const outcome: Outcome = { drill: drill.name, command, options, startedAt, figures };
+  const outcome: DrillResult = { drill: drill.name, command, options, startedAt, figures };
   const machine = circumstances(startedAt);
   process.stdout.write(`${renderTable(`${drill.title} (${command}; ${machine})`, figures)}\n`);
   if (json !== undefined) await writeFile(json, renderJson(outcome));

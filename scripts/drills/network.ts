@@ -1,7 +1,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { constants } from 'node:os';
-import type { Place } from './nodes.js';
+import type { NodeLocation } from './nodes.js';
 
 /** A subnet from the range reserved for benchmarks (RFC 2544). This process uses the last host address. */
 const SUBNET = '198.18.0';
@@ -14,7 +14,7 @@ const PORT = 8080;
  * packet loss drop packets silently, and never affect traffic between a node and this process.
  */
 export class NamespaceNetwork {
-  readonly #places: Place[] = [];
+  readonly #places: NodeLocation[] = [];
 
   /** Only use this under `runInside`, because the network is never torn down. */
   constructor(count: number) {
@@ -24,18 +24,18 @@ export class NamespaceNetwork {
     this.grow(count);
   }
 
-  get places(): readonly Place[] {
+  get places(): readonly NodeLocation[] {
     return this.#places;
   }
 
   /** Returns the first `count` addresses, creating namespaces as needed. */
-  grow(count: number): readonly Place[] {
+  grow(count: number): readonly NodeLocation[] {
     while (this.#places.length < count) this.#places.push(addPlace(this.#places.length + 1));
     return this.#places.slice(0, count);
   }
 
   /** Drops all packets between the two sets of nodes, in both directions. */
-  cut(these: readonly Place[], those: readonly Place[]): void {
+  cut(these: readonly NodeLocation[], those: readonly NodeLocation[]): void {
     const away = those.map(({ host }) => host).join(', ');
     for (const place of these) filter(place, `add element inet drill away { ${away} }`);
   }
@@ -61,7 +61,7 @@ table inet drill {
   chain out { type filter hook output priority 0; ip daddr @away drop; }
 }`;
 
-function addPlace(number: number): Place {
+function addPlace(number: number): NodeLocation {
   const name = `drill-${number}`;
   const enter = ['nsenter', `--net=/run/netns/${name}`];
   const host = `${SUBNET}.${number}`;
@@ -76,7 +76,7 @@ function addPlace(number: number): Place {
   return place;
 }
 
-function filter(place: Place, rules: string): void {
+function filter(place: NodeLocation, rules: string): void {
   run([...place.enter, 'nft', '-f', '-'], rules);
 }
 

@@ -2,19 +2,19 @@ import { CLI, eventually, freePorts, NodeProcess, type SpawnOptions } from '../l
 import { longest } from './figures.js';
 
 /** Where a node runs: its address, and the command prefix that enters its network namespace. */
-export interface Place {
+export interface NodeLocation {
   readonly host: string;
   readonly port: number;
   readonly enter: readonly string[];
 }
 
 /** Formats addresses for `--peers`. */
-export function endpoints(places: readonly Place[]): string {
+export function endpoints(places: readonly NodeLocation[]): string {
   return places.map(({ host, port }) => `${host}:${port}`).join(',');
 }
 
 /** Returns free ports on 127.0.0.1. */
-export async function loopbackPlaces(count: number): Promise<readonly Place[]> {
+export async function loopbackPlaces(count: number): Promise<readonly NodeLocation[]> {
   return (await freePorts(count)).map((port) => ({ host: '127.0.0.1', port, enter: [] }));
 }
 
@@ -39,11 +39,11 @@ const PAGE = 10_000;
 
 /** A repram-node process, with the queries that drills need. */
 export class DrillNode extends NodeProcess {
-  readonly place: Place;
+  readonly place: NodeLocation;
   #upMs = Number.NaN;
 
   /** @param fetch override this if the node may use TLS */
-  constructor(id: string, place: Place, environment: NodeJS.ProcessEnv, fetch = globalThis.fetch) {
+  constructor(id: string, place: NodeLocation, environment: NodeJS.ProcessEnv, fetch = globalThis.fetch) {
     const { host, port, enter } = place;
     super(id, port, environment, { host, command: [...enter, process.execPath, CLI], fetch });
     this.place = place;
@@ -175,18 +175,18 @@ export async function haveVoters(nodes: readonly DrillNode[]): Promise<boolean> 
 const COMPLETE_TIMEOUT_MS = 60_000;
 
 /** A set of nodes with default settings, each with all the others as seeds. */
-export class Cluster {
+export class DrillCluster {
   readonly nodes: DrillNode[] = [];
   readonly #extra: Readonly<Record<string, string>>;
 
   /** @param extra additional variables for every node */
-  constructor(places: readonly Place[], extra: Readonly<Record<string, string>> = {}) {
+  constructor(places: readonly NodeLocation[], extra: Readonly<Record<string, string>> = {}) {
     this.#extra = extra;
     for (const place of places) this.#add(place, places);
   }
 
   /** Adds a node without starting it. The existing nodes are its seeds, and `extra` applies only to this node. */
-  extend(place: Place, extra: Readonly<Record<string, string>> = {}): DrillNode {
+  extend(place: NodeLocation, extra: Readonly<Record<string, string>> = {}): DrillNode {
     return this.#add(
       place,
       this.nodes.map((node) => node.place),
@@ -213,7 +213,7 @@ export class Cluster {
     await Promise.all(this.nodes.map((node) => node.kill()));
   }
 
-  #add(place: Place, seeds: readonly Place[], own: Readonly<Record<string, string>> = {}): DrillNode {
+  #add(place: NodeLocation, seeds: readonly NodeLocation[], own: Readonly<Record<string, string>> = {}): DrillNode {
     const node = new DrillNode(`drill-${this.nodes.length + 1}`, place, {
       // Request logging would distort the measurements.
       REPRAM_LOG_LEVEL: 'warn',
@@ -231,18 +231,18 @@ export async function seededCluster(
   nodes: number,
   seeds: number,
   environment: Readonly<Record<string, string>>,
-): Promise<Cluster> {
+): Promise<DrillCluster> {
   const places = await loopbackPlaces(nodes);
-  return new Cluster(places, { ...environment, REPRAM_PEERS: endpoints(places.slice(0, seeds)) });
+  return new DrillCluster(places, { ...environment, REPRAM_PEERS: endpoints(places.slice(0, seeds)) });
 }
 
 /** Starts a cluster, runs `use` once all nodes list each other, and then kills them. */
 export async function withCluster<T>(
-  places: readonly Place[],
+  places: readonly NodeLocation[],
   environment: Readonly<Record<string, string>>,
-  use: (cluster: Cluster) => Promise<T>,
+  use: (cluster: DrillCluster) => Promise<T>,
 ): Promise<T> {
-  const cluster = new Cluster(places, environment);
+  const cluster = new DrillCluster(places, environment);
   try {
     await cluster.start();
     return await use(cluster);

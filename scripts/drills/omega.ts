@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import { CLI, signalGroup, startGroup } from '../lib/node-process.js';
 import { nowSeconds } from '../live-wire-compat/wire/message.js';
 import { ListKey, signedText } from '../live-wire-compat/wire/root-list.js';
-import { Cluster, type DrillNode, type Place } from './nodes.js';
+import { DrillCluster, type DrillNode, type NodeLocation } from './nodes.js';
 
 const DOMAIN = 'drill.internal';
 const SEED_BYTES = 32;
@@ -18,17 +18,17 @@ const SEED_BYTES = 32;
 export class ListPublisher {
   readonly folder: string;
   readonly key: ListKey;
-  readonly #place: Place;
+  readonly #place: NodeLocation;
   #end: (() => Promise<void>) | undefined;
 
-  private constructor(place: Place, folder: string, key: ListKey) {
+  private constructor(place: NodeLocation, folder: string, key: ListKey) {
     this.#place = place;
     this.folder = folder;
     this.key = key;
   }
 
   /** Generates a key, but doesn't publish anything yet. */
-  static async open(place: Place): Promise<ListPublisher> {
+  static async open(place: NodeLocation): Promise<ListPublisher> {
     const folder = await mkdtemp(join(tmpdir(), 'drill-omega-'));
     const file = join(folder, 'omega.key');
     await promisify(execFile)(process.execPath, [CLI, 'omega', 'keygen', '--out', file]);
@@ -86,16 +86,16 @@ export class ListPublisher {
 
 /** Nodes in a public network that discover each other only through a root list. */
 export class RootedCluster {
-  readonly #cluster: Cluster;
+  readonly #cluster: DrillCluster;
   readonly #publisher: ListPublisher;
 
   constructor(publisher: ListPublisher, environment: Readonly<Record<string, string>>) {
     this.#publisher = publisher;
-    this.#cluster = new Cluster([], environment);
+    this.#cluster = new DrillCluster([], environment);
   }
 
   /** Adds a node without starting it. */
-  add(place: Place, extra: Readonly<Record<string, string>> = {}): DrillNode {
+  add(place: NodeLocation, extra: Readonly<Record<string, string>> = {}): DrillNode {
     const id = `drill-${this.#cluster.nodes.length + 1}`;
     return this.#cluster.extend(place, { ...this.#publisher.environmentOf(id), ...extra });
   }

@@ -28,11 +28,11 @@ export interface Drill {
   /** Whether the nodes need their own network namespaces. With 'where-possible', the drill also runs without them. */
   readonly isolated: boolean | 'where-possible';
   /** @param print prints results other than the figures */
-  run(options: Options, progress: Progress, print: Progress): Promise<readonly Figure[]>;
+  run(options: DrillOptions, progress: Progress, print: Progress): Promise<readonly Figure[]>;
 }
 
 /** The numeric settings of a drill. */
-interface Settings {
+interface DrillSettings {
   readonly nodes: number;
   /** Cluster sizes, for a drill that runs with several. `nodes` is the first of them. */
   readonly sizes: readonly number[];
@@ -47,7 +47,7 @@ interface Settings {
   readonly seed: number;
 }
 
-export interface Options extends Settings {
+export interface DrillOptions extends DrillSettings {
   /** Additional variables for every node. */
   readonly environment: Readonly<Record<string, string>>;
   /** The only change or scenario that the `changes` drill should run. Default: all. */
@@ -58,7 +58,7 @@ export interface Options extends Settings {
 
 export interface CommandLine {
   readonly drill: DrillName | undefined;
-  readonly options: Options;
+  readonly options: DrillOptions;
   readonly json?: string;
   readonly help: boolean;
 }
@@ -166,7 +166,7 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
 }
 
 /** Returns the command-line arguments that reproduce this run. */
-export function commandOf(drill: DrillName, options: Options): string {
+export function commandOf(drill: DrillName, options: DrillOptions): string {
   const given: Readonly<Record<SettingFlag, string>> = {
     nodes: options.sizes.join(','),
     runs: String(options.runs),
@@ -191,7 +191,10 @@ function drillOf(text: string): DrillName {
   throw new UsageError(`unknown drill ${JSON.stringify(text)}: expected one of ${Object.keys(DEFAULTS).join(', ')}`);
 }
 
-function parseSettings(drill: DrillName | undefined, values: Readonly<Partial<Record<SettingFlag, string>>>): Settings {
+function parseSettings(
+  drill: DrillName | undefined,
+  values: Readonly<Partial<Record<SettingFlag, string>>>,
+): DrillSettings {
   const defaults: Defaults = drill === undefined ? {} : DEFAULTS[drill];
   for (const flag of SETTING_FLAGS) {
     if (values[flag] !== undefined && defaults[flag] === undefined) {
@@ -354,7 +357,7 @@ Drills, with their options and defaults
       Targets: the history checker finds no wrong answer; once /v1/cluster/next says yes, conditional writes
       survive the loss of another node.
 
-Options
+DrillOptions
   --env REPRAM_X=value    Set a variable on every node; can be repeated. Otherwise nodes use their defaults, except
                           for the rate limit and the log level
   --json FILE             Also write every sample as JSON (schema ${REPORT_SCHEMA})

@@ -8,7 +8,7 @@ const FILLING = ' '.repeat(VALUE_BYTES);
 /** The response timeout. It is longer than a node's own quorum timeout for writes. */
 const ANSWER_TIMEOUT_MS = 15_000;
 
-interface Answer {
+interface SoakAnswer {
   readonly status: number;
   /** The number at the start of the value, or NaN if there is none. */
   readonly number: number;
@@ -35,7 +35,7 @@ class NodeConnection {
   }
 
   /** Returns `undefined` if the connection failed or timed out. */
-  get(key: string): Promise<Answer | undefined> {
+  get(key: string): Promise<SoakAnswer | undefined> {
     return this.#ask(Buffer.from(headOf('GET', key), 'latin1'));
   }
 
@@ -43,8 +43,8 @@ class NodeConnection {
     this.#raw.close();
   }
 
-  async #ask(request: Uint8Array): Promise<Answer | undefined> {
-    let answer: Answer | undefined;
+  async #ask(request: Uint8Array): Promise<SoakAnswer | undefined> {
+    let answer: SoakAnswer | undefined;
     const judge = (bytes: Buffer): boolean | undefined => {
       const whole = httpAnswerIn(bytes);
       if (whole === undefined) return undefined;
@@ -68,7 +68,7 @@ const ROUND_SECONDS = 20;
 /** The `--min-ttl` that the nodes need in order to accept the short TTL. */
 export const MIN_TTL_SECONDS: number = BRIEF_SECONDS;
 
-interface Write {
+interface SoakWrite {
   readonly slot: number;
   readonly key: string;
   readonly number: number;
@@ -114,14 +114,14 @@ export class NumberedWrites {
   /**
    * @returns `undefined` if a write to the same key is still in flight. Overlapping writes would have no defined order
    */
-  begin(number: number): Write | undefined {
+  begin(number: number): SoakWrite | undefined {
     const slot = number % this.slots;
     if (this.#underWay[slot] === 1) return undefined;
     this.#underWay[slot] = 1;
     return { slot, key: this.#keyOf(slot), number, ttlSeconds: ttlOf(slot) };
   }
 
-  end({ slot, number }: Write, isAcknowledged: boolean, sentMs: number, answeredMs: number): void {
+  end({ slot, number }: SoakWrite, isAcknowledged: boolean, sentMs: number, answeredMs: number): void {
     this.#underWay[slot] = 0;
     if (!isAcknowledged) return;
     this.#numbers[slot] = number;

@@ -93,15 +93,15 @@ export class CheckedTraffic {
   }
 
   /** Returns the target of a redirect, or `undefined` if the response isn't one. */
-  #sentTo({ status, headers }: Answer): DrillNode | undefined {
+  #sentTo({ status, headers }: TrafficAnswer): DrillNode | undefined {
     const to = headers.get('location') ?? '';
     return status === 307 ? this.#nodes.find(({ url }) => to.startsWith(url)) : undefined;
   }
 }
 
-type Answer = Awaited<ReturnType<DrillNode['request']>>;
+type TrafficAnswer = Awaited<ReturnType<DrillNode['request']>>;
 
 /** Returns `undefined` if there was no response. */
-function ask(node: DrillNode, path: string, init: RequestInit = {}): Promise<Answer | undefined> {
+function ask(node: DrillNode, path: string, init: RequestInit = {}): Promise<TrafficAnswer | undefined> {
   return node.request(path, { ...init, redirect: 'manual' }).catch(() => undefined);
 }

@@ -172,7 +172,7 @@ export class Worker {
   }
 
   /** Does a quorum read, retrying until it succeeds. */
-  async #read(key: string): Promise<Answer | undefined> {
+  async #read(key: string): Promise<WorkerAnswer | undefined> {
     for (; ; await this.#goOn()) {
       const answer = await this.#ask(`${key}?consistency=quorum`);
       if (answer?.status === 200) return answer;
@@ -187,7 +187,7 @@ export class Worker {
   }
 
   /** Returns `undefined` if there was no response. */
-  async #ask(path: string, init: RequestInit = {}): Promise<Answer | undefined> {
+  async #ask(path: string, init: RequestInit = {}): Promise<WorkerAnswer | undefined> {
     const signal = AbortSignal.any([this.#killed.signal, AbortSignal.timeout(ANSWER_MS)]);
     const answer = await this.#node.request(`/v1/data/${path}`, { ...init, signal }).catch(() => undefined);
     this.#killed.signal.throwIfAborted();
@@ -200,8 +200,8 @@ export class Worker {
   }
 }
 
-type Answer = Awaited<ReturnType<DrillNode['request']>>;
+type WorkerAnswer = Awaited<ReturnType<DrillNode['request']>>;
 
-function tagOf({ headers }: Answer): string {
+function tagOf({ headers }: WorkerAnswer): string {
   return headers.get('etag') ?? '';
 }

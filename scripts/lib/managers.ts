@@ -20,14 +20,14 @@ export interface Manager {
 }
 
 /** One slot in the group, as reported by a manager. */
-interface Place {
+interface GroupSlot {
   readonly logical_id: string;
   readonly node_id: string | null;
   readonly state: string;
 }
 
 /** The group's next healing steps. */
-export interface Plan {
+export interface HealingPlan {
   readonly detail: string;
   readonly starts: readonly { readonly logical_id: string; readonly by_logical_id: string; readonly in_ms: number }[];
 }
@@ -106,13 +106,13 @@ export class Managers {
   }
 
   /** Returns a manager's view of the slots, or `undefined` if it doesn't answer. */
-  async placesBy(manager: Manager): Promise<readonly Place[] | undefined> {
-    return (await this.#ask<{ readonly members: readonly Place[] }>(manager, ''))?.members;
+  async placesBy(manager: Manager): Promise<readonly GroupSlot[] | undefined> {
+    return (await this.#ask<{ readonly members: readonly GroupSlot[] }>(manager, ''))?.members;
   }
 
   /** Returns a manager's healing plan, or `undefined` if it doesn't answer. */
-  planBy(manager: Manager): Promise<Plan | undefined> {
-    return this.#ask<Plan>(manager, '/plan');
+  planBy(manager: Manager): Promise<HealingPlan | undefined> {
+    return this.#ask<HealingPlan>(manager, '/plan');
   }
 
   /** Whether each slot has one running manager and every manager reports that. */

@@ -125,7 +125,7 @@ export interface ListedPeer {
   readonly enclave: string;
 }
 
-export interface Answer {
+export interface ProcessAnswer {
   readonly status: number;
   readonly headers: Headers;
   readonly body: Buffer;
@@ -262,7 +262,7 @@ export class NodeProcess {
     await eventually(() => !signalGroup(pid, 0), `${this.id} to exit`, STOP_TIMEOUT_MS).catch(() => undefined);
   }
 
-  async request(path: string, init: RequestInit = {}): Promise<Answer> {
+  async request(path: string, init: RequestInit = {}): Promise<ProcessAnswer> {
     const signal = AbortSignal.timeout(ANSWER_TIMEOUT_MS);
     const response = await this.#fetch(this.url + path, { signal, ...init });
     const body = Buffer.from(await response.arrayBuffer());
@@ -288,12 +288,12 @@ export class NodeProcess {
     return (await this.peers()).map((peer) => peer.id).sort();
   }
 
-  write(key: string, value: string | Uint8Array, ttlSeconds = 600): Promise<Answer> {
+  write(key: string, value: string | Uint8Array, ttlSeconds = 600): Promise<ProcessAnswer> {
     const path = `/v1/data/${encodeURIComponent(key)}?ttl=${ttlSeconds}`;
     return this.request(path, { method: 'PUT', body: value });
   }
 
-  read(key: string, method = 'GET'): Promise<Answer> {
+  read(key: string, method = 'GET'): Promise<ProcessAnswer> {
     return this.request(`/v1/data/${encodeURIComponent(key)}`, { method });
   }
 

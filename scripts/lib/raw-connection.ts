@@ -15,7 +15,7 @@ export const PROBE_TIMEOUT_MS = 2000;
 const READ_BYTES = 16 * 1024;
 const NOTHING = Buffer.alloc(0);
 
-interface Asked {
+interface PendingRawRequest {
   readonly judge: Judge;
   readonly resolve: (isGood: boolean) => void;
   readonly reject: (error: Error) => void;
@@ -30,7 +30,7 @@ export interface RawClient {
 
 export class RawConnection implements RawClient {
   readonly #socket: Socket;
-  #asked: Asked | undefined;
+  #asked: PendingRawRequest | undefined;
   /** The start of an incomplete response. */
   #held: Buffer = NOTHING;
 

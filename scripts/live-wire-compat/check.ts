@@ -9,7 +9,7 @@ type Level = 'required' | 'info';
 /** Named values to include in the report. Each name includes its unit. */
 export type Measurements = Readonly<Record<string, number | string | boolean>>;
 
-export interface Verdict {
+export interface CheckVerdict {
   readonly kind: 'passed' | 'noted' | 'failed' | 'skipped';
   readonly detail?: string;
   readonly measured?: Measurements;
@@ -19,7 +19,7 @@ export interface Verdict {
  * A check fails by throwing or returning `failed`, and passes if it returns nothing. Every wait inside it must have a
  * timeout.
  */
-export type Run<Context> = (context: Context) => Promise<Verdict | undefined>;
+export type CheckFunction<Context> = (context: Context) => Promise<CheckVerdict | undefined>;
 
 /** One rule of wire v1 and the code that tests it. */
 export interface Check<Context> {
@@ -29,10 +29,10 @@ export interface Check<Context> {
   /** The section of wire v1 that defines the rule. */
   readonly reference: string;
   readonly level: Level;
-  readonly run: Run<Context>;
+  readonly run: CheckFunction<Context>;
 }
 
-export interface Group<Context> {
+export interface CheckGroup<Context> {
   readonly title: string;
   readonly checks: readonly Check<Context>[];
   /** True if each check starts its own nodes, so that several checks can run in parallel. */
@@ -46,9 +46,9 @@ const HEADING = /^(\S+?)( \[info\])?: (.+) \(([^()]+)\)$/s;
  */
 export function group<Context>(
   title: string,
-  rules: Readonly<Record<string, Run<Context>>>,
+  rules: Readonly<Record<string, CheckFunction<Context>>>,
   { apart = false }: { readonly apart?: boolean } = {},
-): Group<Context> {
+): CheckGroup<Context> {
   const checks = Object.entries(rules).map(([heading, run]): Check<Context> => {
     const [, id = '', info, rule = '', reference = ''] = HEADING.exec(heading) ?? [];
     if (id === '') throw new SyntaxError(`invalid check heading, expected "id: title (reference)": ${heading}`);
@@ -57,23 +57,23 @@ export function group<Context>(
   return { title, checks, apart };
 }
 
-function verdict(kind: Verdict['kind'], detail?: string, measured?: Measurements): Verdict {
+function verdict(kind: CheckVerdict['kind'], detail?: string, measured?: Measurements): CheckVerdict {
   return { kind, ...(detail !== undefined && { detail }), ...(measured !== undefined && { measured }) };
 }
 
-export function passed(detail?: string, measured?: Measurements): Verdict {
+export function passed(detail?: string, measured?: Measurements): CheckVerdict {
   return verdict('passed', detail, measured);
 }
 
-export function noted(detail: string, measured?: Measurements): Verdict {
+export function noted(detail: string, measured?: Measurements): CheckVerdict {
   return verdict('noted', detail, measured);
 }
 
-export function failed(detail: string, measured?: Measurements): Verdict {
+export function failed(detail: string, measured?: Measurements): CheckVerdict {
   return verdict('failed', detail, measured);
 }
 
-export function skipped(detail: string): Verdict {
+export function skipped(detail: string): CheckVerdict {
   return verdict('skipped', detail);
 }
 
@@ -81,12 +81,12 @@ export function skipped(detail: string): Verdict {
  * Reports a known quirk or bug of older nodes. It is a failure in strict mode, which always applies to repram-node, and
  * only a note otherwise.
  */
-export function deviation(strict: boolean, detail: string, measured?: Measurements): Verdict {
+export function deviation(strict: boolean, detail: string, measured?: Measurements): CheckVerdict {
   return strict ? failed(detail, measured) : noted(detail, measured);
 }
 
 /** Reports a missing feature that older nodes needn't have. The check fails in strict mode and is skipped otherwise. */
-export function lacking(strict: boolean, detail: string): Verdict {
+export function lacking(strict: boolean, detail: string): CheckVerdict {
   return strict ? failed(detail) : skipped(detail);
 }
 
@@ -99,7 +99,7 @@ export class Deviations {
     if (!kept) this.#found.push(what);
   }
 
-  verdict(strict: boolean, detail?: string, measured?: Measurements): Verdict {
+  verdict(strict: boolean, detail?: string, measured?: Measurements): CheckVerdict {
     if (this.#found.length === 0) return passed(detail, measured);
     return deviation(strict, this.#found.join('; '), measured);
   }
@@ -141,17 +141,17 @@ export function remembered<Context extends object, T>(
   };
 }
 
-type Status = 'passed' | 'failed' | 'info' | 'skipped';
+type CheckStatus = 'passed' | 'failed' | 'info' | 'skipped';
 
 interface CheckResult extends Omit<Check<never>, 'run'> {
   readonly group: string;
-  readonly status: Status;
+  readonly status: CheckStatus;
   readonly detail?: string;
   readonly measured?: Measurements;
   readonly durationMs: number;
 }
 
-interface Listener {
+interface CheckListener {
   groupStarted(title: string): void;
   checkEnded(result: CheckResult): void;
 }
@@ -161,9 +161,9 @@ const WIDTH_APART = 4;
 
 /** Runs the groups in order. The checks in a group also run in order, unless the group is marked `apart`. */
 export async function runGroups<Context>(
-  groups: readonly Group<Context>[],
+  groups: readonly CheckGroup<Context>[],
   context: Context,
-  listener: Listener,
+  listener: CheckListener,
   afterEach: () => Promise<void> = async () => undefined,
 ): Promise<readonly CheckResult[]> {
   const results: CheckResult[] = [];
@@ -195,7 +195,7 @@ async function resultOf<Context>(
 }
 
 /** Runs a check and turns an exception into a failed verdict. */
-export async function verdictOf(run: () => Promise<Verdict | undefined>): Promise<Verdict> {
+export async function verdictOf(run: () => Promise<CheckVerdict | undefined>): Promise<CheckVerdict> {
   try {
     return (await run()) ?? passed();
   } catch (error) {
@@ -221,25 +221,25 @@ export interface TargetReport {
   readonly checks: readonly CheckResult[];
 }
 
-interface Summary {
+interface CheckCounts {
   readonly passed: number;
   readonly failed: number;
   readonly info: number;
   readonly skipped: number;
 }
 
-interface Report {
+interface CompatReport {
   readonly schema: typeof REPORT_SCHEMA;
   readonly startedAt: string;
   readonly durationMs: number;
   readonly strict: boolean;
   readonly ok: boolean;
-  readonly summary: Summary;
+  readonly summary: CheckCounts;
   readonly targets: readonly TargetReport[];
 }
 
 /** The report is not `ok` if a check failed, a target was unreachable, or no check ran. */
-export function makeReport(targets: readonly TargetReport[], strict: boolean, startedAt: Date): Report {
+export function makeReport(targets: readonly TargetReport[], strict: boolean, startedAt: Date): CompatReport {
   const checks = targets.flatMap((target) => target.checks);
   const count = (status: CheckResult['status']): number => checks.filter((check) => check.status === status).length;
   const summary = { passed: count('passed'), failed: count('failed'), info: count('info'), skipped: count('skipped') };
@@ -255,14 +255,14 @@ export function makeReport(targets: readonly TargetReport[], strict: boolean, st
   };
 }
 
-export async function writeReport(file: string, report: Report): Promise<void> {
+export async function writeReport(file: string, report: CompatReport): Promise<void> {
   await writeFile(file, `${JSON.stringify(report, null, 2)}\n`);
 }
 
-const MARKS: Readonly<Record<Status, string>> = { passed: '✓', failed: '✗', info: 'ℹ', skipped: '–' };
-const COLOURS: Readonly<Record<Status, string>> = { passed: '32', failed: '31', info: '36', skipped: '2' };
+const MARKS: Readonly<Record<CheckStatus, string>> = { passed: '✓', failed: '✗', info: 'ℹ', skipped: '–' };
+const COLOURS: Readonly<Record<CheckStatus, string>> = { passed: '32', failed: '31', info: '36', skipped: '2' };
 
-interface Output {
+interface ReportOutput {
   write(text: string): unknown;
   readonly isTTY?: boolean;
 }
@@ -272,11 +272,11 @@ interface Output {
  * it finishes.
  */
 export class ConsoleList {
-  readonly #output: Output;
+  readonly #output: ReportOutput;
   /** The sections, in the order they are printed. */
   readonly #sections: Section[] = [];
 
-  constructor(output: Output) {
+  constructor(output: ReportOutput) {
     this.#output = output;
   }
 
@@ -295,7 +295,7 @@ export class ConsoleList {
     if (lines !== '') this.#output.write(`  Last log lines of ${node}:\n${lines.replace(/^/gm, '    | ')}\n`);
   }
 
-  ended(report: Report): void {
+  ended(report: CompatReport): void {
     const { passed, failed, info, skipped } = report.summary;
     const seconds = (report.durationMs / 1000).toFixed(1);
     this.#output.write(`\n${passed} passed, ${failed} failed, ${info} info, ${skipped} skipped in ${seconds} s\n`);
@@ -316,7 +316,7 @@ export class ConsoleList {
 }
 
 /** The console output of one target, or of one of its lanes. */
-class Section implements Listener {
+class Section implements CheckListener {
   readonly #paint: (code: string, text: string) => string;
   readonly #changed: () => void;
   #text = '';

@@ -4,7 +4,7 @@ import { buffer } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import { hostOf } from '../lib/raw-websocket.js';
 
-export interface Exchange {
+export interface HttpProbe {
   readonly method?: string;
   /** The request path. It is sent verbatim, without normalisation. */
   readonly path: string;
@@ -18,7 +18,7 @@ export interface Exchange {
   readonly holdBodyMs?: number;
 }
 
-export interface Answer {
+export interface TimedAnswer {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: Buffer;
@@ -29,7 +29,7 @@ export interface Answer {
 const DEFAULT_TIMEOUT_MS = 15_000;
 
 /** Sends one request on a new connection. Rejects if there is no response. */
-export function exchange(base: URL, request: Exchange): Promise<Answer> {
+export function exchange(base: URL, request: HttpProbe): Promise<TimedAnswer> {
   const startedMs = performance.now();
   const method = request.method ?? 'GET';
   const what = `${method} ${base.origin}${request.path}`;
@@ -77,7 +77,7 @@ function lengthOf(body: Uint8Array | string | undefined, method: string): Record
   return { 'Content-Length': String(Buffer.byteLength(body)) };
 }
 
-function answerOf(incoming: IncomingMessage, body: Buffer): Omit<Answer, 'elapsedMs'> {
+function answerOf(incoming: IncomingMessage, body: Buffer): Omit<TimedAnswer, 'elapsedMs'> {
   return { status: incoming.statusCode ?? 0, headers: incoming.headers, body, text: body.toString('utf8') };
 }
 
@@ -94,7 +94,7 @@ export async function patiently<A extends { readonly status: number }>(ask: () =
   }
 }
 
-export function patientExchange(base: URL, request: Exchange): Promise<Answer> {
+export function patientExchange(base: URL, request: HttpProbe): Promise<TimedAnswer> {
   return patiently(() => exchange(base, request));
 }
 

@@ -1,7 +1,15 @@
 import { errorText } from '../../src/gossip/error.js';
 import { Gate } from '../lib/concurrently.js';
 import { runTool, UsageError } from '../lib/usage.js';
-import { type Check, ConsoleList, type Group, makeReport, runGroups, type TargetReport, writeReport } from './check.js';
+import {
+  type Check,
+  type CheckGroup,
+  ConsoleList,
+  makeReport,
+  runGroups,
+  type TargetReport,
+  writeReport,
+} from './check.js';
 import { Arena } from './cluster/arena.js';
 import { crashesGroup, idlenessGroup } from './cluster/crashes.js';
 import { type Kind, kindOf, OWN_WORD } from './cluster/nodes.js';
@@ -17,7 +25,7 @@ import { transientsGroup } from './cluster/transients.js';
 import { treesGroup } from './cluster/trees.js';
 import { ListBench, ListCommands, listedNode } from './lists/list-bench.js';
 import { publishingGroup, signingGroup, verifyingGroup } from './lists/lists.js';
-import { HELP, type Options, parseOptions, Selection } from './options.js';
+import { type CompatOptions, HELP, parseOptions, Selection } from './options.js';
 import { childrenGroup, childWritesGroup } from './single/children.js';
 import { headersGroup, identityGroup, limitsGroup } from './single/control.js';
 import { hostileGroup } from './single/hostile.js';
@@ -31,7 +39,7 @@ import { deliveriesGroup, joiningGroup, writesGroup } from './single/writes.js';
 /** Groups of checks that run against one freshly started node, and the settings for that node. */
 interface SoloRun {
   readonly about: string;
-  readonly groups: readonly Group<Subject>[];
+  readonly groups: readonly CheckGroup<Subject>[];
   readonly secret?: string;
   readonly environment?: Readonly<Record<string, string>>;
 }
@@ -51,12 +59,12 @@ const SOLO_RUNS: readonly SoloRun[] = [
   { about: 'with a rate limit of 50/s', groups: [limitsGroup], environment: { REPRAM_RATE_LIMIT: '50' } },
 ];
 
-const SINGLE_GROUPS: readonly Group<Subject>[] = SOLO_RUNS.flatMap(({ groups }) => groups);
+const SINGLE_GROUPS: readonly CheckGroup<Subject>[] = SOLO_RUNS.flatMap(({ groups }) => groups);
 
-const LIST_GROUPS: readonly Group<ListBench>[] = [signingGroup, verifyingGroup, publishingGroup];
+const LIST_GROUPS: readonly CheckGroup<ListBench>[] = [signingGroup, verifyingGroup, publishingGroup];
 
 /** Each inner list is a lane, and lanes run in parallel. Only the check groups in the first lane share nodes. */
-const CLUSTER_LANES: readonly (readonly Group<Arena>[])[] = [
+const CLUSTER_LANES: readonly (readonly CheckGroup<Arena>[])[] = [
   [formationGroup, replicationGroup, overwritesGroup, enclavesGroup, idlenessGroup],
   [secretsGroup],
   [parentsGroup],
@@ -73,7 +81,7 @@ function listChecks(selection: Selection): string {
   return [...single, ...lists, ...cluster].join('\n');
 }
 
-function section<Context>(title: string, groups: readonly Group<Context>[]): readonly string[] {
+function section<Context>(title: string, groups: readonly CheckGroup<Context>[]): readonly string[] {
   if (groups.length === 0) return [];
   return [title, ...groups.flatMap((group) => [`  ${group.title}`, ...group.checks.map(line)])];
 }
@@ -98,13 +106,13 @@ type About = Omit<TargetReport, 'checks'>;
  * vanished.
  */
 class Targets {
-  readonly #options: Options;
+  readonly #options: CompatOptions;
   readonly #selection: Selection;
   readonly #console: ConsoleList;
   readonly #subjects: Subject[] = [];
   readonly #arenas: Arena[] = [];
 
-  constructor(options: Options, selection: Selection, list: ConsoleList) {
+  constructor(options: CompatOptions, selection: Selection, list: ConsoleList) {
     this.#options = options;
     this.#selection = selection;
     this.#console = list;
@@ -140,7 +148,7 @@ class Targets {
     return templates.map(kindOf);
   }
 
-  #selects<Context>(groups: readonly Group<Context>[]): boolean {
+  #selects<Context>(groups: readonly CheckGroup<Context>[]): boolean {
     return this.#selection.of(groups).length > 0;
   }
 
@@ -175,7 +183,7 @@ class Targets {
 
   async #runSingle(
     about: About,
-    groups: readonly Group<Subject>[],
+    groups: readonly CheckGroup<Subject>[],
     find: () => Promise<SubjectOptions>,
   ): Promise<TargetReport> {
     const section = this.#console.section(about.name);
@@ -245,7 +253,7 @@ class Targets {
 const EXIT_OK = 0;
 const EXIT_FAILED = 1;
 
-async function runTargets(options: Options, selection: Selection): Promise<number> {
+async function runTargets(options: CompatOptions, selection: Selection): Promise<number> {
   const startedAt = new Date();
   const list = new ConsoleList(process.stdout);
   const targets = new Targets(options, selection, list);

@@ -1,5 +1,5 @@
 import { parseFlags, parseWhole, UsageError } from '../lib/usage.js';
-import type { Group } from './check.js';
+import type { CheckGroup } from './check.js';
 import { REPORT_SCHEMA } from './check.js';
 import { commandOf, OWN_COMMAND, PLACEHOLDERS } from './cluster/nodes.js';
 
@@ -16,7 +16,7 @@ export class Selection {
   }
 
   /** Filters each group to the selected checks and drops empty groups. */
-  of<Context>(groups: readonly Group<Context>[]): readonly Group<Context>[] {
+  of<Context>(groups: readonly CheckGroup<Context>[]): readonly CheckGroup<Context>[] {
     return groups
       .map((group) => ({ ...group, checks: group.checks.filter((check) => this.takes(check.id)) }))
       .filter((group) => group.checks.length > 0);
@@ -28,7 +28,7 @@ function toExpression(pattern: string): RegExp {
   return pattern.includes('*') ? new RegExp(`^${escaped.replaceAll('*', '.*')}$`) : new RegExp(escaped);
 }
 
-export interface Options {
+export interface CompatOptions {
   readonly nodes: readonly URL[];
   readonly spawns: readonly string[];
   readonly secret?: string;
@@ -60,7 +60,7 @@ const FLAGS = {
 
 const MAX_SECONDS = 3600;
 
-export function parseOptions(args: readonly string[]): Options {
+export function parseOptions(args: readonly string[]): CompatOptions {
   const values = parseFlags(args, FLAGS);
   const { secret, report } = values;
   if (secret === '') throw new UsageError('--secret must not be empty; omit it if the node has no secret');

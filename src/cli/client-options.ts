@@ -161,7 +161,7 @@ export function clientTokenOf({ env }: Pick<ClientIo, 'env'>): string | undefine
 }
 
 /** The primary node, followed by its fallbacks. Requests that change the cluster go to the primary only. */
-export type Clients = readonly [ApiClient, ...ApiClient[]];
+export type NodeClients = readonly [ApiClient, ...ApiClient[]];
 
 /**
  * Creates a client for each node in `--url` or `REPRAM_URL`.
@@ -173,7 +173,7 @@ export function clientsOf(
   flags: ClientFlags,
   adminToken?: string,
   onAnswer: (answer: HttpAnswer) => void = () => undefined,
-): Clients {
+): NodeClients {
   const io = trusting(given, flags);
   const request: HttpRequest = async (call) => {
     const answer = await io.request(call);
@@ -210,7 +210,7 @@ const ALONE_MS = 1000;
  * this for reads only.
  */
 export function askAny<T>(
-  clients: Clients,
+  clients: NodeClients,
   question: (client: ApiClient) => Promise<T>,
   { isPatient = false }: { readonly isPatient?: boolean } = {},
 ): Promise<T> {
@@ -236,7 +236,7 @@ export function askAny<T>(
 }
 
 /** Like `askAny`, but tries the next node only after a failure. Use this for requests with side effects. */
-export function askInTurn<T>(clients: Clients, order: (client: ApiClient) => Promise<T>): Promise<T> {
+export function askInTurn<T>(clients: NodeClients, order: (client: ApiClient) => Promise<T>): Promise<T> {
   return askAny(clients, order, { isPatient: true });
 }
 
@@ -248,7 +248,7 @@ const SEARCH_MS = 2000;
  * majority. Returns the first answer if no node does better.
  */
 export async function askMajority<T>(
-  clients: Clients,
+  clients: NodeClients,
   question: (client: ApiClient) => Promise<T>,
   ask: typeof askInTurn = askAny,
 ): Promise<T> {

@@ -12,7 +12,7 @@ import { colored, columnsOf, widthOf, wrapped } from './terminal.js';
 export const SIGNAL_EXIT = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143, SIGBREAK: 149 } as const;
 export type StopSignal = keyof typeof SIGNAL_EXIT;
 
-export interface Output {
+export interface CliOutput {
   /** Resolves once the chunk is written, or dropped because the pipe is closed. Never rejects. */
   write(chunk: string | Uint8Array): Promise<void>;
   readonly isTty: boolean;
@@ -46,8 +46,8 @@ export interface StoppableNode {
 
 /** All I/O that the commands use, so that tests can replace it. */
 export interface CliIo {
-  readonly stdout: Output;
-  readonly stderr: Output;
+  readonly stdout: CliOutput;
+  readonly stderr: CliOutput;
   readonly stdin: Input;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly request: HttpRequest;
@@ -152,7 +152,7 @@ function aligned(rows: Rows, paint: (cell: string, row: readonly string[], colum
 const STATE_FIELDS: readonly string[] = ['state', 'status', 'quorum'];
 
 /** Formats rows of names and values. A long value continues on the next line, in its own column. */
-function fieldLines(output: Output, rows: Rows): string[] {
+function fieldLines(output: CliOutput, rows: Rows): string[] {
   const room = columnsOf(output) - GAP.length - rows.reduce((most, [name = '']) => Math.max(most, widthOf(name)), 0);
   const lines = rows.flatMap((row) => {
     const [name = '', value = ''] = row;
@@ -164,7 +164,7 @@ function fieldLines(output: Output, rows: Rows): string[] {
   );
 }
 
-function terminalLines(output: Output, header: readonly string[] | undefined, rows: Rows): string[] {
+function terminalLines(output: CliOutput, header: readonly string[] | undefined, rows: Rows): string[] {
   if (header === undefined) return fieldLines(output, rows);
   return aligned([header, ...rows], (cell, _, column) => (header[column] === 'STATE' ? colored(output, cell) : cell));
 }
@@ -173,7 +173,7 @@ function terminalLines(output: Output, header: readonly string[] | undefined, ro
  * Renders a table: aligned, with a header and coloured states on a terminal, otherwise tab-separated without a header.
  * Control characters and line breaks are escaped, because cells may contain text from the network.
  */
-export function renderTable(output: Output, header: readonly string[] | undefined, rows: Rows): string {
+export function renderTable(output: CliOutput, header: readonly string[] | undefined, rows: Rows): string {
   const cells = rows.map((row) => row.map(printable));
   const lines = output.isTty ? terminalLines(output, header, cells) : cells.map((row) => row.join('\t'));
   return lines.map((line) => `${line}\n`).join('');

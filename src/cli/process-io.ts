@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isatty } from 'node:tty';
 import { createHttpRequest, createHttpStreams } from '../node/api-client/http.js';
 import { standardError } from '../node/runtime/log.js';
-import { type CliIo, endOnSignal, type Input, type Output } from './io.js';
+import { type CliIo, type CliOutput, endOnSignal, type Input } from './io.js';
 
 /** Resolves on the first signal. A second signal exits the process. */
 export function firstSignal(io: CliIo): Promise<void> {
@@ -64,8 +64,8 @@ function hasColors(stream: OutputStream): boolean {
   return stream.hasColors?.() === true;
 }
 
-/** Wraps a process stream as an `Output` that tolerates the reader closing it at any time. */
-export function outputOf(stream: OutputStream): Output {
+/** Wraps a process stream as an `CliOutput` that tolerates the reader closing it at any time. */
+export function outputOf(stream: OutputStream): CliOutput {
   let isClosed = false;
   let failure: Error | undefined;
   // EPIPE (or EOF on Windows) means the reader closed the pipe, as `| head` does. EIO means the terminal was closed.
@@ -94,7 +94,7 @@ export function outputOf(stream: OutputStream): Output {
  * Writes user-facing messages through the same writer as the log. This keeps messages and log lines in order, and a
  * stalled reader can't block the process.
  */
-const messages: Output = {
+const messages: CliOutput = {
   write: (chunk) => standardError.write(typeof chunk === 'string' ? chunk : Buffer.from(chunk).toString()),
   isTty: process.stderr.isTTY === true,
   hasColors: hasColors(process.stderr),

@@ -91,10 +91,10 @@ function wellFormed(name: string, text: string): string {
 }
 
 /** A request body. Bytes are copied, so the caller cannot change them while the request is in flight. */
-export type Body = string | Uint8Array<ArrayBuffer>;
+export type RequestBody = string | Uint8Array<ArrayBuffer>;
 
 /** Strings and bytes are sent unchanged. Everything else is encoded as JSON. */
-export async function bodyOf(value: unknown): Promise<Body> {
+export async function bodyOf(value: unknown): Promise<RequestBody> {
   const bytes = isBlob(value) ? new Uint8Array(await readBlob(value)) : bytesOf(value);
   const body = bytes ?? (typeof value === 'string' ? wellFormed('value', value) : jsonOf(value));
   const size = sizeOf(body);
@@ -146,7 +146,7 @@ interface FileReaderLike {
  * Returns the size in bytes. Skips encoding if a string is certainly within the limit, so the result can be an
  * underestimate.
  */
-function sizeOf(body: Body): number {
+function sizeOf(body: RequestBody): number {
   if (typeof body !== 'string' || 3 * body.length <= MAX_VALUE_BYTES) return body.length;
   return new TextEncoder().encode(body).length;
 }

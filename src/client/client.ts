@@ -1,4 +1,13 @@
-import { type Body, bodyOf, checkOptions, checkPrefix, dataPath, lifetime, tagOf, waitingMs } from './arguments.js';
+import {
+  bodyOf,
+  checkOptions,
+  checkPrefix,
+  dataPath,
+  lifetime,
+  type RequestBody,
+  tagOf,
+  waitingMs,
+} from './arguments.js';
 import { claim } from './calls/claims.js';
 import { change, decided } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
@@ -6,7 +15,7 @@ import { askInfo, headInfo, listing, listKeys } from './calls/keys.js';
 import { Turns } from './calls/turns.js';
 import { waitFor } from './calls/wait.js';
 import { watch } from './calls/watch.js';
-import type { Call, Nodes } from './connection/nodes.js';
+import type { NodeRequest, Nodes } from './connection/nodes.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
 import { IF_ABSENT } from './session-format.js';
 import type {
@@ -71,7 +80,7 @@ export class Client implements Repram {
   }
 
   /** Writes conditionally, whether or not the key exists, and returns the TTL. Only `signal` limits the attempts. */
-  async #overwrite(key: string, body: Body, ttl: number, signal: AbortSignal): Promise<number> {
+  async #overwrite(key: string, body: RequestBody, ttl: number, signal: AbortSignal): Promise<number> {
     for (;;) {
       const written =
         (await this.#decide(key, body, ttl, '*', signal)) ?? (await this.#decide(key, body, ttl, IF_ABSENT, signal));
@@ -90,9 +99,9 @@ export class Client implements Repram {
 
   async #write(
     key: string,
-    body: Body,
+    body: RequestBody,
     asked: number | undefined,
-    limits: Pick<Call, 'signal' | 'timeoutMs'>,
+    limits: Pick<NodeRequest, 'signal' | 'timeoutMs'>,
   ): Promise<Written> {
     const path = dataPath(key);
     const query = asked === undefined ? '' : `?ttl=${asked}`;
@@ -139,7 +148,7 @@ export class Client implements Repram {
 
   async #decide(
     key: string,
-    body: Body,
+    body: RequestBody,
     ttl: number | undefined,
     condition: string,
     signal: AbortSignal | undefined,

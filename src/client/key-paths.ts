@@ -12,13 +12,13 @@ const PROBES = { segment: `${DATA_PREFIX}.%2F`, character: `${DATA_PREFIX}%25` }
 /** What a node answers to a path that it doesn't understand. */
 const NOT_UNDERSTOOD: readonly number[] = [400, 404, 405];
 
-interface Reply {
+interface KeyResponse {
   readonly status: number;
   readonly body: Uint8Array;
 }
 
 /** One call to one node, as the caller's HTTP library makes it. */
-interface Exchange<T extends Reply> {
+interface KeyRequester<T extends KeyResponse> {
   /** Sends the call to `path`. */
   send(path: string): Promise<T>;
   /** Sends a plain GET to `path`. */
@@ -47,7 +47,7 @@ export class KeyPaths {
    *
    * @param path any API path with its query string. A key must be encoded as a single segment.
    */
-  send<T extends Reply>(url: string, path: string, exchange: Exchange<T>): Promise<T | undefined> {
+  send<T extends KeyResponse>(url: string, path: string, exchange: KeyRequester<T>): Promise<T | undefined> {
     if (!path.startsWith(DATA_PREFIX)) return exchange.send(path);
     const end = path.includes('?') ? path.indexOf('?') : path.length;
     const [key, query] = [path.slice(DATA_PREFIX.length, end), path.slice(end)];
@@ -60,10 +60,10 @@ export class KeyPaths {
     return this.#sendFragile(url, { inQuery, inPath, probePath }, exchange);
   }
 
-  async #sendFragile<T extends Reply>(
+  async #sendFragile<T extends KeyResponse>(
     url: string,
     { inQuery, inPath, probePath }: Readonly<Record<'inQuery' | 'inPath' | 'probePath', string>>,
-    { send, get, hasHeader }: Exchange<T>,
+    { send, get, hasHeader }: KeyRequester<T>,
   ): Promise<T | undefined> {
     if (this.#passed.has(url + probePath)) return send(inPath);
     const reply = await send(inQuery);

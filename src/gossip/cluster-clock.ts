@@ -1,6 +1,6 @@
 import type { Clock, Timer } from './ports/ports.js';
 import type { Sent } from './replication/requests.js';
-import { compareReadings, type Reading, readingAfter, type Version } from './version.js';
+import { type ClockReading, compareReadings, readingAfter, type Version } from './version.js';
 
 /**
  * The maximum cluster time: the first millisecond of the year 9000. The clock stops there, and only the logical counter
@@ -50,7 +50,7 @@ export class ClusterClock implements Clock {
   readonly #startedMs: number;
   /** How far cluster time is ahead of local time. */
   #leadMs = 0;
-  #last: Reading = { ms: 0, logical: 0 };
+  #last: ClockReading = { ms: 0, logical: 0 };
   /** The total adjustment of the wall clock detected since startup. */
   #setMs = 0;
 
@@ -75,7 +75,7 @@ export class ClusterClock implements Clock {
   }
 
   /** Records a time received from another node, and advances cluster time if it is behind. */
-  follow(reading: Reading): void {
+  follow(reading: ClockReading): void {
     if (reading.ms > LATEST_MS) return;
     if (reading.ms > this.clusterMs()) this.#leadMs = reading.ms - this.nowMs();
     if (compareReadings(reading, this.#last) > 0) this.#last = { ms: reading.ms, logical: reading.logical };
@@ -86,7 +86,7 @@ export class ClusterClock implements Clock {
    *
    * @param known the version being replaced. It may be past `LATEST_MS`, in which case `follow` has ignored it.
    */
-  version(origin: string, known: Reading = this.#last): Version {
+  version(origin: string, known: ClockReading = this.#last): Version {
     const latest = compareReadings(known, this.#last) > 0 ? known : this.#last;
     const ms = this.clusterMs();
     const reading = ms > latest.ms ? { ms, logical: 0 } : readingAfter(latest);

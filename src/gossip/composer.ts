@@ -9,6 +9,7 @@ import type {
   MembershipUpdate,
   MoveAsk,
   MoveMessage,
+  NewsMessage,
   NodeInfo,
   Part,
   PingAckMessage,
@@ -19,7 +20,6 @@ import type {
   PutsMessage,
   SyncMessage,
   TaskUpdate,
-  UpdatesMessage,
   ViewDigest,
 } from './wire/message.js';
 
@@ -81,7 +81,7 @@ export class Composer {
   /**
    * @param along extra fields that older nodes don't support, such as the suspected incarnation and piggybacked updates
    */
-  ping(to: string, along: Pick<PingMessage, 'accused' | 'capacity' | 'updates'> = {}): PingMessage {
+  ping(to: string, along: Pick<PingMessage, 'accused' | 'room' | 'updates'> = {}): PingMessage {
     return { type: 'PING', ...this.#envelope(), to, nodeInfo: selfInfo(this.#self), wantsReply: true, ...along };
   }
 
@@ -94,7 +94,7 @@ export class Composer {
    * @param along extra fields, such as piggybacked updates or a conflicting process that has the same id as the PING's
    * sender
    */
-  pong(to: string, along: Pick<PongMessage, 'known' | 'knownIsGone' | 'capacity' | 'updates'> = {}): PongMessage {
+  pong(to: string, along: Pick<PongMessage, 'known' | 'knownIsGone' | 'room' | 'updates'> = {}): PongMessage {
     return { type: 'PONG', ...this.#envelope(), to, nodeInfo: selfInfo(this.#self), ...along };
   }
 
@@ -117,7 +117,7 @@ export class Composer {
     return { type: 'MOVE', ...this.#envelope(), ask, move, source };
   }
 
-  updates(updates: readonly MembershipUpdate[]): UpdatesMessage {
+  news(updates: readonly MembershipUpdate[]): NewsMessage {
     return { type: 'NEWS', ...this.#envelope(), updates };
   }
 

@@ -3,11 +3,11 @@ import { Belonging, type BelongingStart } from './belonging/belonging.js';
 import type { OtherClusters } from './belonging/other-clusters.js';
 import { instanceIn } from './composer.js';
 import type { EventQueue } from './event-queue.js';
-import type { Capacities } from './membership/capacity.js';
 import { evictionCause, isGone, isQuiet, type Member, type MemberEvent, mayBeProcessOf } from './membership/member.js';
 import type { MemberTable } from './membership/member-table.js';
 import { Membership, type MembershipOptions } from './membership/membership.js';
 import type { PresenceCheck } from './membership/presence.js';
+import type { RoomTable } from './membership/room.js';
 import type { TaskBook } from './membership/task-book.js';
 import { tombstoneFor } from './membership/tombstones.js';
 import { Notices } from './notices.js';
@@ -76,7 +76,7 @@ export class Gossip {
   readonly replication: number;
   readonly otherClusters: OtherClusters;
   /** The number of free child slots on this node and on each member. */
-  readonly capacities: Capacities;
+  readonly rooms: RoomTable;
   /** Writes values, and waits for the quorum. */
   readonly writer: Writer;
   /** Performs conditional writes and deletes. */
@@ -131,8 +131,8 @@ export class Gossip {
     this.members = members;
     this.otherClusters = members.otherClusters;
     this.#membership = new Membership(ports, peers, options);
-    const { capacities, tasks } = this.#membership;
-    this.capacities = capacities;
+    const { rooms, tasks } = this.#membership;
+    this.rooms = rooms;
     this.serving = peers.serving;
     this.tasks = tasks;
     this.notices = new Notices(ports.rng, peers, tasks, this.#membership.updateSender);

@@ -52,7 +52,7 @@ export class Notices {
 
   /** Announces a removal directly to every live member, in addition to the usual gossip. */
   announce(tombstone: Tombstone): Promise<Reach> {
-    return this.toAll(this.#peers.composer.updates([{ kind: 'removed', tombstone }]));
+    return this.toAll(this.#peers.composer.news([{ kind: 'removed', tombstone }]));
   }
 
   /**
@@ -62,7 +62,7 @@ export class Notices {
   async share(task: Task): Promise<void> {
     const { composer, sender } = this.#peers;
     const members = this.#members.live().filter((member) => member.state === 'alive' && speaksExtension(member));
-    const message = composer.updates(this.#tasks.updatesOf([task]));
+    const message = composer.news(this.#tasks.updatesOf([task]));
     const told = sample(this.#rng, members, TOLD_AT_ONCE).map(async (member) => {
       const { kind } = await sender.once(member, message, NOTICE_TIMEOUT_MS);
       if (kind !== 'ok') throw new Error(kind);
@@ -84,7 +84,7 @@ export class Notices {
     const { self, composer, sender } = this.#peers;
     const tombstone = this.#members.tombstones.get(member.id);
     if (!speaksExtension(member) || tombstone?.by !== self.id) return false;
-    await sender.once(member, composer.updates(wordToRemoved(this.#members, tombstone)), NOTICE_TIMEOUT_MS);
+    await sender.once(member, composer.news(wordToRemoved(this.#members, tombstone)), NOTICE_TIMEOUT_MS);
     return true;
   }
 

@@ -33,7 +33,7 @@ export function countMessages(metrics: Metrics, name: string, help: string): Mes
 /** Maximum number of messages waiting for a retry, per member. */
 export const MAX_WAITING_MESSAGES = 1024;
 
-interface Waiting {
+interface SendBacklog {
   messages: number;
   bytes: number;
 }
@@ -43,7 +43,7 @@ interface Waiting {
  * node's memory. Only members with waiting messages have an entry.
  */
 class RetryBudget {
-  readonly #waiting = new Map<string, Waiting>();
+  readonly #waiting = new Map<string, SendBacklog>();
   readonly #maxBytes: number;
 
   /** @param maxBytes maximum total size of the waiting values, per member */
@@ -82,7 +82,7 @@ const BUSY_BACKOFF = { baseMs: 100, capMs: 2000 } as const;
 const RESET_BACKOFF_MS = 20;
 
 /** The timeout for the first attempt, and a callback for when that attempt fails. */
-export interface Patience {
+export interface FirstAttemptTimeout {
   readonly ms: number;
   readonly onLate: () => void;
 }
@@ -129,7 +129,7 @@ export class Sender {
     member: Member,
     message: Message,
     withinMs: number = SEND_TIMEOUT_MS,
-    patience?: Patience,
+    patience?: FirstAttemptTimeout,
   ): Promise<SendOutcome> {
     const { clock, rng } = this.#ports;
     const deadlineMs = clock.monotonicMs() + withinMs;
@@ -155,7 +155,7 @@ export class Sender {
     }
   }
 
-  async #sendFirst(member: Member, message: Message, { ms, onLate }: Patience): Promise<SendOutcome> {
+  async #sendFirst(member: Member, message: Message, { ms, onLate }: FirstAttemptTimeout): Promise<SendOutcome> {
     const outcome = await this.once(member, message, ms);
     if (outcome.kind !== 'ok') onLate();
     return outcome;

@@ -17,10 +17,10 @@ export const SERVING_EVENTS = ['move', 'remove', 'drain'] as const;
 export type ServingEvent = (typeof SERVING_EVENTS)[number];
 
 /** Why clients have to use another node. */
-export type Refusal = 'moved' | 'removed' | 'draining';
+export type ServingRefusal = 'moved' | 'removed' | 'draining';
 
-interface Row {
-  readonly refusal?: Refusal;
+interface ServingRules {
+  readonly refusal?: ServingRefusal;
   readonly isDraining?: true;
   /** Events that aren't listed leave the state unchanged. */
   readonly next: Readonly<Partial<Record<ServingEvent, ServingState>>>;
@@ -30,7 +30,7 @@ interface Row {
  * The state transitions. A migrated node keeps redirecting clients after later events, because a redirect is more
  * useful than a 503. No event leads back to `serving`.
  */
-const TABLE: Readonly<Record<ServingState, Row>> = {
+const TABLE: Readonly<Record<ServingState, ServingRules>> = {
   serving: { next: { move: 'moved', remove: 'removed', drain: 'draining' } },
   moved: { refusal: 'moved', next: { drain: 'moved-draining' } },
   removed: { refusal: 'removed', next: { move: 'moved', drain: 'draining' } },
@@ -58,7 +58,7 @@ export class Serving {
   }
 
   /** `undefined` while the node serves clients. */
-  get refusal(): Refusal | undefined {
+  get refusal(): ServingRefusal | undefined {
     return TABLE[this.#state].refusal;
   }
 

@@ -2,7 +2,7 @@ import { isName, ownedText } from './wire/fields.js';
 import { MAX_TIMESTAMP_MS, MAX_TIMESTAMP_S } from './wire/limits.js';
 
 /** A reading of the cluster clock. See `ClusterClock`. */
-export interface Reading {
+export interface ClockReading {
   /** Milliseconds since the Unix epoch, in cluster time. */
   readonly ms: number;
   /** Orders versions within the same millisecond. */
@@ -13,7 +13,7 @@ export interface Reading {
  * The version of an entry: the cluster time of the write and the node that made it. The higher version always wins, so
  * replicas that have seen the same writes store the same value.
  */
-export interface Version extends Reading {
+export interface Version extends ClockReading {
   /**
    * Id of the node through which the write entered the cluster. The final tie-breaker, compared by UTF-16 code unit.
    */
@@ -43,13 +43,13 @@ export function isDeletion({ origin }: Pick<Version, 'origin'>): boolean {
 }
 
 /** Returns the next higher reading, or the same reading if it is already the highest that a message can carry. */
-export function readingAfter({ ms, logical }: Reading): Reading {
+export function readingAfter({ ms, logical }: ClockReading): ClockReading {
   if (logical < MAX_LOGICAL) return { ms, logical: logical + 1 };
   return ms < MAX_TIMESTAMP_MS ? { ms: ms + 1, logical: 0 } : { ms, logical };
 }
 
 /** Returns a negative number if `a` is older than `b`, a positive number if it is newer, and 0 if they are equal. */
-export function compareReadings(a: Reading, b: Reading): number {
+export function compareReadings(a: ClockReading, b: ClockReading): number {
   return a.ms - b.ms || a.logical - b.logical;
 }
 
@@ -66,7 +66,7 @@ export function compareVersions(a: Version, b: Version): number {
  * whole-second timestamp. It also applies to raised versions (see `RAISED`), because each replica raises them
  * independently.
  */
-export function isShareable({ ms, logical }: Reading): boolean {
+export function isShareable({ ms, logical }: ClockReading): boolean {
   return logical >= RAISED || (logical === 0 && ms % 1000 === 999);
 }
 

@@ -13,7 +13,7 @@ import { SeedSearch } from '../omega/seed-search.js';
 import { type SeedSource, Seeds, throttled } from '../omega/seeds.js';
 import { ClusterGroups, type Groups } from '../operations/healing/cluster-groups.js';
 import { Healer, type HealerParts } from '../operations/healing/healer.js';
-import { type Place, type Provisioner, SPARE } from '../operations/healing/provisioning.js';
+import { type ConfiguredSlot, type Provisioner, SPARE } from '../operations/healing/provisioning.js';
 import { Invitations } from '../operations/invitations.js';
 import { Moves } from '../operations/migration/moves.js';
 import type { MoveMemory, Reached, Remembered } from '../operations/migration/record.js';
@@ -206,6 +206,11 @@ export function createCore(
 }
 
 /** Returns the slot in a manager group that the node is configured to fill, if any. */
-function placeOf({ group, groupSize: size, logicalId: place, healStart: start }: NodeConfig): Place | undefined {
+function placeOf({
+  group,
+  groupSize: size,
+  logicalId: place,
+  healStart: start,
+}: NodeConfig): ConfiguredSlot | undefined {
   return group === undefined || size === undefined ? undefined : { group, size, place: place ?? SPARE, start };
 }

@@ -94,7 +94,7 @@ export async function drainAndStop(
   steps.end('readiness', { state: 'done', detail: 'reporting not ready and rejecting clients' });
   const isAttached = tree.role === 'transient';
   const { members, repair } = gossip;
-  const hasGivenAll = repair.lastDuty?.isDone === true;
+  const hasGivenAll = repair.removalHandOver?.isDone === true;
   const hadOthers = isAttached || members.replicaCount() > 1 || members.enclavePeers().length > 0;
   const over = new AbortController();
   const handOver = repair.handOver();

@@ -29,7 +29,7 @@ export type ParsedRootList =
   | { readonly ok: false; readonly code: ListFault };
 
 type Field = 'v' | 'exp' | 'nodes' | 'sig';
-type Fields = Readonly<Record<Field, string>>;
+type RootListFields = Readonly<Record<Field, string>>;
 
 const FIELDS: readonly string[] = ['v', 'exp', 'nodes', 'sig'] satisfies readonly Field[];
 /** No leading zeros, so that each time has exactly one signed form. */
@@ -92,7 +92,7 @@ function fault(code: ListFault): ParsedRootList {
   return { ok: false, code };
 }
 
-function readFields(line: string): Fields | ListFault {
+function readFields(line: string): RootListFields | ListFault {
   const found = new Map<string, string>();
   for (const part of line.split(';')) {
     const equals = part.indexOf('=');
@@ -236,7 +236,7 @@ export interface VerifiedRootList extends RootList {
   readonly key: string;
 }
 
-export type Verdict =
+export type ListVerification =
   | { readonly ok: true; readonly list: VerifiedRootList }
   | { readonly ok: false; readonly code: ListFault };
 
@@ -255,7 +255,7 @@ export class RootListVerifier {
    * Parses a line and verifies it as of `nowMs`. The version and expiry are checked first, because they are cheaper
    * than the signature.
    */
-  verify(line: string, nowMs: number): Verdict {
+  verify(line: string, nowMs: number): ListVerification {
     const parsed = parseRootList(line);
     if (!parsed.ok) return parsed;
     const { list } = parsed;

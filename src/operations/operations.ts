@@ -9,7 +9,7 @@ import {
   type Member,
   type MemberEvent,
 } from '../gossip/membership/member.js';
-import type { Finding } from '../gossip/membership/presence.js';
+import type { PresenceFinding } from '../gossip/membership/presence.js';
 import { newMember } from '../gossip/membership/transitions.js';
 import type { Log } from '../gossip/ports/ports.js';
 import type { Self } from '../gossip/self.js';
@@ -53,7 +53,7 @@ export interface NodeReport extends NodeFacts {
   readonly incarnation?: number;
   /** Time since the node was last heard from. Absent if it has never been heard from. */
   readonly silentMs?: number;
-  readonly failedProbes: number;
+  readonly strikes: number;
   /** The status that the node reported. Absent if it didn't answer. */
   readonly answer?: NodeAnswer;
 }
@@ -226,7 +226,7 @@ export class ClusterOperations implements Operations {
 
   async #objection(
     member: Member,
-    finding: Finding | undefined,
+    finding: PresenceFinding | undefined,
     lost: readonly Member[],
     isReplaced = false,
   ): Promise<RemovalAnswer | undefined> {
@@ -255,7 +255,7 @@ export class ClusterOperations implements Operations {
     return live < needed ? { kind: 'below-quorum', enclave, live, needed } : undefined;
   }
 
-  #beginRemoval(target: string, isForced: boolean, finding?: Finding, member?: Member): RemovalAnswer {
+  #beginRemoval(target: string, isForced: boolean, finding?: PresenceFinding, member?: Member): RemovalAnswer {
     const parts = { ...this.#parts, endTasksOf: (id: string) => this.#endTasksOf(id) };
     const id = taskIdOf('remove', target);
     this.#parts.log.info('removing a node', { peer: target, task: id, forced: isForced });
@@ -326,12 +326,12 @@ export class ClusterOperations implements Operations {
     const { self, gossip } = this.#parts;
     const { address, incarnation } = self;
     const answer = this.#parts.answer();
-    return { ...ownFacts(self, gossip), address, incarnation, silentMs: 0, failedProbes: 0, answer };
+    return { ...ownFacts(self, gossip), address, incarnation, silentMs: 0, strikes: 0, answer };
   }
 
   async #reportOf(member: Member): Promise<NodeReport> {
     const { clock, askNode } = this.#parts;
-    const { id, address, enclave, state, failedProbes } = member;
+    const { id, address, enclave, state, strikes } = member;
     const answer = isLive(member) ? await askNode(address, ASK_MS) : undefined;
     const lastMs = lastSignMs(member);
     return {
@@ -340,7 +340,7 @@ export class ClusterOperations implements Operations {
       address,
       enclave,
       state,
-      failedProbes,
+      strikes,
       ...standingOf(member),
       ...(member.extension && { incarnation: member.extension.incarnation }),
       ...(lastMs > Number.NEGATIVE_INFINITY && { silentMs: Math.round(clock.monotonicMs() - lastMs) }),

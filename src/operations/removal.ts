@@ -1,10 +1,10 @@
 import type { HostPort } from '../gossip/address.js';
 import type { Gossip } from '../gossip/gossip.js';
 import { type Member, speaksExtension } from '../gossip/membership/member.js';
-import type { Finding } from '../gossip/membership/presence.js';
+import type { PresenceFinding } from '../gossip/membership/presence.js';
 import type { Clock } from '../gossip/ports/ports.js';
 import type { NodeAnswer } from './operations.js';
-import type { Step, StepResult } from './task-runner.js';
+import type { RunnableStep, StepResult } from './task-runner.js';
 
 /** Queries a node's status. Resolves to `undefined` on a timeout or an invalid response. Never rejects. */
 export type AskNode = (address: HostPort, timeoutMs: number) => Promise<NodeAnswer | undefined>;
@@ -34,7 +34,7 @@ export class Removal {
   readonly #parts: RemovalParts;
   readonly #id: string;
   readonly #isForced: boolean;
-  readonly #finding: Finding | undefined;
+  readonly #finding: PresenceFinding | undefined;
   #member: Member | undefined;
   /** The nodes attached to the removed node, if it could still report them. */
   #children: readonly string[] = [];
@@ -48,7 +48,7 @@ export class Removal {
     parts: RemovalParts,
     id: string,
     isForced: boolean,
-    finding: Finding | undefined,
+    finding: PresenceFinding | undefined,
     member: Member | undefined = parts.gossip.members.get(id),
   ) {
     this.#finding = finding;
@@ -58,7 +58,7 @@ export class Removal {
     this.#member = member;
   }
 
-  get steps(): readonly Step[] {
+  get steps(): readonly RunnableStep[] {
     return [
       { name: 'confirm', isVital: true, run: (tell) => this.#confirm(tell) },
       { name: 'tell', run: () => this.#tell() },
@@ -93,7 +93,7 @@ export class Removal {
   }
 
   /** Unless forced, waits for the failure detector's verdict on an unresponsive node. */
-  #findOut(member: Member, tell: (detail: string) => void): Promise<Finding> | Finding {
+  #findOut(member: Member, tell: (detail: string) => void): Promise<PresenceFinding> | PresenceFinding {
     if (this.#finding !== undefined && this.#finding.presence !== 'unknown') return this.#finding;
     const { presence } = this.#parts.gossip;
     if (this.#isForced) return presence.find(member, CONFIRM_MS);

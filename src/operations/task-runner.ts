@@ -11,7 +11,7 @@ import { MOVE } from './migration/record.js';
 export type StepResult = Pick<TaskStep, 'state' | 'detail'>;
 
 /** One step of a task. It must be idempotent, because another node may take over the task and repeat it. */
-export interface Step {
+export interface RunnableStep {
   readonly name: string;
   /** If this step fails, the remaining steps don't run. */
   readonly isVital?: true;
@@ -51,7 +51,7 @@ export class TaskRunner {
   }
 
   /** Starts a task, or takes it over from another node. Returns its initial state. */
-  begin({ id, kind, target }: Pick<Task, 'id' | 'kind' | 'target'>, steps: readonly Step[]): Task {
+  begin({ id, kind, target }: Pick<Task, 'id' | 'kind' | 'target'>, steps: readonly RunnableStep[]): Task {
     const nowMs = this.#clock.clusterMs();
     const known = this.#gossip.tasks.get(id);
     const beganMs = known?.state === 'running' ? known.beganMs : nowMs;
@@ -81,7 +81,7 @@ export class TaskRunner {
     return told;
   }
 
-  async #run(begun: Task, steps: readonly Step[]): Promise<void> {
+  async #run(begun: Task, steps: readonly RunnableStep[]): Promise<void> {
     this.#underWay.add(begun.id);
     let task = begun;
     const ended: TaskStep[] = [];

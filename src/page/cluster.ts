@@ -15,7 +15,7 @@ export interface Transient {
 }
 
 /** The cluster as shown in the diagram and the table. */
-export interface Cluster {
+export interface DisplayedCluster {
   readonly substrates: readonly OverviewNode[];
   readonly transients: readonly Transient[];
 }
@@ -24,7 +24,7 @@ export function isLive({ state }: OverviewNode): boolean {
   return state === 'alive' || state === 'suspect';
 }
 
-export function clusterOf(overview: Overview): Cluster {
+export function clusterOf(overview: Overview): DisplayedCluster {
   const { nodes, role, node_id: self, parent } = overview;
   const others = nodes.filter((node) => !node.self).sort(inOrder);
   const substrates = role === 'transient' ? others : [...nodes.filter((node) => node.self), ...others];
@@ -45,7 +45,7 @@ export function clusterOf(overview: Overview): Cluster {
 }
 
 /** Groups the substrates to draw by enclave, starting with this node's enclave. */
-export function groupsOf({ substrates }: Cluster, enclave: string): readonly (readonly OverviewNode[])[] {
+export function groupsOf({ substrates }: DisplayedCluster, enclave: string): readonly (readonly OverviewNode[])[] {
   const isShown = (node: OverviewNode) => isLive(node) || node.state === 'dead' || (node.since_ms ?? 0) < FAREWELL_MS;
   const groups = new Map<string, OverviewNode[]>([[enclave, []]]);
   for (const node of substrates.filter(isShown)) {

@@ -66,7 +66,7 @@ const BAR = 4;
 const HEIGHT = 44;
 
 /** Shows this node's writes over the last two minutes, and its storage and memory usage. */
-export class Figures {
+export class UsagePanel {
   readonly #chart = byId('chart');
   readonly #good = svg('path', { class: 'quorum' });
   readonly #bad = svg('path', { class: 'pending' });

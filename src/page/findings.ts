@@ -1,5 +1,5 @@
 import type { Overview, OverviewAssessment, OverviewNode } from '../node/status/overview-json.js';
-import type { Cluster } from './cluster.js';
+import type { DisplayedCluster } from './cluster.js';
 import { count, duration, names } from './format.js';
 
 /** Fraction of the storage limit at which the page shows a warning. */
@@ -9,7 +9,7 @@ const NEARLY_FULL = 0.9;
 export type Topic = 'down' | 'slow' | 'alone' | 'adrift' | 'removed' | 'full' | 'silent' | 'other';
 
 /** One statement about the cluster's health, written for a reader who doesn't know the system. */
-export interface Finding {
+export interface HealthFinding {
   readonly tone: 'good' | 'warn' | 'bad';
   readonly text: string;
   /** The part that changes every second. It is shown after `text`, but screen readers don't announce it. */
@@ -27,7 +27,7 @@ export interface Recent {
 }
 
 /** Returns the findings, most severe first. There is always at least one. */
-export function findingsOf(overview: Overview, cluster: Cluster, recent: Recent): readonly Finding[] {
+export function findingsOf(overview: Overview, cluster: DisplayedCluster, recent: Recent): readonly HealthFinding[] {
   const all = [
     headline(overview),
     ...deadFindings(cluster),
@@ -53,7 +53,7 @@ const TOPICS: Readonly<Record<Exclude<OverviewAssessment['state'], 'healthy'>, T
 };
 
 /** Shows the node's assessment in the same words as `repram-node status`. */
-function headline({ assessment: { state, detail }, role, nodes }: Overview): Finding {
+function headline({ assessment: { state, detail }, role, nodes }: Overview): HealthFinding {
   const title = state.charAt(0).toUpperCase() + state.slice(1);
   if (state === 'healthy') return { tone: 'good', text: `${title}: ${detail}.` };
   // The advice for a degraded cluster is about missing nodes, so it doesn't fit a full store or disk.
@@ -68,7 +68,13 @@ function headline({ assessment: { state, detail }, role, nodes }: Overview): Fin
 }
 
 /** Says how many more failures this node's enclave can survive. A transient only knows its queue. */
-function margin({ enclaves: [own], nodes, assessment, parent, writes: { waiting } }: Overview): readonly Finding[] {
+function margin({
+  enclaves: [own],
+  nodes,
+  assessment,
+  parent,
+  writes: { waiting },
+}: Overview): readonly HealthFinding[] {
   if (own === undefined) {
     const isQueuing = parent === null && waiting > 0;
     return isQueuing ? [{ tone: 'warn', text: 'Queued writes: ', time: `${count(waiting)} so far.` }] : [];
@@ -84,7 +90,7 @@ function margin({ enclaves: [own], nodes, assessment, parent, writes: { waiting 
   return [{ tone: 'warn', text: live < quorum ? text : `${text} One more failure would break the quorum.` }];
 }
 
-function attached({ transients }: Cluster): readonly Finding[] {
+function attached({ transients }: DisplayedCluster): readonly HealthFinding[] {
   const settled = transients.filter(({ isAdrift, isSelf }) => !isAdrift && !isSelf);
   const [first] = settled;
   if (first === undefined) return [];
@@ -93,7 +99,7 @@ function attached({ transients }: Cluster): readonly Finding[] {
   return [{ tone: 'good', text }];
 }
 
-function deadFindings({ substrates }: Cluster): readonly Finding[] {
+function deadFindings({ substrates }: DisplayedCluster): readonly HealthFinding[] {
   const dead = substrates.filter(({ state }) => state === 'dead');
   const [first] = dead;
   const silentMs = first?.last_heard_ms ?? first?.since_ms;
@@ -102,7 +108,7 @@ function deadFindings({ substrates }: Cluster): readonly Finding[] {
   return [{ tone: 'warn', text: `${first.id} has not responded`, time: ` for ${duration(silentMs)}.` }];
 }
 
-function suspectFindings({ substrates }: Cluster): readonly Finding[] {
+function suspectFindings({ substrates }: DisplayedCluster): readonly HealthFinding[] {
   const suspects = substrates.filter(({ state }) => state === 'suspect');
   const [first] = suspects;
   if (first === undefined) return [];
@@ -121,14 +127,14 @@ function suspectFindings({ substrates }: Cluster): readonly Finding[] {
   ];
 }
 
-function adrift({ transients }: Cluster): readonly Finding[] {
+function adrift({ transients }: DisplayedCluster): readonly HealthFinding[] {
   const lost = transients.filter(({ isAdrift, isSelf }) => isAdrift && !isSelf).map(({ id }) => id);
   if (lost.length === 0) return [];
   const [verb, it] = lost.length === 1 ? ['has', 'it was'] : ['have', 'they were'];
   return [{ tone: 'warn', text: `${names(lost)} ${verb} lost the node that ${it} attached to.`, advice: 'adrift' }];
 }
 
-function otherClusters({ other_clusters: others }: Overview): readonly Finding[] {
+function otherClusters({ other_clusters: others }: Overview): readonly HealthFinding[] {
   return others.map(({ id, address }) => ({
     tone: 'warn',
     text: `${address} belongs to another cluster (${id}). The two clusters are kept separate.`,
@@ -136,14 +142,14 @@ function otherClusters({ other_clusters: others }: Overview): readonly Finding[]
   }));
 }
 
-function why({ alone }: Overview): readonly Finding[] {
+function why({ alone }: Overview): readonly HealthFinding[] {
   if (alone === null) return [];
   return [{ tone: 'warn', text: `This node has no peer to replicate to: ${alone}.`, advice: 'alone' }];
 }
 
-function writes({ pending, refused }: Recent): readonly Finding[] {
+function writes({ pending, refused }: Recent): readonly HealthFinding[] {
   const of = (number: number) => `${count(number)} recently on this node.`;
-  const findings: readonly (Finding & { readonly number: number })[] = [
+  const findings: readonly (HealthFinding & { readonly number: number })[] = [
     {
       ...{ tone: 'bad', text: 'Some writes were rejected because the node is full or overloaded: ', advice: 'full' },
       number: refused,
@@ -155,7 +161,7 @@ function writes({ pending, refused }: Recent): readonly Finding[] {
     .map(({ number, ...finding }) => ({ ...finding, time: of(number) }));
 }
 
-function storage({ storage: { bytes, max_bytes: max } }: Overview): readonly Finding[] {
+function storage({ storage: { bytes, max_bytes: max } }: Overview): readonly HealthFinding[] {
   if (max === null || bytes < max * NEARLY_FULL) return [];
   const time = `: ${Math.floor((100 * bytes) / max)} %.`;
   return [{ tone: 'warn', text: "This node's storage is nearly full", time, advice: 'full' }];

@@ -51,7 +51,7 @@ function dump(value: Uint8Array): string {
 /** Keys per page. */
 const PAGE = 50;
 
-interface Page {
+interface KeyListResponse {
   readonly keys: readonly { readonly key: string; readonly size: number; readonly remaining_ttl: number }[];
   readonly next_cursor?: string;
 }
@@ -80,7 +80,7 @@ class KeyList {
     if (prefix !== undefined) this.#list.replaceChildren();
     this.#more.hidden = true;
     if (!response.ok) return response;
-    const { keys, next_cursor: cursor }: Page = await response.json();
+    const { keys, next_cursor: cursor }: KeyListResponse = await response.json();
     this.#list.append(...keys.map((item) => this.#rowOf(item)));
     this.#next = cursor === undefined ? undefined : { prefix: from?.prefix ?? '', cursor };
     this.#more.hidden = cursor === undefined;
@@ -89,7 +89,7 @@ class KeyList {
     return `${cursor === undefined ? '' : 'Showing the first '}${count(shown)} ${shown === 1 ? 'key' : 'keys'}.`;
   }
 
-  #rowOf({ key, size, remaining_ttl: leftS }: Page['keys'][number]): HTMLElement {
+  #rowOf({ key, size, remaining_ttl: leftS }: KeyListResponse['keys'][number]): HTMLElement {
     const button = html('button', '', key);
     button.setAttribute('type', 'button');
     button.addEventListener('click', () => this.#open(key));

@@ -1,5 +1,5 @@
 import type { OverviewNode } from '../node/status/overview-json.js';
-import type { Cluster, Transient } from './cluster.js';
+import type { DisplayedCluster, Transient } from './cluster.js';
 
 const TURN = 2 * Math.PI;
 /** The first node is at the top. */
@@ -45,7 +45,7 @@ export interface RingLayout {
 
 export function layoutOf(
   groups: readonly (readonly OverviewNode[])[],
-  { transients }: Cluster,
+  { transients }: DisplayedCluster,
   width: number,
   height: number,
 ): RingLayout {

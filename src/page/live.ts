@@ -8,7 +8,7 @@ const PERIOD_MS = 2000;
 const AFTER_EVENT_MS = 250;
 const ANSWER_MS = 5000;
 
-export interface Listener {
+export interface OverviewListener {
   onOverview(overview: Overview): void;
   /** Called on every poll that fails because the token is missing (401) or wrong (403). */
   onLocked(status: number): void;
@@ -22,14 +22,14 @@ export interface Listener {
  * keeps polling after errors, so the page recovers when the node comes back.
  */
 export class Live {
-  readonly #listener: Listener;
+  readonly #listener: OverviewListener;
   #timer: number | undefined;
   #dueMs = 0;
   #isAsking = false;
   #events: AbortController | undefined;
   #lastEvent = 0;
 
-  constructor(listener: Listener) {
+  constructor(listener: OverviewListener) {
     this.#listener = listener;
   }
 

@@ -1,10 +1,10 @@
 import type { Overview } from '../node/status/overview-json.js';
 import { adviceOf } from './advice.js';
 import { urlOf, useToken } from './call.js';
-import { type Cluster, clusterOf } from './cluster.js';
+import { clusterOf, type DisplayedCluster } from './cluster.js';
 import { byId, html, Keyed, set, setText } from './dom.js';
-import { Figures, Rates } from './figures.js';
-import { type Finding, findingsOf } from './findings.js';
+import { Rates, UsagePanel } from './figures.js';
+import { findingsOf, type HealthFinding } from './findings.js';
 import { duration } from './format.js';
 import { Happenings } from './happenings.js';
 import { KeyForm } from './keys.js';
@@ -17,12 +17,12 @@ const SIGNS = { good: '●', warn: '▲', bad: '✕' } as const;
 
 const picture = new Picture(document.querySelector('svg#ring') as SVGSVGElement);
 const table = new NodeTable(byId('nodes'), (id) => picture.point(id));
-const figures = new Figures();
+const figures = new UsagePanel();
 const happenings = new Happenings(byId('events'));
 const rates = new Rates();
 const tokenForm = byId('token-form');
 const findings = new Keyed(byId('findings'), newFinding);
-let latest: { readonly overview: Overview; readonly cluster: Cluster; readonly names: ShortNames } | undefined;
+let latest: { readonly overview: Overview; readonly cluster: DisplayedCluster; readonly names: ShortNames } | undefined;
 let answeredMs = Date.now();
 
 function newFinding(): HTMLElement {
@@ -31,7 +31,7 @@ function newFinding(): HTMLElement {
   return html('li', '', sign, html('span'), html('span'), html('a', '', 'What to do'));
 }
 
-function drawFinding(item: HTMLElement, { tone, text, time = '', advice }: Finding): void {
+function drawFinding(item: HTMLElement, { tone, text, time = '', advice }: HealthFinding): void {
   item.className = tone;
   for (const [index, part] of [SIGNS[tone], text, time].entries()) {
     const element = item.children[index];
@@ -43,7 +43,7 @@ function drawFinding(item: HTMLElement, { tone, text, time = '', advice }: Findi
 }
 
 /** The first finding is the headline. The screen reader text changes only when the findings do. */
-function say(all: readonly Finding[]): void {
+function say(all: readonly HealthFinding[]): void {
   findings.show(all, ({ text }) => text, drawFinding);
   const spoken = all.map(({ text }) => text).join(' ');
   setText(byId('spoken'), spoken);

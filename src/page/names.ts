@@ -17,12 +17,12 @@ function withoutPunctuation(words: string): string {
 }
 
 /** An id in three parts. Only `own` differs from the other long ids. */
-export type Parts = readonly [before: string, own: string, after: string];
+export type IdParts = readonly [before: string, own: string, after: string];
 
 /** Names nodes without the start and end that all long ids share: `worker-5` for `repram-prod-worker-5.internal`. */
 export class ShortNames {
   /** One entry per long id in the cluster, longest first. */
-  readonly #parts = new Map<string, Parts>();
+  readonly #parts = new Map<string, IdParts>();
 
   constructor(ids: readonly string[]) {
     const long = [...new Set(ids)].filter(({ length }) => length > MAX_PLAIN).sort((a, b) => b.length - a.length);
@@ -44,7 +44,7 @@ export class ShortNames {
     }
   }
 
-  partsOf(id: string): Parts {
+  partsOf(id: string): IdParts {
     return this.#parts.get(id) ?? ['', id, ''];
   }
 

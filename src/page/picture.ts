@@ -1,5 +1,5 @@
 import type { Overview } from '../node/status/overview-json.js';
-import { type Cluster, groupsOf } from './cluster.js';
+import { type DisplayedCluster, groupsOf } from './cluster.js';
 import { Keyed, set, setText, svg } from './dom.js';
 import { shortened, stateText, transientText } from './format.js';
 import {
@@ -116,7 +116,7 @@ export class Picture {
     this.#substrates = new Keyed(layer(), newMark);
   }
 
-  show(overview: Overview, cluster: Cluster, names: ShortNames): void {
+  show(overview: Overview, cluster: DisplayedCluster, names: ShortNames): void {
     const { width, height } = this.#svg.getBoundingClientRect();
     if (width === 0) return;
     const layout = layoutOf(groupsOf(cluster, overview.enclave), cluster, width, height);

@@ -1,10 +1,10 @@
 import type { OverviewNode } from '../node/status/overview-json.js';
-import { type Cluster, isLive, type Transient } from './cluster.js';
+import { type DisplayedCluster, isLive, type Transient } from './cluster.js';
 import { html, Keyed, setText } from './dom.js';
 import { count, stateText, transientText } from './format.js';
 import type { ShortNames } from './names.js';
 
-interface Row {
+interface NodeRow {
   readonly id: string;
   readonly className: string;
   readonly state: string;
@@ -32,7 +32,7 @@ export class NodeTable {
   }
 
   /** Sorts failing nodes first, and lists each transient under its parent. */
-  show({ substrates, transients }: Cluster, names: ShortNames): void {
+  show({ substrates, transients }: DisplayedCluster, names: ShortNames): void {
     const sorted = [...substrates].sort((a, b) => URGENCY[a.state] - URGENCY[b.state]);
     const attached = (parent: string | undefined) =>
       transients.filter((transient) => transient.parent === parent).map(rowOfTransient);
@@ -49,7 +49,7 @@ export class NodeTable {
   }
 }
 
-function rowOf(node: OverviewNode): Row {
+function rowOf(node: OverviewNode): NodeRow {
   const { id, state, self, address, http_port: port, enclave, keys, version = '' } = node;
   const host = address.includes(':') ? `[${address}]` : address;
   return {
@@ -59,7 +59,7 @@ function rowOf(node: OverviewNode): Row {
   };
 }
 
-function rowOfTransient(transient: Transient): Row {
+function rowOfTransient(transient: Transient): NodeRow {
   const className = `transient ${transient.isAdrift ? 'adrift' : 'alive'}${transient.isSelf ? ' self' : ''}`;
   return {
     id: transient.id,
@@ -83,7 +83,7 @@ function newRow(id: string): HTMLElement {
 
 function drawRow(
   row: HTMLElement,
-  { id, className, state, place, enclave, keys, version }: Row,
+  { id, className, state, place, enclave, keys, version }: NodeRow,
   names: ShortNames,
 ): void {
   if (row.className !== className) row.className = className;

@@ -59,12 +59,12 @@ export interface Candidate {
   readonly address: string;
   readonly httpPort: number;
   readonly enclave: string;
-  /** How many more children the node accepts, if known. Called `room` on the wire. */
-  readonly capacity?: number;
+  /** How many more children the node accepts, if known. */
+  readonly room?: number;
 }
 
-export function candidateOf({ id, address, httpPort, enclave }: NodeInfo, capacity?: number): Candidate {
-  return { id, address, httpPort, enclave, ...(capacity !== undefined && { capacity }) };
+export function candidateOf({ id, address, httpPort, enclave }: NodeInfo, room?: number): Candidate {
+  return { id, address, httpPort, enclave, ...(room !== undefined && { room }) };
 }
 
 export interface HelloFrame {

@@ -36,8 +36,8 @@ export class TreeManager {
       const { parent, objection } = this.transient.status;
       return { isAttached: parent !== undefined, objection };
     };
-    this.substrate.subscribe(() => this.#announceCapacity());
-    this.#announceCapacity();
+    this.substrate.subscribe(() => this.#announceRoom());
+    this.#announceRoom();
   }
 
   get role(): Role {
@@ -114,11 +114,11 @@ export class TreeManager {
 
   #releaseChildren(timeoutMs: number): Promise<void> {
     const released = this.substrate.releaseChildren(timeoutMs);
-    this.#announceCapacity();
+    this.#announceRoom();
     return released;
   }
 
-  #announceCapacity(): void {
-    this.#gossip.capacities.announce(this.substrate.capacity);
+  #announceRoom(): void {
+    this.#gossip.rooms.announce(this.substrate.room);
   }
 }

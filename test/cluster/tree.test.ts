@@ -5,12 +5,12 @@ import { ProcessCluster } from '../support/process-cluster.js';
 /** Timeout for every wait, in milliseconds. Generous because the machine may be busy. */
 const PATIENCE_MS = 30_000;
 
-interface Status {
+interface TreeFields {
   readonly parent?: { readonly id: string } | null;
   readonly children?: number;
 }
 
-const status = async (node: NodeProcess): Promise<Status> => node.json<Status>('/v1/status');
+const status = async (node: NodeProcess): Promise<TreeFields> => node.json<TreeFields>('/v1/status');
 const parentOf = async (node: NodeProcess): Promise<string | undefined> => (await status(node)).parent?.id;
 const childrenOf = async (node: NodeProcess): Promise<number> => (await status(node)).children ?? 0;
 

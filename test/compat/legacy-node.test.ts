@@ -15,7 +15,7 @@ type Endpoint = (path: string, headers: Readonly<Record<string, string>>, body: 
  * A minimal network for `LegacyNode`, the simulator's model of older nodes. These tests compare that model with
  * recordings of the real nodes.
  */
-class Network {
+class LegacyNetwork {
   readonly clock: VirtualClock = new VirtualClock();
   /** Keyed by address, with one entry per node in the test. */
   readonly #endpoints = new Map<string, Endpoint>();
@@ -77,7 +77,7 @@ async function put(node: LegacyNode, { kind, reqHeaders, reqBody }: Recorded): P
  * messages that the model sent.
  */
 async function play(records: readonly Recorded[]): Promise<{ answers: string[]; expected: string[]; heard: string[] }> {
-  const network = new Network();
+  const network = new LegacyNetwork();
   const join = JSON.parse(records[0]?.body ?? '{}');
   const address = { host: join.address, port: join.http_port };
   const node = network.node({
@@ -142,7 +142,7 @@ test('LegacyNode signs a bootstrap request like the real node', async () => {
   const { secret, records } = loadRecordings('ts-transient-signed');
   const recorded = records[0];
   const join = JSON.parse(recorded?.body ?? '{}');
-  const network = new Network();
+  const network = new LegacyNetwork();
   const seed = { host: '127.0.0.1', port: 1 };
   const node = network.node({
     id: join.node_id,

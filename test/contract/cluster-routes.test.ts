@@ -31,7 +31,7 @@ describe('nodes', () => {
   test('are listed with all their details', async () => {
     node.operations.reports = [
       report('a', { isSelf: true, answer: { role: 'substrate', children: ['c'], peers: ['b'], version: '1.2.3' } }),
-      report('b', { state: 'dead', incarnation: 7, silentMs: 1500, failedProbes: 3 }),
+      report('b', { state: 'dead', incarnation: 7, silentMs: 1500, strikes: 3 }),
     ];
     const answer = await askLocally(node.port, 'GET', '/v1/cluster/nodes');
     expect(answer).toMatchObject({

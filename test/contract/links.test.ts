@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { HostPort } from '../../src/gossip/address.js';
 import { MAX_FRAME_BYTES } from '../../src/tree/messages/payloads.js';
 import { CLOSE, type CloseCode, type DialOutcome, type Link } from '../../src/tree/ports.js';
-import { type LinksWorld, listenTo, simLinksWorld, type Told, wsWorld } from './support/links-world.js';
+import { type LinkEvents, type LinksWorld, listenTo, simLinksWorld, wsWorld } from './support/links-world.js';
 
 const MIB = 1024 * 1024;
 
@@ -26,7 +26,7 @@ describe.each(WORLDS)('Link over %s connections', (_name, open) => {
   const dial = (address: HostPort = world.address, timeoutMs = 5000, signal?: AbortSignal): Promise<DialOutcome> =>
     world.passing(world.dial(address, timeoutMs, signal));
 
-  async function attached(): Promise<{ near: Link; far: Link; heardNear: Told; heardFar: Told }> {
+  async function attached(): Promise<{ near: Link; far: Link; heardNear: LinkEvents; heardFar: LinkEvents }> {
     const outcome = await dial();
     if (outcome.kind !== 'open') throw new Error(`not open: ${outcome.kind}`);
     const heardNear = listenTo(outcome.link);

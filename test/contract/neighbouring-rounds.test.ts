@@ -21,10 +21,10 @@ afterAll(() => certificates.remove());
 
 afterEach(() => nodes.stop());
 
-type Round = () => Partial<NodeConfig>;
+type RoundConfig = () => Partial<NodeConfig>;
 
 /** The rounds of each rolling configuration change, in order. */
-const CHANGES: readonly (readonly (readonly [string, Round])[])[] = [
+const CHANGES: readonly (readonly (readonly [string, RoundConfig])[])[] = [
   [
     ['no secret', () => ({})],
     ['an optional secret', () => ({ clusterSecrets: ['secret'], alsoAcceptUnsigned: true })],

@@ -65,7 +65,7 @@ test('`next` is not ok while the node is stopping or the cluster is merging', as
   const serving = { isDraining: false };
   const repair = { isMerging: false };
   const nodes = ['a', 'b'].map((id) => ({
-    ...{ id, isSelf: id === 'a', address: { host: id, port: 1 }, enclave: 'default', state: 'alive', failedProbes: 0 },
+    ...{ id, isSelf: id === 'a', address: { host: id, port: 1 }, enclave: 'default', state: 'alive', strikes: 0 },
     answer: { role: 'substrate', children: [], peers: ['a', 'b'] },
   }));
   const routes = new RolloutRoutes({

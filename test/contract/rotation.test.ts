@@ -53,19 +53,19 @@ const isComplete = async (node: RunningNode): Promise<boolean> => {
 const complete = () =>
   expect.poll(async () => (await Promise.all(nodes.map(isComplete))).every((each) => each)).toBe(true);
 
-type Round = Partial<NodeConfig>;
+type RotationRound = Partial<NodeConfig>;
 
 /**
  * Takes three nodes through rounds of rolling restarts while writing to the running ones, then checks that no value was
  * lost.
  */
 async function changeNodeByNode(
-  [before, ...rounds]: readonly Round[],
+  [before, ...rounds]: readonly RotationRound[],
   afterRound: () => Promise<void> = async () => undefined,
 ) {
   const ports = await freePorts(3);
   const peers = ports.map((port) => ({ host: '127.0.0.1', port }));
-  const start = async (i: number, round: Round = {}): Promise<void> => {
+  const start = async (i: number, round: RotationRound = {}): Promise<void> => {
     nodes[i] = await startTestNode({ nodeId: `n${i}`, httpPort: ports[i] ?? 0, peers, ...round }, log);
   };
   await Promise.all(ports.map((_, i) => start(i, before)));
@@ -139,9 +139,9 @@ test('a three-step rolling change of the cluster secret locks out no node and fa
  */
 const lagging = (series: string) => metric(nodes[2] as RunningNode, series);
 
-const OPEN: Round = {};
-const BOTH: Round = { clusterSecrets: [NEW], alsoAcceptUnsigned: true };
-const SIGNED: Round = { clusterSecrets: [NEW] };
+const OPEN: RotationRound = {};
+const BOTH: RotationRound = { clusterSecrets: [NEW], alsoAcceptUnsigned: true };
+const SIGNED: RotationRound = { clusterSecrets: [NEW] };
 
 test.each([
   ['gets its first secret', [OPEN, BOTH, SIGNED]],
@@ -160,7 +160,7 @@ test.each([
   ['on', false],
   ['off', true],
 ])('a cluster that turns TLS %s in a rolling restart loses no value and fails no write', async (_what, isTurnedOff) => {
-  const steps: readonly Round[] = [OPEN, ...MODES.map((tlsMode) => ({ ...files, tlsMode }))];
+  const steps: readonly RotationRound[] = [OPEN, ...MODES.map((tlsMode) => ({ ...files, tlsMode }))];
   const rounds = isTurnedOff ? steps.toReversed() : steps;
   let round = 0;
   await changeNodeByNode(rounds, async () => {

@@ -42,7 +42,7 @@ async function start(config: Partial<NodeConfig> = {}, log = new RecordingLog())
   return node;
 }
 
-interface Asked {
+interface TlsResponse {
   readonly status: number | undefined;
   readonly text: string;
   readonly certificate: string | undefined;
@@ -53,7 +53,7 @@ interface Asked {
 }
 
 /** Sends a request, presenting the client certificate `name` if given. */
-function ask(port: number, path: string, name?: string, options: RequestOptions = {}): Promise<Asked> {
+function ask(port: number, path: string, name?: string, options: RequestOptions = {}): Promise<TlsResponse> {
   const shown =
     name === undefined ? {} : { cert: certificates.read(`${name}.pem`), key: certificates.read(`${name}.key`) };
   const trust = { ca: certificates.read('ca.pem'), host: '127.0.0.1', port };

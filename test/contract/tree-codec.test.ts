@@ -237,7 +237,7 @@ describe.each(['json', 'cbor'] as const)('the %s codec', (kind) => {
     it('of members drop only the malformed entries', () => {
       expect(decode('view', { basis: 2, members: [...odd, { ...candidateJson, room: 3 }] })).toEqual({
         ok: true,
-        frame: { type: 'view', replicas: 2, members: [{ ...candidate, capacity: 3 }] },
+        frame: { type: 'view', replicas: 2, members: [{ ...candidate, room: 3 }] },
       });
     });
 

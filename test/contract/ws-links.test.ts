@@ -8,7 +8,7 @@ import { MAX_FIRST_BYTES } from '../../src/node/transport/tree-sockets.js';
 import { MAX_FRAME_BYTES } from '../../src/tree/messages/payloads.js';
 import { CBOR_SUBPROTOCOL, CLOSE, type Link, type LinkCodec } from '../../src/tree/ports.js';
 import { listening } from '../support/listening.js';
-import { listenTo, type Told, type WsWorld, wsWorld } from './support/links-world.js';
+import { type LinkEvents, listenTo, type WsWorld, wsWorld } from './support/links-world.js';
 import { exchange, RawConnection, statusOf } from './support/raw-connection.js';
 
 const OFFER = `Sec-WebSocket-Protocol: ${CBOR_SUBPROTOCOL}`;
@@ -19,7 +19,7 @@ let port: number;
 const servers: Server[] = [];
 const clients: RawWebSocket[] = [];
 
-const heard = new WeakMap<Link, Told>();
+const heard = new WeakMap<Link, LinkEvents>();
 
 async function open(...options: Parameters<typeof wsWorld>): Promise<void> {
   world = await wsWorld(...options);
@@ -42,7 +42,7 @@ function raw(headers: readonly string[] = [OFFER], more?: Uint8Array): RawWebSoc
 }
 
 /** Waits until a link has been accepted. Returns the latest link and all events it has received. */
-async function accepted(): Promise<{ link: Link; told: Told }> {
+async function accepted(): Promise<{ link: Link; told: LinkEvents }> {
   await world.until(() => world.accepted.length > 0);
   const link = world.accepted.at(-1);
   const told = link && heard.get(link);
@@ -271,7 +271,7 @@ describe('incomplete messages', () => {
   it('share a memory limit across links, and the link that uses the most is closed', async () => {
     await world.close();
     await open({ maxHeldBytes: 300_000 });
-    const hold = async (bytes: number): Promise<Told> => {
+    const hold = async (bytes: number): Promise<LinkEvents> => {
       const count = world.accepted.length;
       const client = raw([OFFER], frame(BINARY, Buffer.from('hello')));
       await world.until(() => world.accepted.length > count);

@@ -57,13 +57,13 @@ describe('the history of a correct cluster', () => {
 });
 
 /** A history with complete metadata and no clock skew. */
-interface Known {
+interface CompleteHistory {
   readonly reads: readonly ReadOperation[];
   readonly writes: readonly WriteOperation[];
 }
 
 /** Finds by brute force the values that this read cannot have returned. `null` stands for "not found". */
-type Corruption = (history: Known, read: ReadOperation) => readonly (string | null)[];
+type Corruption = (history: CompleteHistory, read: ReadOperation) => readonly (string | null)[];
 
 const CORRUPTIONS: Readonly<Record<string, Corruption>> = {
   'a value that was never written': () => ['never written'],
@@ -118,18 +118,18 @@ function corrupt(operations: readonly Operation[], corruption: Corruption, which
   return { read, operations: operations.map((operation) => (operation === chosen.read ? read : operation)) };
 }
 
-function known(operations: readonly Operation[], ofKey: string): Known {
+function known(operations: readonly Operation[], ofKey: string): CompleteHistory {
   const reads = operations.filter((operation) => operation.kind === 'read' && operation.key === ofKey);
   const writes = operations.filter((operation) => operation.kind === 'write' && operation.key === ofKey);
-  return { reads, writes } as Known;
+  return { reads, writes } as CompleteHistory;
 }
 
-function earlierAtProcess({ reads }: Known, read: ReadOperation): ReadOperation[] {
+function earlierAtProcess({ reads }: CompleteHistory, read: ReadOperation): ReadOperation[] {
   return reads.filter((earlier) => earlier.node === read.node && earlier.completedMs < read.invokedMs);
 }
 
 /** The writes that the process had returned or acknowledged before the read started. */
-function shownBefore(history: Known, read: ReadOperation): WriteOperation[] {
+function shownBefore(history: CompleteHistory, read: ReadOperation): WriteOperation[] {
   const values = new Set(earlierAtProcess(history, read).map((earlier) => earlier.value));
   return history.writes.filter((write) => {
     const acknowledged = write.outcome === 'quorum' || write.outcome === 'pending';

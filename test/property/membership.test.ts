@@ -9,7 +9,7 @@ import { VirtualClock } from '../support/virtual-clock.js';
 
 const IDS = ['a', 'b', 'c', 'self'] as const;
 
-type Event =
+type MembershipInput =
   | {
       readonly do: 'learn';
       readonly id: string;
@@ -38,7 +38,7 @@ const learning = fc.record({
   host: fc.constantFrom('one.test', 'two.test', 'self.test'),
 });
 
-const events: fc.Arbitrary<Event> = fc.oneof(
+const events: fc.Arbitrary<MembershipInput> = fc.oneof(
   { weight: 3, arbitrary: learning },
   {
     weight: 3,
@@ -61,7 +61,7 @@ function snapshot(table: MemberTable): Snapshot {
   return { members, replicas: table.replicaCount() };
 }
 
-function apply(table: MemberTable, clock: VirtualClock, event: Event): void {
+function apply(table: MemberTable, clock: VirtualClock, event: MembershipInput): void {
   switch (event.do) {
     case 'wait':
       return clock.advance(event.ms);
@@ -82,23 +82,23 @@ function apply(table: MemberTable, clock: VirtualClock, event: Event): void {
   }
 }
 
-function checkMember(before: Member | undefined, after: Member, event: Event): void {
+function checkMember(before: Member | undefined, after: Member, event: MembershipInput): void {
   const [was, is] = [before?.extension?.incarnation ?? -1, after.extension?.incarnation ?? -1];
   expect(is, 'an incarnation never decreases').toBeGreaterThanOrEqual(was);
-  expect(after.refusals, 'every refusal counts as a failed probe').toBeLessThanOrEqual(after.failedProbes);
+  expect(after.refusals, 'every refusal counts as a failed probe').toBeLessThanOrEqual(after.strikes);
   if (isLive(after)) expect(after.refusals).toBeLessThan(REFUSALS_TO_EVICT);
   if (isGone(after)) expect(after.verified, 'a departed member does not count toward a quorum').toBe(false);
   if (before !== undefined) checkChange(before, after, event, is > was);
   if (after.verified && before?.verified !== true) expect([after.introduced, after.reachable]).toEqual([true, true]);
 }
 
-function checkChange(before: Member, after: Member, event: Event, renewed: boolean): void {
+function checkChange(before: Member, after: Member, event: MembershipInput, renewed: boolean): void {
   const isAnother = renewed && after.extension?.instance !== before.extension?.instance;
   if (isLive(before) && after.state === 'dead') {
     expect(['probeFailed', 'markDead'], 'hearsay never evicts a member').toContain(event.do);
-    expect(after.failedProbes, 'eviction requires a failed probe by this node').toBeGreaterThan(0);
+    expect(after.strikes, 'eviction requires a failed probe by this node').toBeGreaterThan(0);
   }
-  if (after.failedProbes < before.failedProbes) {
+  if (after.strikes < before.strikes) {
     const ends = ['answered', 'vouched', 'learn', 'heard'];
     expect(ends, 'only a sign of life resets the failed probes').toContain(event.do);
     if (event.do === 'learn' && isLive(before) && before.extension !== undefined && renewed && !isAnother) {

@@ -50,7 +50,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ kind: 'restart' as const }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('disk' as const), works: fc.boolean() }) },
 );
-type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
+type RefresherStep = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
 class Story {
   readonly clock = new VirtualClock();
@@ -60,7 +60,7 @@ class Story {
   #pending: { ended: boolean }[] = [];
   #node = this.#start();
 
-  async play(next: Step): Promise<void> {
+  async play(next: RefresherStep): Promise<void> {
     if (next.kind === 'publish') this.#behaviours[next.at === 0 ? 0 : 1] = next.behaviour;
     if (next.kind === 'wait') await this.clock.run(next.ms);
     if (next.kind === 'jump') this.clock.jump(next.ms);

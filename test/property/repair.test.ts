@@ -17,10 +17,10 @@ const write = fc.record({
   ),
 });
 
-type Write = typeof write extends fc.Arbitrary<infer Value> ? Value : never;
+type GeneratedWrite = typeof write extends fc.Arbitrary<infer Value> ? Value : never;
 
 /** Applies each write to the replicas it names, and returns the newest version of each key. */
-function spread(writes: readonly Write[], here: Replica, there: Replica): ReadonlyMap<string, Version> {
+function spread(writes: readonly GeneratedWrite[], here: Replica, there: Replica): ReadonlyMap<string, Version> {
   const newest = new Map<string, Version>();
   for (const { key, side, age, logical, origin, length } of writes) {
     const version = { ms: here.clock.nowMs() - age, logical, origin };

@@ -2,16 +2,16 @@ import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
 import { readAnswers, type SessionAnswer, type SessionCall } from '../../src/client/connection/session-frames.js';
 import type { Entry } from '../../src/gossip/ports/store.js';
-import { type Call, type CallAnswer, CallReader, encodeAnswers } from '../../src/node/session/frames.js';
+import { type CallAnswer, CallReader, type DecodedCall, encodeAnswers } from '../../src/node/session/frames.js';
 import { entityTag } from '../../src/node/store/entry-facts.js';
 import { encodeCalls } from '../contract/support/session-calls.js';
 
 const u32 = fc.nat(2 ** 32 - 1);
 const clock = { nowMs: () => 0, wallAt: (ms: number) => ms };
 
-function callsIn(message: Uint8Array): readonly Call[] {
+function callsIn(message: Uint8Array): readonly DecodedCall[] {
   const reader = new CallReader(Buffer.from(message));
-  const calls: Call[] = [];
+  const calls: DecodedCall[] = [];
   while (!reader.isAtEnd) {
     const call = reader.next();
     if (call === undefined) break;
@@ -41,7 +41,7 @@ const calls: fc.Arbitrary<[number, SessionCall][]> = fc.array(
 );
 
 const hex = (bytes: Uint8Array = new Uint8Array(0)) => Buffer.from(bytes).toString('hex');
-const plain = (all: readonly Call[]) => all.map(({ body, ...call }) => ({ ...call, body: hex(body) }));
+const plain = (all: readonly DecodedCall[]) => all.map(({ body, ...call }) => ({ ...call, body: hex(body) }));
 
 describe('session calls', () => {
   test.prop([calls])('survive a round trip', (made) => {

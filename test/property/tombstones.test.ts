@@ -24,9 +24,9 @@ const tombstones: fc.Arbitrary<Tombstone> = fc.record(
   { requiredKeys: ['id', 'incarnation', 'removedAtMs', 'expiresAtMs', 'by'] },
 );
 
-type Step = Tombstone | { readonly waitMs: number } | 'expire';
+type TombstoneStep = Tombstone | { readonly waitMs: number } | 'expire';
 
-const steps: fc.Arbitrary<readonly Step[]> = fc.array(
+const steps: fc.Arbitrary<readonly TombstoneStep[]> = fc.array(
   fc.oneof(
     { weight: 3, arbitrary: tombstones },
     fc.record({ waitMs: fc.constantFrom(1, 3_600_000, 90_000_000) }),
@@ -47,12 +47,12 @@ function bar(among: Tombstones, id: string): number {
 }
 
 /** Wraps a `Tombstones` set and checks it against a plain list of every tombstone it has received. */
-class Watched {
+class CheckedTombstones {
   readonly clock: VirtualClock = new VirtualClock();
   readonly #set: Tombstones = open(this.clock);
   readonly #heard: Tombstone[] = [];
 
-  do(step: Step): void {
+  do(step: TombstoneStep): void {
     const before = IDS.map((id) => bar(this.#set, id));
     if (step === 'expire') this.#set.expire();
     else if ('waitMs' in step) this.clock.advance(step.waitMs);
@@ -83,7 +83,7 @@ class Watched {
 
 describe('tombstones', () => {
   test.prop([steps], { numRuns: 500 })('bar a node until they expire, and never for longer than a day', (sequence) => {
-    const watched = new Watched();
+    const watched = new CheckedTombstones();
     for (const step of sequence) watched.do(step);
     watched.clock.advance(LONGEST_MS);
     expect(watched.isEmpty).toBe(true);

@@ -46,12 +46,12 @@ const items: fc.Arbitrary<MembershipUpdate> = fc.oneof(
   }),
 );
 
-type Step =
+type QueueStep =
   | { readonly do: 'add'; readonly update: MembershipUpdate }
   | { readonly do: 'take'; readonly items: number; readonly bytes: number }
   | { readonly do: 'wait'; readonly ms: number };
 
-const steps: fc.Arbitrary<readonly Step[]> = fc.array(
+const steps: fc.Arbitrary<readonly QueueStep[]> = fc.array(
   fc.oneof(
     { weight: 3, arbitrary: fc.record({ do: fc.constant('add' as const), update: items }) },
     fc.record({ do: fc.constant('take' as const), items: fc.nat(4), bytes: fc.constantFrom(0, 60, 130, 2048) }),
@@ -65,7 +65,7 @@ const nameOf = (update: MembershipUpdate): string => JSON.stringify({ ...update,
 const standing = (update: MembershipUpdate): string => `${update.kind} ${subjectOf(update).incarnation}`;
 
 /** Wraps a queue and checks its invariants. */
-class Watched {
+class CheckedQueue {
   readonly clock: VirtualClock = new VirtualClock();
   readonly queue: UpdateQueue = new UpdateQueue(
     { clock: this.clock, metrics: new ReadableMetrics() },
@@ -115,7 +115,7 @@ describe('the update queue', () => {
   test.prop([steps], { numRuns: 500 })(
     "respects the retransmit limit, drops superseded updates, and eventually sends each node's latest status",
     (sequence) => {
-      const watched = new Watched();
+      const watched = new CheckedQueue();
       for (const step of sequence) {
         if (step.do === 'add') watched.add(step.update);
         else if (step.do === 'wait') watched.clock.advance(step.ms);
@@ -137,7 +137,7 @@ describe('the update queue', () => {
 });
 
 function held(updates: readonly MembershipUpdate[]): ReadonlySet<string> {
-  const { queue } = new Watched();
+  const { queue } = new CheckedQueue();
   for (const update of updates) queue.add(update);
   return new Set(queue.take(1000, 1_000_000).map((item) => JSON.stringify(item)));
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Cluster } from './scenarios/cluster.js';
+import { SimCluster } from './scenarios/cluster.js';
 import { World } from './world/world.js';
 
 const HOUR_MS = 3_600_000;
@@ -7,10 +7,10 @@ const YEAR_MS = 365 * 24 * HOUR_MS;
 const STALE = 'repram_stale_messages_total';
 
 /** Starts a cluster that signs its messages, with one node per clock offset. */
-async function signing(offMs: readonly number[], lines: string[] = []): Promise<Cluster> {
+async function signing(offMs: readonly number[], lines: string[] = []): Promise<SimCluster> {
   const onEvent = ({ text }: { readonly text: string }): void => void lines.push(text);
   const world = new World(7, { secret: 'of five nodes', onEvent });
-  const cluster = new Cluster(world);
+  const cluster = new SimCluster(world);
   for (const [at, seat] of cluster.add(offMs.length).entries()) cluster.machine(seat).wall.offsetMs = offMs[at] ?? 0;
   await cluster.startAll();
   await cluster.allKnowAllWithin(15_000);

@@ -9,7 +9,7 @@ const MINUTE_MS = 60 * SECOND_MS;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 
-type Options = NonNullable<Parameters<World['startNode']>[0]>;
+type StartNodeOptions = NonNullable<Parameters<World['startNode']>[0]>;
 
 let world: World;
 beforeEach(() => {
@@ -17,14 +17,17 @@ beforeEach(() => {
 });
 
 /** Starts a node on a machine whose clock is off by `hours`. */
-function startOff(hours: number, options: Options = {}): SimNode {
+function startOff(hours: number, options: StartNodeOptions = {}): SimNode {
   const address = options.address ?? world.freeAddress();
   world.network.machineAt(address).wall.offsetMs = hours * HOUR_MS;
   return world.startNode({ ...options, address });
 }
 
 /** Starts a cluster with one node per clock offset. */
-async function clusterOf(hours: readonly number[], config: Options['config'] = {}): Promise<readonly SimNode[]> {
+async function clusterOf(
+  hours: readonly number[],
+  config: StartNodeOptions['config'] = {},
+): Promise<readonly SimNode[]> {
   const seeds = hours.map((_, i) => ({ host: `10.0.0.${i + 1}`, port: 8080 }));
   const nodes = seeds.map((address, i) => startOff(hours[i], { address, seeds, config }));
   await world.run(10 * SECOND_MS);

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { Cluster, running } from './scenarios/cluster.js';
+import { running, SimCluster } from './scenarios/cluster.js';
 import { type SimLegacy, startLegacy } from './world/legacy-host.js';
 import type { SimNode } from './world/node.js';
 import { World } from './world/world.js';
@@ -11,7 +11,7 @@ let nodes: readonly [SimNode, SimNode, SimNode];
 
 beforeEach(async () => {
   world = new World(5);
-  const [a, b, c] = (await running(new Cluster(world), 3)).nodes;
+  const [a, b, c] = (await running(new SimCluster(world), 3)).nodes;
   if (a === undefined || b === undefined || c === undefined) throw new Error('expected three nodes');
   nodes = [a, b, c];
 });

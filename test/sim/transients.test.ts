@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { readinessOf } from '../../src/node/status/readiness.js';
 import { watch } from './oracle/oracle.js';
-import { Cluster, running } from './scenarios/cluster.js';
+import { running, SimCluster } from './scenarios/cluster.js';
 import type { SimNode } from './world/node.js';
 import { World } from './world/world.js';
 
@@ -43,7 +43,7 @@ it('a new node accepts no children while it waits for its seeds, for at most a s
 
 it('a transient reports that its parent is cut off, and moves as soon as it can reach the majority', async () => {
   const world = new World(3);
-  const [parent, ...others] = (await running(new Cluster(world), 3)).nodes;
+  const [parent, ...others] = (await running(new SimCluster(world), 3)).nodes;
   if (parent === undefined) throw new Error('no parent');
   const child = world.startNode({ seeds: [parent.address], config: { inbound: 'false' } });
   await world.run(5000);
@@ -62,7 +62,7 @@ it('a transient reports that its parent is cut off, and moves as soon as it can 
 it('a transient does not flap between its own enclave, which has no majority, and another enclave', async () => {
   const world = new World(3);
   const oracle = watch(world);
-  const cluster = new Cluster(world);
+  const cluster = new SimCluster(world);
   const [abroad, home, lost] = [...cluster.add(1, 'other'), ...cluster.add(2)];
   await running(cluster, 0);
   if (!abroad || !home || !lost) throw new Error('no seats');

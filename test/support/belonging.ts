@@ -1,7 +1,7 @@
 import type { HostPort, Seed } from '../../src/gossip/address.js';
 import type { ClusterFile, ClusterRecord } from '../../src/gossip/belonging/memory.js';
 import type { RosterEntry } from '../../src/gossip/belonging/roster.js';
-import type { ConfiguredSeeds, Finding, Refusal } from '../../src/gossip/belonging/seed-book.js';
+import type { ConfiguredSeeds, SeedFinding, SeedRefusal } from '../../src/gossip/belonging/seed-book.js';
 import type { MemberTable } from '../../src/gossip/membership/member-table.js';
 import type { NodeInfo, OtherCluster } from '../../src/gossip/wire/message.js';
 
@@ -56,11 +56,11 @@ export function otherCluster(id: string, parts: Partial<OtherCluster> = {}): Oth
   return { identity: { id, epoch: 0 }, isProvisional: false, knowsYou: false, wantsYou: false, ...parts };
 }
 
-export function foundOther(cluster: OtherCluster, members: readonly NodeInfo[] = []): Finding {
+export function foundOther(cluster: OtherCluster, members: readonly NodeInfo[] = []): SeedFinding {
   return { state: 'other', cluster, members };
 }
 
-export function foundClosed(cause: Refusal['cause'], detail = 'why'): Finding {
+export function foundClosed(cause: SeedRefusal['cause'], detail = 'why'): SeedFinding {
   return { state: 'closed', refusal: { cause, detail } };
 }
 

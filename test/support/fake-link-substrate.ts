@@ -38,7 +38,7 @@ export class FakeCodec implements FrameCodec {
   }
 }
 
-type Ending = { readonly code: CloseCode | 'terminated'; readonly atMs: number };
+type LinkClosure = { readonly code: CloseCode | 'terminated'; readonly atMs: number };
 
 /** The substrate's end of a socket. The test plays the child, and the socket stays open until the test calls `end`. */
 export class FakeLink implements ChildLink {
@@ -55,7 +55,7 @@ export class FakeLink implements ChildLink {
   /** The number of frames sent after the link was closed or terminated. */
   sentTooLate = 0;
   /** How and when the substrate first closed or terminated the link. */
-  ending: Ending | undefined;
+  ending: LinkClosure | undefined;
   readonly #frames: FakeCodec;
   readonly #nowMs: () => number;
   readonly #sent: DecodedFrame[] = [];
@@ -86,7 +86,7 @@ export class FakeLink implements ChildLink {
     return this.#sent.map((frame) => frame.type);
   }
 
-  get code(): Ending['code'] | undefined {
+  get code(): LinkClosure['code'] | undefined {
     return this.ending?.code;
   }
 

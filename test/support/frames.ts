@@ -21,7 +21,7 @@ const frameExtensions: fc.Arbitrary<FrameExtension> = fc
   .map(([{ identity: _, ...extension }, sentMs]) => ({ ...extension, sentMs }));
 
 const candidates: fc.Arbitrary<Candidate> = fc.record(
-  { id: names, address: hosts, httpPort: ports, enclave: names, capacity: fc.maxSafeNat() },
+  { id: names, address: hosts, httpPort: ports, enclave: names, room: fc.maxSafeNat() },
   { requiredKeys: ['id', 'address', 'httpPort', 'enclave'] },
 );
 
@@ -94,7 +94,7 @@ export const frames: fc.Arbitrary<Frame> = fc.oneof(messageFrames, ownFrames);
 const node = { id: 'b', address: '10.0.0.2', port: 9090, httpPort: 8080, enclave: 'e' };
 const stamp = { from: 'a', timestampS: 1_795_215_357, messageId: 'm-1' };
 const extension = { incarnation: 1_795_215_357_970, instance: 'ab', sentMs: 1_795_215_357_980 };
-const candidate = { id: 'c', address: '10.0.0.3', httpPort: 8081, enclave: 'e', capacity: 7 };
+const candidate = { id: 'c', address: '10.0.0.3', httpPort: 8081, enclave: 'e', room: 7 };
 
 /** Fully populated samples of every frame type. */
 export const SAMPLES: readonly Frame[] = [

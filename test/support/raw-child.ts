@@ -11,9 +11,9 @@ const PATIENCE_MS = 60_000;
 /**
  * How a socket closed: the close frame's code, `cut` if there was no close frame, or `refused` if the upgrade failed.
  */
-export type Ending = number | 'cut' | 'refused';
+export type SocketEnding = number | 'cut' | 'refused';
 
-type Fields = Readonly<Record<string, unknown>>;
+type FrameFields = Readonly<Record<string, unknown>>;
 
 interface Received {
   readonly opcode: number;
@@ -26,7 +26,7 @@ export class RawChild {
   readonly codec: LinkCodec;
   /** The decoded messages received so far, oldest first. */
   readonly frames: { readonly type: string }[] = [];
-  ending: Ending | undefined;
+  ending: SocketEnding | undefined;
   #received: Buffer = Buffer.alloc(0);
   #isOpen = false;
   #closeCode: number | undefined;
@@ -70,7 +70,7 @@ export class RawChild {
     this.write(frame(this.codec === 'json' ? OPCODE.text : OPCODE.binary, bytes));
   }
 
-  say(type: string, payload: Fields): void {
+  say(type: string, payload: FrameFields): void {
     this.send(frameOf(this.codec, type, payload));
   }
 
@@ -83,7 +83,7 @@ export class RawChild {
     return found;
   }
 
-  async ended(): Promise<Ending> {
+  async ended(): Promise<SocketEnding> {
     await this.#until(() => this.ending !== undefined, 'the socket to close');
     return this.ending ?? 'cut';
   }
@@ -148,7 +148,7 @@ export class RawChild {
 }
 
 /** Builds the payload of a repram-node hello. */
-export function helloOf(id: string, parts: Fields = {}): Fields {
+export function helloOf(id: string, parts: FrameFields = {}): FrameFields {
   return {
     node_id: id,
     enclave: 'default',
@@ -161,11 +161,11 @@ export function helloOf(id: string, parts: Fields = {}): Fields {
 }
 
 /** Builds the payload of a write. */
-export function writeOf(id: string, key: string): Fields {
+export function writeOf(id: string, key: string): FrameFields {
   return { type: 'PUT', from: id, timestamp: 1, message_id: `${id}-${key}`, key, data: 'eA==', ttl: 300 };
 }
 
-export function frameOf(codec: LinkCodec, type: string, payload: Fields): string | Uint8Array {
+export function frameOf(codec: LinkCodec, type: string, payload: FrameFields): string | Uint8Array {
   if (codec === 'json') return JSON.stringify({ type, payload });
   return encodeCbor({ t: type, p: encodeCbor(cborOf(payload)) });
 }

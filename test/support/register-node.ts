@@ -2,7 +2,7 @@ import { EventEmitter, once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { listening } from './listening.js';
 
-interface Held {
+interface RegisterValue {
   readonly tag: string;
   readonly bytes: Buffer;
   readonly ttl: number;
@@ -27,7 +27,7 @@ export class RegisterNode {
   maxTtl: number = 86_400;
   /** Every data request so far, formatted as `PUT key`. */
   readonly calls: string[] = [];
-  readonly #values = new Map<string, Held>();
+  readonly #values = new Map<string, RegisterValue>();
   readonly #changes = new EventEmitter().setMaxListeners(0);
   readonly #server: Server = createServer((req, res) => void this.#answer(req, res));
   #fence = 1000;
@@ -42,14 +42,14 @@ export class RegisterNode {
     this.#server.close();
   }
 
-  get(key: string): Held | undefined {
+  get(key: string): RegisterValue | undefined {
     const held = this.#values.get(key);
     if (held === undefined || performance.now() < held.endMs) return held;
     this.#values.delete(key);
     return undefined;
   }
 
-  set(key: string, bytes: Buffer | string, ttl: number): Held {
+  set(key: string, bytes: Buffer | string, ttl: number): RegisterValue {
     const tag = `"${++this.#fence}"`;
     const held = { tag, bytes: Buffer.from(bytes), ttl, endMs: performance.now() + ttl * 1000 };
     this.#values.set(key, held);
@@ -98,7 +98,13 @@ export class RegisterNode {
   }
 
   /** Applies the request and returns the response status. */
-  #work({ method, headers }: IncomingMessage, key: string, held: Held | undefined, bytes: Buffer, ttl: number): number {
+  #work(
+    { method, headers }: IncomingMessage,
+    key: string,
+    held: RegisterValue | undefined,
+    bytes: Buffer,
+    ttl: number,
+  ): number {
     if (method === 'GET' || method === 'HEAD') return held === undefined ? 404 : 200;
     const { 'if-match': match, 'if-none-match': none } = headers;
     if (method === 'DELETE' && match === undefined && held === undefined) return 404;
@@ -109,6 +115,6 @@ export class RegisterNode {
   }
 }
 
-function isMet(match: string | undefined, held: Held | undefined): boolean {
+function isMet(match: string | undefined, held: RegisterValue | undefined): boolean {
   return match === undefined || (held !== undefined && (match === '*' || match.split(', ').includes(held.tag)));
 }

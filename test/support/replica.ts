@@ -2,7 +2,7 @@ import { ClusterClock } from '../../src/gossip/cluster-clock.js';
 import type { Entry } from '../../src/gossip/ports/store.js';
 import {
   AntiEntropySession,
-  type Ask,
+  type AskReplica,
   type SessionOptions,
 } from '../../src/gossip/replication/repair/anti-entropy-session.js';
 import type { Arrivals } from '../../src/gossip/replication/repair/arrivals.js';
@@ -18,7 +18,7 @@ import type { VirtualClock } from './virtual-clock.js';
 const UNLIMITED = 0;
 const TTL = { minSeconds: 1, maxSeconds: 86_400 };
 
-export type CompareOptions = Partial<SessionOptions> & { readonly ask?: Ask };
+export type CompareOptions = Partial<SessionOptions> & { readonly ask?: AskReplica };
 
 /** A store that sends and answers repair requests without a network. */
 export class Replica {

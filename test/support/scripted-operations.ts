@@ -8,7 +8,7 @@ export function report(id: string, parts: Partial<NodeReport> = {}): NodeReport 
     address: { host: '10.0.0.2', port: 8080 },
     enclave: 'default',
     state: 'alive',
-    failedProbes: 0,
+    strikes: 0,
     ...parts,
   };
 }

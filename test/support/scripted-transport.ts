@@ -11,7 +11,7 @@ export interface Sent<M extends Message = Message> {
   readonly timeoutMs: number;
 }
 
-export interface Asked {
+export interface SentReplicaRequest {
   readonly atMs: number;
   readonly to: HostPort;
   readonly request: ReplicaRequest;
@@ -23,7 +23,7 @@ export class ScriptedTransport implements Transport {
   onConnectionLost: ((address: HostPort) => void) | undefined;
   readonly sent: Sent[] = [];
   readonly asked: HostPort[] = [];
-  readonly questions: Asked[] = [];
+  readonly questions: SentReplicaRequest[] = [];
   readonly forgotten: HostPort[] = [];
   onSend: (to: HostPort, message: Message, timeoutMs: number) => SendOutcome | Promise<SendOutcome> = () => ({
     kind: 'ok',

@@ -32,7 +32,7 @@ export class FakeCluster {
   /** The ids of rejected nodes from other clusters. */
   readonly foreigners: string[] = [];
   /** The number of free child slots that each member has announced. */
-  readonly capacities = new Map<string, number>();
+  readonly rooms = new Map<string, number>();
   readonly proxied: Proxied[] = [];
   remark: Remark = { isOvertaken: false, clusterMs: 0 };
   proxyOutcome: ProxyOutcome = 'held';
@@ -49,9 +49,9 @@ export class FakeCluster {
       majorityIn: () => 'held',
     } satisfies Calls<'members', 'get' | 'live' | 'replicaCount' | 'majorityIn'>,
     belonging: { doubt: undefined } satisfies Calls<'belonging', 'doubt'>,
-    capacities: {
-      of: (id) => (this.members.some((member) => member.id === id) ? this.capacities.get(id) : undefined),
-    } satisfies Calls<'capacities', 'of'>,
+    rooms: {
+      of: (id) => (this.members.some((member) => member.id === id) ? this.rooms.get(id) : undefined),
+    } satisfies Calls<'rooms', 'of'>,
     otherClusters: { keptOut: ({ id }) => void this.foreigners.push(id) } satisfies Calls<'otherClusters', 'keptOut'>,
     proxyWriter: {
       write: (put, enclave, onAck) => {

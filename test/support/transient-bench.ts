@@ -215,7 +215,7 @@ function infoOf({ id, address, httpPort, enclave }: Candidate): NodeInfo {
 }
 
 /** A write by the child. `outcome` is set when the write resolves. */
-export interface Written {
+export interface ChildWrite {
   readonly messageId: string;
   readonly outcome: UplinkWrite | undefined;
 }
@@ -301,7 +301,7 @@ export class TransientBench {
     return this;
   }
 
-  write(key = 'k', parts: { readonly bytes?: number; readonly ttlSeconds?: number } = {}): Written {
+  write(key = 'k', parts: { readonly bytes?: number; readonly ttlSeconds?: number } = {}): ChildWrite {
     const messageId = `w${++this.#writes}`;
     const held: Entry = entry(this.clock.nowMs(), {
       key,

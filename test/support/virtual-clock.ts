@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../src/gossip/ports/ports.js';
 
-interface Pending {
+interface ScheduledTimer {
   readonly dueMs: number;
   /** Timers that are due at the same time fire in the order in which they were set. */
   readonly sequence: number;
@@ -16,7 +16,7 @@ export const VIRTUAL_START_MS = 1_795_215_340_000;
 
 /** A clock that only moves when the test advances it. Monotonic time starts at 0. */
 export class VirtualClock implements Clock {
-  readonly #heap: Pending[] = [];
+  readonly #heap: ScheduledTimer[] = [];
   #monotonicMs = 0;
   #wallOffsetMs: number;
   #sequence = 0;
@@ -43,7 +43,7 @@ export class VirtualClock implements Clock {
 
   setTimer(ms: number, fn: () => void): Timer {
     const dueMs = this.#monotonicMs + Math.max(0, ms);
-    const timer: Pending = { dueMs, sequence: this.#sequence++, fn, cancelled: false };
+    const timer: ScheduledTimer = { dueMs, sequence: this.#sequence++, fn, cancelled: false };
     push(this.#heap, timer);
     this.#pending++;
     return {
@@ -123,16 +123,16 @@ export function settle(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-function before(a: Pending, b: Pending): boolean {
+function before(a: ScheduledTimer, b: ScheduledTimer): boolean {
   return a.dueMs !== b.dueMs ? a.dueMs < b.dueMs : a.sequence < b.sequence;
 }
 
-function push(heap: Pending[], timer: Pending): void {
+function push(heap: ScheduledTimer[], timer: ScheduledTimer): void {
   let at = heap.length;
   heap.push(timer);
   while (at > 0) {
     const parentAt = (at - 1) >> 1;
-    const parent = heap[parentAt] as Pending;
+    const parent = heap[parentAt] as ScheduledTimer;
     if (!before(timer, parent)) break;
     heap[at] = parent;
     at = parentAt;
@@ -140,7 +140,7 @@ function push(heap: Pending[], timer: Pending): void {
   heap[at] = timer;
 }
 
-function pop(heap: Pending[]): void {
+function pop(heap: ScheduledTimer[]): void {
   const last = heap.pop();
   if (last === undefined || heap.length === 0) return;
   let at = 0;
@@ -148,8 +148,8 @@ function pop(heap: Pending[]): void {
     let childAt = 2 * at + 1;
     if (childAt >= heap.length) break;
     const right = heap[childAt + 1];
-    if (right !== undefined && before(right, heap[childAt] as Pending)) childAt++;
-    const child = heap[childAt] as Pending;
+    if (right !== undefined && before(right, heap[childAt] as ScheduledTimer)) childAt++;
+    const child = heap[childAt] as ScheduledTimer;
     if (!before(child, last)) break;
     heap[at] = child;
     at = childAt;

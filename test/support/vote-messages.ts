@@ -3,10 +3,10 @@ import type { Entry } from '../../src/gossip/ports/store.js';
 import type { ReplicaQuestion, ReplicaReply } from '../../src/gossip/replication/requests.js';
 import type { Version } from '../../src/gossip/version.js';
 import type { ChangeOutcome } from '../../src/gossip/voting/outcomes.js';
-import type { Decided, RegisterRecord, Step, StepResult } from '../../src/gossip/voting/register.js';
+import type { Decided, RegisterRecord, StepResult, VoteStep } from '../../src/gossip/voting/register.js';
 import type { VoterList } from '../../src/gossip/voting/voter-list.js';
 
-interface Parts {
+interface VoteArbitraries {
   readonly keys: fc.Arbitrary<string>;
   readonly names: fc.Arbitrary<string>;
   readonly versions: fc.Arbitrary<Version>;
@@ -17,7 +17,7 @@ const instances = fc.stringMatching(/^[\da-f]{1,16}$/);
 const moments = fc.integer({ min: 0, max: 2_000_000_000_000 });
 
 /** Generators for the requests and replies of the voting protocol. */
-export function voteMessages({ keys, names, versions, entries }: Parts): {
+export function voteMessages({ keys, names, versions, entries }: VoteArbitraries): {
   readonly questions: fc.Arbitrary<ReplicaQuestion>;
   readonly replies: fc.Arbitrary<ReplicaReply>;
 } {
@@ -28,7 +28,7 @@ export function voteMessages({ keys, names, versions, entries }: Parts): {
     .map(([version, former, ttlSeconds, expiresAtMs, untilMs, value]) => {
       return { version, former, ttlSeconds, expiresAtMs, untilMs, ...(value && { bytes: value }) };
     });
-  const steps: fc.Arbitrary<Step> = fc
+  const steps: fc.Arbitrary<VoteStep> = fc
     .tuple(fc.constantFrom('look', 'prepare', 'accept'), keys, versions, optional(decided), fc.boolean())
     .map(([kind, key, ballot, of, withValue]) => {
       return { kind, key, ballot, ...(of && { decided: of }), ...(withValue && { withValue }) };

@@ -1,13 +1,13 @@
 import { endpoints } from '../nodes.js';
-import type { Stage } from './stage.js';
+import type { ChangeFixtures } from './stage.js';
 
 export type Variables = Readonly<Record<string, string>>;
 
 /** Returns a node's variables, in addition to the common ones in `RolledCluster`. Nodes are numbered from 0. */
-export type VariablesOf = (stage: Stage, number: number) => Variables | Promise<Variables>;
+export type VariablesOf = (stage: ChangeFixtures, number: number) => Variables | Promise<Variables>;
 
 /** New options that are rolled out by restarting every node of a cluster. */
-export interface Change {
+export interface ConfigChange {
   readonly name: string;
   readonly title: string;
   /** The variables before the change. Default: none. */
@@ -25,14 +25,14 @@ export interface Change {
   readonly option?: string;
 }
 
-export function withDataDir(stage: Stage, number: number): Variables {
+export function withDataDir(stage: ChangeFixtures, number: number): Variables {
   return { REPRAM_DATA_DIR: stage.path('data', number) };
 }
 
 const [FORMER, NEXT] = ['the secret until now', 'the secret from now on'];
 
 /** Changes that keep the cluster together throughout the rollout. */
-export const RIGHT_CHANGES: readonly Change[] = [
+export const RIGHT_CHANGES: readonly ConfigChange[] = [
   { name: 'restart', title: 'a restart with the same options', rounds: [() => ({})] },
   {
     name: 'ports',
@@ -100,12 +100,18 @@ function dns(answer: 'silence' | 'nothing'): Variables {
   };
 }
 
-function wrong(name: string, title: string, says: RegExp, variablesOf: VariablesOf, before?: VariablesOf): Change {
+function wrong(
+  name: string,
+  title: string,
+  says: RegExp,
+  variablesOf: VariablesOf,
+  before?: VariablesOf,
+): ConfigChange {
   return { name, title, says, rounds: [variablesOf], ...(before && { before }) };
 }
 
 /** Misconfigurations that would split the cluster. */
-export const WRONG_CHANGES: readonly Change[] = [
+export const WRONG_CHANGES: readonly ConfigChange[] = [
   wrong('tls-at-once', 'enabling TLS while the other nodes use plaintext', /TLS/, (stage) => stage.tls('ca')),
   wrong(
     'tls-other-ca',

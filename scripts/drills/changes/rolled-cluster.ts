@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { createAgent, fetchOver } from '../../../src/node/api-client/http.js';
 import { CLI } from '../../lib/node-process.js';
-import { DrillNode, endpoints, msUntil, type Place } from '../nodes.js';
+import { DrillNode, endpoints, msUntil, type NodeLocation } from '../nodes.js';
 import type { Variables, VariablesOf } from './changes.js';
-import type { Stage } from './stage.js';
+import type { ChangeFixtures } from './stage.js';
 
 const START_MS = 60_000;
 /** Time for in-flight requests to finish after a node is taken out of the load balancer. */
@@ -12,7 +12,7 @@ const TURN_AWAY_MS = 200;
 const LOOK_EVERY_MS = 100;
 
 /** How to wait for a node to become ready. */
-interface Patience {
+interface ReadyWait {
   readonly timeoutMs: number;
   /** Stop waiting as soon as the node reports a reason that matches. */
   readonly enough?: RegExp | undefined;
@@ -30,14 +30,14 @@ const ask = fetchOver(() => createAgent({ rejectUnauthorized: false }));
 export class RolledCluster {
   /** The program for nodes that start from now on. */
   program: string = CLI;
-  readonly #stage: Stage;
+  readonly #stage: ChangeFixtures;
   readonly #common: Variables;
   readonly #nodes = new Set<DrillNode>();
   /** The nodes that a load balancer sends clients to. */
   readonly #serving = new Set<DrillNode>();
 
   /** @param common environment variables for every node */
-  constructor(stage: Stage, common: Variables) {
+  constructor(stage: ChangeFixtures, common: Variables) {
     this.#stage = stage;
     this.#common = { REPRAM_LOG_LEVEL: 'warn', REPRAM_PEERS: endpoints(stage.places), ...common };
   }
@@ -70,7 +70,7 @@ export class RolledCluster {
   }
 
   /** @returns the node's reason if it isn't ready in time */
-  async restart(number: number, variablesOf: VariablesOf, patience?: Patience): Promise<string | undefined> {
+  async restart(number: number, variablesOf: VariablesOf, patience?: ReadyWait): Promise<string | undefined> {
     await this.stop(this.node(number));
     return this.#begin(number, variablesOf, patience);
   }
@@ -88,7 +88,7 @@ export class RolledCluster {
   }
 
   /** Starts a process without waiting for it. It gets no load until `admit`. */
-  async add(id: string, place: Place, own: Variables = {}): Promise<DrillNode> {
+  async add(id: string, place: NodeLocation, own: Variables = {}): Promise<DrillNode> {
     const variables = { ...this.#common, ...own };
     const port = Number(variables['REPRAM_HTTP_PORT'] ?? place.port);
     const node = new DrillNode(id, { ...place, port }, variables, ask);
@@ -122,8 +122,8 @@ export class RolledCluster {
     await Promise.all(this.nodes.map((node) => node.kill()));
   }
 
-  async #begin(number: number, variablesOf: VariablesOf, patience?: Patience): Promise<string | undefined> {
-    const place = this.#stage.places[number] as Place;
+  async #begin(number: number, variablesOf: VariablesOf, patience?: ReadyWait): Promise<string | undefined> {
+    const place = this.#stage.places[number] as NodeLocation;
     const node = await this.add(idOf(number), place, await variablesOf(this.#stage, number));
     const said = await untilReady(node, patience);
     if (said === undefined) this.#serving.add(node);
@@ -155,7 +155,7 @@ export async function expectWaiting(node: DrillNode, reason: RegExp): Promise<vo
 /** @returns the node's reason if it isn't ready in time */
 async function untilReady(
   node: DrillNode,
-  { timeoutMs, enough, asksNext = false }: Patience = { timeoutMs: START_MS },
+  { timeoutMs, enough, asksNext = false }: ReadyWait = { timeoutMs: START_MS },
 ): Promise<string | undefined> {
   let said: string | undefined = 'no response from /readyz';
   await msUntil({ timeoutMs, everyMs: LOOK_EVERY_MS }, async () => {

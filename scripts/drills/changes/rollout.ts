@@ -1,10 +1,10 @@
-import type { Change, Variables } from './changes.js';
+import type { ConfigChange, Variables } from './changes.js';
 import type { RolledCluster } from './rolled-cluster.js';
 import { type Tally, type Terms, Trial } from './trial.js';
 
 /** The result of one change or scenario, shown as a row in the drill's report. */
-export interface Outcome extends Tally {
-  readonly change: Pick<Change, 'name' | 'says'>;
+export interface RolloutResult extends Tally {
+  readonly change: Pick<ConfigChange, 'name' | 'says'>;
   readonly terms: Terms;
   /**
    * Set if the rollout stopped because a node wasn't ready in time.
@@ -19,7 +19,7 @@ export interface Outcome extends Tally {
 }
 
 /** Rolls out a change. If a node isn't ready in time, stops and rolls that node back. */
-export async function rollOut(change: Change, terms: Terms, common: Variables): Promise<Outcome> {
+export async function rollOut(change: ConfigChange, terms: Terms, common: Variables): Promise<RolloutResult> {
   const trial = await Trial.open(terms, common);
   try {
     await trial.cluster.start(change.before);
@@ -31,7 +31,11 @@ export async function rollOut(change: Change, terms: Terms, common: Variables): 
   }
 }
 
-async function goThrough(change: Change, cluster: RolledCluster, terms: Terms): Promise<Outcome['stopped']> {
+async function goThrough(
+  change: ConfigChange,
+  cluster: RolledCluster,
+  terms: Terms,
+): Promise<RolloutResult['stopped']> {
   let former = change.before ?? (() => ({}));
   for (const [round, variablesOf] of change.rounds.entries()) {
     for (let number = 0; number < terms.nodes; number++) {
@@ -52,7 +56,7 @@ async function goThrough(change: Change, cluster: RolledCluster, terms: Terms): 
  * A correct change must reach all nodes. A misconfiguration must stop the rollout at the first node that it cuts off.
  * That node must report why, and must recover after a rollback. A misconfiguration also passes if no node is cut off.
  */
-export function isAsItShouldBe({ change, terms, lost, failed, stopped, fault }: Outcome): boolean {
+export function isAsItShouldBe({ change, terms, lost, failed, stopped, fault }: RolloutResult): boolean {
   if (fault !== undefined || lost > 0 || failed > terms.rate) return false;
   if (stopped === undefined) return true;
   return change.says?.test(stopped.said) === true && stopped.saidAgain === undefined;

@@ -1,8 +1,8 @@
 import { errorText } from '../../../src/gossip/error.js';
-import type { Place } from '../nodes.js';
+import type { NodeLocation } from '../nodes.js';
 import type { Variables } from './changes.js';
 import { ADMIN } from './operator.js';
-import type { Outcome } from './rollout.js';
+import type { RolloutResult } from './rollout.js';
 import { type Terms, Trial } from './trial.js';
 
 /** A case of the `changes` drill that has its own steps and expectations. */
@@ -12,7 +12,7 @@ export interface Scenario {
   /** Returns the reason to skip this scenario, if there is one. */
   whyLeftOut?(): string | undefined | Promise<string | undefined>;
   /** The nodes' addresses. Default: free ports of 127.0.0.1. */
-  places?(nodes: number): readonly Place[] | Promise<readonly Place[]>;
+  places?(nodes: number): readonly NodeLocation[] | Promise<readonly NodeLocation[]>;
   /** Starts the nodes and the load, and throws at the first expectation that fails. */
   play(trial: Trial): Promise<void>;
 }
@@ -20,7 +20,7 @@ export interface Scenario {
 const LOG_LINES = 15;
 
 /** Runs a scenario, and then counts the lost values on the nodes that serve clients. */
-export async function playOut(scenario: Scenario, terms: Terms, common: Variables): Promise<Outcome> {
+export async function playOut(scenario: Scenario, terms: Terms, common: Variables): Promise<RolloutResult> {
   const trial = await Trial.open(terms, { ...common, ...ADMIN }, await scenario.places?.(terms.nodes));
   try {
     const fault = await faultOf(scenario, trial);
@@ -30,7 +30,7 @@ export async function playOut(scenario: Scenario, terms: Terms, common: Variable
   }
 }
 
-async function faultOf(scenario: Scenario, trial: Trial): Promise<Outcome['fault']> {
+async function faultOf(scenario: Scenario, trial: Trial): Promise<RolloutResult['fault']> {
   try {
     await scenario.play(trial);
     return undefined;

@@ -7,24 +7,24 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { CLI } from '../../lib/node-process.js';
-import { endpoints, loopbackPlaces, type Place } from '../nodes.js';
+import { endpoints, loopbackPlaces, type NodeLocation } from '../nodes.js';
 import type { Variables } from './changes.js';
 
 const HOST = '127.0.0.1';
 
 /** The fixtures for a change: node addresses, spare ports, certificates and a root list. `close` cleans them up. */
-export class Stage {
+export class ChangeFixtures {
   /** The nodes' addresses. */
-  readonly places: readonly Place[];
+  readonly places: readonly NodeLocation[];
   /** One unused address per node. */
-  readonly vacant: readonly Place[];
+  readonly vacant: readonly NodeLocation[];
   readonly #folder = mkdtempSync(join(tmpdir(), 'drill-changes-'));
   /** Also runs on exit, in case the drill is interrupted. */
   readonly #clear = (): void => rmSync(this.#folder, { recursive: true, force: true });
   readonly #mute: Server;
   #rootList: Promise<readonly string[]> | undefined;
 
-  private constructor(places: readonly Place[], vacant: readonly Place[], mute: Server) {
+  private constructor(places: readonly NodeLocation[], vacant: readonly NodeLocation[], mute: Server) {
     process.on('exit', this.#clear);
     this.places = places;
     this.vacant = vacant;
@@ -32,11 +32,11 @@ export class Stage {
   }
 
   /** @param places default: free ports of 127.0.0.1 */
-  static async open(nodes: number, places?: readonly Place[]): Promise<Stage> {
+  static async open(nodes: number, places?: readonly NodeLocation[]): Promise<ChangeFixtures> {
     const mute = createServer(() => undefined).listen(0, HOST);
     await once(mute, 'listening');
     const free = await loopbackPlaces(2 * nodes);
-    return new Stage(places ?? free.slice(0, nodes), free.slice(nodes), mute);
+    return new ChangeFixtures(places ?? free.slice(0, nodes), free.slice(nodes), mute);
   }
 
   /** An address that accepts connections but never answers. */

@@ -1,8 +1,8 @@
 import { behind, fill, Ledger } from '../load.js';
-import { type DrillNode, msUntil, type Place } from '../nodes.js';
+import { type DrillNode, msUntil, type NodeLocation } from '../nodes.js';
 import type { Variables } from './changes.js';
 import { RolledCluster } from './rolled-cluster.js';
-import { Stage } from './stage.js';
+import { ChangeFixtures } from './stage.js';
 
 export interface Terms {
   readonly nodes: number;
@@ -33,13 +33,13 @@ const SETTLE_MS = 10_000;
 /** One run of a change or scenario: the cluster, its stored values and the write load. */
 export class Trial {
   readonly terms: Terms;
-  readonly stage: Stage;
+  readonly stage: ChangeFixtures;
   readonly cluster: RolledCluster;
   #kept = 0;
   #ledger: Ledger | undefined;
   #startedMs = performance.now();
 
-  private constructor(terms: Terms, stage: Stage, common: Variables) {
+  private constructor(terms: Terms, stage: ChangeFixtures, common: Variables) {
     this.terms = terms;
     this.stage = stage;
     this.cluster = new RolledCluster(stage, common);
@@ -50,8 +50,8 @@ export class Trial {
    *
    * @param common environment variables for every node
    */
-  static async open(terms: Terms, common: Variables, places?: readonly Place[]): Promise<Trial> {
-    return new Trial(terms, await Stage.open(terms.nodes, places), common);
+  static async open(terms: Terms, common: Variables, places?: readonly NodeLocation[]): Promise<Trial> {
+    return new Trial(terms, await ChangeFixtures.open(terms.nodes, places), common);
   }
 
   /** Fills the serving nodes, and starts the write load and the clock. */

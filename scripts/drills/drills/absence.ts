@@ -2,8 +2,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Figure, fieldsOf, figureOf, longest, NONE } from '../figures.js';
 import { NamespaceNetwork } from '../network.js';
 import {
-  type Cluster,
   countEvictions,
+  type DrillCluster,
   type DrillNode,
   excessEvictions,
   loopbackPlaces,
@@ -32,7 +32,7 @@ interface AbsencePlan {
   readonly evictionTimeoutMs: number;
 }
 
-interface Run {
+interface AbsenceRun {
   readonly evictedMs: number | undefined;
   readonly returnedMs: number;
   readonly falseEvictions: number;
@@ -48,12 +48,12 @@ const PHASE_MS = 1000;
 
 /** Takes the nodes away one at a time, and brings each one back. */
 async function measureAbsence(
-  cluster: Cluster,
+  cluster: DrillCluster,
   absence: Absence,
   { runs, evictedWithinMs, evictionTimeoutMs }: AbsencePlan,
   progress: Progress,
 ): Promise<readonly Figure[]> {
-  const once = async (index: number): Promise<Run> => {
+  const once = async (index: number): Promise<AbsenceRun> => {
     await delay(SETTLE_MS + Math.random() * PHASE_MS);
     return runOnce(cluster, cluster.node(index % cluster.nodes.length), absence, evictionTimeoutMs);
   };
@@ -66,7 +66,12 @@ async function measureAbsence(
   ];
 }
 
-async function runOnce(cluster: Cluster, victim: DrillNode, absence: Absence, evictionTimeoutMs: number): Promise<Run> {
+async function runOnce(
+  cluster: DrillCluster,
+  victim: DrillNode,
+  absence: Absence,
+  evictionTimeoutMs: number,
+): Promise<AbsenceRun> {
   const survivors = cluster.without(victim);
   const before = await countEvictions(absence.restarts ? survivors : cluster.nodes);
   const missedByOthers = new Set<string>();
@@ -95,7 +100,7 @@ function absentAmong(nodes: readonly DrillNode[], viewer: DrillNode, listed: Mem
   return nodes.filter((other) => other !== viewer && !listed.has(other.id));
 }
 
-function describe({ evictedMs, returnedMs, falseEvictions }: Run): string {
+function describe({ evictedMs, returnedMs, falseEvictions }: AbsenceRun): string {
   const gone = evictedMs === undefined ? 'NOT evicted' : `evicted after ${Math.round(evictedMs)} ms`;
   const wrong = falseEvictions === 0 ? '' : `, ${falseEvictions} evictions of healthy members`;
   return `${gone}, back after ${Math.round(returnedMs)} ms${wrong}`;

@@ -4,15 +4,15 @@ import { promisify } from 'node:util';
 import { lineOf } from '../../lib/figures.js';
 import { CLI } from '../../lib/node-process.js';
 import { UsageError } from '../../lib/usage.js';
-import type { Change } from '../changes/changes.js';
+import type { ConfigChange } from '../changes/changes.js';
 import { RIGHT_CHANGES, WRONG_CHANGES } from '../changes/changes.js';
-import { isAsItShouldBe, type Outcome, rollOut } from '../changes/rollout.js';
+import { isAsItShouldBe, type RolloutResult, rollOut } from '../changes/rollout.js';
 import { playOut, type Scenario } from '../changes/scenario.js';
 import { scenarios } from '../changes/scenarios/all.js';
 import { figureOf, NONE } from '../figures.js';
-import type { Drill, Options } from '../options.js';
+import type { Drill, DrillOptions } from '../options.js';
 
-type Row = Change | Scenario;
+type ChangeOrScenario = ConfigChange | Scenario;
 
 /**
  * How long to wait for a node to become ready. Must exceed 30 s, because a node waits that long for unresponsive
@@ -31,7 +31,7 @@ export const changes: Drill = {
     const { sizes, keys, rate, environment } = options;
     const rows = chosenRows(options);
     const known = await knownOptions();
-    const outcomes: Outcome[] = [];
+    const outcomes: RolloutResult[] = [];
     print(lineOf(HEAD, WIDTHS));
     for (const row of rows) {
       const obstacle = await whyLeftOut(row, known);
@@ -48,7 +48,7 @@ export const changes: Drill = {
         print(lineOf(cellsOf(outcome), WIDTHS));
       }
     }
-    const isWrong = (outcome: Outcome): number => Number(!isAsItShouldBe(outcome));
+    const isWrong = (outcome: RolloutResult): number => Number(!isAsItShouldBe(outcome));
     return [
       figureOf('changes that failed', '', outcomes.map(isWrong), NONE),
       figureOf(
@@ -66,11 +66,11 @@ export const changes: Drill = {
   },
 };
 
-function allRows(former?: string): readonly Row[] {
+function allRows(former?: string): readonly ChangeOrScenario[] {
   return [...RIGHT_CHANGES, ...WRONG_CHANGES, ...scenarios(former)];
 }
 
-function chosenRows({ only, former }: Options): readonly Row[] {
+function chosenRows({ only, former }: DrillOptions): readonly ChangeOrScenario[] {
   if (former !== undefined && statSync(former, { throwIfNoEntry: false })?.isFile() !== true) {
     throw new UsageError(
       `--former ${JSON.stringify(former)}: not a file; expected the dist/node/cli/main.js of a release`,
@@ -82,7 +82,7 @@ function chosenRows({ only, former }: Options): readonly Row[] {
   throw new UsageError(`--only ${JSON.stringify(only)}: expected one of ${all.map(({ name }) => name).join(', ')}`);
 }
 
-async function whyLeftOut(row: Row, known: ReadonlySet<string>): Promise<string | undefined> {
+async function whyLeftOut(row: ChangeOrScenario, known: ReadonlySet<string>): Promise<string | undefined> {
   if ('play' in row) return row.whyLeftOut?.();
   return row.option === undefined || known.has(row.option) ? undefined : `the node has no option ${row.option}`;
 }
@@ -93,7 +93,7 @@ async function knownOptions(): Promise<ReadonlySet<string>> {
   return new Set(Object.keys(JSON.parse(stdout)));
 }
 
-function cellsOf(outcome: Outcome): readonly string[] {
+function cellsOf(outcome: RolloutResult): readonly string[] {
   const { change, terms, lost, failed, seconds, stopped, fault } = outcome;
   const isHarmless = change.says !== undefined && stopped === undefined;
   const verdict = isAsItShouldBe(outcome) ? (isHarmless ? 'harmless' : 'ok') : 'FAILED';

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { fieldsOf, figureOf, longest, NONE, showMs } from '../figures.js';
-import { type Cluster, countEvictions, excessEvictions, seededCluster, untilEach } from '../nodes.js';
+import { countEvictions, type DrillCluster, excessEvictions, seededCluster, untilEach } from '../nodes.js';
 import { type Drill, repeat } from '../options.js';
 
 const SEEDS = 3;
@@ -12,7 +12,7 @@ const REST_MS = 20_000;
 const START_LOOK_MS = 5000;
 const LOOK_MS = 250;
 
-interface Run {
+interface CrowdRun {
   readonly completeMs: number | undefined;
   readonly falseEvictions: number;
   readonly goneMs: number | undefined;
@@ -24,7 +24,7 @@ export const crowd: Drill = {
   title: 'Many nodes start at once, then a third of them are killed',
   isolated: false,
   async run({ nodes, runs, environment }, progress) {
-    const once = async (): Promise<Run> => {
+    const once = async (): Promise<CrowdRun> => {
       const cluster = await seededCluster(nodes, SEEDS, { ...environment, REPRAM_LOG_LEVEL: 'info' });
       try {
         return await runOnce(cluster);
@@ -44,7 +44,7 @@ export const crowd: Drill = {
   },
 };
 
-async function runOnce(cluster: Cluster): Promise<Run> {
+async function runOnce(cluster: DrillCluster): Promise<CrowdRun> {
   const { nodes } = cluster;
   const watch = { timeoutMs: TIMEOUT_MS, everyMs: START_LOOK_MS, sinceMs: performance.now() };
   const startedMs = Date.now();
@@ -70,6 +70,6 @@ function lastJoinMs(log: string): number {
   return Date.parse((JSON.parse(joins.at(-1) ?? '{}') as { time?: string }).time ?? '');
 }
 
-function describe({ completeMs, falseEvictions, goneMs }: Run): string {
+function describe({ completeMs, falseEvictions, goneMs }: CrowdRun): string {
   return `complete after ${showMs(completeMs)}, ${falseEvictions} false evictions, killed nodes evicted after ${showMs(goneMs)}`;
 }

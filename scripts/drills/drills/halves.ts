@@ -4,8 +4,8 @@ import { type Figure, fieldsOf, figureOf, longest, NONE, showMs } from '../figur
 import { TwoHistories } from '../load.js';
 import { NamespaceNetwork } from '../network.js';
 import {
-  type Cluster,
   countEvictions,
+  type DrillCluster,
   type DrillNode,
   excessEvictions,
   msUntil,
@@ -13,7 +13,7 @@ import {
   untilEach,
   withCluster,
 } from '../nodes.js';
-import type { Drill, Options, Progress } from '../options.js';
+import type { Drill, DrillOptions, Progress } from '../options.js';
 
 const MERGED_WITHIN_MS = 15_000;
 const EQUAL_WITHIN_MS = 10_000;
@@ -22,7 +22,7 @@ const SPLIT_TIMEOUT_MS = 60_000;
 const CHECK_EVERY_MS = 100;
 const READ_WIDTH = 16;
 
-interface Run {
+interface HalvesRun {
   readonly splitMs: number | undefined;
   readonly mergedMs: number | undefined;
   readonly equalMs: number | undefined;
@@ -40,7 +40,7 @@ export const halves: Drill = {
   async run(options, progress) {
     const network = new NamespaceNetwork(options.nodes);
     return withCluster(network.places, options.environment, async (cluster) => {
-      const runs: Run[] = [];
+      const runs: HalvesRun[] = [];
       for (let run = 0; run < options.runs; run += 1) runs.push(await splitOnce(cluster, network, options, progress));
       return figuresOf(runs);
     });
@@ -48,11 +48,11 @@ export const halves: Drill = {
 };
 
 async function splitOnce(
-  cluster: Cluster,
+  cluster: DrillCluster,
   network: NamespaceNetwork,
-  { cutMs, rate }: Options,
+  { cutMs, rate }: DrillOptions,
   progress: Progress,
-): Promise<Run> {
+): Promise<HalvesRun> {
   const middle = cluster.nodes.length / 2;
   const [left, right] = [cluster.nodes.slice(0, middle), cluster.nodes.slice(middle)];
   const histories = new TwoHistories(left, right);
@@ -154,7 +154,7 @@ function placesOf(nodes: readonly DrillNode[]): readonly DrillNode['place'][] {
   return nodes.map(({ place }) => place);
 }
 
-function figuresOf(runs: readonly Run[]): readonly Figure[] {
+function figuresOf(runs: readonly HalvesRun[]): readonly Figure[] {
   const of = fieldsOf(runs);
   return [
     figureOf('cut until each half lists only itself', 'ms', of('splitMs')),

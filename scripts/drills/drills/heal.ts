@@ -13,7 +13,7 @@ const SETTLE_MS = 10_000;
 const WIDTH = 3;
 
 /** A test case: which managers survive, and what goes wrong while the others are replaced. */
-interface Case {
+interface HealCase {
   readonly title: string;
   readonly size: number;
   readonly survivors: readonly number[];
@@ -31,7 +31,7 @@ interface Healed {
   readonly excess: number;
 }
 
-function left(size: number, ...survivors: readonly number[]): Case {
+function left(size: number, ...survivors: readonly number[]): HealCase {
   const places = survivors.map((place) => `L${place}`).join(' ');
   return { title: `${size} managers, ${places} left: healed`, size, survivors };
 }
@@ -40,14 +40,14 @@ function left(size: number, ...survivors: readonly number[]): Case {
  * For three managers, tests every combination of survivors. For five managers, tests one case each with 1 to 4
  * survivors.
  */
-const CASES: readonly Case[] = [
+const CASES: readonly HealCase[] = [
   ...[[1], [2], [3], [1, 2], [1, 3], [2, 3]].map((survivors) => left(3, ...survivors)),
   ...[[5], [2, 4], [1, 3, 5], [2, 3, 4, 5]].map((survivors) => left(5, ...survivors)),
 ];
 
 const DISTURBED = { size: 5, survivors: [4, 5] } as const;
 const FIRST_START = '[ "$1" = start ] && first';
-const DISTURBANCES: readonly Case[] = [
+const DISTURBANCES: readonly HealCase[] = [
   { title: 'a survivor is killed during a replacement', victim: ({ running }: Managers) => running.at(-1) },
   { title: 'the first replacement is killed immediately', victim: (_: Managers, started: Manager) => started },
   { title: 'the provisioner fails once per slot', provisioner: `if ${FIRST_START}; then exit 1; fi; work "$1"` },
@@ -67,7 +67,7 @@ const DISTURBANCES: readonly Case[] = [
 
 function healing(
   names: Pick<Drill, 'name' | 'title'>,
-  cases: readonly Case[],
+  cases: readonly HealCase[],
   withinMs: number,
   counted: { readonly what: keyof Healed; readonly title: string },
   env: Readonly<Record<string, string>> = {},
@@ -112,7 +112,7 @@ export const healDisturbed: Drill = healing(
 );
 
 async function healOnce(
-  { size, survivors, provisioner, victim }: Case,
+  { size, survivors, provisioner, victim }: HealCase,
   withinMs: number,
   env: Readonly<Record<string, string>>,
 ): Promise<Healed> {

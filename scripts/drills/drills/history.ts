@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { eventually } from '../../lib/node-process.js';
 import { Choices } from '../history/choices.js';
-import { Clients } from '../history/clients.js';
+import { CompetingClients } from '../history/clients.js';
 import { Recorder } from '../history/recorder.js';
 import { Schedule } from '../history/schedule.js';
 import { judge } from '../history/verdict.js';
@@ -36,7 +36,7 @@ export const history: Drill = {
       const schedule = new Schedule({ cluster, network, recorder, adminToken, durationMs, progress, print });
       const stop = new AbortController();
       await Promise.all([
-        new Clients(cluster, recorder).run(choices.fork(), stop.signal),
+        new CompetingClients(cluster, recorder).run(choices.fork(), stop.signal),
         schedule.run(choices.fork()).finally(() => stop.abort()),
       ]);
       return [...schedule.figures, ...judge(recorder.operations, recorder.nowMs / 1000, print)];

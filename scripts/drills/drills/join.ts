@@ -3,7 +3,7 @@ import { percentile } from '../../lib/figures.js';
 import { fieldsOf, figureOf, NONE, showMs } from '../figures.js';
 import { fill, SteadyLoad, type Window } from '../load.js';
 import { type DrillNode, loopbackPlaces, msUntil, withCluster } from '../nodes.js';
-import type { Drill, Options, Progress } from '../options.js';
+import type { Drill, DrillOptions, Progress } from '../options.js';
 
 const CAUGHT_UP_WITHIN_MS = 20_000;
 const TIMEOUT_MS = 120_000;
@@ -14,7 +14,7 @@ const PREFIX = 'fill-';
 const COUNT_EVERY_MS = 200;
 const ENTRIES = 'repram_store_entries';
 
-interface Run {
+interface JoinRun {
   readonly caughtUpMs: number | undefined;
   readonly beforeP99Ms: number;
   readonly meanwhileP99Ms: number;
@@ -26,7 +26,7 @@ export const join: Drill = {
   title: 'A new node joins a cluster that has data, under write load',
   isolated: false,
   async run(options, progress) {
-    const runs: Run[] = [];
+    const runs: JoinRun[] = [];
     for (let run = 0; run < options.runs; run += 1) runs.push(await joinOnce(options, progress));
     const ratios = runs.map((run) => run.meanwhileP99Ms / run.beforeP99Ms);
     const of = fieldsOf(runs);
@@ -43,7 +43,7 @@ export const join: Drill = {
   },
 };
 
-async function joinOnce({ nodes, keys, rate, environment }: Options, progress: Progress): Promise<Run> {
+async function joinOnce({ nodes, keys, rate, environment }: DrillOptions, progress: Progress): Promise<JoinRun> {
   const [joining, ...places] = await loopbackPlaces(nodes + 1);
   if (joining === undefined) throw new Error('no port is free');
   return withCluster(places, environment, async (cluster) => {
@@ -79,7 +79,7 @@ function msUntilLevel(joiner: DrillNode, other: DrillNode, sinceMs: number): Pro
   });
 }
 
-function runOf(before: Window, meanwhile: Window, caughtUpMs: number | undefined): Run {
+function runOf(before: Window, meanwhile: Window, caughtUpMs: number | undefined): JoinRun {
   return {
     caughtUpMs,
     beforeP99Ms: p99(before),

@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Figure, figureOf, NONE, showMs } from '../figures.js';
-import { type Line, type LineOptions, openLine } from '../line.js';
+import { type LineOptions, openLine, type SlowLink } from '../line.js';
 import { NamespaceNetwork } from '../network.js';
 import { type DrillNode, msUntil, untilComplete, withCluster } from '../nodes.js';
-import type { Drill, Options, Progress } from '../options.js';
+import type { Drill, DrillOptions, Progress } from '../options.js';
 
 const SLOW: LineOptions = { bitsPerSecond: 256_000, delayMs: 300 };
 const FAST: LineOptions = { bitsPerSecond: 100_000_000, delayMs: 1 };
@@ -27,19 +27,19 @@ const TRANSFERS = ['catch-up', 'write sent down', 'upload'] as const;
 type Transfer = (typeof TRANSFERS)[number];
 
 /** Two members on a fast network, and a node behind a line that hasn't started yet. */
-interface Site {
+interface SlowLinkFixtures {
   readonly members: readonly DrillNode[];
   readonly first: DrillNode;
   readonly behind: DrillNode;
-  readonly line: Line;
+  readonly line: SlowLink;
 }
 
 async function withSite<T>(
   network: NamespaceNetwork,
   role: Role,
   shape: LineOptions,
-  environment: Options['environment'],
-  use: (site: Site) => Promise<T>,
+  environment: DrillOptions['environment'],
+  use: (site: SlowLinkFixtures) => Promise<T>,
 ): Promise<T> {
   const [router, place, ...places] = network.grow(network.places.length + 4).slice(-4);
   if (router === undefined || place === undefined) throw new Error('the network did not grow');
@@ -70,14 +70,19 @@ async function askNext(node: DrillNode): Promise<{ readonly ok: boolean; readonl
   return JSON.parse(text);
 }
 
-async function join({ members, behind }: Site, role: Role): Promise<void> {
+async function join({ members, behind }: SlowLinkFixtures, role: Role): Promise<void> {
   await behind.start();
   if (role === 'member') await untilComplete([...members, behind], TIMEOUT_MS);
   await msUntil({ timeoutMs: TIMEOUT_MS, everyMs: EVERY_MS }, () => isReady(behind));
   await delay(SETTLE_MS);
 }
 
-async function cross(site: Site, role: Role, transfer: Transfer, progress: Progress): Promise<readonly Figure[]> {
+async function cross(
+  site: SlowLinkFixtures,
+  role: Role,
+  transfer: Transfer,
+  progress: Progress,
+): Promise<readonly Figure[]> {
   const { members, first, behind, line } = site;
   const nodes = [...members, behind];
   if (transfer !== 'catch-up') await join(site, role);
@@ -121,7 +126,7 @@ export const slowLine: Drill = {
   },
 };
 
-async function loseLargePackets(site: Site, role: Role): Promise<readonly Figure[]> {
+async function loseLargePackets(site: SlowLinkFixtures, role: Role): Promise<readonly Figure[]> {
   const { members, first, behind, line } = site;
   const nodes = [...members, behind];
   const watch = { timeoutMs: 2 * NOTICED_WITHIN_MS, everyMs: EVERY_MS };

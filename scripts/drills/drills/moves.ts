@@ -3,14 +3,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { errorText } from '../../../src/gossip/error.js';
-import { PHASES, type Phase } from '../../../src/operations/migration/record.js';
+import { type MigrationPhase, PHASES } from '../../../src/operations/migration/record.js';
 import { concurrently } from '../../lib/concurrently.js';
 import { Failpoint } from '../../lib/failpoint.js';
 import { eventually, type SpawnOptions } from '../../lib/node-process.js';
 import { fieldsOf, figureOf, NONE, showMs } from '../figures.js';
 import { behind, fill, Ledger, untilShown } from '../load.js';
-import { Cluster, type DrillNode, loopbackPlaces, msUntil, untilComplete } from '../nodes.js';
-import type { Drill, Options, Progress } from '../options.js';
+import { DrillCluster, type DrillNode, loopbackPlaces, msUntil, untilComplete } from '../nodes.js';
+import type { Drill, DrillOptions, Progress } from '../options.js';
 import { CheckedTraffic } from '../traffic.js';
 
 const GROUP = 'managers';
@@ -24,7 +24,7 @@ interface Move {
   readonly phase: string;
 }
 
-interface Group {
+interface ReportedGroup {
   readonly members: readonly { readonly logical_id: string; readonly node_id: string | null; readonly state: string }[];
 }
 
@@ -47,12 +47,12 @@ export class MovingCluster {
   readonly other: DrillNode;
   readonly source: DrillNode;
   readonly target: DrillNode;
-  readonly #cluster: Cluster;
+  readonly #cluster: DrillCluster;
   readonly #directory = mkdtempSync(join(tmpdir(), 'repram-moving-'));
   /** Also runs on exit, in case the drill is interrupted. */
   readonly #clear = (): void => rmSync(this.#directory, { recursive: true, force: true });
 
-  private constructor(cluster: Cluster) {
+  private constructor(cluster: DrillCluster) {
     process.on('exit', this.#clear);
     this.#cluster = cluster;
     this.nodes = cluster.nodes;
@@ -65,7 +65,7 @@ export class MovingCluster {
   /** Starts the three managers, but not the target. Runs `use`, then kills all nodes. */
   static async with<T>(env: Readonly<Record<string, string>>, use: (moving: MovingCluster) => Promise<T>): Promise<T> {
     const group = { REPRAM_GROUP: GROUP, REPRAM_GROUP_SIZE: String(PLACE) };
-    const moving = new MovingCluster(new Cluster(await loopbackPlaces(PLACE + 1), { ...group, ...env }));
+    const moving = new MovingCluster(new DrillCluster(await loopbackPlaces(PLACE + 1), { ...group, ...env }));
     try {
       const managers = moving.nodes.filter((node) => node !== moving.target);
       await Promise.all(managers.map((node) => node.start(moving.#optionsOf(node))));
@@ -170,7 +170,7 @@ export class MovingCluster {
 
   /** Returns the ids of the live nodes that hold the migrated slot, according to `node`. */
   async #holderBy(node: DrillNode): Promise<string> {
-    const { members } = await node.json<Group>(`/v1/cluster/groups/${GROUP}`);
+    const { members } = await node.json<ReportedGroup>(`/v1/cluster/groups/${GROUP}`);
     const holders = members.filter(({ logical_id: id, state }) => id === `L${PLACE}` && state === 'alive');
     return holders.map((holder) => holder.node_id).join(' and ') || 'no node';
   }
@@ -190,7 +190,7 @@ const WIDTH = 4;
 
 const VICTIMS = ['asked', 'source', 'target'] as const;
 
-interface Case {
+interface MoveCase {
   readonly victim: (typeof VICTIMS)[number];
   /** The node whose failpoint triggers the kill. */
   readonly at: 'source' | 'target';
@@ -198,7 +198,7 @@ interface Case {
 }
 
 /** Returns cases that crash before and after each checkpoint, and after each phase has taken effect. */
-function casesAt(at: Case['at'], phases: readonly Phase[]): readonly Case[] {
+function casesAt(at: MoveCase['at'], phases: readonly MigrationPhase[]): readonly MoveCase[] {
   const prefix = at === 'source' ? 'source ' : '';
   const points = phases.flatMap((phase) =>
     ['before checkpoint', 'after checkpoint', 'after effect'].map((when) => `${prefix}${when} ${phase}`),
@@ -208,7 +208,7 @@ function casesAt(at: Case['at'], phases: readonly Phase[]): readonly Case[] {
 
 const CASES = [...casesAt('target', PHASES), ...casesAt('source', ['LeadershipTransfer', 'Cutover'])];
 
-interface Outcome {
+interface MoveResult {
   readonly end: string;
   /** How long the cluster took to settle after the killed node was restarted. */
   readonly settledMs: number | undefined;
@@ -224,7 +224,7 @@ export const moveCrashes: Drill = {
   title: 'A node is killed and restarted at each point of a migration',
   isolated: false,
   async run({ runs, environment }, progress) {
-    const outcomes = CASES.map((): Outcome[] => []);
+    const outcomes = CASES.map((): MoveResult[] => []);
     await concurrently(runs * CASES.length, WIDTH, async (index) => {
       const at = index % CASES.length;
       const found = CASES[at];
@@ -253,11 +253,14 @@ export const moveCrashes: Drill = {
   },
 };
 
-function nameOf({ victim, point }: Case): string {
+function nameOf({ victim, point }: MoveCase): string {
   return `${victim} killed ${point}`;
 }
 
-function crash({ victim: role, at, point }: Case, environment: Readonly<Record<string, string>>): Promise<Outcome> {
+function crash(
+  { victim: role, at, point }: MoveCase,
+  environment: Readonly<Record<string, string>>,
+): Promise<MoveResult> {
   return MovingCluster.with(environment, async (moving) => {
     await moving.join();
     await moving.complete();
@@ -289,7 +292,7 @@ function crash({ victim: role, at, point }: Case, environment: Readonly<Record<s
 }
 
 /** Records an error as an outcome, so that the other cases keep running. */
-function failed(error: unknown): Outcome {
+function failed(error: unknown): MoveResult {
   return { end: errorText(error), settledMs: undefined, leftOver: [], missing: 0 };
 }
 
@@ -308,7 +311,7 @@ const MOVED_WITHIN_MS = 5 * 60_000;
 const SETTLE_MS = 10_000;
 const KIB = 1024;
 
-interface Run {
+interface MoveRun {
   /** Time from the target node's start until the data was copied. The migration is requested right after the start. */
   readonly copiedMs: number | undefined;
   readonly doneMs: number | undefined;
@@ -325,7 +328,7 @@ export const moveLoad: Drill = {
   title: 'A new node replaces one that has data, under read and write load',
   isolated: false,
   async run(options, progress) {
-    const runs: Run[] = [];
+    const runs: MoveRun[] = [];
     for (let run = 0; run < options.runs; run += 1) runs.push(await moveOnce(options, progress));
     const of = fieldsOf(runs);
     const rates = runs.map(({ copiedKib, copiedMs }) => copiedMs && (copiedKib * 1000) / copiedMs);
@@ -342,7 +345,7 @@ export const moveLoad: Drill = {
   },
 };
 
-function moveOnce({ keys, rate, environment }: Options, progress: Progress): Promise<Run> {
+function moveOnce({ keys, rate, environment }: DrillOptions, progress: Progress): Promise<MoveRun> {
   return MovingCluster.with(environment, async (moving) => {
     const { asked, other, source, target } = moving;
     const filledMs = performance.now();

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { EventFeed, type FeedEvent } from '../events.js';
 import { type Figure, fieldsOf, figureOf, longest, NONE } from '../figures.js';
 import { NamespaceNetwork } from '../network.js';
-import { type DrillNode, msUntil, type Place, untilEach } from '../nodes.js';
+import { type DrillNode, msUntil, type NodeLocation, untilEach } from '../nodes.js';
 import { ListPublisher, RootedCluster } from '../omega.js';
 import { type Drill, repeat } from '../options.js';
 
@@ -23,9 +23,9 @@ const TIMEOUT_MS = 90_000;
  * - `tick`: at a random time in the second interval. By then the node has backed off, and retries at its next timer
  *   tick.
  */
-type Return = 'tick' | 'eviction';
+type RejoinTrigger = 'tick' | 'eviction';
 
-interface Run {
+interface IsolationRun {
   /**
    * How long the isolated node and the new nodes took to list each other. `sinceTickMs` counts from the next recovery
    * timer tick, and `sincePathMs` from when the network was restored.
@@ -39,14 +39,14 @@ interface Run {
 }
 
 /** The isolated node, the new nodes, and their event feeds. */
-interface Scene {
+interface IsolationScene {
   readonly network: NamespaceNetwork;
   readonly lost: DrillNode;
   readonly fresh: readonly DrillNode[];
   readonly feeds: ReadonlyMap<DrillNode, EventFeed>;
 }
 
-function isolation(when: Return): Drill {
+function isolation(when: RejoinTrigger): Drill {
   return {
     name: `omega-${when}`,
     title: `One of ${NODES} nodes is isolated while the others are replaced on new ports and a new root list is published`,
@@ -65,8 +65,8 @@ export const OMEGA_ISOLATION_DRILLS: readonly Drill[] = [isolation('tick'), isol
 async function runOnce(
   network: NamespaceNetwork,
   environment: Readonly<Record<string, string>>,
-  when: Return,
-): Promise<Run> {
+  when: RejoinTrigger,
+): Promise<IsolationRun> {
   const places = [...network.places];
   const publishing = places.pop();
   if (publishing === undefined) throw new Error('no address for the publisher');
@@ -100,11 +100,11 @@ async function runOnce(
   }
 }
 
-function newPlace(place: Place): Place {
+function newPlace(place: NodeLocation): NodeLocation {
   return { ...place, port: NEW_PORT };
 }
 
-async function returnPath(scene: Scene, cutMs: number, when: Return): Promise<Run> {
+async function returnPath(scene: IsolationScene, cutMs: number, when: RejoinTrigger): Promise<IsolationRun> {
   const { network, lost, fresh, feeds } = scene;
   const begun = await feeds.get(lost)?.next(isCycleStart, { sinceMs: cutMs, timeoutMs: TIMEOUT_MS });
   if (begun === undefined) throw new Error('the isolated node did not start a recovery cycle');
@@ -132,7 +132,7 @@ async function returnPath(scene: Scene, cutMs: number, when: Return): Promise<Ru
   };
 }
 
-function duplicatesOf({ lost, fresh, feeds }: Scene, cutMs: number): number {
+function duplicatesOf({ lost, fresh, feeds }: IsolationScene, cutMs: number): number {
   const joins = (viewer: DrillNode, id: string): number =>
     feeds.get(viewer)?.all(({ kind, member }) => JOINED.includes(kind) && member?.id === id, cutMs).length ?? 0;
   const counts = fresh.flatMap((node) => [joins(node, lost.id), joins(lost, node.id)]);
@@ -145,7 +145,7 @@ function isCycleStart({ kind }: FeedEvent): boolean {
   return kind === 'recovery-started';
 }
 
-function figuresOf(runs: readonly Run[], when: Return): readonly Figure[] {
+function figuresOf(runs: readonly IsolationRun[], when: RejoinTrigger): readonly Figure[] {
   const of = fieldsOf(runs);
   const offOne = runs.map((run) => Math.abs(run.cycles - 1));
   const found = 'until it has rejoined the new nodes';
@@ -166,7 +166,7 @@ function figuresOf(runs: readonly Run[], when: Return): readonly Figure[] {
   ];
 }
 
-function describe({ sinceTickMs, sincePathMs, cycles, duplicates }: Run): string {
+function describe({ sinceTickMs, sincePathMs, cycles, duplicates }: IsolationRun): string {
   if (sinceTickMs === undefined || sincePathMs === undefined) return 'did NOT rejoin';
   const rest = `${cycles} cycles${duplicates === 0 ? '' : `, ${duplicates} duplicate joins`}`;
   return `rejoined ${Math.round(sincePathMs)} ms after reconnecting, ${Math.round(sinceTickMs)} ms after the tick, ${rest}`;

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { nowSeconds } from '../../live-wire-compat/wire/message.js';
-import { type Figure, fieldsOf, figureOf, NONE, type Target } from '../figures.js';
-import { type DrillNode, loopbackPlaces, msUntil, type Place } from '../nodes.js';
+import { type Figure, type FigureLimit, fieldsOf, figureOf, NONE } from '../figures.js';
+import { type DrillNode, loopbackPlaces, msUntil, type NodeLocation } from '../nodes.js';
 import { cacheExpiredList, ListPublisher, RootedCluster, SlowListServer, turned } from '../omega.js';
 import { type Drill, repeat } from '../options.js';
 
@@ -22,7 +22,7 @@ const LATE_MS = 4000;
 const TURNED = 12;
 const LIFETIME_S = 3600;
 
-interface Run {
+interface OmegaStartRun {
   readonly freshMs: number | undefined;
   readonly cachedMs: number | undefined;
   readonly silentMs: number | undefined;
@@ -34,11 +34,11 @@ interface Run {
 }
 
 /** The fixtures of one run. */
-interface Stage {
+interface StartFixtures {
   readonly publisher: ListPublisher;
   readonly cluster: RootedCluster;
   readonly root: DrillNode;
-  readonly place: () => Promise<Place>;
+  readonly place: () => Promise<NodeLocation>;
 }
 
 export const omegaStart: Drill = {
@@ -50,8 +50,8 @@ export const omegaStart: Drill = {
   },
 };
 
-async function runOnce(environment: Readonly<Record<string, string>>): Promise<Run> {
-  const place = async (): Promise<Place> => {
+async function runOnce(environment: Readonly<Record<string, string>>): Promise<OmegaStartRun> {
+  const place = async (): Promise<NodeLocation> => {
     const [free] = await loopbackPlaces(1);
     if (free === undefined) throw new Error('no port is free');
     return free;
@@ -94,7 +94,7 @@ async function msUntilReplicated(node: DrillNode, root: DrillNode): Promise<numb
 }
 
 /** Starts the node with a resolver that accepts queries but never answers. */
-async function startSilent({ publisher, root }: Stage, node: DrillNode): Promise<number | undefined> {
+async function startSilent({ publisher, root }: StartFixtures, node: DrillNode): Promise<number | undefined> {
   const { REPRAM_OMEGA_RESOLVER: resolver = '' } = publisher.environmentOf(node.id);
   const [host, port] = resolver.split(':');
   const socket: Socket = createSocket('udp4').bind(Number(port), host);
@@ -106,7 +106,7 @@ async function startSilent({ publisher, root }: Stage, node: DrillNode): Promise
   }
 }
 
-async function startExpired({ publisher, cluster, root, place }: Stage): Promise<number> {
+async function startExpired({ publisher, cluster, root, place }: StartFixtures): Promise<number> {
   const node = cluster.add(await place());
   await cacheExpiredList(publisher.cacheOf(node.id), publisher.key, [root.endpoint]);
   await node.spawn();
@@ -118,7 +118,7 @@ async function startExpired({ publisher, cluster, root, place }: Stage): Promise
 }
 
 /** Offers corrupted root lists to a new node. Returns 1 if it accepts one or never reads them, otherwise 0. */
-async function offerTurned({ publisher, cluster, root, place }: Stage): Promise<number> {
+async function offerTurned({ publisher, cluster, root, place }: StartFixtures): Promise<number> {
   const line = lineOf(publisher, root);
   const bits = Array.from({ length: TURNED }, () => Math.floor(Math.random() * 8 * line.length));
   const file = join(publisher.folder, 'turned');
@@ -135,7 +135,7 @@ async function offerTurned({ publisher, cluster, root, place }: Stage): Promise<
   return state === 'none' ? 0 : 1;
 }
 
-async function msUntilAttached({ publisher, cluster, root, place }: Stage): Promise<number | undefined> {
+async function msUntilAttached({ publisher, cluster, root, place }: StartFixtures): Promise<number | undefined> {
   const server = await SlowListServer.open(lineOf(publisher, root), LATE_MS);
   const node = cluster.add(await place(), {
     REPRAM_INBOUND: 'false',
@@ -159,8 +159,8 @@ function lineOf({ key }: ListPublisher, root: DrillNode): string {
   return key.line({ version: 'omega-v1', expires, nodes: [root.endpoint] });
 }
 
-function figuresOf(runs: readonly Run[]): readonly Figure[] {
-  const soon: Target = { of: 'max', most: REPLICATED_WITHIN_MS };
+function figuresOf(runs: readonly OmegaStartRun[]): readonly Figure[] {
+  const soon: FigureLimit = { of: 'max', most: REPLICATED_WITHIN_MS };
   const of = fieldsOf(runs);
   return [
     figureOf('process start to replicated write, using DNS', 'ms', of('freshMs'), soon),
@@ -175,7 +175,7 @@ function figuresOf(runs: readonly Run[]): readonly Figure[] {
   ];
 }
 
-function describe({ freshMs, cachedMs, silentMs, attachedMs, notRefused, turnedTaken }: Run): string {
+function describe({ freshMs, cachedMs, silentMs, attachedMs, notRefused, turnedTaken }: OmegaStartRun): string {
   const times = [freshMs, cachedMs, silentMs, attachedMs].map((ms) => (ms === undefined ? 'NEVER' : Math.round(ms)));
   const wrong =
     notRefused + turnedTaken === 0

@@ -1,8 +1,15 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Crowd } from '../events.js';
 import { type Figure, fieldsOf, figureOf, NONE } from '../figures.js';
-import { type DrillNode, loopbackPlaces, msUntil, type Place, type ProcessMemory, withCluster } from '../nodes.js';
-import type { Drill, Options, Progress } from '../options.js';
+import {
+  type DrillNode,
+  loopbackPlaces,
+  msUntil,
+  type NodeLocation,
+  type ProcessMemory,
+  withCluster,
+} from '../nodes.js';
+import type { Drill, DrillOptions, Progress } from '../options.js';
 
 const READINGS = 10;
 const READING_EVERY_MS = 500;
@@ -59,7 +66,7 @@ interface Memory {
   readonly grownKiB: number;
 }
 
-interface Run extends Memory {
+interface ReattachManyRun extends Memory {
   readonly backMs: number | undefined;
   /**
    * How unevenly children are spread over the two surviving substrates: the larger child count divided by the average.
@@ -74,13 +81,13 @@ export const reattachMany: Drill = {
   title: 'One of three substrates with many transients is killed with SIGKILL',
   isolated: false,
   async run(options, progress) {
-    const runs: Run[] = [];
+    const runs: ReattachManyRun[] = [];
     for (let index = 0; index < options.runs; index += 1) runs.push(await once(options, progress));
     return figuresOf(runs);
   },
 };
 
-async function once({ children, environment }: Options, progress: Progress): Promise<Run> {
+async function once({ children, environment }: DrillOptions, progress: Progress): Promise<ReattachManyRun> {
   const places = await loopbackPlaces(SUBSTRATES);
   // The two survivors must have room for all children.
   const room = { REPRAM_INBOUND: 'true', REPRAM_MAX_CHILDREN: String(children), ...COLLECTING, ...environment };
@@ -102,7 +109,7 @@ async function once({ children, environment }: Options, progress: Progress): Pro
   });
 }
 
-async function attach(crowd: Crowd, children: number, seeds: readonly Place[]): Promise<void> {
+async function attach(crowd: Crowd, children: number, seeds: readonly NodeLocation[]): Promise<void> {
   crowd.start(children, seeds);
   if (!(await crowd.until(() => crowd.parents.size === children, TIMEOUT_MS)))
     throw new Error('some children did not attach in time');
@@ -130,7 +137,11 @@ async function heldByAnother(nodes: readonly DrillNode[], children: number): Pro
   }
 }
 
-async function loseOne(nodes: readonly DrillNode[], crowd: Crowd, children: number): Promise<Omit<Run, keyof Memory>> {
+async function loseOne(
+  nodes: readonly DrillNode[],
+  crowd: Crowd,
+  children: number,
+): Promise<Omit<ReattachManyRun, keyof Memory>> {
   const victim = nodes[Math.floor(Math.random() * nodes.length)];
   if (victim === undefined) throw new Error('no substrate');
   const displaced = [...crowd.parents.values()].filter((parent) => parent === victim.id).length;
@@ -156,7 +167,7 @@ function countsOf({ parents }: Crowd): Readonly<Record<string, number>> {
   return counts;
 }
 
-function figuresOf(runs: readonly Run[]): readonly Figure[] {
+function figuresOf(runs: readonly ReattachManyRun[]): readonly Figure[] {
   const of = fieldsOf(runs);
   return [
     figureOf('killed until all children reattach', 'ms', of('backMs'), { of: 'max', most: 3000 }),

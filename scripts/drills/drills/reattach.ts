@@ -3,8 +3,8 @@ import { EventFeed, type FeedEvent } from '../events.js';
 import { type Figure, fieldsOf, figureOf, NONE, showMs } from '../figures.js';
 import { behind, Ledger, untilShown } from '../load.js';
 import { NamespaceNetwork } from '../network.js';
-import { Cluster, type DrillNode, loopbackPlaces, type Place, untilComplete } from '../nodes.js';
-import { type Drill, type DrillName, type Options, type Progress, repeat } from '../options.js';
+import { DrillCluster, type DrillNode, loopbackPlaces, type NodeLocation, untilComplete } from '../nodes.js';
+import { type Drill, type DrillName, type DrillOptions, type Progress, repeat } from '../options.js';
 
 const SUBSTRATES = 3;
 const TIMEOUT_MS = 60_000;
@@ -22,11 +22,11 @@ interface Loss {
   readonly isolated: boolean;
   /** Which nodes fail: the parent, or every substrate. */
   readonly takes: 'parent' | 'all';
-  begin(victim: DrillNode, scene: Scene): Promise<void> | void;
-  end(victim: DrillNode, scene: Scene): unknown;
+  begin(victim: DrillNode, scene: ReattachScene): Promise<void> | void;
+  end(victim: DrillNode, scene: ReattachScene): unknown;
 }
 
-interface Scene {
+interface ReattachScene {
   readonly substrates: readonly DrillNode[];
   readonly transient: DrillNode;
   readonly feed: EventFeed;
@@ -44,7 +44,7 @@ interface Lost {
   readonly others: readonly number[];
 }
 
-interface Run {
+interface ReattachRun {
   /**
    * Time until the transient reattaches. Measured from the failure, or from the first restart if all substrates failed.
    */
@@ -120,11 +120,11 @@ export const REATTACH_DRILLS: readonly Drill[] = [terminate, kill, silent, cutOf
   run: (options, progress) => measure(loss, options, progress),
 }));
 
-async function measure(loss: Loss, options: Options, progress: Progress): Promise<readonly Figure[]> {
+async function measure(loss: Loss, options: DrillOptions, progress: Progress): Promise<readonly Figure[]> {
   const network = loss.isolated ? new NamespaceNetwork(SUBSTRATES + 1) : undefined;
   const places = network?.places ?? (await loopbackPlaces(SUBSTRATES + 1));
   return withScene(places, network, options, async (scene) => {
-    const once = async (): Promise<Run> => {
+    const once = async (): Promise<ReattachRun> => {
       await delay(SETTLE_MS + Math.random() * PHASE_MS);
       return loss.takes === 'all' ? loseAll(loss, scene) : loseParent(loss, scene);
     };
@@ -136,14 +136,14 @@ async function measure(loss: Loss, options: Options, progress: Progress): Promis
 }
 
 async function withScene<T>(
-  places: readonly Place[],
+  places: readonly NodeLocation[],
   network: NamespaceNetwork | undefined,
-  { rate, environment }: Options,
-  use: (scene: Scene) => Promise<T>,
+  { rate, environment }: DrillOptions,
+  use: (scene: ReattachScene) => Promise<T>,
 ): Promise<T> {
   const [first, ...others] = places;
   if (first === undefined) throw new Error('no address for a node');
-  const cluster = new Cluster(others, environment);
+  const cluster = new DrillCluster(others, environment);
   try {
     await cluster.start();
     const substrates = [...cluster.nodes];
@@ -165,7 +165,7 @@ async function withScene<T>(
   }
 }
 
-async function loseParent(loss: Loss, scene: Scene): Promise<Run> {
+async function loseParent(loss: Loss, scene: ReattachScene): Promise<ReattachRun> {
   const victim = await parentOf(scene);
   scene.standing.delete(victim);
   const sinceMs = performance.now();
@@ -179,7 +179,7 @@ async function loseParent(loss: Loss, scene: Scene): Promise<Run> {
 }
 
 /** Kills all substrates at once. The clock starts when the first one answers again. */
-async function loseAll(loss: Loss, scene: Scene): Promise<Run> {
+async function loseAll(loss: Loss, scene: ReattachScene): Promise<ReattachRun> {
   scene.standing.clear();
   await Promise.all(scene.substrates.map((substrate) => loss.begin(substrate, scene)));
   await delay(Math.random() * 10_000);
@@ -201,7 +201,7 @@ function isAttached(notTo: string | undefined): (event: FeedEvent) => boolean {
 
 /** Measures how long the transient takes to get every write that any node has acknowledged since the failure. */
 async function shown(
-  { up, down, transient }: Scene,
+  { up, down, transient }: ReattachScene,
   sinceMs: number,
   back: FeedEvent | undefined,
 ): Promise<number | undefined> {
@@ -210,7 +210,10 @@ async function shown(
   return untilShown(transient, acknowledged, back.atMs, TIMEOUT_MS);
 }
 
-async function parentOf({ transient, substrates }: Pick<Scene, 'transient' | 'substrates'>): Promise<DrillNode> {
+async function parentOf({
+  transient,
+  substrates,
+}: Pick<ReattachScene, 'transient' | 'substrates'>): Promise<DrillNode> {
   const deadlineMs = performance.now() + TIMEOUT_MS;
   while (performance.now() < deadlineMs) {
     const id = await transient.parentId().catch(() => undefined);
@@ -222,7 +225,7 @@ async function parentOf({ transient, substrates }: Pick<Scene, 'transient' | 'su
 }
 
 /** Stops the load, and counts the acknowledged writes that are missing on each node. */
-async function settle({ up, down, substrates, transient }: Scene, progress: Progress): Promise<Lost> {
+async function settle({ up, down, substrates, transient }: ReattachScene, progress: Progress): Promise<Lost> {
   await Promise.all([up.end(), down.end()]);
   const nodes = [...substrates, transient];
   const acknowledged = new Map([...up.snapshot(), ...down.snapshot()]);
@@ -233,7 +236,7 @@ async function settle({ up, down, substrates, transient }: Scene, progress: Prog
   return { own: await lackedOf(up), others: await lackedOf(down) };
 }
 
-function figuresOf({ verb, target, takes }: Loss, runs: readonly Run[], lost: Lost): readonly Figure[] {
+function figuresOf({ verb, target, takes }: Loss, runs: readonly ReattachRun[], lost: Lost): readonly Figure[] {
   const of = fieldsOf(runs);
   const gaps = runs.map(({ gapMs, backMs }) => (backMs === undefined ? undefined : (gapMs ?? 0)));
   return [

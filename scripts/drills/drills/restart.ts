@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Figure, fieldsOf, figureOf, longest, showMs } from '../figures.js';
 import { fill } from '../load.js';
-import { type Cluster, type DrillNode, loopbackPlaces, msUntil, untilEach, withCluster } from '../nodes.js';
+import { type DrillCluster, type DrillNode, loopbackPlaces, msUntil, untilEach, withCluster } from '../nodes.js';
 import { type Drill, repeat } from '../options.js';
 
 const NOTICED_WITHIN_MS = 4000;
@@ -10,7 +10,7 @@ const TIMEOUT_MS = 60_000;
 const SETTLE_MS = 1500;
 const PREFIX = 'kept-';
 
-interface Run {
+interface RestartRun {
   readonly noticedMs: number | undefined;
   readonly dataMs: number | undefined;
 }
@@ -22,7 +22,7 @@ export const restart: Drill = {
   async run({ nodes, runs, keys, environment }, progress) {
     return withCluster(await loopbackPlaces(nodes), environment, async (cluster) => {
       await fill(cluster.nodes, keys, PREFIX);
-      const once = async (index: number): Promise<Run> => {
+      const once = async (index: number): Promise<RestartRun> => {
         await delay(SETTLE_MS);
         return restartOnce(cluster, cluster.node(index % nodes), keys);
       };
@@ -34,7 +34,7 @@ export const restart: Drill = {
   },
 };
 
-async function restartOnce(cluster: Cluster, victim: DrillNode, keys: number): Promise<Run> {
+async function restartOnce(cluster: DrillCluster, victim: DrillNode, keys: number): Promise<RestartRun> {
   await victim.kill();
   const sinceMs = performance.now();
   const startedAtMs = Date.now();
@@ -51,7 +51,7 @@ async function restartOnce(cluster: Cluster, victim: DrillNode, keys: number): P
   return { noticedMs: longest(noticed), dataMs };
 }
 
-function figuresOf(runs: readonly Run[], keys: number): readonly Figure[] {
+function figuresOf(runs: readonly RestartRun[], keys: number): readonly Figure[] {
   const of = fieldsOf(runs);
   return [
     figureOf('start until all other nodes notice', 'ms', of('noticedMs'), { of: 'p99', most: NOTICED_WITHIN_MS }),

@@ -10,10 +10,10 @@ const TIMEOUT_MS = 60_000;
 const AWAY_MS = 20_000;
 
 /** Whether the seeds return with the same ids, or with new ones, as happens if no id is configured. */
-type Return = 'same' | 'new';
+type ReturningIds = 'same' | 'new';
 
 /** In a private cluster whose nodes are configured with only two seeds, kills both seeds and restarts them. */
-function seedsReturn(ids: Return): Drill {
+function seedsReturn(ids: ReturningIds): Drill {
   return {
     name: ids === 'same' ? 'seeds' : 'seeds-replaced',
     title: `All seeds of a private cluster are killed, evicted, and restarted with ${ids === 'same' ? 'the same' : 'new'} ids`,

@@ -3,11 +3,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { median } from '../../lib/figures.js';
 import { eventually } from '../../lib/node-process.js';
 import { type Figure, figureOf, NONE } from '../figures.js';
-import { type Cluster, type DrillNode, loopbackPlaces, withCluster } from '../nodes.js';
+import { type DrillCluster, type DrillNode, loopbackPlaces, withCluster } from '../nodes.js';
 import type { Drill, Progress } from '../options.js';
 import { type Expectation, MIN_TTL_SECONDS, NumberedWrites, readBack, Tally, Writer } from '../soak-load.js';
 
-interface Reading {
+interface MemorySample {
   /** How much of the run had passed, from 0 to 1. */
   readonly share: number;
   readonly mib: number;
@@ -18,7 +18,7 @@ interface Reading {
  * is steady by the second quarter, and medians smooth out garbage collection. Returns NaN if either quarter has no
  * reading.
  */
-function growthOf(readings: readonly Reading[]): number {
+function growthOf(readings: readonly MemorySample[]): number {
   const between = (from: number, to: number): number =>
     median(readings.filter(({ share }) => share >= from && share < to).map(({ mib }) => mib));
   return between(0.75, 1) / between(0.25, 0.5);
@@ -96,17 +96,17 @@ async function peakOf(nodes: readonly DrillNode[]): Promise<number> {
 }
 
 const PHASES = ['before a node was killed', 'while a node was down', 'after it restarted'] as const;
-type Phase = 0 | 1 | 2;
+type SoakPhase = 0 | 1 | 2;
 
 class Soak {
-  readonly #cluster: Cluster;
+  readonly #cluster: DrillCluster;
   readonly #minutes: number;
   readonly #progress: Progress;
   readonly #writes: NumberedWrites;
   readonly #writer: Writer;
   readonly #startedMs: number = performance.now();
   readonly #phases = PHASES.map(() => new Tally());
-  #phase: Phase = 0;
+  #phase: SoakPhase = 0;
   #minute = new Tally();
   #minutesTold = 0;
   /** The node that is currently down. */
@@ -116,11 +116,11 @@ class Soak {
   /** How long each restarted node took to catch up, in milliseconds. */
   readonly #caughtUp: Promise<number>[] = [];
   /** Memory readings per node, one per check. */
-  readonly #memory: ReadonlyMap<DrillNode, Reading[]>;
+  readonly #memory: ReadonlyMap<DrillNode, MemorySample[]>;
   #reads = 0;
   #faults = 0;
 
-  constructor(cluster: Cluster, perSecond: number, minutes: number, progress: Progress) {
+  constructor(cluster: DrillCluster, perSecond: number, minutes: number, progress: Progress) {
     this.#cluster = cluster;
     this.#minutes = minutes;
     this.#progress = progress;

@@ -4,7 +4,7 @@ import { concurrently } from '../../lib/concurrently.js';
 import { type Figure, figureOf, NONE } from '../figures.js';
 import { isInside, NamespaceNetwork } from '../network.js';
 import {
-  type Cluster,
+  type DrillCluster,
   type DrillNode,
   haveVoters,
   loopbackPlaces,
@@ -60,7 +60,7 @@ export const tasks: Drill = {
 
 /** Resolves with the milliseconds until the workers run out of tasks, or `undefined` if they stop making progress. */
 async function work(
-  cluster: Cluster,
+  cluster: DrillCluster,
   network: NamespaceNetwork | undefined,
   count: number,
   beliefs: Beliefs,
@@ -96,7 +96,7 @@ async function work(
  * back when it returns.
  */
 async function disturb(
-  { nodes }: Cluster,
+  { nodes }: DrillCluster,
   network: NamespaceNetwork | undefined,
   over: AbortSignal,
   onDisturbed: (number: number) => void,

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Cluster, DrillNode } from '../nodes.js';
+import type { DrillCluster, DrillNode } from '../nodes.js';
 import type { Choices } from './choices.js';
 import type { Recorder } from './recorder.js';
 
@@ -43,7 +43,7 @@ const ACTIONS = {
 } as const satisfies Readonly<Record<string, readonly Action[]>>;
 
 /** All choices are drawn before the step starts, so responses and timing don't affect later choices. */
-interface Step {
+interface ClientStep {
   readonly action: Action;
   readonly key: string;
   readonly node: DrillNode;
@@ -55,13 +55,13 @@ interface Step {
 }
 
 /** Concurrent clients that compete for a few keys through all nodes. */
-export class Clients {
-  readonly #cluster: Cluster;
+export class CompetingClients {
+  readonly #cluster: DrillCluster;
   readonly #recorder: Recorder;
   /** The steps in progress. At most `MAX_STEPS_PER_NODE` per node. */
-  readonly #running = new Map<Step, Promise<unknown>>();
+  readonly #running = new Map<ClientStep, Promise<unknown>>();
 
-  constructor(cluster: Cluster, recorder: Recorder) {
+  constructor(cluster: DrillCluster, recorder: Recorder) {
     this.#cluster = cluster;
     this.#recorder = recorder;
   }
@@ -87,7 +87,7 @@ export class Clients {
     return [...this.#running.keys()].filter((step) => step.node === node).length >= MAX_STEPS_PER_NODE;
   }
 
-  #draw(choices: Choices): Step {
+  #draw(choices: Choices): ClientStep {
     const family = choices.oneOf(['conditional', 'mixed'] as const);
     const action = choices.oneOf<Action>(ACTIONS[family]);
     const lookBack = action === 'reread' ? choices.between(1, MAX_LOOK_BACK) : 0;
@@ -103,7 +103,7 @@ export class Clients {
     };
   }
 
-  #perform(step: Step): Promise<unknown> {
+  #perform(step: ClientStep): Promise<unknown> {
     const { action, key, node, ttlSeconds } = step;
     const recorder = this.#recorder;
     switch (action) {
@@ -126,7 +126,7 @@ export class Clients {
   }
 
   /** Sends a conditional write and a plain write through two nodes at once, then reads which of them won. */
-  async #race({ key, node, rival, offsetMs }: Step): Promise<void> {
+  async #race({ key, node, rival, offsetMs }: ClientStep): Promise<void> {
     const recorder = this.#recorder;
     const former = recorder.lastSeen(key);
     await Promise.all([

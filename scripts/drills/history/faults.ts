@@ -1,12 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { NamespaceNetwork } from '../network.js';
-import { type Cluster, type DrillNode, msUntil } from '../nodes.js';
+import { type DrillCluster, type DrillNode, msUntil } from '../nodes.js';
 import type { Choices } from './choices.js';
 import type { Recorder } from './recorder.js';
 
 /** The context in which a fault is applied. */
-export interface Scene {
-  readonly cluster: Cluster;
+export interface FaultContext {
+  readonly cluster: DrillCluster;
   readonly network: NamespaceNetwork | undefined;
   readonly recorder: Recorder;
   readonly choices: Choices;
@@ -21,10 +21,10 @@ export interface Scene {
   onBlocked(stopped: DrillNode): void;
 }
 
-export interface Fault {
+export interface DrillFault {
   readonly name: string;
   /** Resolves once all nodes are running and can reach each other again. */
-  apply(scene: Scene): Promise<void>;
+  apply(scene: FaultContext): Promise<void>;
 }
 
 const TTL_SECONDS = 60;
@@ -49,18 +49,18 @@ const SPREAD_TIMEOUT_MS = 10_000;
 const READ_ROUNDS = 10;
 const READ_ROUND_EVERY_MS = 1000;
 
-async function crash({ victim }: Scene): Promise<void> {
+async function crash({ victim }: FaultContext): Promise<void> {
   await victim.kill();
   await victim.start();
 }
 
-async function restart({ victim }: Scene): Promise<void> {
+async function restart({ victim }: FaultContext): Promise<void> {
   await victim.stop();
   await victim.start();
 }
 
 /** Kills a node right after it acknowledges a write, then reads the key from that node as soon as it listens again. */
-async function crashAfterWrite({ recorder, victim, number }: Scene): Promise<void> {
+async function crashAfterWrite({ recorder, victim, number }: FaultContext): Promise<void> {
   const key = `crash/${number}`;
   await recorder.create(victim, key, TTL_SECONDS);
   await victim.kill();
@@ -80,7 +80,7 @@ async function crashAfterWrite({ recorder, victim, number }: Scene): Promise<voi
  * Tests that `repram-node next` can be trusted. After a crash, kills a second node as soon as the command says that is
  * safe.
  */
-async function crashAfterNext(scene: Scene): Promise<void> {
+async function crashAfterNext(scene: FaultContext): Promise<void> {
   const { cluster, choices, victim } = scene;
   const second = choices.oneOf(cluster.without(victim));
   await victim.kill();
@@ -92,7 +92,7 @@ async function crashAfterNext(scene: Scene): Promise<void> {
 }
 
 /** Returns whether any of the nodes accepts a conditional write in time. Each attempt uses a new key. */
-async function canDecide({ recorder, number }: Scene, nodes: readonly DrillNode[]): Promise<boolean> {
+async function canDecide({ recorder, number }: FaultContext, nodes: readonly DrillNode[]): Promise<boolean> {
   let attempt = 0;
   const tookMs = await msUntil({ timeoutMs: BLOCKED_MS, everyMs: 100 }, async () => {
     const node = nodes[++attempt % nodes.length] as DrillNode;
@@ -102,7 +102,7 @@ async function canDecide({ recorder, number }: Scene, nodes: readonly DrillNode[
 }
 
 /** Makes the victim unreachable while `meanwhile` runs. */
-type Outage = (scene: Scene, meanwhile: () => Promise<unknown>) => Promise<void>;
+type Outage = (scene: FaultContext, meanwhile: () => Promise<unknown>) => Promise<void>;
 
 const paused: Outage = async ({ victim }, meanwhile) => {
   victim.signal('SIGSTOP');
@@ -117,7 +117,7 @@ const cutOff: Outage = async ({ cluster, network, victim }, meanwhile) => {
   network?.heal();
 };
 
-function briefly(outage: Outage): Fault['apply'] {
+function briefly(outage: Outage): DrillFault['apply'] {
   return (scene) => outage(scene, () => delay(scene.choices.oneOf(OUTAGES_MS)));
 }
 
@@ -125,7 +125,7 @@ function briefly(outage: Outage): Fault['apply'] {
  * Keeps one node unreachable while its long-lived values are overwritten by short-lived ones. The node comes back long
  * after the newer values have expired.
  */
-async function longAbsence(scene: Scene): Promise<void> {
+async function longAbsence(scene: FaultContext): Promise<void> {
   const { cluster, network, recorder, choices, victim, number } = scene;
   const keys = Array.from({ length: ABSENCE_KEYS }, (_, index) => `absence/${number}-${index}`);
   for (const key of keys) await recorder.put(victim, key, LONG_TTL_SECONDS);
@@ -147,7 +147,7 @@ async function allHold(nodes: readonly DrillNode[], keys: readonly string[]): Pr
  * Overwrites each key with a short-lived value. Cycles through a plain write, a plain write followed by a delete, and a
  * conditional write.
  */
-async function overwrite({ cluster, recorder, choices, victim }: Scene, keys: readonly string[]): Promise<void> {
+async function overwrite({ cluster, recorder, choices, victim }: FaultContext, keys: readonly string[]): Promise<void> {
   for (const [index, key] of keys.entries()) {
     const node = choices.oneOf(cluster.without(victim));
     if (index % 3 === 2) await recorder.replace(node, key, SHORT_TTL_SECONDS);
@@ -157,12 +157,12 @@ async function overwrite({ cluster, recorder, choices, victim }: Scene, keys: re
   }
 }
 
-export const PROCESS_FAULTS: readonly Fault[] = [
+export const PROCESS_FAULTS: readonly DrillFault[] = [
   { name: 'crash', apply: crash },
   { name: 'crash after a write', apply: crashAfterWrite },
   { name: 'second crash after next', apply: crashAfterNext },
   { name: 'graceful restart', apply: restart },
   { name: 'pause', apply: briefly(paused) },
 ];
-export const PARTITION: Fault = { name: 'partition', apply: briefly(cutOff) };
-export const LONG_ABSENCE: Fault = { name: 'long absence', apply: longAbsence };
+export const PARTITION: DrillFault = { name: 'partition', apply: briefly(cutOff) };
+export const LONG_ABSENCE: DrillFault = { name: 'long absence', apply: longAbsence };

@@ -3,7 +3,7 @@ import {
   type RegisterOperation,
   SOME_VALUE,
 } from '../../../test/support/history/register/operation.js';
-import type { Answer } from '../../lib/node-process.js';
+import type { ProcessAnswer } from '../../lib/node-process.js';
 import type { DrillNode } from '../nodes.js';
 
 /** A value and its entity tag, for use in `If-Match`. */
@@ -12,15 +12,15 @@ export interface Tagged {
   readonly tag: string;
 }
 
-type Outcome = RegisterChange['outcome'];
+type RecordedOutcome = RegisterChange['outcome'];
 
 /**
  * A response, or the reason why there was none. `refused` means that no node saw the request. `lost` means a timeout or
  * a broken connection.
  */
-type Reply = Answer | 'refused' | 'lost';
+type RecordedReply = ProcessAnswer | 'refused' | 'lost';
 
-type Change = Pick<RegisterChange, 'needs' | 'isPlain'> & {
+type ChangeToRecord = Pick<RegisterChange, 'needs' | 'isPlain'> & {
   readonly headers?: Readonly<Record<string, string>>;
   /** The value's TTL. Omitted for a delete. */
   readonly ttlSeconds?: number;
@@ -76,25 +76,29 @@ export class Recorder {
     if (found !== undefined) this.#rememberTag(key, found, reply);
   }
 
-  put(node: DrillNode, key: string, ttlSeconds: number): Promise<Outcome> {
+  put(node: DrillNode, key: string, ttlSeconds: number): Promise<RecordedOutcome> {
     return this.#change(node, key, { needs: 'whatever', isPlain: true, ttlSeconds });
   }
 
-  create(node: DrillNode, key: string, ttlSeconds: number): Promise<Outcome> {
+  create(node: DrillNode, key: string, ttlSeconds: number): Promise<RecordedOutcome> {
     return this.#change(node, key, { needs: 'nothing', headers: { 'If-None-Match': '*' }, ttlSeconds });
   }
 
   /** @param former the expected value. If omitted, any value is replaced */
-  replace(node: DrillNode, key: string, ttlSeconds: number, former?: Tagged): Promise<Outcome> {
+  replace(node: DrillNode, key: string, ttlSeconds: number, former?: Tagged): Promise<RecordedOutcome> {
     return this.#change(node, key, { ...ifMatch(former), ttlSeconds });
   }
 
   /** @param former the expected value. If omitted, any value is deleted */
-  delete(node: DrillNode, key: string, former?: Tagged): Promise<Outcome> {
+  delete(node: DrillNode, key: string, former?: Tagged): Promise<RecordedOutcome> {
     return this.#change(node, key, former === undefined ? { needs: 'anything' } : ifMatch(former));
   }
 
-  async #change(node: DrillNode, key: string, { headers = {}, ttlSeconds, ...rules }: Change): Promise<Outcome> {
+  async #change(
+    node: DrillNode,
+    key: string,
+    { headers = {}, ttlSeconds, ...rules }: ChangeToRecord,
+  ): Promise<RecordedOutcome> {
     const value = ttlSeconds === undefined ? undefined : `v${++this.#valuesWritten}`;
     const call = { key, node: node.id, invokedMs: this.nowMs, value, lifetimeMs: (ttlSeconds ?? 0) * 1000, ...rules };
     const reply = await (value === undefined
@@ -115,7 +119,7 @@ export class Recorder {
     return outcome;
   }
 
-  #rememberTag(key: string, value: string, { headers }: Answer): void {
+  #rememberTag(key: string, value: string, { headers }: ProcessAnswer): void {
     const tag = headers.get('ETag');
     if (tag === null) return;
     this.#valuesByTag.set(tag, value);
@@ -123,23 +127,23 @@ export class Recorder {
   }
 }
 
-function ifMatch(former: Tagged | undefined): Change {
+function ifMatch(former: Tagged | undefined): ChangeToRecord {
   return { needs: former ? { value: former.value } : 'anything', headers: { 'If-Match': former?.tag ?? '*' } };
 }
 
-function outcomeOf(status: number): Outcome {
+function outcomeOf(status: number): RecordedOutcome {
   if (status === 200 || status === 201) return 'done';
   // 404 means that there was nothing to delete.
   if (status === 412 || status === 404) return 'unmet';
   return REJECTIONS.includes(status) ? 'undone' : 'unknown';
 }
 
-function fenceOf({ headers }: Answer): number | undefined {
+function fenceOf({ headers }: ProcessAnswer): number | undefined {
   const fence = headers.get('X-Fencing-Number');
   return fence === null ? undefined : Number(fence);
 }
 
-async function send(node: DrillNode, path: string, init: RequestInit): Promise<Reply> {
+async function send(node: DrillNode, path: string, init: RequestInit): Promise<RecordedReply> {
   try {
     return await node.request(path, { ...init, signal: AbortSignal.timeout(TIMEOUT_MS) });
   } catch (error) {

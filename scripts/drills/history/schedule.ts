@@ -3,7 +3,7 @@ import { type Figure, figureOf, NONE } from '../figures.js';
 import { msUntil } from '../nodes.js';
 import type { Progress } from '../options.js';
 import type { Choices } from './choices.js';
-import { BLOCKED_MS, type Fault, LONG_ABSENCE, PARTITION, PROCESS_FAULTS, type Scene } from './faults.js';
+import { BLOCKED_MS, type DrillFault, type FaultContext, LONG_ABSENCE, PARTITION, PROCESS_FAULTS } from './faults.js';
 
 const NEXT_TIMEOUT_MS = 60_000;
 /** Poll `repram-node next` often, because it might wrongly approve stopping a node for only a moment. */
@@ -13,7 +13,7 @@ const MAX_CALM_MS = 2000;
 /** The minimum run length for the long-absence fault. Shorter runs skip that fault. */
 const LONG_RUN_MS = 180_000;
 
-interface Setup extends Pick<Scene, 'cluster' | 'network' | 'recorder'> {
+interface Setup extends Pick<FaultContext, 'cluster' | 'network' | 'recorder'> {
   readonly adminToken: string;
   readonly durationMs: number;
   readonly progress: Progress;
@@ -26,7 +26,7 @@ interface Setup extends Pick<Scene, 'cluster' | 'network' | 'recorder'> {
 export class Schedule {
   readonly #setup: Setup;
   /** Never trimmed, because a run is finite. The same goes for `#waitsMs`. */
-  readonly #applied: Fault[] = [];
+  readonly #applied: DrillFault[] = [];
   readonly #waitsMs: (number | undefined)[] = [];
   #blocked = 0;
 
@@ -51,7 +51,7 @@ export class Schedule {
   }
 
   get figures(): readonly Figure[] {
-    const count = (fault: Fault): number => this.#applied.filter((each) => each === fault).length;
+    const count = (fault: DrillFault): number => this.#applied.filter((each) => each === fault).length;
     const kinds = [...PROCESS_FAULTS, PARTITION, LONG_ABSENCE];
     return [
       ...kinds.map((fault) => figureOf(`faults: ${fault.name}`, '', [count(fault)])),
@@ -65,19 +65,19 @@ export class Schedule {
   }
 
   /** Each round includes every kind of fault once, so that even short runs cover them all. */
-  *#faults(choices: Choices): Generator<Fault> {
+  *#faults(choices: Choices): Generator<DrillFault> {
     const { network, durationMs } = this.#setup;
     if (durationMs >= LONG_RUN_MS) yield LONG_ABSENCE;
     const round = network === undefined ? PROCESS_FAULTS : [...PROCESS_FAULTS, PARTITION];
     for (;;) yield* choices.shuffled(round);
   }
 
-  async #apply(fault: Fault, choices: Choices): Promise<void> {
+  async #apply(fault: DrillFault, choices: Choices): Promise<void> {
     const { cluster, network, recorder, progress, print } = this.#setup;
     const victim = choices.oneOf(cluster.nodes);
     const number = this.#applied.push(fault);
     progress(`fault ${number} at ${recorder.nowMs.toFixed(0)} ms: ${fault.name}, ${victim.id}`);
-    const onBlocked: Scene['onBlocked'] = (stopped) => {
+    const onBlocked: FaultContext['onBlocked'] = (stopped) => {
       this.#blocked += 1;
       print(
         `next said yes after ${victim.id} crashed, but without ${stopped.id} no conditional write succeeded ` +

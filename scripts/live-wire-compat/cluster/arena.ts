@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { eventually } from '../../lib/node-process.js';
-import { expect, failed, noted, passed, type Run, skipped, type Verdict, verdictOf } from '../check.js';
-import { Cluster, type ClusterOptions, type Kind, type KindNode } from './nodes.js';
+import { type CheckFunction, type CheckVerdict, expect, failed, noted, passed, skipped, verdictOf } from '../check.js';
+import { type ClusterOptions, type Kind, type KindNode, MixedCluster } from './nodes.js';
 
 interface ArenaOptions {
   readonly kinds: readonly Kind[];
@@ -23,8 +23,8 @@ const READ_PATIENCE_MS = 5000;
 export class Arena {
   readonly options: ArenaOptions;
   readonly run: string = randomBytes(3).toString('hex');
-  readonly #clusters: Cluster[] = [];
-  #main: Promise<Cluster> | undefined;
+  readonly #clusters: MixedCluster[] = [];
+  #main: Promise<MixedCluster> | undefined;
   #formedMs = 0;
 
   constructor(options: ArenaOptions) {
@@ -35,7 +35,7 @@ export class Arena {
    * Returns the main cluster, starting it on first use. It has at least three nodes, which alternate between the
    * implementations and all list each other.
    */
-  main(): Promise<Cluster> {
+  main(): Promise<MixedCluster> {
     this.#main ??= this.#formMain();
     return this.#main;
   }
@@ -51,8 +51,8 @@ export class Arena {
     return this.#formedMs;
   }
 
-  newCluster(options: ClusterOptions): Cluster {
-    const cluster = new Cluster(options);
+  newCluster(options: ClusterOptions): MixedCluster {
+    const cluster = new MixedCluster(options);
     this.#clusters.push(cluster);
     return cluster;
   }
@@ -102,7 +102,7 @@ export class Arena {
   }
 
   /** Starts a separate cluster with the same layout as the main one. */
-  async form(prefix: string): Promise<Cluster> {
+  async form(prefix: string): Promise<MixedCluster> {
     const environment = { REPRAM_MIN_TTL: String(ARENA_MIN_TTL_S) };
     const cluster = this.newCluster({ prefix: `wc-${this.run}-${prefix}`, environment });
     const size = Math.max(MIN_NODES, this.options.kinds.length);
@@ -110,7 +110,7 @@ export class Arena {
     return cluster;
   }
 
-  async #formMain(): Promise<Cluster> {
+  async #formMain(): Promise<MixedCluster> {
     const cluster = await this.form('node');
     this.#formedMs = await cluster.untilComplete(this.options.topologyTimeoutMs);
     return cluster;
@@ -123,7 +123,9 @@ export function distinctKinds(arena: Arena): readonly Kind[] {
 }
 
 /** Makes a check that runs separately for each kind of node, in parallel. */
-export function checkOfEachKind(run: (arena: Arena, kind: Kind) => Promise<Verdict | undefined>): Run<Arena> {
+export function checkOfEachKind(
+  run: (arena: Arena, kind: Kind) => Promise<CheckVerdict | undefined>,
+): CheckFunction<Arena> {
   return async (arena) => {
     const judged = distinctKinds(arena).map(
       async (kind) => [kind.label, await verdictOf(() => run(arena, kind))] as const,
@@ -133,7 +135,7 @@ export function checkOfEachKind(run: (arena: Arena, kind: Kind) => Promise<Verdi
 }
 
 /** Combines verdicts into the worst one and joins their details. */
-export function sumUp(verdicts: readonly (readonly [string, Verdict])[]): Verdict {
+export function sumUp(verdicts: readonly (readonly [string, CheckVerdict])[]): CheckVerdict {
   const said = verdicts.filter(([, verdict]) => verdict.detail !== undefined);
   const text = said.map(([name, { detail }]) => `${name}: ${detail}`).join('; ');
   const kinds = new Set(verdicts.map(([, { kind }]) => kind));

@@ -1,6 +1,7 @@
 import { errorText } from '../../../src/gossip/error.js';
 import { cpuSeconds, eventually } from '../../lib/node-process.js';
 import {
+  type CheckVerdict,
   Deviations,
   expect,
   group,
@@ -10,11 +11,10 @@ import {
   quiet,
   remembered,
   skipped,
-  type Verdict,
 } from '../check.js';
 import { Recorder } from '../recorders/recorder.js';
 import { type Arena, distinctKinds } from './arena.js';
-import type { Cluster, Kind, KindNode } from './nodes.js';
+import type { Kind, KindNode, MixedCluster } from './nodes.js';
 
 const CATCH_UP_MS = 5000;
 
@@ -75,7 +75,7 @@ async function timedWrite(on: KindNode, key: string): Promise<CrashTrial['writes
   return { on, status, elapsedMs: performance.now() - startedMs };
 }
 
-async function servesAgain(arena: Arena, cluster: Cluster, [survivor]: readonly KindNode[]): Promise<boolean> {
+async function servesAgain(arena: Arena, cluster: MixedCluster, [survivor]: readonly KindNode[]): Promise<boolean> {
   const key = arena.key(`again-${survivor?.id}`);
   await survivor?.put(key, 'again');
   return arena.becomesReadable(cluster.nodes, key, 'again');
@@ -193,7 +193,7 @@ const sampleIdle = remembered(async (arena: Arena): Promise<IdleSample> => {
   }
 });
 
-function startPairs(arena: Arena): Promise<readonly Cluster[]> {
+function startPairs(arena: Arena): Promise<readonly MixedCluster[]> {
   const count = Math.max(1, arena.options.kinds.length - 1);
   return Promise.all(
     Array.from({ length: count }, async (_, index) => {
@@ -222,7 +222,7 @@ const MAX_IDLE_CPU_PERCENT = 5;
 /** Twice the expected rate of one probe and one reply per second. */
 const MAX_IDLE_MESSAGES_PER_SECOND = 4;
 
-function judgeCpu(nodes: readonly IdleNode[], isStrict: (busy: KindNode) => boolean): Verdict {
+function judgeCpu(nodes: readonly IdleNode[], isStrict: (busy: KindNode) => boolean): CheckVerdict {
   const found = new Deviations();
   const measured: Record<string, number> = {};
   let strict = false;

@@ -1,6 +1,12 @@
 import { availableParallelism } from 'node:os';
 import { Gate } from '../../lib/concurrently.js';
-import { type Answer, freePorts, NodeProcess, type SpawnOptions, untilComplete } from '../../lib/node-process.js';
+import {
+  freePorts,
+  NodeProcess,
+  type ProcessAnswer,
+  type SpawnOptions,
+  untilComplete,
+} from '../../lib/node-process.js';
 import { UsageError } from '../../lib/usage.js';
 import { patiently } from '../http.js';
 
@@ -161,7 +167,7 @@ export class KindNode extends NodeProcess {
     return { command, env: { REPRAM_PEERS: peers.join(',') } };
   }
 
-  override request(path: string, init?: RequestInit): Promise<Answer> {
+  override request(path: string, init?: RequestInit): Promise<ProcessAnswer> {
     return patiently(() => super.request(path, init));
   }
 
@@ -186,7 +192,7 @@ export interface ClusterOptions {
 }
 
 /** A cluster of mixed implementations. Each node uses all earlier nodes as its seeds. */
-export class Cluster {
+export class MixedCluster {
   readonly nodes: KindNode[] = [];
   readonly #options: ClusterOptions;
 

@@ -1,5 +1,6 @@
 import { errorText } from '../../../src/gossip/error.js';
 import {
+  type CheckVerdict,
   Deviations,
   deviation,
   expect,
@@ -9,7 +10,6 @@ import {
   passed,
   quiet,
   show,
-  type Verdict,
 } from '../check.js';
 import type { ChildRecorder } from '../recorders/child-recorder.js';
 import type { Recorder } from '../recorders/recorder.js';
@@ -36,8 +36,8 @@ async function withParent(
   arena: Arena,
   kind: Kind,
   maxChildren: number,
-  probe: (parenthood: Parenthood) => Promise<Verdict>,
-): Promise<Verdict> {
+  probe: (parenthood: Parenthood) => Promise<CheckVerdict>,
+): Promise<CheckVerdict> {
   const cluster = arena.newCluster({
     prefix: `wc-${arena.run}-parent`,
     environment: { REPRAM_MAX_CHILDREN: String(maxChildren), REPRAM_WRITE_TIMEOUT: '2' },

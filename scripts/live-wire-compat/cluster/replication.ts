@@ -3,7 +3,7 @@ import { eventually } from '../../lib/node-process.js';
 import { expect, expectEqual, group, passed, quiet } from '../check.js';
 import { nowSeconds } from '../wire/message.js';
 import { ARENA_MIN_TTL_S, type Arena } from './arena.js';
-import type { Cluster, KindNode } from './nodes.js';
+import type { KindNode, MixedCluster } from './nodes.js';
 
 export const formationGroup = group<Arena>('Formation', {
   'cluster.complete: Nodes that start one at a time, seeded with the earlier ones, all list each other (Bootstrap; Messages: SYNC)':
@@ -211,7 +211,7 @@ export const enclavesGroup = group<Arena>('Enclaves', {
 const SECRET = 'wire-compat sécret ☃';
 const INTRUSION_MS = 2000;
 
-async function formWithSecret(arena: Arena, prefix: string): Promise<Cluster> {
+async function formWithSecret(arena: Arena, prefix: string): Promise<MixedCluster> {
   const cluster = arena.newCluster({ prefix: `wc-${arena.run}-${prefix}`, secret: SECRET });
   const size = Math.max(2, arena.options.kinds.length);
   for (let index = 0; index < size; index += 1) await cluster.add(arena.kindAt(index));

@@ -1,6 +1,8 @@
 import { errorText } from '../../../src/gossip/error.js';
 import { eventually } from '../../lib/node-process.js';
 import {
+  type CheckFunction,
+  type CheckVerdict,
   Deviations,
   deviation,
   expect,
@@ -9,9 +11,7 @@ import {
   lacking,
   passed,
   quiet,
-  type Run,
   show,
-  type Verdict,
 } from '../check.js';
 import { type ParentOptions, ParentRecorder, type Visit } from '../recorders/child-recorder.js';
 import { putOf, under } from '../recorders/recorder.js';
@@ -19,7 +19,7 @@ import { noteSignatures } from '../single/nursery.js';
 import { CBOR_SUBPROTOCOL, type FrameForm, type WireFrame } from '../wire/frame.js';
 import { isObject, type WireNodeInfo } from '../wire/message.js';
 import { type Arena, checkOfEachKind } from './arena.js';
-import type { Cluster, Kind, KindNode } from './nodes.js';
+import type { Kind, KindNode, MixedCluster } from './nodes.js';
 
 const ENCLAVE = 'wire-compat';
 /** How long a node may take to find a parent. Allows for a backoff between two rounds of attempts. */
@@ -39,7 +39,7 @@ export class TransientBench {
   readonly strict: boolean;
   readonly #arena: Arena;
   readonly #settings: BenchSettings;
-  readonly #cluster: Cluster;
+  readonly #cluster: MixedCluster;
   /** The fake parents. The list stays small, because a check opens only two or three. */
   readonly #parents: ParentRecorder[] = [];
 
@@ -103,7 +103,7 @@ const QUIET_MS = 700;
 /**
  * The verdict for a node that never opens a WebSocket despite REPRAM_INBOUND=false. Such a node has no transient mode.
  */
-function withoutMode({ strict }: TransientBench, why: string): Verdict {
+function withoutMode({ strict }: TransientBench, why: string): CheckVerdict {
   return lacking(strict, `does not attach to a parent: ${why}`);
 }
 
@@ -122,8 +122,8 @@ async function whenAttached(
   arena: Arena,
   kind: Kind,
   settings: BenchSettings,
-  probe: (attached: Attached) => Promise<Verdict | undefined>,
-): Promise<Verdict | undefined> {
+  probe: (attached: Attached) => Promise<CheckVerdict | undefined>,
+): Promise<CheckVerdict | undefined> {
   const bench = new TransientBench(arena, kind, settings);
   try {
     const parent = await bench.parent('parent');
@@ -138,9 +138,9 @@ async function whenAttached(
 
 /** Makes a check that runs against an attached transient of each kind. */
 function transientCheck(
-  probe: (attached: Attached) => Promise<Verdict | undefined>,
+  probe: (attached: Attached) => Promise<CheckVerdict | undefined>,
   settings: BenchSettings = {},
-): Run<Arena> {
+): CheckFunction<Arena> {
   return checkOfEachKind((arena, kind) => whenAttached(arena, kind, settings, probe));
 }
 
@@ -167,7 +167,7 @@ function expectHello({ node, visit: { hello } }: Attached): void {
 }
 
 /** Checks that the transient signs its frames and accepts frames that the parent signs in the given form. */
-async function talkSigned(arena: Arena, kind: Kind, form: FrameForm): Promise<Verdict | undefined> {
+async function talkSigned(arena: Arena, kind: Kind, form: FrameForm): Promise<CheckVerdict | undefined> {
   const selects = form === 'cbor' ? { selects: CBOR_SUBPROTOCOL } : {};
   return whenAttached(arena, kind, { form, secret: SECRET, ...selects }, async (attached) => {
     const { bench, node, parent, visit } = attached;

@@ -1,6 +1,8 @@
 import { errorText } from '../../../src/gossip/error.js';
 import { eventually } from '../../lib/node-process.js';
 import {
+  type CheckFunction,
+  type CheckVerdict,
   Deviations,
   deviation,
   expect,
@@ -9,16 +11,14 @@ import {
   lacking,
   passed,
   quiet,
-  type Run,
   remembered,
-  type Verdict,
   verdictOf,
 } from '../check.js';
 import type { ParentRecorder } from '../recorders/child-recorder.js';
 import { Nursery } from '../single/nursery.js';
 import { Subject } from '../single/subject.js';
 import { type Arena, distinctKinds, sumUp } from './arena.js';
-import type { Cluster, Kind, KindNode } from './nodes.js';
+import type { Kind, KindNode, MixedCluster } from './nodes.js';
 import { TransientBench } from './transients.js';
 
 /** The tree roles that an implementation supports. Each field is `true`, or the reason why the role isn't supported. */
@@ -40,7 +40,7 @@ interface Tree {
 }
 
 interface Planted {
-  readonly cluster: Cluster;
+  readonly cluster: MixedCluster;
   readonly substrates: readonly KindNode[];
   readonly transient: KindNode;
 }
@@ -125,7 +125,9 @@ async function untilWritesPass(arena: Arena, node: KindNode, what: string): Prom
 const QUIET_MS = 1000;
 
 /** Makes a check that runs against every tree in parallel. */
-function treeCheck(run: (arena: Arena, tree: Tree, planted: Planted) => Promise<Verdict | undefined>): Run<Arena> {
+function treeCheck(
+  run: (arena: Arena, tree: Tree, planted: Planted) => Promise<CheckVerdict | undefined>,
+): CheckFunction<Arena> {
   return async (arena) => {
     const judged = (await plantTrees(arena)).map(async (tree) => {
       const { planted, parentKind, childKind, name } = tree;
@@ -143,7 +145,7 @@ async function withoutParent(
   { name, childKind }: Tree,
   { cluster, transient, substrates: [parent, ...others] }: Planted,
   go: (parent: KindNode) => Promise<void>,
-): Promise<Verdict> {
+): Promise<CheckVerdict> {
   expect(parent !== undefined, 'no parent');
   const how = go === kill ? 'killed' : 'stopped';
   await go(parent);
@@ -238,7 +240,7 @@ export const treesGroup = group<Arena>('Trees for each pair of kinds', {
     treeCheck((arena, tree, planted) => withoutParent(arena, tree, planted, stop)),
   'tree.parents-killed: After kill -9 of each substrate in turn, a transient finds another parent and keeps sending and receiving writes (WebSocket attachment)':
     treeCheck(async (arena, tree, planted) => {
-      const verdicts: [string, Verdict][] = [];
+      const verdicts: [string, CheckVerdict][] = [];
       // We don't know which substrate is the parent at this point, so kill each in turn.
       for (const victim of planted.substrates) {
         const substrates = [victim, ...planted.substrates.filter((node) => node !== victim)];

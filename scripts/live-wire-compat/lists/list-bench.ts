@@ -10,7 +10,7 @@ import { patientExchange } from '../http.js';
 import { nowSeconds } from '../wire/message.js';
 import { type ListContent, ListKey } from '../wire/root-list.js';
 
-interface Ran {
+interface ListCommandResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
@@ -25,7 +25,7 @@ interface Publisher {
 
 /** The `omega` commands of a node, which create, verify and publish root lists. */
 interface ListTool {
-  run(...args: readonly string[]): Promise<Ran>;
+  run(...args: readonly string[]): Promise<ListCommandResult>;
   /** Resolves once the command has printed its address and key. */
   publish(...args: readonly string[]): Promise<Publisher>;
 }
@@ -43,7 +43,7 @@ export class ListCommands implements ListTool {
     this.#words = words;
   }
 
-  async run(...args: readonly string[]): Promise<Ran> {
+  async run(...args: readonly string[]): Promise<ListCommandResult> {
     const { child, said, timer } = this.#start(args);
     const [code] = (await once(child, 'close')) as [number | null];
     clearTimeout(timer);

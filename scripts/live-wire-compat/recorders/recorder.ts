@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { type Answer, patientExchange } from '../http.js';
+import { patientExchange, type TimedAnswer } from '../http.js';
 import type { WireFrame } from '../wire/frame.js';
 import {
   isSignedBy,
@@ -16,7 +16,7 @@ import {
   type WireNodeInfo,
 } from '../wire/message.js';
 
-interface Waiter<Entry> {
+interface EntryWaiter<Entry> {
   readonly matches: (entry: Entry) => boolean;
   readonly resolve: (entry: Entry) => void;
 }
@@ -27,7 +27,7 @@ const MAX_KEPT = 50_000;
 export class Inbox<Entry> {
   readonly #entries: Entry[] = [];
   /** The set stays small, because only one or two checks wait at a time. */
-  readonly #waiters = new Set<Waiter<Entry>>();
+  readonly #waiters = new Set<EntryWaiter<Entry>>();
 
   add(entry: Entry): void {
     if (this.#entries.length < MAX_KEPT) this.#entries.push(entry);
@@ -50,7 +50,7 @@ export class Inbox<Entry> {
     const [already] = this.since(mark, matches);
     if (already !== undefined) return already;
     return new Promise((resolve, reject) => {
-      const waiter: Waiter<Entry> = {
+      const waiter: EntryWaiter<Entry> = {
         matches,
         resolve: (entry) => {
           clearTimeout(timer);
@@ -194,17 +194,17 @@ export class Recorder {
     return newMessage(type, this.id, fields);
   }
 
-  deliver(node: URL, message: WireMessage): Promise<Answer> {
+  deliver(node: URL, message: WireMessage): Promise<TimedAnswer> {
     return this.post(node, '/v1/gossip/message', JSON.stringify(message));
   }
 
   /** Posts the body verbatim, signed if the recorder has a secret. */
-  post(node: URL, path: string, body: string): Promise<Answer> {
+  post(node: URL, path: string, body: string): Promise<TimedAnswer> {
     const headers = { 'Content-Type': 'application/json', ...signatureHeaders(this.#options.secret, body) };
     return patientExchange(node, { method: 'POST', path, headers, body });
   }
 
-  async bootstrap(node: URL): Promise<Answer> {
+  async bootstrap(node: URL): Promise<TimedAnswer> {
     const { id, address, port, http_port, enclave } = this.info;
     const request = { node_id: id, address, gossip_port: port, http_port, enclave };
     const answer = await this.post(node, '/v1/bootstrap', JSON.stringify(request));

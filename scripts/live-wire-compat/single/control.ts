@@ -1,5 +1,5 @@
 import { Deviations, deviation, expect, expectEqual, expectOneOf, group, passed, show, skipped } from '../check.js';
-import { type Answer, exchange } from '../http.js';
+import { exchange, type TimedAnswer } from '../http.js';
 import { isObject } from '../wire/message.js';
 import { dataPath, type Subject } from './subject.js';
 
@@ -60,7 +60,7 @@ export const identityGroup = group<Subject>('Identity and state', {
     },
 });
 
-function missingHeaders({ headers }: Answer): string[] {
+function missingHeaders({ headers }: TimedAnswer): string[] {
   const missing: string[] = [];
   const want = (kept: boolean, name: string): void => {
     if (!kept) missing.push(`${name}: ${show(headers[name.toLowerCase()])}`);
@@ -77,7 +77,7 @@ export const headersGroup = group<Subject>('Headers, CORS and methods', {
   'headers.security: Data and control responses have the security headers and X-REPRAM-Node, even for a missing key (Client API: headers on every answer)':
     async (subject) => {
       const key = subject.key('headers');
-      const answers: [string, Answer][] = [
+      const answers: [string, TimedAnswer][] = [
         ['PUT', await subject.put(key, 'x')],
         ['GET', await subject.read(key)],
         ['HEAD', await subject.request({ method: 'HEAD', path: dataPath(key) })],
@@ -94,7 +94,7 @@ export const headersGroup = group<Subject>('Headers, CORS and methods', {
   'headers.everywhere: Responses to unknown paths, wrong methods, preflights and rejected gossip have the security headers too (Client API: headers on every answer)':
     async (subject) => {
       const post = { method: 'POST', path: '/v1/gossip/message', body: '{not json' };
-      const answers: [string, Answer][] = [
+      const answers: [string, TimedAnswer][] = [
         ['unknown path', await subject.get('/nope')],
         ['wrong method', await subject.request({ method: 'DELETE', path: dataPath('x') })],
         ['OPTIONS', await subject.request({ method: 'OPTIONS', path: dataPath('x') })],

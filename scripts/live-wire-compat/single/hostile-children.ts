@@ -89,9 +89,9 @@ async function ends(subject: Subject, bytes: Bytes, afterHello: boolean, timeout
 }
 
 /** Whether to send a hello first, and the label for that case. */
-type Stage = readonly [boolean, string];
+type HelloCase = readonly [boolean, string];
 
-const STAGES: readonly Stage[] = [
+const STAGES: readonly HelloCase[] = [
   [false, 'before the hello'],
   [true, 'after the hello'],
 ];
@@ -114,7 +114,7 @@ const hostileFrames = (inputs: readonly (readonly [string, Bytes])[]) =>
   childCheck((nursery) =>
     besideHonest(nursery, async (found) => {
       const { subject } = nursery;
-      const probe = async (name: string, bytes: Bytes, [afterHello, when]: Stage): Promise<void> => {
+      const probe = async (name: string, bytes: Bytes, [afterHello, when]: HelloCase): Promise<void> => {
         const hasEnded = await ends(subject, bytes, afterHello, promptMs(subject));
         found.unless(hasEnded, `${name} ${when}: the socket stays open`);
       };

@@ -4,7 +4,7 @@ import { signatureHeaders } from '../wire/message.js';
 import type { Subject } from './subject.js';
 
 /** An input that could crash a careless node, as `[name, payload]`. */
-type Named = readonly [string, string];
+type NamedInput = readonly [string, string];
 
 const info = { id: 'ghost', address: '127.0.0.1', port: 1, http_port: 1 };
 const sync = { type: 'SYNC', from: 'ghost', timestamp: 1, message_id: 'hostile-sync' };
@@ -19,14 +19,14 @@ const put = {
 };
 const joiner = { node_id: 'ghost', address: '127.0.0.1', gossip_port: 1, http_port: 1 };
 
-function named(prefix: string, values: readonly unknown[]): Named[] {
+function named(prefix: string, values: readonly unknown[]): NamedInput[] {
   return values.map((value) => {
     const text = JSON.stringify(value);
     return [`${prefix} ${text.length > 80 ? `${text.slice(0, 77)}...` : text}`, text];
   });
 }
 
-const NO_OBJECT: readonly Named[] = [
+const NO_OBJECT: readonly NamedInput[] = [
   ['an empty body', ''],
   ['half an object', '{"type":"PUT"'],
   ['a bare word', 'nope'],
@@ -42,7 +42,7 @@ const NO_OBJECT: readonly Named[] = [
   ['a prototype', '{"__proto__":{"type":"PUT"},"type":"PUT"}'],
 ];
 
-const HOSTILE_MESSAGES: readonly Named[] = [
+const HOSTILE_MESSAGES: readonly NamedInput[] = [
   ...NO_OBJECT,
   ...named('message', [
     {},
@@ -85,7 +85,7 @@ const HOSTILE_MESSAGES: readonly Named[] = [
   ]),
 ];
 
-const HOSTILE_BOOTSTRAPS: readonly Named[] = [
+const HOSTILE_BOOTSTRAPS: readonly NamedInput[] = [
   ...NO_OBJECT,
   ...named('bootstrap', [
     {},
@@ -126,7 +126,7 @@ const HOSTILE_TARGETS: readonly string[] = [
 ];
 
 /** Complete requests, sent on a raw socket. */
-function hostileRequests(): readonly Named[] {
+function hostileRequests(): readonly NamedInput[] {
   const host = 'Host: x\r\nConnection: close\r\n';
   const post = 'POST /v1/gossip/message HTTP/1.1\r\n';
   return [

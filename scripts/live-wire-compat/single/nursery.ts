@@ -1,5 +1,14 @@
 import { errorText } from '../../../src/gossip/error.js';
-import { Deviations, expect, expectEqual, lacking, noted, type Run, remembered, type Verdict } from '../check.js';
+import {
+  type CheckFunction,
+  type CheckVerdict,
+  Deviations,
+  expect,
+  expectEqual,
+  lacking,
+  noted,
+  remembered,
+} from '../check.js';
 import { ChildRecorder } from '../recorders/child-recorder.js';
 import { under } from '../recorders/recorder.js';
 import type { FrameForm, WireFrame } from '../wire/frame.js';
@@ -52,10 +61,10 @@ export class Nursery {
   }
 }
 
-export type ChildRun = (nursery: Nursery) => Promise<Verdict | undefined>;
+export type ChildRun = (nursery: Nursery) => Promise<CheckVerdict | undefined>;
 
 /** Makes a check that applies only to nodes that accept children. */
-export function childCheck(run: ChildRun): Run<Subject> {
+export function childCheck(run: ChildRun): CheckFunction<Subject> {
   return async (subject) => {
     const refusal = await refusalOfChildren(subject);
     if (refusal !== undefined) return lacking(subject.strict, `does not accept children: ${refusal}`);
@@ -97,8 +106,8 @@ export function promptMs({ timing }: Subject): number {
  */
 export async function besideHonest(
   nursery: Nursery,
-  probe: (found: Deviations, honest: ChildRecorder) => Promise<Verdict | undefined>,
-): Promise<Verdict> {
+  probe: (found: Deviations, honest: ChildRecorder) => Promise<CheckVerdict | undefined>,
+): Promise<CheckVerdict> {
   const { subject } = nursery;
   const honest = await nursery.attach('honest');
   const found = new Deviations();

@@ -1,4 +1,6 @@
 import {
+  type CheckFunction,
+  type CheckVerdict,
   Deviations,
   deviation,
   expect,
@@ -6,11 +8,9 @@ import {
   expectOneOf,
   group,
   passed,
-  type Run,
   skipped,
-  type Verdict,
 } from '../check.js';
-import type { Answer } from '../http.js';
+import type { TimedAnswer } from '../http.js';
 import { under } from '../recorders/recorder.js';
 import { encodeFrame } from '../wire/frame.js';
 import { newMessage, SIGNATURE_HEADER, sign } from '../wire/message.js';
@@ -18,12 +18,14 @@ import { besideHonest, type ChildRun, childCheck, noteEnd, noteSignatures } from
 import type { Subject } from './subject.js';
 
 /** Makes a check that is skipped if the node has no secret. */
-function withSecret(run: (subject: Subject, secret: string) => Promise<Verdict | undefined>): Run<Subject> {
+function withSecret(
+  run: (subject: Subject, secret: string) => Promise<CheckVerdict | undefined>,
+): CheckFunction<Subject> {
   return async (subject) =>
     subject.secret === undefined ? skipped('no --secret given') : run(subject, subject.secret);
 }
 
-async function post(subject: Subject, path: string, body: string, signature?: string): Promise<Answer> {
+async function post(subject: Subject, path: string, body: string, signature?: string): Promise<TimedAnswer> {
   const headers = {
     'Content-Type': 'application/json',
     ...(signature === undefined ? {} : { [SIGNATURE_HEADER]: signature }),
@@ -113,7 +115,7 @@ export const signaturesGroup = group<Subject>('Signatures', {
 });
 
 /** Wraps a check of child connections so that it is skipped if the node has no secret. */
-const signedCheck = (run: ChildRun): Run<Subject> => withSecret(childCheck(run));
+const signedCheck = (run: ChildRun): CheckFunction<Subject> => withSecret(childCheck(run));
 
 export const childSignaturesGroup = group<Subject>('Frame signatures', {
   'child.signature-forms: The node accepts signatures over the re-serialised payload (TypeScript), the raw payload bytes (Go) and CBOR (WebSocket attachment)':

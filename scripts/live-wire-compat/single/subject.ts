@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { eventually, type ListedPeer } from '../../lib/node-process.js';
 import { expect, expectEqual, show } from '../check.js';
-import { type Answer, addressFacing, type Exchange, patientExchange } from '../http.js';
+import { addressFacing, type HttpProbe, patientExchange, type TimedAnswer } from '../http.js';
 import { Recorder } from '../recorders/recorder.js';
 import { isObject, type JsonObject, parseObject } from '../wire/message.js';
 
@@ -61,7 +61,7 @@ export class Subject {
   readonly #opened: Recorder[] = [];
   #bounds: Promise<TtlBounds> | undefined;
 
-  private constructor(options: SubjectOptions, address: string, health: Answer, identity: JsonObject) {
+  private constructor(options: SubjectOptions, address: string, health: TimedAnswer, identity: JsonObject) {
     this.url = options.url;
     this.strict = options.strict;
     this.secret = options.secret;
@@ -87,11 +87,11 @@ export class Subject {
     return new Subject(options, address, health, identity);
   }
 
-  request(exchange: Exchange): Promise<Answer> {
+  request(exchange: HttpProbe): Promise<TimedAnswer> {
     return patientExchange(this.url, exchange);
   }
 
-  get(path: string): Promise<Answer> {
+  get(path: string): Promise<TimedAnswer> {
     return this.request({ path });
   }
 
@@ -108,7 +108,7 @@ export class Subject {
     return `wc-${this.run}-${name}`;
   }
 
-  put(key: string, body: Uint8Array | string, headers: Record<string, string> = {}, query = ''): Promise<Answer> {
+  put(key: string, body: Uint8Array | string, headers: Record<string, string> = {}, query = ''): Promise<TimedAnswer> {
     return this.request({
       method: 'PUT',
       path: `${dataPath(key)}${query}`,
@@ -124,7 +124,7 @@ export class Subject {
     expect(answer.status === 201 || answer.status === 202, `PUT ${show(key)}: ${answer.status} ${show(answer.text)}`);
   }
 
-  read(key: string): Promise<Answer> {
+  read(key: string): Promise<TimedAnswer> {
     return this.get(dataPath(key));
   }
 
@@ -202,7 +202,7 @@ export class Subject {
   }
 
   /** If the node had a valid reason to refuse a bootstrap request, returns that reason. Otherwise returns undefined. */
-  refusalOf({ status }: Answer): string | undefined {
+  refusalOf({ status }: TimedAnswer): string | undefined {
     return status === 403 && this.network === 'public' ? '403: the node is public and not on the root list' : undefined;
   }
 

@@ -1,6 +1,6 @@
 import { errorText } from '../../../src/gossip/error.js';
 import { eventually } from '../../lib/node-process.js';
-import { deviation, expect, expectEqual, group, passed, quiet, show, skipped, type Verdict } from '../check.js';
+import { type CheckVerdict, deviation, expect, expectEqual, group, passed, quiet, show, skipped } from '../check.js';
 import type { Recorder } from '../recorders/recorder.js';
 import { parseNodeInfo, parseObject, type WireMessage } from '../wire/message.js';
 import type { Subject } from './subject.js';
@@ -69,7 +69,7 @@ function writeOf(subject: Subject, key: string): (message: WireMessage) => boole
 }
 
 /** Runs `probe` with all recorders withholding ACKs. Skips the check if other peers could acknowledge. */
-async function withoutAcks(subject: Subject, probe: (home: Recorder) => Promise<Verdict>): Promise<Verdict> {
+async function withoutAcks(subject: Subject, probe: (home: Recorder) => Promise<CheckVerdict>): Promise<CheckVerdict> {
   const home = await subject.peer('home');
   await subject.store(subject.key('warm-up'), 'x');
   const { recorders, others } = await subject.enclavePeers();
@@ -84,7 +84,7 @@ async function withoutAcks(subject: Subject, probe: (home: Recorder) => Promise<
 
 /** Makes a check in which a peer rejects the first two attempts of a write with `status`. */
 function busy(status: 429 | 503) {
-  return async (subject: Subject): Promise<Verdict> => {
+  return async (subject: Subject): Promise<CheckVerdict> => {
     const recorder = await subject.peer('home');
     const key = subject.key(`busy-${status}`);
     const mark = recorder.inbox.mark();

@@ -3,7 +3,7 @@ import type { ClusterTask } from '../../node/api-client/answers.js';
 import type { ApiClient } from '../../node/api-client/api-client.js';
 import { platformCode } from '../../node/runtime/platform-code.js';
 import { printable, quoted } from '../../node/text.js';
-import { askAny, type ClientFlags, type Clients } from '../client-options.js';
+import { askAny, type ClientFlags, type NodeClients } from '../client-options.js';
 import { EXIT, isTransient, messageOf } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
 import { hidden, type TaskView, textLines } from './task-view.js';
@@ -12,10 +12,10 @@ import { hidden, type TaskView, textLines } from './task-view.js';
 const PERIOD_MS = 500;
 
 /** Polls the first node, falling back to the others. Resolves with `undefined` if no node responded this time. */
-type Ask = <T>(signal: AbortSignal, question: (client: ApiClient) => Promise<T>) => Promise<T | undefined>;
+type PollNodes = <T>(signal: AbortSignal, question: (client: ApiClient) => Promise<T>) => Promise<T | undefined>;
 
 /** Creates a polling function that throws after `tries` consecutive failures. */
-export function askAgain(io: CliIo, clients: Clients, view: TaskView, tries: number): Ask {
+export function askAgain(io: CliIo, clients: NodeClients, view: TaskView, tries: number): PollNodes {
   let failures = 0;
   return async (signal, question) => {
     await io.pause(PERIOD_MS, signal);
@@ -58,7 +58,7 @@ export interface FollowOptions {
 /** Polls a task until it finishes, a signal arrives, or no node responds. */
 export async function follow(
   io: CliIo,
-  clients: Clients,
+  clients: NodeClients,
   first: ClusterTask,
   view: TaskView,
   { tries = TRIES, signal = endOnSignal(io).signal }: FollowOptions = {},
@@ -96,7 +96,7 @@ const GONE: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ECONNRESET', 'EPIPE'
  */
 export async function followDrain(
   io: CliIo,
-  [drained, next, ...others]: Clients,
+  [drained, next, ...others]: NodeClients,
   first: ClusterTask,
   view: TaskView,
   ended?: Promise<ClusterTask>,

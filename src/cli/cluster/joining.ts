@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs';
 import { MAX_TOKEN_TEXT_BYTES } from '../../gossip/wire/limits.js';
 import type { Next } from '../../node/api-client/answers.js';
 import { counted, printable, quoted } from '../../node/text.js';
-import { askInTurn, type ClientFlags, type Clients } from '../client-options.js';
+import { askInTurn, type ClientFlags, type NodeClients } from '../client-options.js';
 import { EXIT, isTransient, messageOf } from '../errors.js';
 import { type CliIo, readInput } from '../io.js';
 import { colored } from '../terminal.js';
@@ -60,7 +60,7 @@ export async function runNext(io: CliIo, flags: NextFlags): Promise<number> {
 }
 
 /** Combines the verdicts of all nodes. An unreachable node counts as "no", because it may still be restarting. */
-async function ask(clients: Clients): Promise<Next> {
+async function ask(clients: NodeClients): Promise<Next> {
   const verdicts = await Promise.all(
     clients.map(async (client): Promise<Next> => {
       try {

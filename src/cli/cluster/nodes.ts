@@ -1,7 +1,7 @@
 import { RepramError } from '../../gossip/error.js';
 import type { ClusterNode } from '../../node/api-client/answers.js';
 import { counted, printable, quoted } from '../../node/text.js';
-import { askAny, type ClientFlags, type Clients, MAX_TIMEOUT_MS, print } from '../client-options.js';
+import { askAny, type ClientFlags, MAX_TIMEOUT_MS, type NodeClients, print } from '../client-options.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
 import { type ChangeFlags, type FollowOptions, follow, followDrain, report } from './following.js';
@@ -85,7 +85,7 @@ export async function runNodesRm(io: CliIo, id: string | undefined, flags: Remov
 
 async function remove(
   io: CliIo,
-  clients: Clients,
+  clients: NodeClients,
   id: string,
   flags: RemoveFlags,
   options?: FollowOptions,
@@ -99,7 +99,7 @@ async function remove(
  * Removes the dead nodes one by one, so that each removal passes the same checks as `nodes rm ID`. A rejection doesn't
  * stop the others, which may be in another enclave. Returns the highest exit code.
  */
-async function removeDead(io: CliIo, clients: Clients, flags: RemoveFlags): Promise<number> {
+async function removeDead(io: CliIo, clients: NodeClients, flags: RemoveFlags): Promise<number> {
   const [client] = clients;
   const nodes = await client.nodes();
   if (nodes.some(({ self, role }) => self && role === 'transient')) {
@@ -132,7 +132,7 @@ async function removeDead(io: CliIo, clients: Clients, flags: RemoveFlags): Prom
 /** Checks again, because the node may have returned since it was listed, and `--force` would remove it anyway. */
 async function removeIfDead(
   io: CliIo,
-  clients: Clients,
+  clients: NodeClients,
   id: string,
   flags: RemoveFlags,
   signal: AbortSignal,

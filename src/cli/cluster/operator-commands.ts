@@ -9,7 +9,7 @@ import { addOperatorOptions, FORCE_HINT, unlessRefused } from './operator-option
 import type { MoveFlags } from './tasks.js';
 
 /** Runs a lazily loaded command. `ifConflict` is a hint appended to the error if the node responds with 409. */
-type Run = (command: () => Promise<number>, ifConflict?: string) => Promise<void>;
+type CommandRunner = (command: () => Promise<number>, ifConflict?: string) => Promise<void>;
 
 function waitMs(text: string): number {
   const ms = parseDuration(text);
@@ -23,7 +23,7 @@ function addChangeOptions(command: Command): Command {
   return addOperatorOptions(command);
 }
 
-function addNodes(program: Command, io: CliIo, run: Run): void {
+function addNodes(program: Command, io: CliIo, run: CommandRunner): void {
   const nodes = program.command('nodes').description('List, inspect and remove nodes').helpCommand(false);
   const load = () => import('./nodes.js');
   const ls = nodes.command('ls').description('List all nodes');
@@ -42,7 +42,7 @@ function addNodes(program: Command, io: CliIo, run: Run): void {
   );
 }
 
-function addTasks(program: Command, io: CliIo, run: Run): void {
+function addTasks(program: Command, io: CliIo, run: CommandRunner): void {
   const tasks = program.command('tasks').description('List and follow cluster tasks').helpCommand(false);
   const load = () => import('./tasks.js');
   const ls = tasks.command('ls').description('List all tasks, newest first');
@@ -60,7 +60,7 @@ function addTasks(program: Command, io: CliIo, run: Run): void {
   );
 }
 
-function addGroups(program: Command, io: CliIo, run: Run): void {
+function addGroups(program: Command, io: CliIo, run: CommandRunner): void {
   const group = program
     .command('group')
     .description('Inspect and pause self-healing manager groups')
@@ -81,7 +81,7 @@ function addGroups(program: Command, io: CliIo, run: Run): void {
   );
 }
 
-function addMigrations(program: Command, io: CliIo, run: Run): void {
+function addMigrations(program: Command, io: CliIo, run: CommandRunner): void {
   const migrate = program.command('migrate').description('Replace a node with another node').helpCommand(false);
   const load = () => import('./tasks.js');
   const start = migrate.command('start').description("Copy a node's data to its replacement");
@@ -111,7 +111,7 @@ function addMigrations(program: Command, io: CliIo, run: Run): void {
   );
 }
 
-function addJoining(program: Command, io: CliIo, run: Run): void {
+function addJoining(program: Command, io: CliIo, run: CommandRunner): void {
   const load = () => import('./joining.js');
   const token = program.command('join-token').description('Create a token that lets a new node join');
   token.option('-t, --ttl <duration>', 'How long the token is valid, up to 7 days (default: 1h)');
@@ -142,7 +142,7 @@ function addJoining(program: Command, io: CliIo, run: Run): void {
 
 /** Adds the commands for inspecting and administering a cluster. */
 export function addOperators(program: Command, io: CliIo, finish: (code: number) => void): void {
-  const run: Run = async (command, ifConflict) => finish(await unlessRefused(io, command, ifConflict));
+  const run: CommandRunner = async (command, ifConflict) => finish(await unlessRefused(io, command, ifConflict));
   for (const add of [addNodes, addTasks, addGroups, addMigrations, addJoining]) add(program, io, run);
   const drain = program.command('drain').description('Stop a node gracefully');
   addChangeOptions(drain).action((flags: ChangeFlags) =>

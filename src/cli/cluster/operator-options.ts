@@ -5,7 +5,7 @@ import { OPTIONS } from '../../node/config/options.js';
 import { resolveConfig } from '../../node/config/resolve.js';
 import { variableOf } from '../../node/config/value-types.js';
 import { printable, readTextFile } from '../../node/text.js';
-import { addClientOptions, type ClientFlags, type Clients, clientsOf } from '../client-options.js';
+import { addClientOptions, type ClientFlags, clientsOf, type NodeClients } from '../client-options.js';
 import { EXIT, messageOf, statusOf } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 
@@ -28,7 +28,7 @@ function adminTokenOf({ env }: CliIo): string | undefined {
 }
 
 /** Like `clientsOf`, but the clients send the admin token. */
-export function operatorClients(io: CliIo, flags: ClientFlags): Clients {
+export function operatorClients(io: CliIo, flags: ClientFlags): NodeClients {
   return clientsOf(io, flags, adminTokenOf(io));
 }
 

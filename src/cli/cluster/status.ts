@@ -6,10 +6,10 @@ import { sizeText } from '../../operations/migration/progress.js';
 import { type ClientFlags, clientOf, print } from '../client-options.js';
 import type { CliIo } from '../io.js';
 
-type Row = readonly string[];
+type StatusRow = readonly string[];
 
 /** Flattens the status into one row per field, with dotted names, for scripts. */
-function fieldRows(fields: Readonly<Record<string, unknown>>): Row[] {
+function fieldRows(fields: Readonly<Record<string, unknown>>): StatusRow[] {
   return Object.entries(fields).flatMap(([name, value]) => {
     if (typeof value !== 'object' || value === null) return [[name, String(value)]];
     return Object.entries(value).map(([key, part]) => [
@@ -29,8 +29,8 @@ function storageText({ bytes, max_bytes: max }: NonNullable<NodeStatus['storage'
 }
 
 /** Formats the status for a terminal. Fields that only other implementations report come last, unformatted. */
-function readableRows({ status, assessment, members, quorum, storage, memory, ...others }: NodeStatus): Row[] {
-  const rows: Row[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
+function readableRows({ status, assessment, members, quorum, storage, memory, ...others }: NodeStatus): StatusRow[] {
+  const rows: StatusRow[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
   if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
   if (members !== undefined) rows.push(['members', `${members.up} up, ${members.down} down`]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum)]);

@@ -1,10 +1,10 @@
 import type { ClusterTask, ClusterTaskStep } from '../../node/api-client/answers.js';
 import { printable } from '../../node/text.js';
-import type { Output } from '../io.js';
+import type { CliOutput } from '../io.js';
 import { colored, columnsOf } from '../terminal.js';
 import { titleOf } from './step-titles.js';
 
-interface Line {
+interface TaskLine {
   /** Identifies the line, so that it is printed only once. */
   readonly key: string;
   readonly text: string;
@@ -13,7 +13,7 @@ interface Line {
 /** An output format for tasks. */
 interface Style {
   /** Returns all lines for the task so far. */
-  readonly linesOf: (task: ClusterTask) => readonly Line[];
+  readonly linesOf: (task: ClusterTask) => readonly TaskLine[];
   /** Returns the text for the running step, which is shown below the lines and redrawn in place. */
   readonly underWay: (task: ClusterTask) => string;
 }
@@ -29,14 +29,14 @@ const CLEAR = '\r\u001b[K';
  * hasn't printed before. The `Style` decides the format.
  */
 export class TaskView {
-  readonly #output: Output;
+  readonly #output: CliOutput;
   readonly #style: Style;
   /** Keys of the lines last printed for each task. Bounded by `retain`. */
   readonly #printed = new Map<string, ReadonlySet<string>>();
   /** The progress line currently on screen (without a newline) and its task id. */
   #drawn = { id: '', text: '' };
 
-  constructor(output: Output, style: Style) {
+  constructor(output: CliOutput, style: Style) {
     this.#output = output;
     this.#style = style;
   }
@@ -72,13 +72,13 @@ export class TaskView {
 }
 
 /** Returns a view that prints nothing. */
-export function hidden(output: Output): TaskView {
+export function hidden(output: CliOutput): TaskView {
   return new TaskView(output, { linesOf: () => [], underWay: () => '' });
 }
 
 /** Returns a view that prints a JSON line whenever a task changes. `shown` selects the fields to print. */
-export function jsonLines(output: Output, shown: (task: ClusterTask) => object = (task) => task): TaskView {
-  const linesOf = (task: ClusterTask): readonly Line[] => {
+export function jsonLines(output: CliOutput, shown: (task: ClusterTask) => object = (task) => task): TaskView {
+  const linesOf = (task: ClusterTask): readonly TaskLine[] => {
     const text = JSON.stringify(shown(task));
     return [{ key: text, text }];
   };
@@ -91,7 +91,7 @@ const MARKS: Readonly<Record<string, string>> = { running: '…', done: '✓', f
  * Returns a view that prints a line when a task starts, when a step finishes, and when the task finishes. Without a
  * terminal, the lines are tab-separated: kind, target, step, state, detail.
  */
-export function textLines(output: Output): TaskView {
+export function textLines(output: CliOutput): TaskView {
   const row = (...cells: readonly string[]): string => cells.map(printable).join('\t');
   const taskText = ({ id, kind, target }: ClusterTask, state: string): string => {
     if (!output.isTty) return row(kind, target, '', state, id);
@@ -105,7 +105,7 @@ export function textLines(output: Output): TaskView {
     // A running step's line may be truncated, which could cut a colour code in half.
     return `  ${state === 'running' ? mark : colored(output, state, mark)} ${text}`;
   };
-  const linesOf = (task: ClusterTask): readonly Line[] => [
+  const linesOf = (task: ClusterTask): readonly TaskLine[] => [
     { key: 'begin', text: taskText(task, 'running') },
     ...task.steps.flatMap((step, at) =>
       step.state === 'running' ? [] : [{ key: `${at} ${step.name}`, text: stepText(task, step) }],

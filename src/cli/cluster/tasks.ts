@@ -4,7 +4,7 @@ import type { ApiClient } from '../../node/api-client/api-client.js';
 import { type ClusterMigration, migrationOf } from '../../node/api-client/migration.js';
 import { quoted } from '../../node/text.js';
 import { MOVE } from '../../operations/migration/record.js';
-import { askAny, type ClientFlags, type Clients, print } from '../client-options.js';
+import { askAny, type ClientFlags, type NodeClients, print } from '../client-options.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, endOnSignal } from '../io.js';
 import { askAgain, type ChangeFlags, conclude, type Followed, follow, followDrain, report } from './following.js';
@@ -23,7 +23,7 @@ export async function runTasksLs(io: CliIo, flags: ClientFlags): Promise<number>
 }
 
 /** Fetches a task from the first node that responds. */
-function findTask(clients: Clients, id: string): Promise<ClusterTask> {
+function findTask(clients: NodeClients, id: string): Promise<ClusterTask> {
   return askAny(clients, async (client) => found(client, `task ${quoted(id)}`, await client.task(id)));
 }
 
@@ -58,7 +58,7 @@ function viewOf({ stdout }: CliIo, { json }: ClientFlags, shown?: (task: Cluster
   return json ? jsonLines(stdout, shown) : textLines(stdout);
 }
 
-async function watchAll(io: CliIo, clients: Clients, flags: ClientFlags): Promise<number> {
+async function watchAll(io: CliIo, clients: NodeClients, flags: ClientFlags): Promise<number> {
   const { signal } = endOnSignal(io);
   const view = viewOf(io, flags);
   const ask = askAgain(io, clients, view, Number.POSITIVE_INFINITY);
@@ -136,7 +136,7 @@ async function underWay(client: ApiClient): Promise<ClusterMigration> {
  */
 async function followToItsEnd(
   io: CliIo,
-  clients: Clients,
+  clients: NodeClients,
   { id, source }: ClusterMigration,
   view: TaskView,
 ): Promise<Followed> {

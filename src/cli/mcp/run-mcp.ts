@@ -6,7 +6,7 @@ import { hasRootListSource, hasSeeds } from '../../node/config/checks.js';
 import type { NodeConfig } from '../../node/config/node-config.js';
 import { type ConfigResult, resolveConfig } from '../../node/config/resolve.js';
 import { type ConfigInput, URL_VARIABLE, variableText } from '../../node/config/sources.js';
-import type { Settings } from '../../node/config/value-types.js';
+import type { OptionValues } from '../../node/config/value-types.js';
 import { createMcpServer } from '../../node/mcp/server.js';
 import { ownUrl } from '../../node/own-url.js';
 import { readTextFile, reasonOf } from '../../node/text.js';
@@ -23,7 +23,7 @@ const LOOPBACK = '127.0.0.1';
  * Defaults for the embedded node. The drain timeout is short because MCP clients kill a server that takes more than
  * about four seconds to exit.
  */
-const DEFAULTS: Partial<Settings> = {
+const DEFAULTS: Partial<OptionValues> = {
   httpPort: 0,
   network: 'private',
   maxStorageBytes: 50 * 1024 * 1024,

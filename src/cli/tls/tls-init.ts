@@ -20,13 +20,13 @@ export interface TlsFlags {
 }
 
 /** The paths of a certificate and its key. */
-interface Place {
+interface CertificatePaths {
   readonly cert: string;
   readonly key: string;
 }
 
 /** Windows allows neither `:` nor `*` in file names. */
-function placeOf(directory: string, name: string): Place {
+function placeOf(directory: string, name: string): CertificatePaths {
   const path = join(directory, name.replace(/[:*]/g, '_'));
   return { cert: `${path}.crt`, key: `${path}.key` };
 }
@@ -98,7 +98,7 @@ function wildcardOf(text: string): string {
 }
 
 /** Throws if any output file already exists, because it may be the only copy of a key. */
-function refuseTaken(places: readonly Place[], caPlace: Place, out: string): void {
+function refuseTaken(places: readonly CertificatePaths[], caPlace: CertificatePaths, out: string): void {
   const paths = places.flatMap(({ cert, key }) => [cert, key]);
   const repeated = paths.find((path, index) => paths.indexOf(path) !== index);
   if (repeated !== undefined)
@@ -112,7 +112,7 @@ function refuseTaken(places: readonly Place[], caPlace: Place, out: string): voi
   throw new RepramError('BAD_USAGE', `refusing to overwrite ${quoted(taken)}; ${help}`);
 }
 
-async function readAuthority({ cert, key }: Place): Promise<Authority> {
+async function readAuthority({ cert, key }: CertificatePaths): Promise<Authority> {
   const place = `--ca-dir: cannot load ${quoted(cert)} and ${quoted(key)}`;
   let pems: Pems;
   try {
@@ -125,7 +125,7 @@ async function readAuthority({ cert, key }: Place): Promise<Authority> {
   });
 }
 
-function filesOf({ cert, key }: Place, pems: Pems): readonly NewFile[] {
+function filesOf({ cert, key }: CertificatePaths, pems: Pems): readonly NewFile[] {
   return [
     { path: key, text: pems.key, mode: 0o600 },
     { path: cert, text: pems.cert, mode: 0o644 },

@@ -30,7 +30,7 @@ export interface BenchFlags extends ClientFlags {
 }
 
 /** Results of one phase. The rate and latencies cover successful requests only. */
-interface Figures {
+interface PhaseResults {
   readonly per_second: number;
   readonly p50_ms: number;
   readonly p99_ms: number;
@@ -55,7 +55,7 @@ async function load(
   keys: readonly string[],
   requestOf: (key: string, index: number) => HttpCall,
   done: string[] = [],
-): Promise<Figures> {
+): Promise<PhaseResults> {
   const startMs = performance.now();
   const endMs = startMs + flags.for;
   const answers: Record<string, number> = {};
@@ -95,7 +95,7 @@ async function load(
   };
 }
 
-function row(name: string, { per_second, p50_ms, p99_ms, answers }: Figures): string[] {
+function row(name: string, { per_second, p50_ms, p99_ms, answers }: PhaseResults): string[] {
   const counts = Object.entries(answers).map(([status, count]) => `${count} × ${status === '0' ? 'none' : status}`);
   return [name, String(per_second), String(p50_ms), String(p99_ms), counts.join(', ')];
 }

@@ -11,10 +11,10 @@ import {
   askInTurn,
   askMajority,
   type ClientFlags,
-  type Clients,
   clientsOf,
   clusterClient,
   DEFAULT_TIMEOUT_MS,
+  type NodeClients,
 } from '../client-options.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, readInput, renderTable, say } from '../io.js';
@@ -218,7 +218,7 @@ export interface LsFlags extends ClientFlags {
 }
 
 /** Fetches a page from the first node that responds. A cursor is just a key, so any node can continue a listing. */
-function pageOf(clients: Clients, query: KeyQuery): Promise<KeyPage> {
+function pageOf(clients: NodeClients, query: KeyQuery): Promise<KeyPage> {
   return askMajority(clients, async (client) => {
     const page = await client.keys(query);
     if (page.nextCursor === undefined || page.nextCursor !== query.cursor) return page;

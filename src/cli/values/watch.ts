@@ -11,7 +11,7 @@ import { counted, jsonLine, printable } from '../../node/text.js';
 import { type ClientFlags, clientOf, clusterClient } from '../client-options.js';
 import { addressOf } from '../cluster/status.js';
 import { EXIT, isTransient } from '../errors.js';
-import { type CliIo, endOnSignal, type Output, say } from '../io.js';
+import { type CliIo, type CliOutput, endOnSignal, say } from '../io.js';
 import { colored } from '../terminal.js';
 
 const KIND_WIDTH = NODE_EVENT_KINDS.reduce((widest, kind) => Math.max(widest, kind.length), 0);
@@ -54,7 +54,7 @@ function parentCause({
  * Formats an event for a terminal: time, kind, member, address and cause. Text from the network is escaped so that it
  * can't inject terminal control codes.
  */
-function eventLine(output: Output, event: StreamEvent): string {
+function eventLine(output: CliOutput, event: StreamEvent): string {
   const [member, address, about] = cellsOf(event);
   const cells = [
     printable(event.at),

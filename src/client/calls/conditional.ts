@@ -1,5 +1,5 @@
-import type { Body } from '../arguments.js';
-import type { Call, Nodes } from '../connection/nodes.js';
+import type { RequestBody } from '../arguments.js';
+import type { NodeRequest, Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { OutcomeUnknown, Refused } from '../errors.js';
 import { IF_ABSENT } from '../session-format.js';
@@ -12,14 +12,14 @@ export const AGAIN_MS = 200;
 /** Matches a single ETag, but not a list or `*`. */
 const ONE_TAG = /^"[^"]*"$/;
 
-export interface ChangeCall extends Pick<Call, 'path' | 'signal'> {
+export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal'> {
   readonly method: 'PUT' | 'DELETE';
   readonly key: string;
   /** `IF_ABSENT`, an `If-Match` value, or empty for no condition. */
   readonly condition: string;
   /** The TTL in seconds. */
   readonly ttl?: number | undefined;
-  readonly body?: Body;
+  readonly body?: RequestBody;
 }
 
 /**
@@ -63,7 +63,7 @@ export async function change(nodes: Nodes, { method, key, path, ...given }: Chan
 /** Retries while the key is unchanged. Returns `undefined` if the key changes or time runs out. */
 async function again(
   nodes: Nodes,
-  call: Call,
+  call: NodeRequest,
   endMs: number,
   isUnchanged: () => Promise<boolean>,
 ): Promise<ClientAnswer | undefined> {

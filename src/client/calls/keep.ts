@@ -1,5 +1,5 @@
-import type { Body } from '../arguments.js';
-import type { Call } from '../connection/nodes.js';
+import type { RequestBody } from '../arguments.js';
+import type { NodeRequest } from '../connection/nodes.js';
 import { isPassing } from '../errors.js';
 import { laterOn, onAbort, stopwatch, TimeUp, within } from '../time.js';
 import type { Presence } from '../types.js';
@@ -18,16 +18,16 @@ export const ATTEMPTS = 4;
 const MIN_CONDITIONAL_MS = 500;
 const MAX_CONDITIONAL_MS = 5000;
 
-type Limits = Pick<Call, 'signal' | 'timeoutMs'>;
+type Limits = Pick<NodeRequest, 'signal' | 'timeoutMs'>;
 
 /** A value to keep, and the two ways to write it. Both return the TTL that the node granted, in seconds. */
 export interface Kept {
   /** The TTL that the caller asked for, in seconds. `undefined` accepts any TTL that the node grants. */
   readonly ttl: number | undefined;
-  body(): Promise<Body>;
-  put(body: Body, limits: Limits): Promise<number>;
+  body(): Promise<RequestBody>;
+  put(body: RequestBody, limits: Limits): Promise<number>;
   /** A conditional write that replaces any value. */
-  overwrite(body: Body, signal: AbortSignal): Promise<number>;
+  overwrite(body: RequestBody, signal: AbortSignal): Promise<number>;
   /** Reports the TTL that the value has after each renewal. */
   granted(ttl: number): void;
 }

@@ -1,6 +1,6 @@
 import { dataPath, isSendable } from '../arguments.js';
 import type { Nodes } from '../connection/nodes.js';
-import type { Details } from '../connection/stream.js';
+import type { ValueMetadata } from '../connection/stream.js';
 import type { ClientAnswer } from '../entry.js';
 import { Refused } from '../errors.js';
 import type { KeyInfo, Listing } from '../types.js';
@@ -22,7 +22,7 @@ export async function* listKeys(
   nodes: Nodes,
   { prefix, after, signal, urls }: ListQuery,
   withDetails: boolean,
-): AsyncGenerator<string | Details, void, undefined> {
+): AsyncGenerator<string | ValueMetadata, void, undefined> {
   const query = new URLSearchParams({ prefix, limit: String(KEYS_A_PAGE), ...(withDetails && { details: 'true' }) });
   if (after) query.set('cursor', after);
   for (;;) {
@@ -35,20 +35,26 @@ export async function* listKeys(
   }
 }
 
-interface Page {
-  readonly keys: readonly (string | Details)[];
+interface KeyListPage {
+  readonly keys: readonly (string | ValueMetadata)[];
   readonly next_cursor?: string;
 }
 
-function pageOf(bytes: Uint8Array): Page {
+function pageOf(bytes: Uint8Array): KeyListPage {
   try {
-    const page = JSON.parse(new TextDecoder().decode(bytes)) as Page;
+    const page = JSON.parse(new TextDecoder().decode(bytes)) as KeyListPage;
     if (Array.isArray(page.keys)) return page;
   } catch {}
   throw new Refused('the server is not a REPRAM node: it did not return a list of keys', 200);
 }
 
-export function infoOf({ key, size, original_ttl: ttl, remaining_ttl: expiresIn, etag: version }: Details): KeyInfo {
+export function infoOf({
+  key,
+  size,
+  original_ttl: ttl,
+  remaining_ttl: expiresIn,
+  etag: version,
+}: ValueMetadata): KeyInfo {
   return { key, size, ttl, expiresIn, version };
 }
 
@@ -56,7 +62,11 @@ export function infoOf({ key, size, original_ttl: ttl, remaining_ttl: expiresIn,
  * Returns the metadata for a listed key. Older nodes list only names, so each key costs a HEAD request. Returns
  * `undefined` if the value has expired since it was listed.
  */
-export async function askInfo(nodes: Nodes, item: string | Details, query: ListQuery): Promise<KeyInfo | undefined> {
+export async function askInfo(
+  nodes: Nodes,
+  item: string | ValueMetadata,
+  query: ListQuery,
+): Promise<KeyInfo | undefined> {
   if (typeof item !== 'string') return infoOf(item);
   // `fetch` can't request the keys `.` and `..`, but other clients can write them, so list them without metadata.
   if (!isSendable(item)) return { key: item, size: 0, ttl: 0, expiresIn: 0, version: '' };

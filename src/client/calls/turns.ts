@@ -23,13 +23,13 @@ const WAIT_S = 20;
 const ROUND_MS = 1000;
 
 /** The version of a claim's value, and its expiry time on the monotonic clock. */
-interface Known {
+interface ClaimVersion {
   readonly version: string;
   readonly endMs: number;
 }
 
 /** The metadata must be fresh, since `expiresIn` is counted from now. */
-export function knownOf({ version, expiresIn }: Pick<KeyInfo, 'version' | 'expiresIn'>): Known {
+export function knownOf({ version, expiresIn }: Pick<KeyInfo, 'version' | 'expiresIn'>): ClaimVersion {
   return { version, endMs: performance.now() + 1000 * expiresIn };
 }
 
@@ -39,10 +39,10 @@ export function knownOf({ version, expiresIn }: Pick<KeyInfo, 'version' | 'expir
  */
 export interface Turn<T> {
   readonly taken?: T;
-  readonly holder?: Known | undefined;
+  readonly holder?: ClaimVersion | undefined;
 }
 
-export interface Patience {
+export interface WaitLimit {
   /** Deadline on the monotonic clock. */
   readonly endMs: number;
   readonly signal: AbortSignal | undefined;
@@ -65,7 +65,7 @@ export class Turns {
    * Calls `attempt` until it acquires the claim. Returns `undefined` if the deadline passes first. If the first attempt
    * fails, the caller queues behind earlier waiters.
    */
-  async take<T>(key: string, attempt: () => Promise<Turn<T>>, patience: Patience): Promise<T | undefined> {
+  async take<T>(key: string, attempt: () => Promise<Turn<T>>, patience: WaitLimit): Promise<T | undefined> {
     const before = this.#last.get(key) ?? Promise.resolve();
     let end = () => {};
     const own = new Promise<void>((resolve) => {
@@ -90,7 +90,7 @@ export class Turns {
 }
 
 /** Waits for `before`. Throws `TimeUp` if the deadline passes first. */
-function ended(before: Promise<void>, { endMs, signal }: Patience): Promise<void> {
+function ended(before: Promise<void>, { endMs, signal }: WaitLimit): Promise<void> {
   return within(Math.max(0, endMs - performance.now()), signal, (limited) => {
     return new Promise((resolve, reject) => {
       onAbort(limited, () => reject(limited.reason));
@@ -108,7 +108,7 @@ async function awaitTurn<T>(
   key: string,
   attempt: () => Promise<Turn<T>>,
   first: Turn<T>,
-  { endMs, signal }: Patience,
+  { endMs, signal }: WaitLimit,
 ): Promise<T | undefined> {
   let spreadMs = SPREAD_MS;
   let turn = first;
@@ -137,7 +137,7 @@ async function awaitTurn<T>(
   return turn.taken;
 }
 
-function timeToTry(holder: Known | undefined, spreadMs: number): number {
+function timeToTry(holder: ClaimVersion | undefined, spreadMs: number): number {
   return holder === undefined ? performance.now() + Math.random() * spreadMs : holder.endMs + Math.random() * GONE_MS;
 }
 
@@ -148,7 +148,7 @@ async function listen(
   known: string | undefined,
   endMs: number,
   signal: AbortSignal | undefined,
-): Promise<{ readonly holder: Known | undefined } | undefined> {
+): Promise<{ readonly holder: ClaimVersion | undefined } | undefined> {
   const ms = endMs - performance.now();
   if (ms <= 0) return undefined;
   try {

@@ -1,4 +1,4 @@
-import type { Call, Nodes } from '../connection/nodes.js';
+import type { NodeRequest, Nodes } from '../connection/nodes.js';
 import { type ClientAnswer, ReadEntry } from '../entry.js';
 import { isPassing } from '../errors.js';
 import { pause, TimeUp, within } from '../time.js';
@@ -58,7 +58,7 @@ export async function waitFor(nodes: Nodes, { key, path, after, forMs, signal }:
  */
 async function poll(
   nodes: Nodes,
-  call: Call,
+  call: NodeRequest,
   leftMs: number,
   read: () => Promise<ClientAnswer>,
 ): Promise<ClientAnswer> {

@@ -1,4 +1,4 @@
-import type { Body } from '../arguments.js';
+import type { RequestBody } from '../arguments.js';
 import { type ClientAnswer, factsIn } from '../entry.js';
 import {
   BadUsage,
@@ -27,12 +27,12 @@ import { answerOf, Sessions } from './sessions.js';
 /** Every node responds to this path immediately and without a token. */
 const HEALTH_PATH = '/v1/health';
 
-export interface Call {
+export interface NodeRequest {
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'DELETE';
   /** Includes the query string. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: Body;
+  readonly body?: RequestBody;
   /** The same call in the form that a session needs. Set only for calls that read or write a value. */
   readonly value?: ValueCall;
   readonly signal?: AbortSignal | undefined;
@@ -195,7 +195,7 @@ export class Nodes {
    * Repeating a plain PUT is harmless, since it writes the same value again. A conditional write or a delete that may
    * have been applied rejects with `OutcomeUnknown` instead.
    */
-  async ask(call: Call, urls?: readonly string[]): Promise<ClientAnswer> {
+  async ask(call: NodeRequest, urls?: readonly string[]): Promise<ClientAnswer> {
     const [preferred] = this.#urls;
     const { url, answer, endMs } = await this.#askInTurn(call, urls ?? this.#urls);
     // A late answer from the node that we preferred at the start must not undo a move that happened since.
@@ -204,7 +204,10 @@ export class Nodes {
   }
 
   /** Returns the first answer, the node that sent it, and the call's deadline. */
-  async #askInTurn(call: Call, urls: readonly string[]): Promise<{ url: string; answer: ClientAnswer; endMs: number }> {
+  async #askInTurn(
+    call: NodeRequest,
+    urls: readonly string[],
+  ): Promise<{ url: string; answer: ClientAnswer; endMs: number }> {
     const { signal, timeoutMs = this.timeoutMs, waitsMs = 0 } = call;
     const faults = new Map<string, Error>();
     const queue: Queue = urls.map((url) => ({ url, atMs: 0 }));
@@ -236,7 +239,7 @@ export class Nodes {
    * Moves to a node that can reach a majority, and repeats the call there if `answer` may be stale or unconfirmed.
    * Returns `answer` if no node does better.
    */
-  async #leave(url: string, call: Call, answer: ClientAnswer, endMs: number): Promise<ClientAnswer> {
+  async #leave(url: string, call: NodeRequest, answer: ClientAnswer, endMs: number): Promise<ClientAnswer> {
     const better = await this.betterThan(url, call.signal);
     if (better === undefined) return answer;
     const leftMs = endMs - performance.now();
@@ -251,7 +254,7 @@ export class Nodes {
   }
 
   /** Returns errors instead of throwing them. Throws only if the caller aborted. */
-  async #askOne(url: string, call: Call, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
+  async #askOne(url: string, call: NodeRequest, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
     const startMs = performance.now();
     const request = () => this.#askByHttp(url, call, startMs, ms, hangsMs);
     try {
@@ -268,7 +271,7 @@ export class Nodes {
    * Like `#askOne`, for calls that must not be applied twice. Throws `OutcomeUnknown` if the call may have been
    * applied.
    */
-  async #askOnce(url: string, call: Call, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
+  async #askOnce(url: string, call: NodeRequest, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
     const startMs = performance.now();
     if (!this.#pulse.hasHeard(url, performance.now() - SURE_MS)) {
       const health = await this.#askOne(url, { method: 'GET', path: HEALTH_PATH, signal: call.signal }, ms, hangsMs);
@@ -303,7 +306,7 @@ export class Nodes {
   }
 
   /** Returns `undefined` if the call should use HTTP instead, including when the session closed before the response. */
-  async #askSession(url: string, call: Call, ms: number): Promise<ClientAnswer | Error | undefined> {
+  async #askSession(url: string, call: NodeRequest, ms: number): Promise<ClientAnswer | Error | undefined> {
     const answer = await this.#sessions?.ask(url, call, ms, this.canFailOver);
     if (answer === undefined) return undefined;
     this.#pulse.heard(url);
@@ -315,7 +318,7 @@ export class Nodes {
   /** @param startMs when the timeout `ms` started; earlier attempts may have used part of it */
   async #askByHttp(
     url: string,
-    call: Call,
+    call: NodeRequest,
     startMs: number,
     ms: number,
     hangsMs: number,
@@ -330,7 +333,13 @@ export class Nodes {
     }
   }
 
-  #request(url: string, call: Call, startMs: number, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
+  #request(
+    url: string,
+    call: NodeRequest,
+    startMs: number,
+    ms: number,
+    hangsMs: number,
+  ): Promise<ClientAnswer | Error> {
     const { method, path, body, signal } = call;
     const headers = method === 'HEAD' ? { ...call.headers, ...UNCOMPRESSED } : (call.headers ?? {});
     const ask = async (limited: AbortSignal, giveUp: (reason: Error) => void): Promise<ClientAnswer | Error> => {
@@ -368,7 +377,7 @@ interface HttpReply {
   readonly response: Response;
 }
 
-function answerIn(url: string, call: Call, { status, body, response }: HttpReply): ClientAnswer | Error {
+function answerIn(url: string, call: NodeRequest, { status, body, response }: HttpReply): ClientAnswer | Error {
   const facts = factsIn(response.headers);
   // A 404 with a body means that the path is unknown, not that the key is missing. DELETE is the exception.
   const size = call.method === 'HEAD' ? facts.size : body.length;
@@ -398,11 +407,11 @@ function moreTelling(former: Error | undefined, latter: Error): Error {
  * Whether another node may give a better answer than one that is cut off. An answer that a quorum gave is final. A long
  * poll isn't repeated here, because only its caller knows how much longer to wait.
  */
-function isWorthRepeating({ value, waitsMs }: Call, { status }: ClientAnswer): boolean {
+function isWorthRepeating({ value, waitsMs }: NodeRequest, { status }: ClientAnswer): boolean {
   return status !== 201 && value?.condition === undefined && !value?.isQuorum && waitsMs === undefined;
 }
 
-function isExpected({ method, value }: Call, status: number): boolean {
+function isExpected({ method, value }: NodeRequest, status: number): boolean {
   const isChange = method === 'PUT' && value?.condition !== undefined;
   return (isChange ? EXPECTED_OF_CHANGE : (EXPECTED[method] as readonly number[])).includes(status);
 }

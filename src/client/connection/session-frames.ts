@@ -1,4 +1,4 @@
-import type { Body } from '../arguments.js';
+import type { RequestBody } from '../arguments.js';
 import { ANSWER, CALL, CUT_OFF_BIT, MODES } from '../session-format.js';
 
 export interface SessionCall {
@@ -10,7 +10,7 @@ export interface SessionCall {
   readonly canFailOver?: boolean;
   /** In seconds. 0 uses the node's default. */
   readonly ttl?: number;
-  readonly body?: Body;
+  readonly body?: RequestBody;
 }
 
 const FIRST_BYTES = 4096;

@@ -1,9 +1,9 @@
-import { type Body, isArrayBuffer } from '../arguments.js';
+import { isArrayBuffer, type RequestBody } from '../arguments.js';
 import { type ClientAnswer, whole } from '../entry.js';
 import { BY_HTTP, MAX_BATCH_BYTES, MAX_BODY_BYTES, OPERATIONS, SESSION_PATH } from '../session-format.js';
 import { noAnswerWithin, onAbort, pause } from '../time.js';
 import type { WebSocketClass, WebSocketLike } from '../types.js';
-import type { Call } from './nodes.js';
+import type { NodeRequest } from './nodes.js';
 import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from './session-frames.js';
 
 /** Interval between timeout checks. */
@@ -15,7 +15,7 @@ const IDLE_MS = 300;
 /** Timeout for opening a session. Ordinary calls use HTTP in the meantime. */
 const OPENING_MS = 5000;
 
-interface Asked {
+interface PendingCall {
   readonly sinceMs: number;
   readonly endMs: number;
   /** Receives `undefined` if the session closes before the answer arrives. */
@@ -53,7 +53,7 @@ class Session {
   readonly #socket: WebSocketLike;
   readonly #owner: SessionOwner;
   /** Pending calls, oldest first. Needs no limit, since each entry has a caller waiting for it. */
-  readonly #asked = new Map<number, Asked>();
+  readonly #asked = new Map<number, PendingCall>();
   /**
    * The long polls that the node hasn't answered. This includes aborted polls, which the node can't know about. Bounded
    * by `MAX_HELD`.
@@ -140,7 +140,7 @@ class Session {
   }
 
   /** Removes and returns a pending call. Returns `undefined` if the call has already been aborted or timed out. */
-  #settle(id: number): Asked | undefined {
+  #settle(id: number): PendingCall | undefined {
     const asked = this.#asked.get(id);
     if (asked === undefined) return undefined;
     this.#asked.delete(id);
@@ -220,7 +220,7 @@ export class Sessions {
   /** Number of HTTP calls that the client has in flight. */
   requests = 0;
   /** Keyed by URL, with at most one entry per configured node. */
-  readonly #lines = new Map<string, Line>();
+  readonly #lines = new Map<string, SessionSlot>();
 
   constructor(Socket: WebSocketClass, token: string | undefined, watch: WatchPulse) {
     this.#Socket = Socket;
@@ -232,7 +232,7 @@ export class Sessions {
    * Sends a call over a session. Returns `undefined` if the call should use HTTP instead. Rejects like `Session.ask`.
    * Also rejects if the session closes after a conditional write was sent, since the write may have been applied.
    */
-  async ask(url: string, call: Call, ms: number, canFailOver: boolean): Promise<SessionAnswer | undefined> {
+  async ask(url: string, call: NodeRequest, ms: number, canFailOver: boolean): Promise<SessionAnswer | undefined> {
     const told = toldOf(call, canFailOver);
     if (told === undefined) return undefined;
     if (told.operation === OPERATIONS.WAIT) return this.hold(url, told, call.signal);
@@ -262,7 +262,7 @@ export class Sessions {
     return undefined;
   }
 
-  async #openedWith(url: string, line: Line, signal: AbortSignal | undefined): Promise<Session | undefined> {
+  async #openedWith(url: string, line: SessionSlot, signal: AbortSignal | undefined): Promise<Session | undefined> {
     const restMs = line.restsUntilMs - performance.now();
     if (restMs > REST_MS.lost) return undefined;
     await pause(restMs, signal);
@@ -274,7 +274,7 @@ export class Sessions {
     return line.session?.isOpen ? line.session : undefined;
   }
 
-  #lineOf(url: string): Line {
+  #lineOf(url: string): SessionSlot {
     const known = this.#lines.get(url);
     if (known !== undefined) return known;
     const line = { ...NEW_LINE };
@@ -292,7 +292,7 @@ export class Sessions {
     return undefined;
   }
 
-  #open(url: string, line: Line): void {
+  #open(url: string, line: SessionSlot): void {
     let opened = (): void => undefined;
     line.opening = new Promise((resolve) => {
       opened = resolve;
@@ -320,7 +320,7 @@ export class Sessions {
   }
 }
 
-interface Line {
+interface SessionSlot {
   /** Start of the window in which `calls` is counted. */
   sinceMs: number;
   calls: number;
@@ -333,13 +333,13 @@ interface Line {
   holds: boolean;
 }
 
-const NEW_LINE: Line = {
+const NEW_LINE: SessionSlot = {
   ...{ sinceMs: 0, calls: 0, restsUntilMs: 0, session: undefined, opening: Promise.resolve() },
   ...{ hasOpened: false, holds: true },
 };
 
 /** Converts a call to session format. Returns `undefined` if the call needs HTTP. */
-function toldOf({ method, value, body = '' }: Call, canFailOver: boolean): SessionCall | undefined {
+function toldOf({ method, value, body = '' }: NodeRequest, canFailOver: boolean): SessionCall | undefined {
   if (value === undefined) return undefined;
   const { key, ttl = 0, isQuorum = false, known = '', waitS, condition } = value;
   if (method === 'DELETE') return { operation: OPERATIONS.DELETE, key, canFailOver, body: condition ?? '' };
@@ -351,7 +351,11 @@ function toldOf({ method, value, body = '' }: Call, canFailOver: boolean): Sessi
     : { operation: OPERATIONS[method], key, ttl, isQuorum, canFailOver, body: told };
 }
 
-function changeOf(call: Omit<SessionCall, 'operation'>, condition: string, value: Body): SessionCall | undefined {
+function changeOf(
+  call: Omit<SessionCall, 'operation'>,
+  condition: string,
+  value: RequestBody,
+): SessionCall | undefined {
   const head = `${condition}\n`;
   const short = shortBody(value);
   if (short === undefined || head.length + short.length > MAX_BODY_BYTES) return undefined;
@@ -362,7 +366,7 @@ function changeOf(call: Omit<SessionCall, 'operation'>, condition: string, value
   return { operation: OPERATIONS.CHANGE, ...call, body };
 }
 
-function shortBody(body: Body): SessionCall['body'] | undefined {
+function shortBody(body: RequestBody): SessionCall['body'] | undefined {
   if (body.length > MAX_BODY_BYTES) return undefined;
   // A UTF-16 code unit needs at most three bytes in UTF-8.
   if (typeof body !== 'string' || 3 * body.length <= MAX_BODY_BYTES) return body;
@@ -372,7 +376,7 @@ function shortBody(body: Body): SessionCall['body'] | undefined {
 
 /** Converts a session answer to the form that HTTP calls return. */
 export function answerOf(
-  { value }: Call,
+  { value }: NodeRequest,
   { status, isCutOff, size, ttl, remaining, createdMs, tag, body }: SessionAnswer,
 ): ClientAnswer {
   const fence = value?.condition === undefined ? undefined : whole(new TextDecoder().decode(body));

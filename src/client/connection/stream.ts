@@ -6,14 +6,14 @@ import { onAbort, within } from '../time.js';
 const MAX_SILENCE_MS = 45_000;
 
 /** An event from `GET /v1/watch`, in wire format. */
-export interface WatchEvent extends Details {
+export interface WatchEvent extends ValueMetadata {
   readonly id: number;
   /** `hello`, `written`, `expired`, `deleted`, `gap` or `cut-off`. Later releases may add more kinds. */
   readonly kind: string;
 }
 
 /** Value metadata as it appears in events and key listings. */
-export interface Details {
+export interface ValueMetadata {
   readonly key: string;
   readonly size: number;
   readonly original_ttl: number;

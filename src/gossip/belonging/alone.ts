@@ -1,7 +1,7 @@
 import { formatSeed } from '../address.js';
 import type { MemberTable } from '../membership/member-table.js';
 import type { Self } from '../self.js';
-import type { ConfiguredSeeds, Refusal, SeedBook } from './seed-book.js';
+import type { ConfiguredSeeds, SeedBook, SeedRefusal } from './seed-book.js';
 import { refusalText, strangersText } from './start-rule.js';
 
 /**
@@ -15,7 +15,14 @@ import { refusalText, strangersText } from './start-rule.js';
  * - `no-answer`: no seed has answered yet.
  * - `unattached`: the node accepts no inbound connections and has no parent.
  */
-export type AloneCause = 'enclave' | 'lost' | 'itself' | 'bad-answer' | 'no-answer' | 'unattached' | Refusal['cause'];
+export type AloneCause =
+  | 'enclave'
+  | 'lost'
+  | 'itself'
+  | 'bad-answer'
+  | 'no-answer'
+  | 'unattached'
+  | SeedRefusal['cause'];
 
 export interface AloneReport {
   readonly cause: AloneCause;

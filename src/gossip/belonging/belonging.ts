@@ -14,7 +14,7 @@ import { describeCluster, isConfigured, joinsCaller, joinsCluster, linksTo, type
 import { Reachability } from './reachability.js';
 import { Roster, type RosterEntry } from './roster.js';
 import { type ConfiguredSeeds, SeedBook } from './seed-book.js';
-import { type Sighting, Sightings } from './sightings.js';
+import { type ClusterSighting, Sightings } from './sightings.js';
 import { judgeStart, type StartVerdict } from './start-rule.js';
 import {
   type BelongingAction,
@@ -223,7 +223,7 @@ export class Belonging {
     return this.#memory.saved;
   }
 
-  get otherClusters(): readonly Sighting[] {
+  get otherClusters(): readonly ClusterSighting[] {
     return this.#sightings.recent;
   }
 

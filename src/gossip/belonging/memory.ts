@@ -25,7 +25,7 @@ export interface ClusterFile {
   write(record: ClusterRecord): Promise<string | undefined>;
 }
 
-type Settings = Pick<ClusterRecord, 'network' | 'seeds'>;
+type RememberedSettings = Pick<ClusterRecord, 'network' | 'seeds'>;
 
 /** Keeps the cluster record in the data directory up to date, one write at a time. */
 export class ClusterMemory {
@@ -36,7 +36,7 @@ export class ClusterMemory {
   readonly former: ClusterRecord | undefined;
   readonly #log: Log;
   readonly #self: Self;
-  readonly #settings: Settings;
+  readonly #settings: RememberedSettings;
   readonly #file: ClusterFile | undefined;
   #written: string | undefined;
   #next: ClusterRecord | undefined;
@@ -44,7 +44,7 @@ export class ClusterMemory {
   #saved: Promise<void> = Promise.resolve();
   #fault: string | undefined;
 
-  constructor(log: Log, self: Self, file: ClusterFile | undefined, settings: Settings) {
+  constructor(log: Log, self: Self, file: ClusterFile | undefined, settings: RememberedSettings) {
     this.#settings = settings;
     this.#log = log;
     this.#self = self;

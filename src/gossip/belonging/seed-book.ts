@@ -5,7 +5,7 @@ import type { Self } from '../self.js';
 import type { NodeInfo, OtherCluster } from '../wire/message.js';
 
 /** Why a running seed rejects this node. `token` means that this node is unknown and has no valid join token. */
-export interface Refusal {
+export interface SeedRefusal {
   readonly cause: 'id-taken' | 'secret' | 'tls' | 'cluster' | 'token' | 'refused';
   /** Human-readable explanation. The word "it" in this text refers to the seed. */
   readonly detail: string;
@@ -45,13 +45,13 @@ export interface ConfiguredSeeds {
  * - `closed`: it rejected this node.
  * - `other`: it belongs to a cluster with another identity. `members` is a sample of that cluster.
  */
-export type Finding =
+export type SeedFinding =
   | { readonly state: 'itself' | 'vacant' | 'met' }
   | { readonly state: 'silent'; readonly status?: number }
-  | { readonly state: 'closed'; readonly refusal: Refusal }
+  | { readonly state: 'closed'; readonly refusal: SeedRefusal }
   | { readonly state: 'other'; readonly cluster: OtherCluster; readonly members: readonly NodeInfo[] };
 
-export type SeedState = Finding['state'];
+export type SeedState = SeedFinding['state'];
 
 /** Ranks the states by how much they reveal about the seed's machine. */
 const CERTAINTY: Readonly<Record<SeedState, number>> = { silent: 0, vacant: 1, itself: 2, met: 2, closed: 2, other: 2 };
@@ -62,9 +62,9 @@ const CERTAINTY: Readonly<Record<SeedState, number>> = { silent: 0, vacant: 1, i
  */
 const OTHER_FAMILY_MS = 10_000;
 
-interface Page {
+interface SeedRecord {
   readonly seed: Seed;
-  readonly finding: Finding;
+  readonly finding: SeedFinding;
   readonly notedMs: number;
   /** Monotonic time before which the seed isn't asked again. */
   restsUntilMs: number;
@@ -80,7 +80,7 @@ export class SeedBook {
   readonly #members: MemberTable;
   readonly #isCutOff: (id: string) => boolean;
   /** The latest result for each seed, keyed by `formatSeed`. `keepOnly` limits the size. */
-  readonly #pages = new Map<string, Page>();
+  readonly #pages = new Map<string, SeedRecord>();
 
   /** @param isCutOff whether a removed member may still be running in a cluster of its own */
   constructor(clock: Clock, self: Self, members: MemberTable, isCutOff: (id: string) => boolean = () => false) {
@@ -90,13 +90,13 @@ export class SeedBook {
     this.#members = members;
   }
 
-  note(seed: Seed, finding: Finding, restMs = 0): void {
+  note(seed: Seed, finding: SeedFinding, restMs = 0): void {
     const notedMs = this.#clock.monotonicMs();
     this.#pages.set(formatSeed(seed), { seed, finding, notedMs, restsUntilMs: notedMs + restMs });
   }
 
   /** Returns `undefined` until the first request has finished. */
-  findingOf(seed: Seed): Finding | undefined {
+  findingOf(seed: Seed): SeedFinding | undefined {
     if (seedIsAt(seed, this.#self.address)) return { state: 'itself' };
     const isMember = this.#members.live().some(({ verified, address }) => verified && seedIsAt(seed, address));
     return isMember ? { state: 'met' } : this.#pages.get(formatSeed(seed))?.finding;
@@ -106,7 +106,7 @@ export class SeedBook {
     return this.findingOf(seed)?.state;
   }
 
-  refusalOf(seed: Seed): Refusal | undefined {
+  refusalOf(seed: Seed): SeedRefusal | undefined {
     const finding = this.findingOf(seed);
     return finding?.state === 'closed' ? finding.refusal : undefined;
   }

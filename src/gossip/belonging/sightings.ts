@@ -12,7 +12,7 @@ const RECENT_MS = 30_000;
 const MAX_CLUSTERS = 16;
 
 /** Another cluster that this node keeps meeting. */
-export interface Sighting {
+export interface ClusterSighting {
   readonly id: string;
   readonly address: HostPort;
 }
@@ -41,7 +41,7 @@ export class Sightings {
     metrics.gauge('repram_other_clusters', help, () => this.recent.length);
   }
 
-  get recent(): readonly Sighting[] {
+  get recent(): readonly ClusterSighting[] {
     const sinceMs = this.#clock.monotonicMs() - RECENT_MS;
     const recent = [...this.#encounters].filter(([, { isReported, lastMs }]) => isReported && lastMs > sinceMs);
     return recent.map(([id, { address }]) => ({ id, address }));
@@ -88,6 +88,6 @@ export class Sightings {
   }
 }
 
-export function sightingText({ id, address }: Sighting): string {
+export function sightingText({ id, address }: ClusterSighting): string {
   return `${formatHostPort(address)} belongs to another cluster, ${id}`;
 }

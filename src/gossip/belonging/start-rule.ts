@@ -3,7 +3,7 @@ import type { Member } from '../membership/member.js';
 import type { MemberTable } from '../membership/member-table.js';
 import type { Self } from '../self.js';
 import type { ClusterRecord } from './memory.js';
-import type { ConfiguredSeeds, Refusal, SeedBook } from './seed-book.js';
+import type { ConfiguredSeeds, SeedBook, SeedRefusal } from './seed-book.js';
 
 /** The inputs for deciding whether a starting node has found its cluster. */
 export interface StartFacts {
@@ -50,8 +50,7 @@ export function judgeStart(facts: StartFacts): StartVerdict {
   if (settled.some(({ enclave }) => enclave === self.enclave)) {
     // Wait if the cluster identity is still unknown and some member has yet to answer. That member may know the
     // identity, which earlier releases don't pass on.
-    const isOpen =
-      self.identity.id === '' && live.some(({ reachable, failedProbes }) => !reachable && failedProbes === 0);
+    const isOpen = self.identity.id === '' && live.some(({ reachable, strikes }) => !reachable && strikes === 0);
     return isOpen ? WAIT : { kind: 'arrived' };
   }
   const verdict = settled.length > 0 ? judgeEnclave(facts, settled) : judgeCluster(facts);
@@ -175,7 +174,7 @@ function orBegin(what: string, reason: string): StartVerdict {
   return { kind: 'wait', reason: `${reason}. To start ${what} here, run "repram-node begin" on this node` };
 }
 
-export function refusalText(seed: Seed, { detail }: Refusal): string {
+export function refusalText(seed: Seed, { detail }: SeedRefusal): string {
   return `rejected by ${formatSeed(seed)}: ${detail}`;
 }
 

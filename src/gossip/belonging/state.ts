@@ -58,9 +58,9 @@ export interface BelongingTransition {
 }
 
 /** The transitions out of one state. Unlisted events are ignored. */
-type Row = Readonly<Partial<Record<BelongingEvent, BelongingTransition>>>;
+type BelongingTransitions = Readonly<Partial<Record<BelongingEvent, BelongingTransition>>>;
 
-const STARTING: Row = {
+const STARTING: BelongingTransitions = {
   arrived: { to: 'member', action: 'settle' },
   started: { to: 'provisional', action: 'settle' },
   undialable: { to: 'unattached', action: 'attach' },
@@ -68,7 +68,7 @@ const STARTING: Row = {
 
 const TO_TRANSIENT: BelongingTransition = { to: 'transient', action: 'attach' };
 
-const TABLE: Readonly<Record<BelongingState, Row>> = {
+const TABLE: Readonly<Record<BelongingState, BelongingTransitions>> = {
   seeking: { ...STARTING, recalled: { to: 'returning' } },
   returning: STARTING,
   provisional: {

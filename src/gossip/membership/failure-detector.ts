@@ -277,14 +277,14 @@ export class FailureDetector {
    */
   #failed(member: Member, result: Exclude<RoundResult, 'answered' | 'vouched' | 'open'>): void {
     const sinceLastMs = this.#ports.clock.monotonicMs() - member.failedProbeMs;
-    if (member.failedProbes > 0 && sinceLastMs < this.#timing.periodMs / 2) return;
+    if (member.strikes > 0 && sinceLastMs < this.#timing.periodMs / 2) return;
     if (isLive(member)) this.#failures.inc();
     const isCertain = !isSilence(result);
     const isEnough = member.state === 'dead' || member.refusals + 1 >= REFUSALS_TO_EVICT;
     if (result === 'misdirected' && isEnough) this.#members.replaced(member.id);
     else this.#watch.probeFailed(member, result === 'misdirected' ? 'refused' : result);
     if (isCertain && isLive(member)) this.#lookAgain(member.id);
-    this.#ports.log.debug('probe failed', { peer: member.id, result, failedProbes: member.failedProbes });
+    this.#ports.log.debug('probe failed', { peer: member.id, result, failedProbes: member.strikes });
   }
 
   /**

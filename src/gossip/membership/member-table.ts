@@ -33,6 +33,7 @@ import {
   introduced,
   isFromBeforeGoodbye,
   isSameProcess,
+  type MemberChange,
   markedDead,
   mentioned,
   newMember,
@@ -44,7 +45,6 @@ import {
   replaced,
   restored,
   spokeUp,
-  type Verdict,
   verification,
   vouched,
 } from './transitions.js';
@@ -258,7 +258,7 @@ export class MemberTable {
     const member = this.#members.get(id);
     if (member === undefined || isGone(member)) return;
     member.signOfLifeMs = this.#clock.monotonicMs();
-    if (member.state === 'alive' && member.reachable && member.verified && member.failedProbes === 0) return;
+    if (member.state === 'alive' && member.reachable && member.verified && member.strikes === 0) return;
     this.#apply(member, answered(member));
     this.#verify(member);
   }
@@ -420,7 +420,7 @@ export class MemberTable {
   }
 
   /** Applies the changes in `verdict` to the member. Returns the kind of event emitted, if any. */
-  #apply(member: MutableMember, verdict: Verdict | undefined): MemberEventKind | undefined {
+  #apply(member: MutableMember, verdict: MemberChange | undefined): MemberEventKind | undefined {
     if (verdict === undefined) return undefined;
     const { fields, kind } = verdict;
     const previous = kind && { ...member };

@@ -42,8 +42,8 @@ export interface Member {
   /** Monotonic time at which the member entered its current state. */
   readonly sinceMs: number;
   /** Number of consecutive failed probes. */
-  readonly failedProbes: number;
-  /** How many of `failedProbes` were refused or reset. Unlike a timeout, that is a definite failure. */
+  readonly strikes: number;
+  /** How many of `strikes` were refused or reset. Unlike a timeout, that is a definite failure. */
   readonly refusals: number;
   /** Monotonic time of the last failed probe, or -Infinity. */
   readonly failedProbeMs: number;

@@ -7,6 +7,7 @@ import type { Serving } from '../serving.js';
 import type {
   LeaveMessage,
   MembershipUpdate,
+  NewsMessage,
   NodeExtension,
   NodeInfo,
   PingAckMessage,
@@ -16,9 +17,7 @@ import type {
   Receipt,
   TaskUpdate,
   Tombstone,
-  UpdatesMessage,
 } from '../wire/message.js';
-import { Capacities } from './capacity.js';
 import { FailureDetector } from './failure-detector.js';
 import { IndirectProbes } from './indirect-probes.js';
 import { incarnationOf, isGone, lastSignMs, type Member, memberInfo, speaksExtension } from './member.js';
@@ -26,6 +25,7 @@ import type { MemberTable } from './member-table.js';
 import { PresenceCheck } from './presence.js';
 import { ProbeRound } from './probe.js';
 import { Reunion } from './reunion.js';
+import { RoomTable } from './room.js';
 import { SuspicionWatch } from './suspicion.js';
 import { TaskBook } from './task-book.js';
 import { type DetectorTiming, LocalHealth } from './timing.js';
@@ -46,7 +46,7 @@ export type MembershipMessage =
   | PingMessage
   | PongMessage
   | LeaveMessage
-  | UpdatesMessage
+  | NewsMessage
   | PingReqMessage
   | PingAckMessage;
 
@@ -61,7 +61,7 @@ const OK: Receipt = { kind: 'ok' };
  */
 export class Membership {
   /** How many more nodes can attach to this node and to each member. */
-  readonly capacities: Capacities;
+  readonly rooms: RoomTable;
   readonly updateSender: UpdateSender;
   readonly detector: FailureDetector;
   readonly updateReceiver: UpdateReceiver;
@@ -78,8 +78,8 @@ export class Membership {
     const health = new LocalHealth(ports, { enabled: localHealth });
     this.#log = ports.log;
     this.#peers = peers;
-    this.capacities = new Capacities(members);
-    this.updateSender = new UpdateSender(ports, timing, peers, this.capacities);
+    this.rooms = new RoomTable(members);
+    this.updateSender = new UpdateSender(ports, timing, peers, this.rooms);
     this.#watch = new SuspicionWatch(ports, timing, members, health, this.updateSender);
     this.#indirect = new IndirectProbes(ports, timing, peers);
     const round = new ProbeRound(ports.clock, timing, peers, health, this.#indirect, this.updateSender);
@@ -113,7 +113,7 @@ export class Membership {
         return this.#receivePing(message);
       case 'PONG':
         this.#learnSpeaker(message);
-        this.capacities.said(message.from, message.capacity);
+        this.rooms.said(message.from, message.room);
         this.#receiveUpdates(message);
         return OK;
       case 'LEAVE':
@@ -161,7 +161,7 @@ export class Membership {
     this.#receiveUpdates(message);
     if (message.accused !== undefined) this.updateReceiver.accused(message.accused);
     const known = conflictingProcess(pinger, message);
-    this.capacities.said(message.from, message.capacity);
+    this.rooms.said(message.from, message.room);
     const isFree = known !== undefined && (pinger.state === 'dead' || isGone(pinger));
     const pong = composer.pong(pinger.id, {
       ...(known && { known }),

@@ -15,7 +15,7 @@ import type { DetectorTiming } from './timing.js';
  */
 export type Presence = 'available' | 'slow' | 'refusing' | 'unavailable' | 'unknown';
 
-export interface Finding {
+export interface PresenceFinding {
   readonly presence: Presence;
   readonly detail: string;
   /** The server at the address rejected the message. The failure detector counts that as a definite failure. */
@@ -43,7 +43,7 @@ export class PresenceCheck {
     this.#indirect = indirect;
   }
 
-  async find(member: Member, withinMs: number): Promise<Finding> {
+  async find(member: Member, withinMs: number): Promise<PresenceFinding> {
     const { composer, sender } = this.#peers;
     const helpers = this.#indirect.helpersFor(member);
     const others = helpers.length === 0 ? undefined : this.#indirect.ask(member, helpers, withinMs);
@@ -67,7 +67,7 @@ export class PresenceCheck {
    *
    * @param onWait receives the interim result before each retry
    */
-  async findForCertain(member: Member, withinMs: number, onWait: (detail: string) => void): Promise<Finding> {
+  async findForCertain(member: Member, withinMs: number, onWait: (detail: string) => void): Promise<PresenceFinding> {
     const { periodMs, maxSilencePeriods } = this.#timing;
     const untilMs = this.#clock.monotonicMs() + maxSilencePeriods * periodMs;
     for (;;) {
@@ -81,7 +81,7 @@ export class PresenceCheck {
 }
 
 /** Interprets a reply from the member's address. Returns `undefined` if there was no reply. */
-function known(outcome: SendOutcome, tookMs: number, timeoutMs: number): Finding | undefined {
+function known(outcome: SendOutcome, tookMs: number, timeoutMs: number): PresenceFinding | undefined {
   switch (outcome.kind) {
     case 'ok':
       return { presence: tookMs <= timeoutMs ? 'available' : 'slow', detail: `it answered after ${tookMs} ms` };
@@ -109,7 +109,12 @@ function known(outcome: SendOutcome, tookMs: number, timeoutMs: number): Finding
  * broken. A process can pause for seconds, so a timeout is inconclusive until the failure detector marks the member
  * dead.
  */
-function judged({ state }: Member, outcome: SendOutcome, others: IndirectResult | undefined, helpers: number): Finding {
+function judged(
+  { state }: Member,
+  outcome: SendOutcome,
+  others: IndirectResult | undefined,
+  helpers: number,
+): PresenceFinding {
   if (others?.acked) return { presence: 'available', detail: 'it answers other nodes but not this one' };
   const isRefused = outcome.kind === 'refused' || outcome.kind === 'reset';
   const what = isRefused ? 'connections to it fail' : 'it is not answering';

@@ -65,7 +65,7 @@ const PROBES_PER_SUSPECT = 3;
  */
 export function outOfTurn(live: readonly Member[], isUnderProbe: (member: Member) => boolean): readonly Member[] {
   const suspects = live.filter(({ state, verified, refusals }) => state === 'suspect' && verified && refusals === 0);
-  if (suspects.length < 2 || suspects.every(({ failedProbes }) => failedProbes === 0)) return [];
+  if (suspects.length < 2 || suspects.every(({ strikes }) => strikes === 0)) return [];
   const firstMs = suspects.reduce((ms, { sinceMs }) => Math.min(ms, sinceMs), Number.POSITIVE_INFINITY);
   return live
     .filter((member) => member.state === 'alive' && lastSignMs(member) < firstMs && !isUnderProbe(member))

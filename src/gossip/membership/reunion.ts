@@ -83,7 +83,7 @@ export class Reunion {
   #tell(speakerId: string, tombstones: readonly Tombstone[]): void {
     const { members, composer, sender } = this.#peers;
     const restored = tombstones.map((tombstone) => ({ kind: 'restored', tombstone }) as const);
-    const news = composer.updates(restored.slice(0, MAX_UPDATES));
+    const news = composer.news(restored.slice(0, MAX_UPDATES));
     for (const member of members.live().filter(speaksExtension)) void sender.send(member, news);
     const speaker = members.get(speakerId);
     const kept = members.tombstones.all().map((tombstone) => ({ kind: 'removed', tombstone }) as const);

@@ -5,8 +5,8 @@ import type { RoundResult } from './probe.js';
 import {
   type DetectorTiming,
   expectedConfirmations,
-  FAILED_PROBES_WITHOUT_HEALTH,
   type LocalHealth,
+  STRIKES_WITHOUT_HEALTH,
   silenceMs,
   volunteerChance,
 } from './timing.js';
@@ -26,7 +26,7 @@ const WEIGHT_OF_A_DEATH = 2;
  * since each probe lasts two periods including the indirect probes. The limit grows with packet loss, because 30 probes
  * in a row can fail on a bad network.
  */
-const UNREACHABLE_FAILED_PROBES = 30;
+const UNREACHABLE_STRIKES = 30;
 
 /** Maximum number of confirmations to count per suspect. More wouldn't shorten the suspicion timeout any further. */
 const MAX_KEPT_CONFIRMATIONS = 8;
@@ -70,7 +70,7 @@ interface Suspicion {
 /** This node's own observations of a suspect. Times are monotonic. */
 export interface OwnEvidence {
   /** Number of consecutive failed probes. `refusals` counts those that were refused or reset. */
-  readonly failedProbes: number;
+  readonly strikes: number;
   readonly refusals: number;
   /** Time of the suspect's last message. The time of its last probe reply or refutation is in `signOfLifeMs`. */
   readonly heardMs: number;
@@ -199,12 +199,12 @@ export class Suspicions {
   /** Whether there is enough evidence to evict. This always requires a failed probe by this node. */
   isDue(id: string, own: OwnEvidence, circumstances: Circumstances): boolean {
     const suspicion = this.#open.get(id);
-    if (suspicion === undefined || own.failedProbes === 0) return false;
-    if (own.failedProbes >= UNREACHABLE_FAILED_PROBES * circumstances.stretch) return true;
+    if (suspicion === undefined || own.strikes === 0) return false;
+    if (own.strikes >= UNREACHABLE_STRIKES * circumstances.stretch) return true;
     const deaths = this.#claims(id);
     if (own.refusals > 0 && own.refusals + WEIGHT_OF_A_DEATH * deaths >= EVICTING_WEIGHT) return true;
     const words = suspicion.confirmations.size + (WEIGHT_OF_A_DEATH - 1) * deaths;
-    if (own.failedProbes + words < EVICTING_WEIGHT) return false;
+    if (own.strikes + words < EVICTING_WEIGHT) return false;
     if (deaths === 0 && !this.#wasUncontradicted(suspicion, circumstances)) return false;
     return this.#clock.monotonicMs() >= this.deadlineMs(id, own, circumstances);
   }
@@ -257,7 +257,7 @@ const LAST_LOOK_PERIODS = 2;
  * A suspicion is announced after this many probes in a row time out. A timeout counts twice if all indirect probes
  * reported failure too.
  */
-const FAILED_PROBES_TO_TELL = 2;
+const STRIKES_TO_TELL = 2;
 
 export type ProbeFailure = Extract<RoundResult, 'refused' | 'silent' | 'absent'>;
 
@@ -323,7 +323,7 @@ export class SuspicionWatch {
     if (member.state !== 'suspect') return;
     const isTold = this.#isWorthTelling(member, failure) && this.suspicions.tell(member.id);
     if (isTold) this.#updates.accuse('suspect', member);
-    const isEnough = !this.#health.isConsidered && member.failedProbes >= FAILED_PROBES_WITHOUT_HEALTH;
+    const isEnough = !this.#health.isConsidered && member.strikes >= STRIKES_WITHOUT_HEALTH;
     if (isEnough) this.#members.markDead(member.id);
     else this.judge(member);
   }
@@ -351,7 +351,7 @@ export class SuspicionWatch {
    * once before an eviction.
    */
   wantsProbe(member: Member): boolean {
-    if (member.failedProbes > 0) return this.#ports.rng.next() * this.#health.silenceFactor(member.id) < 1;
+    if (member.strikes > 0) return this.#ports.rng.next() * this.#health.silenceFactor(member.id) < 1;
     if (this.suspicions.isHeldForDead(member.id)) return true;
     const circumstances = this.#circumstances(member);
     const lacksConfirmations = this.suspicions.confirmations(member.id) < expectedConfirmations(circumstances.able);
@@ -365,10 +365,10 @@ export class SuspicionWatch {
    * message, so it normally takes two. It takes one fewer if other nodes already suspect the member, and one more under
    * heavy packet loss.
    */
-  #isWorthTelling({ id, failedProbes }: Member, failure: ProbeFailure): boolean {
+  #isWorthTelling({ id, strikes }: Member, failure: ProbeFailure): boolean {
     if (failure === 'refused') return true;
-    const needed = FAILED_PROBES_TO_TELL + (this.#health.silenceFactor(id) > 1 ? 1 : 0);
-    return failedProbes + (failure === 'absent' ? 1 : 0) + (this.suspicions.isPublic(id) ? 1 : 0) >= needed;
+    const needed = STRIKES_TO_TELL + (this.#health.silenceFactor(id) > 1 ? 1 : 0);
+    return strikes + (failure === 'absent' ? 1 : 0) + (this.suspicions.isPublic(id) ? 1 : 0) >= needed;
   }
 
   #circumstances(member: Member): Circumstances {

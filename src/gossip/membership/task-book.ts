@@ -21,7 +21,7 @@ interface TaskBookPorts extends Pick<Ports, 'log' | 'metrics'> {
   readonly clock: TaskClock;
 }
 
-interface Held {
+interface StoredTask {
   /** The task as its author wrote it. Its times are the same on all members, so they decide the order of tasks. */
   readonly task: Task;
   /** When the task last changed, in local time. This decides how old the task is. */
@@ -40,7 +40,7 @@ export class TaskBook {
   readonly changes: EventQueue<Task>;
   readonly #clock: TaskClock;
   /** Keyed by task id. Bounded by `MAX_TASKS`; see `#makeRoom`. */
-  readonly #tasks = new Map<string, Held>();
+  readonly #tasks = new Map<string, StoredTask>();
 
   constructor({ clock, log, metrics }: TaskBookPorts) {
     this.#clock = clock;
@@ -104,16 +104,16 @@ export class TaskBook {
     return true;
   }
 
-  #held(id: string): Held | undefined {
+  #held(id: string): StoredTask | undefined {
     const held = this.#tasks.get(id);
     return held === undefined || this.#isOver(held) ? undefined : held;
   }
 
-  #known(): Held[] {
+  #known(): StoredTask[] {
     return [...this.#tasks.values()].filter((held) => !this.#isOver(held));
   }
 
-  #current({ task, changedMs }: Held): Task {
+  #current({ task, changedMs }: StoredTask): Task {
     const byMs = this.#clock.clusterAt(changedMs) - task.changedMs;
     // Messages can't carry negative times.
     return { ...task, beganMs: Math.max(0, task.beganMs + byMs), changedMs: Math.max(0, task.changedMs + byMs) };
@@ -131,7 +131,7 @@ export class TaskBook {
     if (last !== undefined) this.#tasks.delete(last.task.id);
   }
 
-  #isOver({ task, changedMs }: Held): boolean {
+  #isOver({ task, changedMs }: StoredTask): boolean {
     return this.#clock.nowMs() - changedMs >= (task.kind === CREATE_TOKENS ? MAX_TOKEN_TTL_MS : TASK_MEMORY_MS);
   }
 }
@@ -144,6 +144,6 @@ export function compareTasks(a: Task, b: Task): number {
 }
 
 /** Sorts the most recently changed task first. */
-function byRecency({ task: a }: Held, { task: b }: Held): number {
+function byRecency({ task: a }: StoredTask, { task: b }: StoredTask): number {
   return b.changedMs - a.changedMs || (a.id < b.id ? -1 : 1);
 }

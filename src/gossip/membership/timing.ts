@@ -102,7 +102,7 @@ const MAX_CONFIRMATIONS = 3;
  * If local health is disabled, a member is evicted after this many failed probes in a row. This is SWIM without
  * suspicion, kept as a baseline for comparison.
  */
-export const FAILED_PROBES_WITHOUT_HEALTH = 3;
+export const STRIKES_WITHOUT_HEALTH = 3;
 
 /** Returns how many confirmations to expect for a suspicion, if `able` other members could send one. */
 export function expectedConfirmations(able: number): number {

@@ -21,7 +21,7 @@ export const MAX_TOMBSTONES = 10_000;
  */
 export type TombstoneOutcome = 'new' | 'known' | 'expired' | 'refused';
 
-interface Held extends Tombstone {
+interface StoredTombstone extends Tombstone {
   /** When the tombstone expires, in local time. */
   readonly untilMs: number;
 }
@@ -36,12 +36,12 @@ export class Tombstones {
   readonly #clock: Clock;
   readonly #forgotten: Counter;
   /** Keyed by node id. Beyond `MAX_TOMBSTONES` entries, the tombstone closest to expiry is dropped. */
-  readonly #tombstones = new Map<string, Held>();
+  readonly #tombstones = new Map<string, StoredTombstone>();
   /**
    * Removals that were undone, keyed by node id and instance. Each is kept until its original expiry. Bounded by
    * `MAX_TOMBSTONES`.
    */
-  readonly #lifted = new Map<string, Held>();
+  readonly #lifted = new Map<string, StoredTombstone>();
 
   constructor(ports: { readonly clock: Clock; readonly metrics: Metrics }) {
     this.#clock = ports.clock;
@@ -130,18 +130,18 @@ export class Tombstones {
   }
 
   /** Caps the time that is left. Otherwise an earlier release with a wrong clock could ban a node for years. */
-  #bounded(received: Tombstone): Held {
+  #bounded(received: Tombstone): StoredTombstone {
     const nowMs = this.#clock.nowMs();
     const leftMs = Math.min(received.leftMs ?? received.expiresAtMs - nowMs, REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS);
     return { ...received, incarnation: highestBarred(received), untilMs: nowMs + leftMs };
   }
 
-  #current({ untilMs, ...tombstone }: Held): Tombstone {
+  #current({ untilMs, ...tombstone }: StoredTombstone): Tombstone {
     return { ...tombstone, leftMs: Math.max(0, untilMs - this.#clock.nowMs()) };
   }
 
   #makeRoom(): void {
-    let first: Held | undefined;
+    let first: StoredTombstone | undefined;
     for (const tombstone of this.#tombstones.values()) {
       if (first === undefined || expiresBefore(tombstone, first)) first = tombstone;
     }
@@ -150,7 +150,7 @@ export class Tombstones {
     if (!this.#isOver(first)) this.#forgotten.inc();
   }
 
-  #isOver({ untilMs }: Held): boolean {
+  #isOver({ untilMs }: StoredTombstone): boolean {
     return this.#clock.nowMs() >= untilMs;
   }
 }

@@ -9,7 +9,7 @@ export const REFUSALS_TO_EVICT = 3;
 export type Evidence = 'direct' | 'hearsay';
 
 /** The changes to apply to a member, and the event to emit, if any. */
-export interface Verdict {
+export interface MemberChange {
   readonly fields: Partial<Member>;
   readonly kind?: MemberEventKind;
 }
@@ -61,7 +61,7 @@ export function newMember(info: NodeInfo, evidence: Evidence, nowMs: number, arr
     arrival,
     memberSinceMs: nowMs,
     sinceMs: nowMs,
-    failedProbes: 0,
+    strikes: 0,
     refusals: 0,
     failedProbeMs: Number.NEGATIVE_INFINITY,
     introduced: direct,
@@ -74,7 +74,7 @@ export function newMember(info: NodeInfo, evidence: Evidence, nowMs: number, arr
 }
 
 /** Resets a member's state after a new process has replaced the known one. */
-export function renewed(known: Member, info: NodeInfo, evidence: Evidence, nowMs: number): Verdict {
+export function renewed(known: Member, info: NodeInfo, evidence: Evidence, nowMs: number): MemberChange {
   const direct = evidence === 'direct';
   const fields = {
     ...detailsOf(info, known),
@@ -92,7 +92,7 @@ export function renewed(known: Member, info: NodeInfo, evidence: Evidence, nowMs
  * The same process refutes a suspicion with a later incarnation. The count of failed probes is kept, because it
  * reflects this node's own observations. Otherwise a member that can send but not receive could refute forever.
  */
-export function refuted(known: Member, info: NodeInfo, evidence: Evidence, nowMs: number): Verdict {
+export function refuted(known: Member, info: NodeInfo, evidence: Evidence, nowMs: number): MemberChange {
   const direct = evidence === 'direct';
   const moved = hasMoved(info, known);
   const fields = {
@@ -113,7 +113,7 @@ export function refuted(known: Member, info: NodeInfo, evidence: Evidence, nowMs
  * Handles a refutation from a member that is marked dead. The member must also answer a request before it counts as
  * alive.
  */
-export function protested(known: Member, info: NodeInfo, evidence: Evidence, nowMs: number): Verdict {
+export function protested(known: Member, info: NodeInfo, evidence: Evidence, nowMs: number): MemberChange {
   const heard = evidence === 'direct' ? ({ introduced: true, heardMs: nowMs } as const) : {};
   const reachable = known.reachable && !hasMoved(info, known);
   return { fields: { ...detailsOf(info, known), ...heard, reachable, signOfLifeMs: nowMs }, kind: 'spoke' };
@@ -123,11 +123,11 @@ export function isSameProcess(info: NodeInfo, known: Member): boolean {
   return info.extension !== undefined && info.extension.instance === known.extension?.instance;
 }
 
-const NONE_FAILED = { failedProbes: 0, refusals: 0 } as const;
+const NONE_FAILED = { strikes: 0, refusals: 0 } as const;
 const CLEARED = { ...NONE_FAILED, state: 'alive' } as const;
 
 /** A known node introduces itself. A dead member must also answer a request before it counts as alive. */
-export function introduced(known: Member, info: NodeInfo, nowMs: number): Verdict {
+export function introduced(known: Member, info: NodeInfo, nowMs: number): MemberChange {
   const moved = hasMoved(info, known);
   const fields = {
     ...detailsOf(info, known),
@@ -147,7 +147,7 @@ export function introduced(known: Member, info: NodeInfo, nowMs: number): Verdic
  * It can only update the address of an older node, and is ignored if that node is alive and reachable at its current
  * address.
  */
-export function mentioned(known: Member, info: NodeInfo): Verdict | undefined {
+export function mentioned(known: Member, info: NodeInfo): MemberChange | undefined {
   const settled = known.state === 'alive' && known.reachable;
   if (isGone(known) || settled || speaksExtension(known) || !hasMoved(info, known)) return undefined;
   return { fields: { address: addressOf(info), gossipPort: info.port, reachable: false }, kind: 'moved' };
@@ -157,46 +157,46 @@ export function mentioned(known: Member, info: NodeInfo): Verdict | undefined {
  * Handles a failed probe. Three refused connections in a row evict the member, but timeouts alone don't (see
  * `Suspicions`). If the member is already dead, it is only marked unreachable.
  */
-export function probeFailed(known: Member, certain: boolean, nowMs: number): Verdict | undefined {
+export function probeFailed(known: Member, certain: boolean, nowMs: number): MemberChange | undefined {
   if (!isLive(known)) return known.reachable ? { fields: { reachable: false } } : undefined;
   const refusals = certain ? known.refusals + 1 : known.refusals;
-  const fields = { failedProbes: known.failedProbes + 1, refusals, failedProbeMs: nowMs };
+  const fields = { strikes: known.strikes + 1, refusals, failedProbeMs: nowMs };
   if (refusals >= REFUSALS_TO_EVICT) return { fields: { ...fields, ...EVICTED }, kind: 'evicted' };
   return known.state === 'alive' ? { fields: { ...fields, state: 'suspect' }, kind: 'suspected' } : { fields };
 }
 
 /** Marks an alive member as suspect after another node reports it as unresponsive. */
-export function accused(known: Member): Verdict | undefined {
+export function accused(known: Member): MemberChange | undefined {
   return known.state === 'alive' ? { fields: { state: 'suspect' }, kind: 'suspected' } : undefined;
 }
 
 /** Evicts a suspect, provided that one of this node's own probes has failed. */
-export function markedDead(known: Member): Verdict | undefined {
-  return known.state === 'suspect' && known.failedProbes > 0 ? { fields: EVICTED, kind: 'evicted' } : undefined;
+export function markedDead(known: Member): MemberChange | undefined {
+  return known.state === 'suspect' && known.strikes > 0 ? { fields: EVICTED, kind: 'evicted' } : undefined;
 }
 
 const EVICTED = { state: 'dead', reachable: false } as const;
 
 /** The member answered a request, which resets the count of failed probes. */
-export function answered(known: Member): Verdict | undefined {
+export function answered(known: Member): MemberChange | undefined {
   if (known.state === 'suspect') return { fields: { ...CLEARED, reachable: true }, kind: 'cleared' };
-  if (known.reachable && known.failedProbes === 0) return undefined;
+  if (known.reachable && known.strikes === 0) return undefined;
   return { fields: { ...NONE_FAILED, reachable: true } };
 }
 
 /** The member answered an indirect probe. It is alive, although this node may not be able to reach it. */
-export function vouched(known: Member): Verdict | undefined {
+export function vouched(known: Member): MemberChange | undefined {
   if (known.state === 'suspect') return { fields: CLEARED, kind: 'cleared' };
-  return known.failedProbes > 0 ? { fields: NONE_FAILED } : undefined;
+  return known.strikes > 0 ? { fields: NONE_FAILED } : undefined;
 }
 
 /** A message from a suspect clears the suspicion, unless this node's own probes have failed. */
-export function spokeUp(known: Member): Verdict | undefined {
-  return known.state === 'suspect' && known.failedProbes === 0 ? { fields: CLEARED, kind: 'cleared' } : undefined;
+export function spokeUp(known: Member): MemberChange | undefined {
+  return known.state === 'suspect' && known.strikes === 0 ? { fields: CLEARED, kind: 'cleared' } : undefined;
 }
 
 /** Another node has taken over the member's address, so the member counts as having left. */
-export function replaced(): Verdict {
+export function replaced(): MemberChange {
   return { fields: { ...GONE, state: 'left', saidGoodbye: false }, kind: 'left' };
 }
 
@@ -204,18 +204,18 @@ export function replaced(): Verdict {
  * Handles a member that announced its departure. `incarnation` can be later than the known one if a refutation is still
  * in flight. It is recorded so that the refutation can't bring the member back.
  */
-export function departed({ extension }: Member, incarnation: number): Verdict {
+export function departed({ extension }: Member, incarnation: number): MemberChange {
   const isLater = extension !== undefined && incarnation > extension.incarnation;
   const said = isLater ? { extension: { ...extension, incarnation } } : {};
   return { fields: { ...GONE, ...said, state: 'left', saidGoodbye: true }, kind: 'left' };
 }
 
-export function removed(): Verdict {
+export function removed(): MemberChange {
   return { fields: { ...GONE, state: 'removed' }, kind: 'removed' };
 }
 
 /** Marks a member as dead after its removal was undone. The `mentioned` event makes the failure detector probe it. */
-export function restored(): Verdict {
+export function restored(): MemberChange {
   return { fields: { state: 'dead', verified: true }, kind: 'mentioned' };
 }
 
@@ -225,7 +225,7 @@ const GONE = { reachable: false, introduced: false, verified: false } as const;
  * A member is verified once it has sent a message and answered a request. A dead member returns once it has done both
  * since its eviction.
  */
-export function verification(known: Member): Verdict | undefined {
+export function verification(known: Member): MemberChange | undefined {
   if (!known.introduced || !known.reachable) return undefined;
   if (known.state === 'dead' && known.heardMs >= known.sinceMs) {
     return { fields: { ...CLEARED, verified: true }, kind: 'returned' };
@@ -233,7 +233,10 @@ export function verification(known: Member): Verdict | undefined {
   return known.verified ? undefined : { fields: { verified: true }, kind: 'verified' };
 }
 
-type Details = Pick<Member, 'address' | 'formerInstance' | 'gossipPort' | 'enclave' | 'extension' | 'speaksExtension'>;
+type MemberDetails = Pick<
+  Member,
+  'address' | 'formerInstance' | 'gossipPort' | 'enclave' | 'extension' | 'speaksExtension'
+>;
 
 /**
  * Extracts a member's details from `info`. Reuses the address object if the address is unchanged. If an older node has
@@ -242,7 +245,7 @@ type Details = Pick<Member, 'address' | 'formerInstance' | 'gossipPort' | 'encla
  * Don't use this for a second-hand report with an unchanged incarnation, because older nodes drop the extension from
  * such reports.
  */
-function detailsOf(info: NodeInfo, known: Member): Details {
+function detailsOf(info: NodeInfo, known: Member): MemberDetails {
   return {
     address: hasMoved(info, known) ? addressOf(info) : known.address,
     gossipPort: info.port,

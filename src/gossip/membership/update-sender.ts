@@ -2,7 +2,6 @@ import type { Peers } from '../peers.js';
 import { type Clock, type Counter, type Ports, sample, type Timer } from '../ports/ports.js';
 import type { MembershipUpdate, NodeInfo, PingMessage, Tombstone } from '../wire/message.js';
 import { subjectOf, updateBytes } from '../wire/update-codec.js';
-import type { Capacities } from './capacity.js';
 import {
   incarnationOf,
   isGone,
@@ -12,6 +11,7 @@ import {
   memberInfo,
   speaksExtension,
 } from './member.js';
+import type { RoomTable } from './room.js';
 import { compareTasks } from './task-book.js';
 import { type DetectorTiming, restMs } from './timing.js';
 import { compareTombstones } from './tombstones.js';
@@ -25,10 +25,10 @@ export const FRESHER_BY_MS = 250;
 const SLACK_BYTES = 8;
 
 type Heard = Extract<MembershipUpdate, { readonly kind: 'heard' }>;
-type Status = Exclude<MembershipUpdate, Heard>;
+type StatusUpdate = Exclude<MembershipUpdate, Heard>;
 
 const RANKS = { alive: 0, suspect: 1, dead: 2, left: 3, removed: 4, restored: 5, task: 0 } as const satisfies Record<
-  Status['kind'],
+  StatusUpdate['kind'],
   number
 >;
 
@@ -98,7 +98,7 @@ class QueuedUpdate {
   }
 }
 
-function relationOfStatuses(update: Status, queued: Status): 'obsoletes' | 'beside' | 'known' {
+function relationOfStatuses(update: StatusUpdate, queued: StatusUpdate): 'obsoletes' | 'beside' | 'known' {
   const order =
     subjectOf(update).incarnation - subjectOf(queued).incarnation ||
     RANKS[update.kind] - RANKS[queued.kind] ||
@@ -107,7 +107,7 @@ function relationOfStatuses(update: Status, queued: Status): 'obsoletes' | 'besi
   return 'by' in update && 'by' in queued && update.by !== queued.by ? 'beside' : 'known';
 }
 
-function orderWithinKind(update: Status, queued: Status): number {
+function orderWithinKind(update: StatusUpdate, queued: StatusUpdate): number {
   if ('tombstone' in update && 'tombstone' in queued) {
     return compareTombstones(update.tombstone, queued.tombstone);
   }
@@ -115,7 +115,7 @@ function orderWithinKind(update: Status, queued: Status): number {
 }
 
 /** Whether the status update supersedes the `heard` update, which then needn't be sent. */
-function silences(status: Status, heard: Heard): boolean {
+function silences(status: StatusUpdate, heard: Heard): boolean {
   const age = subjectOf(status).incarnation - heard.incarnation;
   return age > 0 || (age === 0 && RANKS[status.kind] >= RANKS.left);
 }
@@ -307,16 +307,16 @@ export class UpdateSender {
   readonly #ports: Ports;
   readonly #timing: DetectorTiming;
   readonly #peers: Peers;
-  readonly #capacities: Capacities;
+  readonly #rooms: RoomTable;
   readonly #queue: UpdateQueue;
   #timer: Timer | undefined;
   #stopped = false;
 
-  constructor(ports: Ports, timing: DetectorTiming, peers: Peers, capacities: Capacities) {
+  constructor(ports: Ports, timing: DetectorTiming, peers: Peers, rooms: RoomTable) {
     this.#ports = ports;
     this.#timing = timing;
     this.#peers = peers;
-    this.#capacities = capacities;
+    this.#rooms = rooms;
     const liveCount = (): number => peers.members.live().length + 1;
     this.#queue = new UpdateQueue(ports, { liveCount, multiplier: timing.retransmitMultiplier });
   }
@@ -364,10 +364,10 @@ export class UpdateSender {
    * that update here, because regular gossip only reaches live members. It can then refute the update if it isn't
    * really leaving.
    */
-  along(member: Member): Pick<PingMessage, 'capacity' | 'updates'> {
+  along(member: Member): Pick<PingMessage, 'room' | 'updates'> {
     if (!speaksExtension(member)) return {};
     const updates = member.state === 'left' ? [departureOf(member)] : this.#queue.take(ALONG.items, ALONG.bytes);
-    return { ...this.#capacities.along(), ...(updates.length > 0 && { updates }) };
+    return { ...this.#rooms.along(), ...(updates.length > 0 && { updates }) };
   }
 
   #schedule(delayMs: number): Timer {
@@ -387,7 +387,7 @@ export class UpdateSender {
     for (const member of sample(this.#ports.rng, audience, this.#timing.gossipFanOut)) {
       const updates = queue.take(ALONE.items, ALONE.bytes);
       if (updates.length === 0) break;
-      void sender.once(member, composer.updates(updates), this.#timing.timeoutMs);
+      void sender.once(member, composer.news(updates), this.#timing.timeoutMs);
     }
     if (!queue.isEmpty && audience.length > 0)
       this.#timer = this.#schedule(this.#timing.gossipIntervalMs + restMs(this.#timing, lateMs));

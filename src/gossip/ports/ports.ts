@@ -1,6 +1,6 @@
 import type { Lineage, Remark } from '../replication/writes/remarks.js';
 import type { Version } from '../version.js';
-import type { Change, ChangeOutcome } from '../voting/outcomes.js';
+import type { ChangeOutcome, ConditionalChange } from '../voting/outcomes.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';
 import type { Budgets } from './budgets.js';
 import type { Entry } from './store.js';
@@ -136,7 +136,7 @@ export interface Uplink {
   /** Reads the newest version known to a quorum. Never rejects. */
   read(key: string): Promise<UplinkRead>;
   /** Submits a conditional write to the cluster. Never rejects. */
-  change(change: Change): Promise<ChangeOutcome>;
+  change(change: ConditionalChange): Promise<ChangeOutcome>;
 }
 
 /** Called for each acknowledgement from a verified member. */

@@ -69,7 +69,7 @@ export type BootstrapOutcome =
   | { readonly kind: 'vacant' | 'failed'; readonly reason: string; readonly status?: number };
 
 /** A longer timeout that applies once the peer has accepted the connection. Such a peer is up and may just be busy. */
-export interface Patience {
+export interface AnswerTimeout {
   /** How long to wait for the response after the connection is accepted. */
   readonly answerMs: number;
   readonly onTaken: () => void;
@@ -92,7 +92,7 @@ export interface Transport {
     request: BootstrapRequest,
     timeoutMs: number,
     signal?: AbortSignal,
-    patience?: Patience,
+    patience?: AnswerTimeout,
   ): Promise<BootstrapOutcome>;
   /** Opens a connection for writes if there is none, and extends its idle timeout. */
   keepConnected(address: HostPort): void;

@@ -34,7 +34,7 @@ export type ReadOutcome =
   | { readonly kind: 'overloaded' }
   | { readonly kind: 'unreached'; readonly answered: number; readonly needed: number; readonly why?: string };
 
-type Known = Extract<ReadOutcome, { readonly kind: 'found' | 'absent' }>;
+type ConclusiveRead = Extract<ReadOutcome, { readonly kind: 'found' | 'absent' }>;
 
 /** Looks up the voters' decision for a key. */
 export type Decisions = Pick<ConditionalWriter, 'recall'>;
@@ -42,9 +42,9 @@ export type Decisions = Pick<ConditionalWriter, 'recall'>;
 type Arrival = Pick<Belonging, 'arrival' | 'mayBeAlone' | 'isSettled' | 'settled'>;
 
 /** The state of one read in progress. */
-interface Round {
+interface ReadRound {
   readonly key: string;
-  readonly reading: Reading;
+  readonly reading: ReadTally;
   /** Number of answers needed. Increases if a member reports more replicas than this node knows of. */
   needed: number;
   /** Whether some live member couldn't be queried or didn't answer. */
@@ -164,7 +164,7 @@ export class QuorumReader {
     const others = readQuorumSize(members.replicaCount(), replication) - members.ownCopies;
     const needed = members.ownCopies + (this.#belonging.mayBeAlone ? others : Math.max(1, others));
     const askable = peers.filter((member) => countsForQuorum(member) && speaksExtension(member));
-    const reading = new Reading(this.#ports.store.lastVersion(key), members.ownCopies, this.#progress.hasCaughtUp);
+    const reading = new ReadTally(this.#ports.store.lastVersion(key), members.ownCopies, this.#progress.hasCaughtUp);
     if (needed === members.ownCopies) return this.#conclude(key, reading);
     const available = askable.length + members.ownCopies;
     if (available < needed) return this.#tooFew(reading, needed, available);
@@ -206,7 +206,7 @@ export class QuorumReader {
    * Queries `width` members in parallel and replaces each one that fails. Runs read repair once all requests have
    * finished.
    */
-  async #poll(width: number, round: Round): Promise<void> {
+  async #poll(width: number, round: ReadRound): Promise<void> {
     round.open = Math.min(width, round.waiting.length);
     await Promise.all(Array.from({ length: round.open }, () => this.#askOne(round)));
     this.#repair(round);
@@ -216,7 +216,7 @@ export class QuorumReader {
    * Queries members one after another. Stops once the answers received and the requests still pending add up to a
    * quorum.
    */
-  async #askOne(round: Round): Promise<void> {
+  async #askOne(round: ReadRound): Promise<void> {
     const { reading, waiting } = round;
     for (let member = waiting.pop(); member !== undefined; member = waiting.pop()) {
       const hasAnswered = await this.#askMember(round, member);
@@ -240,7 +240,7 @@ export class QuorumReader {
    *
    * @param available the replicas that have answered or still could
    */
-  #tooFew({ answered, replicas }: Reading, needed: number, available: number): ReadOutcome {
+  #tooFew({ answered, replicas }: ReadTally, needed: number, available: number): ReadOutcome {
     const members = this.#members;
     const live = members.enclavePeers().filter(({ verified }) => verified);
     const hasDead = Math.max(replicas, members.replicaCount()) > live.length + 1;
@@ -254,7 +254,7 @@ export class QuorumReader {
   }
 
   /** Returns whether the member answered in time. */
-  async #askMember(round: Round, member: Member): Promise<boolean> {
+  async #askMember(round: ReadRound, member: Member): Promise<boolean> {
     const { key, reading } = round;
     const remainingMs = round.deadlineMs - this.#ports.clock.monotonicMs();
     if (remainingMs <= 0) return false;
@@ -271,13 +271,13 @@ export class QuorumReader {
    * Builds the result of the read, and stores the newest version locally. If the store is full, the client still gets
    * the entry.
    */
-  #conclude(key: string, reading: Reading): ReadOutcome {
+  #conclude(key: string, reading: ReadTally): ReadOutcome {
     const entry = this.#newestOf(key, reading);
     return entry === undefined ? { kind: 'absent', version: reading.newest } : outcomeOf(entry);
   }
 
   /** Returns the entry with the newest known version, or `undefined` if there is none or it has expired. */
-  #newestOf(key: string, reading: Reading): Entry | undefined {
+  #newestOf(key: string, reading: ReadTally): Entry | undefined {
     const { newest, entry: found, expiredMs } = reading;
     const { store, clock } = this.#ports;
     if (found !== undefined) this.#applier.merge(found);
@@ -288,7 +288,7 @@ export class QuorumReader {
     return compareVersions(held.version, newest) >= 0 ? held : stillAlive(found, clock.nowMs());
   }
 
-  #repair({ key, reading }: Round): void {
+  #repair({ key, reading }: ReadRound): void {
     const entry = this.#newestOf(key, reading);
     if (entry === undefined) return;
     for (const member of reading.lacking(entry.version)) {
@@ -299,11 +299,11 @@ export class QuorumReader {
 }
 
 /** Readers see a deleted key as absent. */
-function outcomeOf(entry: Entry): Known {
+function outcomeOf(entry: Entry): ConclusiveRead {
   return isDeletion(entry.version) ? { kind: 'absent', version: entry.version } : { kind: 'found', entry };
 }
 
-function versionIn(outcome: Known): Version | undefined {
+function versionIn(outcome: ConclusiveRead): Version | undefined {
   return outcome.kind === 'found' ? outcome.entry.version : outcome.version;
 }
 
@@ -312,7 +312,7 @@ function stillAlive(entry: Entry | undefined, nowMs: number): Entry | undefined 
 }
 
 /** Collects the replicas' answers for one key. */
-class Reading {
+class ReadTally {
   readonly #own: Version | undefined;
   readonly #ownCopies: 0 | 1;
   #caughtUp: number;

@@ -63,6 +63,6 @@ export function fanOut<T>(rng: Rng, peers: readonly T[], candidates: readonly T[
 export function writeTargets(rng: Rng, enclave: readonly Member[], origin?: string): readonly Member[] {
   const lacksIt = (member: Member) => member.id !== origin;
   const verified = enclave.filter((member) => member.verified);
-  const fresh = enclave.filter((member) => !member.verified && member.failedProbes === 0);
+  const fresh = enclave.filter((member) => !member.verified && member.strikes === 0);
   return [...fanOut(rng, verified, verified.filter(lacksIt)), ...fanOut(rng, fresh, fresh.filter(lacksIt))];
 }

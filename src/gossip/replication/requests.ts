@@ -1,7 +1,7 @@
 import type { Entry } from '../ports/store.js';
 import type { Version } from '../version.js';
-import type { Change, ChangeOutcome } from '../voting/outcomes.js';
-import type { Ballot, Step, StepResult } from '../voting/register.js';
+import type { ChangeOutcome, ConditionalChange } from '../voting/outcomes.js';
+import type { Ballot, StepResult, VoteStep } from '../voting/register.js';
 import type { RegisterPage } from '../voting/registers.js';
 import type { VoterList } from '../voting/voter-list.js';
 
@@ -82,8 +82,8 @@ export type ReplicaQuestion =
   | ({ readonly op: 'list'; readonly leaves: readonly number[]; readonly cursor?: string } & Omit<Terms, 'capacity'>)
   | ({ readonly op: 'pull'; readonly leaves: readonly number[]; readonly cursor?: string } & Terms)
   | { readonly op: 'fetch'; readonly keys: readonly string[] }
-  | ({ readonly op: 'vote'; readonly steps: readonly Step[] } & ListName)
-  | ({ readonly op: 'change' } & Change)
+  | ({ readonly op: 'vote'; readonly steps: readonly VoteStep[] } & ListName)
+  | ({ readonly op: 'change' } & ConditionalChange)
   | { readonly op: 'voters'; readonly list?: VoterList; readonly gone: readonly string[] }
   | { readonly op: 'succeed'; readonly after: ListName; readonly ballot: Ballot; readonly next?: VoterList }
   | { readonly op: 'learn'; readonly list: VoterList; readonly position?: number };

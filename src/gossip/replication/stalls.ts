@@ -70,7 +70,7 @@ export class Stalls {
    * @param bytes the size of the writes. Omitted for repair
    */
   timedOut(member: Member, bytes: number = Number.POSITIVE_INFINITY): void {
-    if (bytes < MIN_WRITE_BYTES || member.state !== 'alive' || member.failedProbes > 0) return;
+    if (bytes < MIN_WRITE_BYTES || member.state !== 'alive' || member.strikes > 0) return;
     const lastMs = this.#recent(member.id)?.lastMs ?? Number.NEGATIVE_INFINITY;
     if (member.signOfLifeMs >= lastMs) this.failed(member.id, bytes);
   }

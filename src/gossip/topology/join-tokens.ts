@@ -218,13 +218,13 @@ const KIND = 'join';
 const ID_PREFIX = `${KIND}-`;
 const ISSUER_PREFIX = 'tokens-';
 
-interface Cluster {
+interface TaskSharing {
   readonly tasks: TaskBook;
   tell(task: Task): void;
 }
 
 /** Replicates what members need to know to check a token: when its issuer started counting, and whether it was used. */
-export function shareTokenUses(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: Cluster): void {
+export function shareTokenUses(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: TaskSharing): void {
   shareIssuers(clock, selfId, tokens, cluster);
   shareUses(clock, selfId, tokens, cluster);
 }
@@ -233,7 +233,7 @@ export function shareTokenUses(clock: ClusterClock, selfId: string, tokens: Join
  * Keeps one completed task per issuing process, which begins with its first token and changes with each later one. A
  * task per token would crowd out other tasks.
  */
-function shareIssuers(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: Cluster): void {
+function shareIssuers(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: TaskSharing): void {
   let count = 0;
   tokens.created.subscribe(({ instance, firstMs }) => {
     count++;
@@ -258,7 +258,7 @@ function shareIssuers(clock: ClusterClock, selfId: string, tokens: JoinTokens, c
  * Replicates each use of a single-use token to all members, as a completed task. If two nodes present the same token to
  * different members before the task has spread, both are admitted.
  */
-function shareUses(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: Cluster): void {
+function shareUses(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: TaskSharing): void {
   tokens.uses.subscribe(({ id, nodeId }) => {
     const atMs = clock.clusterMs();
     const detail = 'admitted with a single-use join token';

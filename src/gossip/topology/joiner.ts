@@ -1,7 +1,7 @@
 import { formatSeed, type Seed, sameHostPort, seedIsAt } from '../address.js';
 import type { Belonging } from '../belonging/belonging.js';
 import { DIAL_AGAIN_MS } from '../belonging/reachability.js';
-import type { Finding, Refusal } from '../belonging/seed-book.js';
+import type { SeedFinding, SeedRefusal } from '../belonging/seed-book.js';
 import { addressOf } from '../membership/transitions.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
@@ -42,7 +42,7 @@ export interface JoinOptions {
 }
 
 /** One request to a seed, with its retries. */
-interface Attempt {
+interface JoinAttempt {
   readonly signal: AbortSignal | undefined;
   readonly isOrdered: boolean;
   /** Whether the seed's machine has accepted the connection. */
@@ -92,7 +92,7 @@ export class Joiner {
       if (signal?.aborted) break;
       if (seedIsAt(seed, this.#peers.self.address)) continue;
       // Use one signal per attempt, because Node.js warns about a leak if a signal has more than ten listeners.
-      const attempt: Attempt = { signal: signal && AbortSignal.any([signal]), isOrdered, isTaken: false };
+      const attempt: JoinAttempt = { signal: signal && AbortSignal.any([signal]), isOrdered, isTaken: false };
       const joining = this.#joinThrough(seed, attempt);
       asked.push(joining);
       const joined = Promise.race([joining, anyOf(asked)]);
@@ -104,7 +104,7 @@ export class Joiner {
     return anyOf(asked);
   }
 
-  async #joinThrough(seed: Seed, attempt: Attempt): Promise<boolean> {
+  async #joinThrough(seed: Seed, attempt: JoinAttempt): Promise<boolean> {
     const outcome = await this.#askUntilDialled(seed, attempt);
     const isJoined = this.#conclude(seed, outcome, attempt);
     if (outcome.kind !== 'other-cluster' || outcome.cluster.identity.id === '' || attempt.signal?.aborted)
@@ -157,7 +157,7 @@ export class Joiner {
     seed: Seed,
     { identity }: OtherCluster,
     members: readonly NodeInfo[],
-    { signal }: Attempt,
+    { signal }: JoinAttempt,
   ): Promise<boolean> {
     if (!this.#belonging.isSettled || !this.#belonging.isSeed(seed)) return false;
     // Skip nodes that have no cluster identity, because they would admit this node instead of just answering.
@@ -174,7 +174,7 @@ export class Joiner {
    * Records the outcome of a join request. Returns true if this node has joined, or if it turned out to be unreachable
    * and must attach to a member instead.
    */
-  #conclude(seed: Seed, outcome: BootstrapOutcome, { signal }: Attempt): boolean {
+  #conclude(seed: Seed, outcome: BootstrapOutcome, { signal }: JoinAttempt): boolean {
     const { book, reachability } = this.#belonging;
     if (reachability.isUndialable) return true;
     if (outcome.kind === 'joined') return this.#joined(seed, outcome.answer);
@@ -217,7 +217,7 @@ export class Joiner {
    * If the seed can't connect back to this node, repeats the join request until it is clear whether this node is
    * reachable.
    */
-  async #askUntilDialled(seed: Seed, attempt: Attempt): Promise<BootstrapOutcome> {
+  async #askUntilDialled(seed: Seed, attempt: JoinAttempt): Promise<BootstrapOutcome> {
     const { reachability } = this.#belonging;
     for (;;) {
       const wasOpen = reachability.isOpen;
@@ -234,7 +234,7 @@ export class Joiner {
    * Sends a join request. If the seed has a later incarnation on record for this node's id, raises the incarnation and
    * retries once.
    */
-  async #request(seed: Seed, attempt: Attempt): Promise<BootstrapOutcome> {
+  async #request(seed: Seed, attempt: JoinAttempt): Promise<BootstrapOutcome> {
     const { self, identity } = this.#peers;
     const onTaken = (): void => {
       attempt.isTaken = true;
@@ -282,9 +282,9 @@ export class Joiner {
   }
 }
 
-const ID_TAKEN: Refusal = { cause: 'id-taken', detail: `it has the same node id as this node; ${UNIQUE_IDS}` };
+const ID_TAKEN: SeedRefusal = { cause: 'id-taken', detail: `it has the same node id as this node; ${UNIQUE_IDS}` };
 
-function findingOf(outcome: Exclude<BootstrapOutcome, { readonly kind: 'joined' }>): Finding {
+function findingOf(outcome: Exclude<BootstrapOutcome, { readonly kind: 'joined' }>): SeedFinding {
   switch (outcome.kind) {
     case 'self':
       return { state: 'itself' };
@@ -315,7 +315,7 @@ function anyOf(outcomes: readonly Promise<boolean>[]): Promise<boolean> {
  * Maps a seed's rejection text to a cause and a suggested fix. Other releases send and match the same phrases, so they
  * must not change. The phrases about signatures are shared with the older nodes.
  */
-const REFUSALS: readonly (readonly [RegExp, Refusal])[] = [
+const REFUSALS: readonly (readonly [RegExp, SeedRefusal])[] = [
   [
     /missing signature/i,
     { cause: 'secret', detail: 'it has a cluster secret but this node has none; start this node with the same secret' },
@@ -364,7 +364,7 @@ const REFUSALS: readonly (readonly [RegExp, Refusal])[] = [
   [/certificate/i, { cause: 'tls', detail: "one node rejects the other's certificate; see the log for details" }],
 ];
 
-function refusalFor(reason: string): Refusal {
+function refusalFor(reason: string): SeedRefusal {
   const faults = Object.keys(TOKEN_FAULTS) as TokenFault[];
   const fault = faults.find((each) => reason.includes(TOKEN_REFUSAL + TOKEN_FAULTS[each]));
   if (fault !== undefined) return { cause: 'token', detail: `it requires a join token, but ${TOKEN_PROBLEMS[fault]}` };

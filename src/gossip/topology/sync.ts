@@ -25,7 +25,7 @@ const MAX_TOLD_BLINDLY = 16;
  * Records when a message was last sent to a member. If the member's `arrival` counter has changed since then, it has
  * rejoined or restarted and may have lost the message.
  */
-interface Told {
+interface SyncSent {
   readonly atMs: number;
   readonly arrival: number;
 }
@@ -52,13 +52,13 @@ export class TopologySync {
   readonly #view: View;
   readonly #suppressed: Counter;
   /** When each peer was last answered. Bounded by the member table and pruned on every tick. */
-  readonly #answered = new Map<string, Told>();
+  readonly #answered = new Map<string, SyncSent>();
   /** When each peer was last sent a sync request. Bounded by the member table and pruned on every tick. */
-  readonly #asked = new Map<string, Told>();
+  readonly #asked = new Map<string, SyncSent>();
   #pauseMs: number;
   #timer: Timer | undefined;
   /** When this node last introduced itself to each peer. Bounded by the member table and pruned on every tick. */
-  readonly #introduced = new Map<string, Told>();
+  readonly #introduced = new Map<string, SyncSent>();
 
   /** @param intervalMs maximum time between syncs, and minimum time between replies to the same peer */
   constructor(
@@ -225,13 +225,13 @@ export class TopologySync {
     this.#ask(partner);
   }
 
-  #claim(times: Map<string, Told>, member: Member): boolean {
+  #claim(times: Map<string, SyncSent>, member: Member): boolean {
     if (!this.#isDue(times, member)) return false;
     times.set(member.id, { atMs: this.#ports.clock.monotonicMs(), arrival: member.arrival });
     return true;
   }
 
-  #isDue(times: ReadonlyMap<string, Told>, { id, arrival }: Member): boolean {
+  #isDue(times: ReadonlyMap<string, SyncSent>, { id, arrival }: Member): boolean {
     const last = times.get(id);
     if (last === undefined || last.arrival !== arrival) return true;
     return this.#ports.clock.monotonicMs() - last.atMs >= this.#intervalMs;

@@ -106,7 +106,7 @@ export interface KnownMembers extends Pick<MemberTable, 'live'> {
 }
 
 /** A cached entry and the fields it was computed from. */
-interface Known {
+interface CachedViewEntry {
   readonly address: Member['address'];
   readonly extension: Member['extension'];
   readonly entry: ViewEntry<Member>;
@@ -121,7 +121,7 @@ export class View {
   readonly #self: Self;
   readonly #members: KnownMembers;
   /** Avoids hashing thousands of members for every exchange. Each entry lives as long as its member. */
-  readonly #entries = new WeakMap<Member, Known>();
+  readonly #entries = new WeakMap<Member, CachedViewEntry>();
 
   constructor(rng: Rng, self: Self, members: KnownMembers) {
     this.#rng = rng;

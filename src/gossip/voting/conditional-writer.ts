@@ -5,8 +5,16 @@ import type { Entry, Store } from '../ports/store.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
 import { PendingValues } from '../replication/writes/pending-values.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
-import { CONCLUDE, type Decider, type Plan, type Present, type Proposal, RECALL, type Verdict } from './decider.js';
-import type { Change, ChangeOutcome, Condition, PresentValue } from './outcomes.js';
+import {
+  CONCLUDE,
+  type Decider,
+  type Present,
+  type Proposal,
+  type ProposalResult,
+  type ProposedValue,
+  RECALL,
+} from './decider.js';
+import type { ChangeOutcome, Condition, ConditionalChange, PresentValue } from './outcomes.js';
 import { entryOf, isLive } from './register.js';
 import type { Registers } from './registers.js';
 import type { VoterKeeper } from './voter-keeper.js';
@@ -45,7 +53,7 @@ export class ConditionalWriter {
    */
   readonly #turns = new Map<string, Promise<unknown>>();
   /** The queued `CONCLUDE` proposal for each key. Bounded by `MAX_PENDING_WRITES`. */
-  readonly #conclusions = new Map<string, Promise<Verdict>>();
+  readonly #conclusions = new Map<string, Promise<ProposalResult>>();
   readonly #values: PendingValues;
   readonly #registers: Pick<Registers, 'unsharedBytes'>;
   readonly #maxUnsharedBytes: number;
@@ -109,7 +117,7 @@ export class ConditionalWriter {
   }
 
   /** Applies a write or delete if its condition holds. */
-  async make(change: Change): Promise<ChangeOutcome> {
+  async make(change: ConditionalChange): Promise<ChangeOutcome> {
     const bytes = change.value?.bytes.byteLength ?? 0;
     // Voters keep a value until it reaches their store, even after its write has been answered or has timed out.
     const isBehind = bytes > LARGE_VALUE_BYTES && this.#registers.unsharedBytes() > this.#maxUnsharedBytes;
@@ -161,7 +169,7 @@ export class ConditionalWriter {
   }
 
   /** Queues a `CONCLUDE` proposal for the key. All callers that arrive before it starts share its result. */
-  #conclude(key: string): Promise<Verdict> {
+  #conclude(key: string): Promise<ProposalResult> {
     const concluded = (this.#turns.get(key) ?? Promise.resolve()).then(() => {
       this.#conclusions.delete(key);
       return this.#inTurn(key, CONCLUDE);
@@ -170,17 +178,17 @@ export class ConditionalWriter {
     return concluded;
   }
 
-  #make(change: Change): Promise<ChangeOutcome> {
+  #make(change: ConditionalChange): Promise<ChangeOutcome> {
     return this.#uplink === undefined ? this.#decide(change) : this.#askUplink(this.#uplink, change);
   }
 
-  async #askUplink(uplink: Uplink, change: Change): Promise<ChangeOutcome> {
+  async #askUplink(uplink: Uplink, change: ConditionalChange): Promise<ChangeOutcome> {
     const outcome = await uplink.change(change);
     if ('entry' in outcome) this.#ports.store.put(outcome.entry);
     return outcome;
   }
 
-  async #decide({ key, condition, value }: Change): Promise<ChangeOutcome> {
+  async #decide({ key, condition, value }: ConditionalChange): Promise<ChangeOutcome> {
     const { list } = this.#voters;
     if (list === undefined) {
       const isWaiting = this.#voters.waitsMs > 0;
@@ -198,7 +206,7 @@ export class ConditionalWriter {
     const seemsMet = this.#holds(condition, held);
     const unmet = held && !seemsMet ? await this.#unmetNow(key, condition) : undefined;
     if (unmet !== undefined) return unmet;
-    const plan = (present: Present): Plan => (this.#holds(condition, present) ? (value ?? 'nothing') : 'keep');
+    const plan = (present: Present): ProposedValue => (this.#holds(condition, present) ? (value ?? 'nothing') : 'keep');
     // Voters save an announced TTL and wait that long after a restart. So announce it only if the write is likely.
     const verdict = await this.#inTurn(key, { plan, ttlSeconds: seemsMet ? value?.ttlSeconds : undefined });
     return this.#outcomeOf(verdict, value === undefined && isEmpty(condition));
@@ -217,7 +225,7 @@ export class ConditionalWriter {
   }
 
   /** Runs proposals for the same key one at a time. */
-  async #inTurn(key: string, proposal: Proposal): Promise<Verdict> {
+  async #inTurn(key: string, proposal: Proposal): Promise<ProposalResult> {
     const before = this.#turns.get(key);
     const turn =
       before === undefined
@@ -229,7 +237,7 @@ export class ConditionalWriter {
     return verdict;
   }
 
-  #outcomeOf(verdict: Verdict, isPlainDeletion: boolean): ChangeOutcome {
+  #outcomeOf(verdict: ProposalResult, isPlainDeletion: boolean): ChangeOutcome {
     switch (verdict.kind) {
       case 'changed':
         if (isDeletion(verdict.entry.version)) return { kind: 'deleted', entry: verdict.entry };

@@ -3,7 +3,7 @@ import type { Ports } from '../ports/ports.js';
 import type { Entry, Store } from '../ports/store.js';
 import type { Self } from '../self.js';
 import { backoffMs } from '../timers.js';
-import { compareVersions, DELETED, isDeletion, isShareable, type Reading, type Version } from '../version.js';
+import { type ClockReading, compareVersions, DELETED, isDeletion, isShareable, type Version } from '../version.js';
 import type { PollOutcome, Polls } from './polls.js';
 import {
   type Ballot,
@@ -12,8 +12,8 @@ import {
   isLive,
   MAX_FORMER,
   NO_CHANGE_SUFFIX,
-  type Step,
   type StepResult,
+  type VoteStep,
 } from './register.js';
 
 /** Backoff between attempts, since other proposers may be competing for the key. */
@@ -35,7 +35,7 @@ export interface Proposal {
    *
    * @param present its `bytes` are empty, unless an older node wrote the value
    */
-  plan(present: Present): Plan;
+  plan(present: Present): ProposedValue;
   /** The TTL of the value that `plan` is expected to choose. */
   readonly ttlSeconds?: number | undefined;
   /**
@@ -52,7 +52,7 @@ export const CONCLUDE: Proposal = { plan: () => 'keep', isConcluding: true };
 /** A proposal that changes nothing, but announces the latest decision to all nodes. */
 export const RECALL: Proposal = { plan: () => 'keep', isToBeTold: true };
 
-export type Plan = { readonly bytes: Uint8Array; readonly ttlSeconds: number } | 'nothing' | 'keep';
+export type ProposedValue = { readonly bytes: Uint8Array; readonly ttlSeconds: number } | 'nothing' | 'keep';
 
 /**
  * - `changed`: the change was decided. `entry` is the new value or the deletion.
@@ -63,7 +63,7 @@ export type Plan = { readonly bytes: Uint8Array; readonly ttlSeconds: number } |
  * - `full`: the voters have no room. Nothing has changed.
  * - `unsaved`: too few voters can write to their data directories. Nothing has changed.
  */
-export type Verdict =
+export type ProposalResult =
   | { readonly kind: 'changed'; readonly entry: Entry; readonly former: Present }
   | {
       readonly kind: 'kept';
@@ -73,7 +73,7 @@ export type Verdict =
     }
   | { readonly kind: 'undecided' | 'unknown' | 'full' | 'unsaved' };
 
-type Told = Extract<StepResult, { readonly kind: 'told' }>;
+type VoterAnswer = Extract<StepResult, { readonly kind: 'told' }>;
 
 /** The voters' replies, combined. */
 interface Knowledge {
@@ -120,8 +120,8 @@ export class Decider {
    * Runs a proposal, retrying until it is decided or times out. Run only one per key at a time, since concurrent
    * proposals just delay each other. Never rejects.
    */
-  async decide(key: string, proposal: Proposal): Promise<Verdict> {
-    const attempt = new Attempt(this.#ports, this.#self, this.#polls, key, proposal);
+  async decide(key: string, proposal: Proposal): Promise<ProposalResult> {
+    const attempt = new ProposalState(this.#ports, this.#self, this.#polls, key, proposal);
     const deadlineMs = this.#ports.clock.monotonicMs() + this.#timeoutMs;
     for (let attempts = 0; ; attempts++) {
       const verdict = await attempt.run();
@@ -133,7 +133,7 @@ export class Decider {
     }
   }
 
-  #told({ finished }: Attempt, verdict: Verdict): Verdict | Promise<Verdict> {
+  #told({ finished }: ProposalState, verdict: ProposalResult): ProposalResult | Promise<ProposalResult> {
     if (finished !== undefined) void this.#onDecided(finished);
     const spreading = verdict.kind === 'changed' ? this.#onDecided(verdict.entry) : undefined;
     return spreading?.then(() => verdict) ?? verdict;
@@ -159,13 +159,13 @@ const LOWEST: Ballot = { ms: 0, logical: 0, origin: 'look' };
 type Again = PollOutcome['kind'] | 'at-once';
 
 /** A value that the voters were asked to accept, and the value that it replaces. */
-interface Asked {
+interface AcceptRequest {
   readonly decided: Decided;
   readonly former: Present;
 }
 
 /** The state of one proposal across all its attempts. */
-class Attempt {
+class ProposalState {
   /** Another proposer's unfinished write, if this proposal completed one. */
   finished: Entry | undefined;
   /** The size of the value that the voters were last asked to accept. */
@@ -176,9 +176,9 @@ class Attempt {
   readonly #key: string;
   readonly #proposal: Proposal;
   /** The values that this proposal has asked the voters to accept. At most one per attempt. */
-  readonly #asked: Asked[] = [];
+  readonly #asked: AcceptRequest[] = [];
   /** The next ballot must be higher than this. */
-  #above: Reading | undefined;
+  #above: ClockReading | undefined;
   #needsValue = false;
   #isFull = false;
 
@@ -195,7 +195,7 @@ class Attempt {
     return this.#asked.length > 0;
   }
 
-  async run(): Promise<Verdict | Again> {
+  async run(): Promise<ProposalResult | Again> {
     const origin = this.#self.instance + (this.#proposal.isConcluding ? NO_CHANGE_SUFFIX : '');
     const ballot = this.#ports.clock.version(origin, this.#above);
     const { list } = this.#polls;
@@ -220,7 +220,7 @@ class Attempt {
    * Announces the value's expiry, so that voters that can't save it say so before any voter has accepted the value.
    * Otherwise the outcome would be unknown.
    */
-  #prepareStep(ballot: Ballot): Step {
+  #prepareStep(ballot: Ballot): VoteStep {
     const step = { kind: 'prepare', key: this.#key, ballot, withValue: this.#needsValue } as const;
     const { ttlSeconds } = this.#proposal;
     if (ttlSeconds === undefined || this.isOpen) return step;
@@ -232,7 +232,7 @@ class Attempt {
    * Returns the earlier attempt of this proposal that succeeded, if any. An attempt succeeded if it is the last
    * accepted value or one of that value's predecessors.
    */
-  #fateOfEarlier(decided: Decided | undefined): Asked | 'unknown' | undefined {
+  #fateOfEarlier(decided: Decided | undefined): AcceptRequest | 'unknown' | undefined {
     const [first] = this.#asked;
     if (decided === undefined || first === undefined) return undefined;
     const { version, former } = decided;
@@ -248,7 +248,11 @@ class Attempt {
    * Makes sure that the current state is decided before reporting it, so that a later read can't return something
    * older.
    */
-  async #keep(ballot: Ballot, { decided, isAgreed, newest }: Knowledge, present: Present): Promise<Verdict | Again> {
+  async #keep(
+    ballot: Ballot,
+    { decided, isAgreed, newest }: Knowledge,
+    present: Present,
+  ): Promise<ProposalResult | Again> {
     const { isToBeTold, isConcluding } = this.#proposal;
     const isWhole = present === undefined || newest?.bytes !== undefined;
     if (isToBeTold && !isWhole) return this.#askForValue();
@@ -258,7 +262,7 @@ class Attempt {
     const isCertain = isOverwritten || (isAgreed && !hasEnded);
     const gone = hasEnded && !isOverwritten && !isConcluding ? this.#deletion(ballot, decided) : undefined;
     const version = gone?.version ?? newest?.version;
-    const verdict: Verdict = this.#isFull
+    const verdict: ProposalResult = this.#isFull
       ? { kind: 'full' }
       : { kind: 'kept', present, version, lineage: lineageOf(decided) };
     if (isCertain && !this.isOpen && !isToBeTold && !isConcluding) return verdict;
@@ -297,8 +301,8 @@ class Attempt {
     ballot: Ballot,
     newest: Decided | undefined,
     present: Present,
-    plan: Exclude<Plan, 'keep'>,
-  ): Promise<Verdict | Again> {
+    plan: Exclude<ProposedValue, 'keep'>,
+  ): Promise<ProposalResult | Again> {
     // Each version of a key must be at least one millisecond later than the last, so that `ms` alone works as a fencing
     // number.
     if (newest !== undefined && ballot.ms <= newest.version.ms) {
@@ -320,7 +324,11 @@ class Attempt {
     return votes.kind;
   }
 
-  #value({ ms, logical }: Ballot, newest: Decided | undefined, { bytes, ttlSeconds }: Exclude<Plan, string>): Decided {
+  #value(
+    { ms, logical }: Ballot,
+    newest: Decided | undefined,
+    { bytes, ttlSeconds }: Exclude<ProposedValue, string>,
+  ): Decided {
     // Add 1 ms because the current millisecond may be almost over, and the value must not expire early.
     const expiresAtMs = this.#ports.clock.nowMs() + 1 + ttlSeconds * 1000;
     const version = { ms, logical, origin: this.#self.id };
@@ -353,7 +361,7 @@ class Attempt {
   }
 }
 
-function changed(key: string, { decided, former }: Asked): Verdict {
+function changed(key: string, { decided, former }: AcceptRequest): ProposalResult {
   return { kind: 'changed', entry: entryOf(key, decided), former };
 }
 
@@ -369,7 +377,7 @@ function isSame(a: Version, b: Version | undefined): boolean {
   return b !== undefined && compareVersions(a, b) === 0;
 }
 
-function knowledgeOf(told: readonly Told[]): Knowledge {
+function knowledgeOf(told: readonly VoterAnswer[]): Knowledge {
   const [first] = told;
   let last = first;
   let newest: Decided | undefined;

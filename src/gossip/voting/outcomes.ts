@@ -13,7 +13,7 @@ export interface Condition {
 export const IF_ABSENT: Condition = { ifNoneMatch: '*' };
 
 /** A conditional write, or a conditional delete if `value` is absent. */
-export interface Change {
+export interface ConditionalChange {
   readonly key: string;
   readonly condition: Condition;
   readonly value?: { readonly bytes: Uint8Array; readonly ttlSeconds: number } | undefined;

@@ -4,7 +4,7 @@ import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
 import type { QuestionOf, ReplicaAnswer } from '../replication/requests.js';
 import { type Deadline, Deadlines } from '../timers.js';
 import { compareVersions } from '../version.js';
-import type { Ballot, Step, StepResult } from './register.js';
+import type { Ballot, StepResult, VoteStep } from './register.js';
 import { majorityOf, type Voter, type VoterList } from './voter-list.js';
 
 /** How long to wait for a voter's reply. */
@@ -19,7 +19,7 @@ const SILENT_MS = 5000;
  */
 const BATCH = { steps: 1024, bytes: 48 * 1024 } as const;
 
-type Told = Extract<StepResult, { readonly kind: 'told' }>;
+type PollAnswer = Extract<StepResult, { readonly kind: 'told' }>;
 
 /**
  * - `majority`: a majority performed the step. `told` holds their replies.
@@ -30,7 +30,7 @@ type Told = Extract<StepResult, { readonly kind: 'told' }>;
  * - `none`: there is no voter list yet.
  */
 export type PollOutcome =
-  | { readonly kind: 'majority'; readonly told: readonly Told[] }
+  | { readonly kind: 'majority'; readonly told: readonly PollAnswer[] }
   | { readonly kind: 'refused'; readonly promised: Ballot }
   | { readonly kind: 'full' | 'unsaved' | 'silent' | 'none' };
 
@@ -40,7 +40,7 @@ export interface VotersView {
   /** Whether this node may still be missing plain writes that it acknowledged before it restarted. */
   readonly isCatchingUp: boolean;
   /** Casts this node's own vote. Returns `undefined` if it can't vote right now. */
-  vote(step: Step): StepResult | undefined;
+  vote(step: VoteStep): StepResult | undefined;
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
   ask(voter: Voter, question: QuestionOf<'vote'>): Promise<ReplicaAnswer<'vote'> | undefined>;
   /** Called when a voter reports a different list. */
@@ -54,9 +54,9 @@ class Poll {
   /** The other voters, in the order in which they are asked. */
   readonly #others: readonly VoteSender[];
   #asked = 0;
-  readonly #step: Step;
+  readonly #step: VoteStep;
   readonly #needed: number;
-  readonly #told: Told[] = [];
+  readonly #told: PollAnswer[] = [];
   #taken = 0;
   #open: number;
   #promised: Ballot | undefined;
@@ -71,7 +71,7 @@ class Poll {
   #isLate = false;
   #settle: ((outcome: PollOutcome) => void) | undefined;
 
-  constructor(step: Step, voters: number, others: readonly VoteSender[], settle: (outcome: PollOutcome) => void) {
+  constructor(step: VoteStep, voters: number, others: readonly VoteSender[], settle: (outcome: PollOutcome) => void) {
     this.#step = step;
     this.#needed = majorityOf(voters);
     this.#others = others;
@@ -169,7 +169,7 @@ export class Polls {
   }
 
   /** Asks only a majority of the voters, unless one of them is slow to answer. Never rejects. */
-  ask(step: Step): Promise<PollOutcome> {
+  ask(step: VoteStep): Promise<PollOutcome> {
     const { list } = this.#voters;
     if (list === undefined) return Promise.resolve({ kind: 'none' });
     return new Promise((resolve) => {
@@ -205,7 +205,7 @@ export class Polls {
 }
 
 interface Item {
-  readonly step: Step;
+  readonly step: VoteStep;
   readonly poll: Poll;
 }
 
@@ -280,7 +280,7 @@ class VoteSender {
     return items;
   }
 
-  async #ask(steps: readonly Step[]): Promise<readonly StepResult[]> {
+  async #ask(steps: readonly VoteStep[]): Promise<readonly StepResult[]> {
     const { era, number } = this.#list;
     const answer = await this.#voters.ask(this.#voter, { op: 'vote', era, number, steps });
     if (answer === undefined) {

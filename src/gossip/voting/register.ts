@@ -39,7 +39,7 @@ export interface Decided {
  *
  * With `withValue`, the reply includes the value's bytes.
  */
-export interface Step {
+export interface VoteStep {
   readonly kind: 'look' | 'prepare' | 'accept';
   readonly key: string;
   readonly ballot: Ballot;

@@ -9,8 +9,8 @@ import {
   type Decided,
   NO_CHANGE_SUFFIX,
   type RegisterRecord,
-  type Step,
   type StepResult,
+  type VoteStep,
 } from './register.js';
 
 /** Maximum number of keys that a voter keeps state for. Each takes about 500 bytes. */
@@ -101,7 +101,7 @@ export class Registers {
     return bytes;
   }
 
-  take(step: Step): StepResult {
+  take(step: VoteStep): StepResult {
     const { kind, key, ballot } = step;
     const node = this.#registers.get(key);
     const register = node?.value;
@@ -168,7 +168,7 @@ export class Registers {
     return isOpen && promised.origin !== origin && this.#clock.monotonicMs() - steppedMs < COURTESY_MS;
   }
 
-  #promise(step: Step, known: Register | undefined): StepResult {
+  #promise(step: VoteStep, known: Register | undefined): StepResult {
     if (known === undefined && this.#registers.size >= MAX_REGISTERS) return { kind: 'full' };
     const { key, ballot } = step;
     const register = known ?? this.#add(key, ballot).value;
@@ -184,7 +184,7 @@ export class Registers {
     this.#clock.follow(version);
   }
 
-  #accept({ key, ballot, decided }: Step, known: Node<Register> | undefined): StepResult {
+  #accept({ key, ballot, decided }: VoteStep, known: Node<Register> | undefined): StepResult {
     const hasRoom = sizeOf(decided) <= this.#store.capacity || isSame(known?.value.decided, decided);
     if (!hasRoom || (known === undefined && this.#registers.size >= MAX_REGISTERS)) return { kind: 'full' };
     this.#set(known ?? this.#add(key, ballot), ballot, decided);
@@ -242,7 +242,7 @@ export class Registers {
     return !decided || (known !== undefined && compareVersions(known, decided.version) >= 0);
   }
 
-  #tell({ key, withValue }: Step, register: Register | undefined): StepResult {
+  #tell({ key, withValue }: VoteStep, register: Register | undefined): StepResult {
     const decided = register?.decided;
     const { accepted } = register ?? {};
     const known = this.#store.lastVersion(key);

@@ -7,7 +7,7 @@ import type { Ballot } from './register.js';
 import { compareEras, compareLists, isIn, majorityOf, type Voter, type VoterList, voterOf } from './voter-list.js';
 
 type Question = QuestionOf<'succeed'>;
-type Reply = ReplicaReply<'succeed'>;
+type SuccessionReply = ReplicaReply<'succeed'>;
 
 /** The part of `Voters` that decides whether this node may vote on a new list. */
 export interface ElectorView {
@@ -26,7 +26,7 @@ export interface ElectorView {
    */
   readonly hasFormerVoters: boolean;
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
-  ask(voter: Voter, question: Question): Promise<Reply | undefined>;
+  ask(voter: Voter, question: Question): Promise<SuccessionReply | undefined>;
 }
 
 /** This node's Paxos state for choosing the next voter list: its promise, and the proposal it has accepted. */
@@ -60,7 +60,7 @@ export class Succession {
   }
 
   /** Handles a prepare or accept request for the successor of `after`. */
-  receive({ after, ballot, next }: Question): Reply {
+  receive({ after, ballot, next }: Question): SuccessionReply {
     if (!this.#mayElect(after)) {
       const { list } = this.#view;
       return { op: 'succeed', ...(list && { list }) };
@@ -84,7 +84,7 @@ export class Succession {
     const promises = await this.#ask(before, { op: 'succeed', after, ballot });
     if (promises.known !== undefined) return promises.known;
     if (!promises.isMajority) return undefined;
-    const accepted = promises.replies.reduce<Reply | undefined>((highest, reply) => {
+    const accepted = promises.replies.reduce<SuccessionReply | undefined>((highest, reply) => {
       if (reply.accepted === undefined) return highest;
       return highest?.accepted && compareVersions(highest.accepted, reply.accepted) >= 0 ? highest : reply;
     }, undefined);
@@ -115,10 +115,10 @@ export class Succession {
     const voters = before?.voters;
     const others = voters?.filter(({ instance }) => instance !== self.instance) ?? this.#replicas();
     const needed = majorityOf(voters?.length ?? members.replicaCount());
-    const replies: Reply[] = [];
+    const replies: SuccessionReply[] = [];
     return new Promise((resolve) => {
       let open = others.length;
-      const count = (reply: Reply | undefined): void => {
+      const count = (reply: SuccessionReply | undefined): void => {
         if (reply?.promised) this.#ports.clock.follow(reply.promised);
         if (reply?.promised && compareVersions(reply.promised, question.ballot) === 0) replies.push(reply);
         const known = reply?.list && this.#isLater(reply.list, before, question) ? reply.list : undefined;
@@ -155,7 +155,7 @@ export class Succession {
 }
 
 interface Votes {
-  readonly replies: readonly Reply[];
+  readonly replies: readonly SuccessionReply[];
   readonly isMajority: boolean;
   /** A later list that another node reported. */
   readonly known: VoterList | undefined;

@@ -9,7 +9,7 @@ import type { QuestionOf, ReplicaAnswer, ReplicaReply, ReplicaRequest } from '..
 import { isDeletion } from '../version.js';
 import type { ClaimsMemory, FormerVoter } from './claims-memory.js';
 import { VOTE_TIMEOUT_MS, type VotersView } from './polls.js';
-import type { Decided, Step, StepResult } from './register.js';
+import type { Decided, StepResult, VoteStep } from './register.js';
 import type { Registers } from './registers.js';
 import { type ElectorView, Succession } from './succession.js';
 import {
@@ -203,7 +203,7 @@ export class Voters implements VotersView, ElectorView {
     this.#isTold = true;
   }
 
-  vote(step: Step): StepResult | undefined {
+  vote(step: VoteStep): StepResult | undefined {
     return this.#vote([step])?.[0];
   }
 
@@ -326,10 +326,11 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /** Returns `undefined` if this node can't vote yet, for example while it saves a record that covers the steps. */
-  #vote(steps: readonly Step[]): readonly StepResult[] | undefined {
+  #vote(steps: readonly VoteStep[]): readonly StepResult[] | undefined {
     if (!this.mayVote) return undefined;
     const { isFailing } = this.#memory;
-    const isUnsaved = ({ kind, decided }: Step): boolean => isFailing && kind === 'prepare' && decided !== undefined;
+    const isUnsaved = ({ kind, decided }: VoteStep): boolean =>
+      isFailing && kind === 'prepare' && decided !== undefined;
     if (!this.#cover(isFailing ? steps.filter((step) => !isUnsaved(step)) : steps)) return undefined;
     return steps.map((step) => (isUnsaved(step) ? { kind: 'unsaved' } : this.#registers.take(step)));
   }

@@ -160,10 +160,10 @@ class Scan {
 }
 
 /** The fields of a message, by name. Fields that are `undefined` are omitted. */
-export type Fields = Readonly<Record<string, unknown>>;
+export type CborFields = Readonly<Record<string, unknown>>;
 
 /** Converts strings to bytes and omits absent fields. */
-export function cborFields(fields: Fields): { readonly [name: string]: CborValue } {
+export function cborFields(fields: CborFields): { readonly [name: string]: CborValue } {
   const map: Record<string, CborValue> = {};
   for (const name in fields) {
     const value = cborValue(fields[name]);
@@ -176,7 +176,7 @@ function cborValue(value: unknown): CborValue | undefined {
   if (typeof value === 'string') return Buffer.from(value);
   if (typeof value === 'number' || typeof value === 'boolean' || value instanceof Uint8Array) return value;
   if (Array.isArray(value)) return value.map(cborValue).filter((item) => item !== undefined);
-  return typeof value === 'object' && value !== null ? cborFields(value as Fields) : undefined;
+  return typeof value === 'object' && value !== null ? cborFields(value as CborFields) : undefined;
 }
 
 /**

@@ -94,7 +94,7 @@ export const MAX_GROUP_SIZE = 15;
 export const MAX_GROUP_BYTES = 64;
 
 /** Maximum number of free child slots that a member can advertise. */
-export const MAX_CAPACITY = 1_000_000;
+export const MAX_ROOM = 1_000_000;
 
 /** Maximum timeout of a direct or indirect probe, in milliseconds. */
 export const MAX_PROBE_TIMEOUT_MS = 5000;

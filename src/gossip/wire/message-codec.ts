@@ -8,7 +8,6 @@ import {
   parseJsonObject,
 } from './fields.js';
 import {
-  MAX_CAPACITY,
   MAX_GROUP_BYTES,
   MAX_GROUP_SIZE,
   MAX_HASH,
@@ -17,6 +16,7 @@ import {
   MAX_MESSAGE_VALUES,
   MAX_PROBE_TIMEOUT_MS,
   MAX_PUTS_VALUES,
+  MAX_ROOM,
   MAX_TIMESTAMP_MS,
   MAX_TIMESTAMP_S,
   MAX_WIRE_TTL_S,
@@ -87,7 +87,7 @@ function otherFields(
       return {
         ...base,
         ...probeFields(message),
-        x: extensionJson({ ...wishJson(message), accused: message.accused, room: message.capacity }, message),
+        x: extensionJson({ ...wishJson(message), accused: message.accused, room: message.room }, message),
       };
     case 'PONG':
       return {
@@ -97,7 +97,7 @@ function otherFields(
           {
             known: nodeExtensionJson(message.known),
             gone: message.knownIsGone,
-            room: message.capacity,
+            room: message.room,
           },
           message,
         ),
@@ -176,10 +176,10 @@ export function messageOf(object: JsonObject): MessageResult {
   return { ok: true, message };
 }
 
-type ProbeFields = Omit<PongMessage, 'type' | 'known' | 'knownIsGone' | 'capacity' | 'updates'>;
+type ProbeFields = Omit<PongMessage, 'type' | 'known' | 'knownIsGone' | 'room' | 'updates'>;
 
 /** Returns `undefined` only if a field is invalid. */
-type Reader = (fields: FieldReader) => Message | undefined;
+type MessageDecoder = (fields: FieldReader) => Message | undefined;
 
 const READERS = {
   PUT: readPut,
@@ -245,7 +245,7 @@ const READERS = {
     const wish = fields.required('x', readMove);
     return wish && { type: 'MOVE', ...base, ...wish };
   },
-} as const satisfies Record<Message['type'], Reader>;
+} as const satisfies Record<Message['type'], MessageDecoder>;
 
 function isKnown(type: string): type is keyof typeof READERS {
   return Object.hasOwn(READERS, type);
@@ -256,9 +256,9 @@ function readMove(x: FieldReader): Pick<MoveMessage, 'ask' | 'move' | 'source'> 
   return { ask, move: x.id('move', MAX_INSTANCE_BYTES), source: x.id('source') };
 }
 
-function readPingExtension(x: FieldReader): WishAndUpdates & Pick<PingMessage, 'accused' | 'capacity'> {
+function readPingExtension(x: FieldReader): WishAndUpdates & Pick<PingMessage, 'accused' | 'room'> {
   const accused = x.optionalCount('accused', Number.MAX_SAFE_INTEGER);
-  return { ...readWishAndUpdates(x), ...(accused !== 0 && { accused }), ...readCapacity(x) };
+  return { ...readWishAndUpdates(x), ...(accused !== 0 && { accused }), ...readRoom(x) };
 }
 
 function readPongExtension(x: FieldReader): Omit<PongMessage, keyof ProbeFields | 'type'> {
@@ -267,13 +267,13 @@ function readPongExtension(x: FieldReader): Omit<PongMessage, keyof ProbeFields 
   return {
     ...(known && { known }),
     ...(knownIsGone && { knownIsGone }),
-    ...readCapacity(x),
+    ...readRoom(x),
     ...readUpdatesOf(x),
   };
 }
 
-function readCapacity(x: FieldReader): { readonly capacity?: number } {
-  return x.has('room') ? { capacity: x.count('room', MAX_CAPACITY) } : {};
+function readRoom(x: FieldReader): { readonly room?: number } {
+  return x.has('room') ? { room: x.count('room', MAX_ROOM) } : {};
 }
 
 function readSyncExtension(x: FieldReader): Pick<SyncMessage, 'wantsReply' | 'digest' | 'tasks' | 'updates'> {

@@ -252,7 +252,7 @@ export interface PingMessage extends MessageBase {
    */
   readonly accused?: number;
   /** How many more nodes may attach to the sender (`x.room`). */
-  readonly capacity?: number;
+  readonly room?: number;
   readonly updates?: readonly MembershipUpdate[];
 }
 
@@ -268,7 +268,7 @@ export interface PongMessage extends MessageBase {
   /** The process in `known` is dead or has left, so its id is free (`x.gone`). */
   readonly knownIsGone?: true;
   /** How many more nodes may attach to the responder (`x.room`). */
-  readonly capacity?: number;
+  readonly room?: number;
   readonly updates?: readonly MembershipUpdate[];
 }
 
@@ -304,7 +304,7 @@ export interface LeaveMessage extends MessageBase {
 }
 
 /** Membership updates that can't wait to be piggybacked on another message. Not sent to older nodes. */
-export interface UpdatesMessage extends MessageBase {
+export interface NewsMessage extends MessageBase {
   readonly type: 'NEWS';
   readonly updates: readonly MembershipUpdate[];
 }
@@ -374,7 +374,7 @@ export type Message =
   | PongMessage
   | SyncMessage
   | LeaveMessage
-  | UpdatesMessage
+  | NewsMessage
   | PingReqMessage
   | PingAckMessage
   | ConsentMessage

@@ -12,7 +12,7 @@ import type {
   Sent,
   Terms,
 } from '../replication/requests.js';
-import { cborFields, decodeCbor, encodeCbor, type Fields, textFields } from './cbor.js';
+import { type CborFields, cborFields, decodeCbor, encodeCbor, textFields } from './cbor.js';
 import { FieldReader, fitsUtf8, isJsonObject, isKey } from './fields.js';
 import {
   MAX_CURSOR_BYTES,
@@ -216,7 +216,7 @@ function isOp(op: unknown): op is ReplicaOp {
   return typeof op === 'string' && Object.hasOwn(CODECS, op);
 }
 
-function sentFields({ sentMs, clusterMs }: Sent): Fields {
+function sentFields({ sentMs, clusterMs }: Sent): CborFields {
   return { at: sentMs, time: clusterMs };
 }
 
@@ -270,7 +270,7 @@ function readRange(fields: FieldReader): Omit<QuestionOf<'list'>, 'op'> {
   return { leaves: readIndices(fields, 'leaves', LEAVES), ...readCursor(fields) };
 }
 
-function termsFields({ capacity, maxTtl, markers }: Terms): Fields {
+function termsFields({ capacity, maxTtl, markers }: Terms): CborFields {
   return { room: capacity, ttl: maxTtl, markers };
 }
 
@@ -296,7 +296,7 @@ function readExpired(fields: FieldReader): { readonly expired?: readonly Expired
   return present({ expired: fields.parsed('expired', listOf(MAX_REPLICA_ITEMS, readExpiredKey)) });
 }
 
-function heldKeyFields({ key, bytes, version, gone, keptMs }: HeldKey): Fields {
+function heldKeyFields({ key, bytes, version, gone, keptMs }: HeldKey): CborFields {
   return { key, bytes, version: versionFields(version), gone, kept: keptMs };
 }
 
@@ -310,7 +310,7 @@ function readHeldKey(value: unknown): HeldKey | undefined {
   }));
 }
 
-function expiredKeyFields({ key, version, expiresAtMs }: ExpiredKey): Fields {
+function expiredKeyFields({ key, version, expiresAtMs }: ExpiredKey): CborFields {
   return { key, version: versionFields(version), expired: rounded(expiresAtMs) };
 }
 

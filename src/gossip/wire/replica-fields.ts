@@ -1,15 +1,15 @@
 import type { Entry } from '../ports/store.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply } from '../replication/requests.js';
 import { MAX_LOGICAL, type Version } from '../version.js';
-import type { Fields } from './cbor.js';
+import type { CborFields } from './cbor.js';
 import { FieldReader, isCount, isJsonObject, isName } from './fields.js';
 import { MAX_EXPIRY_MS, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from './limits.js';
 
 /** Encodes and decodes the request and response of one replica operation. Absent fields are omitted. */
 export interface OpCodec<Op extends ReplicaOp> {
-  readonly question: (question: QuestionOf<Op>) => Fields;
+  readonly question: (question: QuestionOf<Op>) => CborFields;
   readonly readQuestion: (fields: FieldReader) => QuestionOf<Op>;
-  readonly reply: (reply: ReplicaReply<Op>) => Fields;
+  readonly reply: (reply: ReplicaReply<Op>) => CborFields;
   readonly readReply: (fields: FieldReader) => ReplicaReply<Op>;
 }
 
@@ -67,7 +67,7 @@ export function readMap<T>(value: unknown, read: (fields: FieldReader) => T): T 
   return fields.wrongField === undefined ? result : undefined;
 }
 
-export function entryFields({ key, bytes, ttlSeconds, expiresAtMs, version, keptUntilMs }: Entry): Fields {
+export function entryFields({ key, bytes, ttlSeconds, expiresAtMs, version, keptUntilMs }: Entry): CborFields {
   const fields = { key, data: bytes, ttl: ttlSeconds, expires: expiresAtMs, version: versionFields(version) };
   return keptUntilMs === undefined ? fields : { ...fields, until: keptUntilMs };
 }

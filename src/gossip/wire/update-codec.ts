@@ -64,7 +64,7 @@ export function updateBytes(update: MembershipUpdate): number {
   return Buffer.byteLength(JSON.stringify(updateJson(update)));
 }
 
-type Reader = (fields: FieldReader) => MembershipUpdate | undefined;
+type UpdateDecoder = (fields: FieldReader) => MembershipUpdate | undefined;
 
 const READERS = {
   alive: (fields) => {
@@ -82,7 +82,7 @@ const READERS = {
     task: readTask(fields),
     ...(fields.has('age') && { ageMs: fields.count('age', MAX_TIMESTAMP_MS) }),
   }),
-} as const satisfies Record<MembershipUpdate['kind'], Reader>;
+} as const satisfies Record<MembershipUpdate['kind'], UpdateDecoder>;
 
 function isKnown(kind: string): kind is keyof typeof READERS {
   return Object.hasOwn(READERS, kind);

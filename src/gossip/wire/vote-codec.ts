@@ -1,9 +1,9 @@
 import type { ListName } from '../replication/requests.js';
 import type { ChangeOutcome, PresentValue } from '../voting/outcomes.js';
-import type { Ballot, Decided, Step, StepResult } from '../voting/register.js';
+import type { Ballot, Decided, StepResult, VoteStep } from '../voting/register.js';
 import type { RegisterPage } from '../voting/registers.js';
 import type { Era, Voter, VoterList } from '../voting/voter-list.js';
-import type { Fields } from './cbor.js';
+import type { CborFields } from './cbor.js';
 import { type FieldReader, fitsUtf8, isCount, isName } from './fields.js';
 import { MAX_EXPIRY_MS, MAX_INSTANCE_BYTES, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from './limits.js';
 import {
@@ -192,7 +192,7 @@ export function decidedByOwnTime<Message extends object>(message: Message, byMs:
     page,
     outcome,
   }: {
-    steps?: readonly Step[];
+    steps?: readonly VoteStep[];
     results?: readonly StepResult[];
     page?: RegisterPage;
     outcome?: ChangeOutcome;
@@ -233,7 +233,7 @@ function readBallot(value: unknown): Ballot | undefined {
   return readVersion(value);
 }
 
-function listFields({ era, number }: ListName): Fields {
+function listFields({ era, number }: ListName): CborFields {
   return { era: eraRow(era), number };
 }
 

@@ -1,5 +1,5 @@
 import { MAX_LOGICAL, type Version } from '../version.js';
-import { type Decided, MAX_FORMER, type RegisterRecord, type Step, type StepResult } from '../voting/register.js';
+import { type Decided, MAX_FORMER, type RegisterRecord, type StepResult, type VoteStep } from '../voting/register.js';
 import { CborInput, CborOutput, HEAD_BYTES } from './cbor-stream.js';
 import { isKey } from './fields.js';
 import {
@@ -22,7 +22,7 @@ import {
  *     decided = version, [former version, …], ttl, expires, until, [value]
  *     ballot, version = ms, logical, origin
  */
-const KINDS: readonly Step['kind'][] = ['look', 'prepare', 'accept'];
+const KINDS: readonly VoteStep['kind'][] = ['look', 'prepare', 'accept'];
 const RESULTS: readonly StepResult['kind'][] = ['told', 'refused', 'accepted', 'full', 'unsaved'];
 
 /** Maximum number of UTF-8 bytes per UTF-16 code unit. */
@@ -30,7 +30,7 @@ const MAX_UNIT_BYTES = 3;
 /** Maximum number of CBOR item headers in one row, not counting those of the row's versions. */
 const ROW_HEADS = 16;
 
-export function encodeSteps(steps: readonly Step[]): Uint8Array {
+export function encodeSteps(steps: readonly VoteStep[]): Uint8Array {
   const size = steps.reduce((sum, { key, ballot, decided }) => sum + sizeOf(key, [ballot], [decided]), HEAD_BYTES);
   const out = new CborOutput(size);
   out.list(steps.length);
@@ -44,9 +44,9 @@ export function encodeSteps(steps: readonly Step[]): Uint8Array {
   return out.take();
 }
 
-export function decodeSteps(bytes: Uint8Array): readonly Step[] | undefined {
+export function decodeSteps(bytes: Uint8Array): readonly VoteStep[] | undefined {
   return rowsIn(bytes, (input) => {
-    const kind = KINDS[input.count(KINDS.length - 1)] as Step['kind'];
+    const kind = KINDS[input.count(KINDS.length - 1)] as VoteStep['kind'];
     const key = readKey(input);
     const ballot = readVersion(input);
     const withValue = input.count(1) === 1;

@@ -62,7 +62,7 @@ import {
   headerText,
   idPath,
   notANode,
-  type Place,
+  type RequestLocation,
   refused,
   ttlQuery,
   unreachable,
@@ -332,7 +332,7 @@ export class ApiClient {
   async #open(path: string, signal: AbortSignal): Promise<HttpStream['body']> {
     const { openStream } = this.#ports;
     if (openStream === undefined) throw new RepramError('BAD_USAGE', 'events() requires the openStream port');
-    const open = async (place: Place, timeoutMs: number) => {
+    const open = async (place: RequestLocation, timeoutMs: number) => {
       const shown = this.#shownAt(place, path);
       const stream = await openStream({ ...place, ...shown, silenceMs: MAX_SILENCE_MS, signal, timeoutMs });
       return stream.status === 200 ? stream : { ...stream, body: await readBody(stream.body, MAX_JSON_BYTES) };
@@ -386,7 +386,7 @@ export class ApiClient {
 
   #send({ path, ...call }: ClientCall, timeoutMs: number): Promise<HttpAnswer> {
     const { origin, prefix } = this.#node;
-    const request = (place: Place, leftMs: number) =>
+    const request = (place: RequestLocation, leftMs: number) =>
       this.#ports.request({ ...call, ...place, ...this.#shownAt(place, path), timeoutMs: leftMs });
     return followRedirects({ origin, path: prefix + path }, timeoutMs, request);
   }
@@ -395,7 +395,7 @@ export class ApiClient {
    * Returns the client token header if the request goes to the configured node, or to the same path on a redirect
    * target. Sending the token after a redirect is safe, because the redirecting node has already seen it.
    */
-  #shownAt({ origin, path: there }: Place, path: string): Pick<HttpCall, 'headers'> {
+  #shownAt({ origin, path: there }: RequestLocation, path: string): Pick<HttpCall, 'headers'> {
     const isNode = there === path || (origin === this.#node.origin && there === this.#node.prefix + path);
     return isNode ? this.#shown : {};
   }
@@ -403,7 +403,7 @@ export class ApiClient {
   /** Sends a request. After a 429, waits as long as the node asks and retries, unless that would exceed the timeout. */
   async #ask<T extends Pick<HttpStream, 'status' | 'headers'> & { readonly body: unknown }>(
     path: string,
-    ask: (place: Place, timeoutMs: number) => Promise<T>,
+    ask: (place: RequestLocation, timeoutMs: number) => Promise<T>,
     signal: AbortSignal = new AbortController().signal,
   ): Promise<T> {
     const { pause = (ms, ended) => sleep(ms, undefined, { signal: ended }).catch(() => undefined) } = this.#ports;

@@ -105,20 +105,20 @@ export function expectNode(url: string, answer: Head & { readonly body: unknown 
   throw new RepramError('REQUEST_FAILED', printable(words) + (status >= 400 ? PROXY_HINT : ''), { meta });
 }
 
-export type Place = Pick<HttpCall, 'origin' | 'path'>;
+export type RequestLocation = Pick<HttpCall, 'origin' | 'path'>;
 
 /**
  * Sends a request and follows the 307 redirects that a replaced node returns. Returns the final response. The redirect
  * path is used verbatim, because `URL` would normalise it and break keys such as `..`.
  */
 export async function followRedirects<T extends Head>(
-  first: Place,
+  first: RequestLocation,
   timeoutMs: number,
-  ask: (place: Place, timeoutMs: number) => Promise<T>,
+  ask: (place: RequestLocation, timeoutMs: number) => Promise<T>,
 ): Promise<T> {
   const deadlineMs = performance.now() + timeoutMs;
   let answer = await ask(first, timeoutMs);
-  let place: Place | undefined = first;
+  let place: RequestLocation | undefined = first;
   for (let redirects = 0; redirects < MAX_MOVES; redirects++) {
     place = nextPlace(place, answer);
     if (place === undefined) return answer;
@@ -133,7 +133,7 @@ export async function followRedirects<T extends Head>(
 }
 
 /** Returns the redirect target, or `undefined` if there is none or it is unsafe to follow. */
-function nextPlace({ origin }: Place, answer: Head): Place | undefined {
+function nextPlace({ origin }: RequestLocation, answer: Head): RequestLocation | undefined {
   if (answer.status !== 307) return undefined;
   const [, base = '', path = ''] = /^(https?:\/\/[^/?#]+)(\/[^#]*)/i.exec(headerText(answer, 'location') ?? '') ?? [];
   const next = base === '' ? undefined : parseNodeUrl(base);

@@ -1,4 +1,4 @@
-import { type Phase, phaseAfter } from '../../operations/migration/record.js';
+import { type MigrationPhase, phaseAfter } from '../../operations/migration/record.js';
 import type { ClusterTask } from './answers.js';
 
 /**
@@ -26,7 +26,7 @@ export interface ClusterMigration {
 
 /** Converts a task to its migration view. */
 export function migrationOf({ id, target, by, state, steps, began_at, changed_at }: ClusterTask): ClusterMigration {
-  const phase: Phase = phaseAfter(steps);
+  const phase: MigrationPhase = phaseAfter(steps);
   const progress = steps.findLast((step) => step.state === 'running')?.detail || null;
   return { id, source: target, target: by, phase, state, progress, steps, began_at, changed_at };
 }

@@ -2,7 +2,7 @@ import type { HostPort } from '../../gossip/address.js';
 import type { ProfileName } from '../../gossip/membership/timing.js';
 
 export const NETWORKS = ['public', 'private'] as const;
-type Network = (typeof NETWORKS)[number];
+type NetworkKind = (typeof NETWORKS)[number];
 
 export const LOG_LEVELS = ['debug', 'info', 'warn', 'error'] as const;
 type LogLevel = (typeof LOG_LEVELS)[number];
@@ -32,7 +32,7 @@ export interface NodeConfig {
   readonly address: string;
   /** Generated if not set. */
   readonly nodeId: string | undefined;
-  readonly network: Network;
+  readonly network: NetworkKind;
   /** Seeds, in the order they are tried. At most 1000. */
   readonly peers: readonly HostPort[];
   /** Domains to look up more seeds in. At most 8. The port is used for DNS records that have no port of their own. */

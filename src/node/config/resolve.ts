@@ -18,8 +18,8 @@ import {
   formatValue,
   namesOf,
   type Option,
+  type OptionValues,
   type SettingName,
-  type Settings,
   textOf,
 } from './value-types.js';
 
@@ -54,7 +54,7 @@ export type ConfigResult =
 type Mutable<T> = { -readonly [Key in keyof T]: T[Key] };
 
 interface Draft {
-  readonly settings: Mutable<Settings>;
+  readonly settings: Mutable<OptionValues>;
   readonly origins: Record<SettingName, Origin>;
   readonly faulty: Set<SettingName>;
   readonly problems: string[];
@@ -62,7 +62,7 @@ interface Draft {
 
 const FROM_DEFAULT: Origin = { kind: 'default', name: 'default' };
 
-function defaultValue<Name extends SettingName>(name: Name): readonly [Name, Settings[Name]] {
+function defaultValue<Name extends SettingName>(name: Name): readonly [Name, OptionValues[Name]] {
   return [name, OPTIONS[name].fallback];
 }
 
@@ -70,8 +70,8 @@ export function defaultConfig(): NodeConfig {
   return configOf(defaultSettings(memoryLimit()), []);
 }
 
-function defaultSettings(memory: MemoryLimit): Settings {
-  const settings = Object.fromEntries(SETTING_NAMES.map(defaultValue)) as unknown as Settings;
+function defaultSettings(memory: MemoryLimit): OptionValues {
+  const settings = Object.fromEntries(SETTING_NAMES.map(defaultValue)) as unknown as OptionValues;
   return { ...settings, maxStorageBytes: defaultStorageCap(memory) };
 }
 
@@ -83,12 +83,12 @@ function without<T extends object, Name extends keyof T>(whole: T, names: readon
   return Object.fromEntries(left) as Omit<T, Name>;
 }
 
-function configOf(settings: Settings, clusterSecrets: readonly string[]): NodeConfig {
+function configOf(settings: OptionValues, clusterSecrets: readonly string[]): NodeConfig {
   const fields = without(settings, ['clusterSecret', 'alsoAcceptSecrets', ...FILES_OF_OTHERS]);
   return { ...fields, clusterSecrets, rateLimit: settings.rateLimit ?? 0 };
 }
 
-function newDraft(sources: Sources, defaults: Partial<Settings>, memory: MemoryLimit): Draft {
+function newDraft(sources: Sources, defaults: Partial<OptionValues>, memory: MemoryLimit): Draft {
   const origins = Object.fromEntries(SETTING_NAMES.map((name) => [name, FROM_DEFAULT])) as Record<SettingName, Origin>;
   if (defaults.maxStorageBytes === undefined) origins.maxStorageBytes = { kind: 'derived', name: limitText(memory) };
   return {
@@ -117,7 +117,7 @@ function applySetting<Name extends SettingName>(name: Name, raw: RawValue, draft
   const doubt = isSecret || type.isShellLine ? undefined : whyUnlikely(raw.text);
   // Secrets are not trimmed.
   const text = isSecret ? raw.text : raw.text.trim();
-  const parsed = doubt === undefined ? type.parse(text) : refuse<Settings[Name]>(doubt);
+  const parsed = doubt === undefined ? type.parse(text) : refuse<OptionValues[Name]>(doubt);
   draft.origins[name] = raw.origin;
   if (parsed.ok) {
     draft.settings[name] = parsed.value;
@@ -217,7 +217,7 @@ function watched(readFile: ReadFile, onAwaited: () => void): ReadFile {
  *
  * @param defaults overrides the defaults in the option table
  */
-export function resolveConfig(input: ConfigInput, defaults: Partial<Settings> = {}): ConfigResult {
+export function resolveConfig(input: ConfigInput, defaults: Partial<OptionValues> = {}): ConfigResult {
   let awaitsFile = false;
   const readFile = watched(input.readFile, () => {
     awaitsFile = true;
@@ -290,7 +290,7 @@ function jsonOf<T>(option: Option<T>, value: T): PrintedOption['json'] {
   return typeof value === 'number' && /^\d+(\.\d+)?$/.test(text) ? Number(text) : text;
 }
 
-function printOption<Name extends ShownField>(name: Name, settings: Settings, source: string): PrintedOption {
+function printOption<Name extends ShownField>(name: Name, settings: OptionValues, source: string): PrintedOption {
   const option = OPTIONS[name];
   const value = settings[name];
   return {
@@ -312,7 +312,7 @@ export function printConfig(config: NodeConfig, origins: Origins): readonly Prin
     clusterSecret,
     alsoAcceptSecrets,
     rateLimit: fields.rateLimit || undefined,
-  } as Settings;
+  } as OptionValues;
   const isShown = (name: SettingName): name is ShownField => name in origins;
   return SETTING_NAMES.filter(isShown).map((name) => printOption(name, settings, origins[name].name));
 }

@@ -14,7 +14,7 @@ export const GROUPS = [
   'Limits and security',
   'Operation',
 ] as const;
-type Group = (typeof GROUPS)[number];
+type OptionGroup = (typeof GROUPS)[number];
 
 /** Options that supply secrets. */
 export interface SecretSettings {
@@ -27,15 +27,15 @@ export interface SecretSettings {
 }
 
 /** The values of all options, keyed by field name. An unset `rateLimit` becomes 0 in the configuration. */
-export type Settings = Omit<NodeConfig, 'clusterSecrets' | 'rateLimit'> &
+export type OptionValues = Omit<NodeConfig, 'clusterSecrets' | 'rateLimit'> &
   SecretSettings & { readonly rateLimit: number | undefined };
-export type SettingName = keyof Settings;
+export type SettingName = keyof OptionValues;
 
 /** One row of the option table. The flag, the variable and the file key are derived from `name`. */
 export interface Option<T> {
   /** The option's name, in kebab-case. */
   readonly name: string;
-  readonly group: Group;
+  readonly group: OptionGroup;
   /** Help text: a short phrase without a full stop. */
   readonly summary: string;
   readonly type: ValueType<Exclude<T, undefined>>;
@@ -50,15 +50,15 @@ export interface Option<T> {
 }
 
 /** A subset of the option table. */
-export type OptionsOf<Name extends SettingName> = { readonly [Each in Name]: Option<Settings[Each]> };
+export type OptionsOf<Name extends SettingName> = { readonly [Each in Name]: Option<OptionValues[Each]> };
 
 /** An option as written in the table. If `fallback` is omitted, the option is unset by default. */
-type Row<T> = Omit<Option<T>, 'group' | 'fallback'> &
+type OptionDefinition<T> = Omit<Option<T>, 'group' | 'fallback'> &
   (undefined extends T ? { readonly fallback?: T } : { readonly fallback: T });
 
 export function inGroup<Name extends SettingName>(
-  group: Group,
-  rows: { readonly [Each in Name]: Row<Settings[Each]> },
+  group: OptionGroup,
+  rows: { readonly [Each in Name]: OptionDefinition<OptionValues[Each]> },
 ): OptionsOf<Name> {
   const options = Object.entries<object>(rows).map(([name, row]) => [name, { fallback: undefined, ...row, group }]);
   return Object.fromEntries(options) as OptionsOf<Name>;

@@ -25,9 +25,7 @@ const TRANSLATIONS: Readonly<Record<MemberEventKind, Translation>> = {
     (event.previous?.state === 'dead' ? translated('returned', restartCause) : translated('joined'))(event),
   restarted,
   moved: (event) => (isAnotherProcess(event) ? restarted : translated('moved', formerAddress))(event),
-  suspected: translated('suspect', ({ member }) =>
-    member.failedProbes > 0 ? 'a probe failed' : 'on the word of others',
-  ),
+  suspected: translated('suspect', ({ member }) => (member.strikes > 0 ? 'a probe failed' : 'on the word of others')),
   cleared: translated('cleared'),
   refuted: translated('cleared', () => 'refuted'),
   evicted: translated('evicted', ({ member }) => evictionCause(member)),

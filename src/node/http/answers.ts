@@ -150,7 +150,7 @@ export interface UnreadShare {
 export const MAX_UNREAD_MS = 120_000;
 
 /** Clients and peers have separate budgets, so stalled clients can't cause a response to a peer to be aborted. */
-type Reader = 'clients' | 'peers';
+type AnswerAudience = 'clients' | 'peers';
 
 /** Aborts responses that clients don't read, and keeps the memory of unread responses within budget. */
 export class UnreadAnswers {
@@ -158,7 +158,7 @@ export class UnreadAnswers {
   readonly #displaced: Counter;
   readonly #slow: Counter;
   readonly #watch: BodyWatch;
-  readonly #budgets: Readonly<Record<Reader, UnreadBudget>>;
+  readonly #budgets: Readonly<Record<AnswerAudience, UnreadBudget>>;
 
   constructor(ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>, options: { readonly trustProxy: boolean }) {
     const { metrics } = ports;
@@ -186,7 +186,7 @@ export class UnreadAnswers {
    * Counts the unread bytes of a response against the memory budget. Use this for a response that was written in a
    * single call.
    */
-  count(res: ServerResponse, reader: Reader): void {
+  count(res: ServerResponse, reader: AnswerAudience): void {
     const bytes = res.writableLength;
     if (bytes === 0 || res.destroyed) return;
     const share = this.#budgets[reader].open(this.#addressOf(res), bytes, () => cut(res.req.socket, this.#displaced));

@@ -113,7 +113,7 @@ interface Usage {
   largeBytes: number;
 }
 
-interface Body extends Usage {
+interface IncomingBody extends Usage {
   readonly address: string;
   readonly sinceMs: number;
   readonly onDisplaced: () => void;
@@ -138,7 +138,7 @@ export class BodyBudget {
    * Small bodies being received, oldest first. Bounded by the number of connections. See `BodyWatch` for why this is
    * not a `Set`.
    */
-  readonly #small = new Yallist<Body>();
+  readonly #small = new Yallist<IncomingBody>();
 
   constructor(ports: Pick<Ports, 'clock' | 'budgets'>) {
     this.#clock = ports.clock;
@@ -169,7 +169,7 @@ export class BodyBudget {
    */
   open(address: string, announcedBytes: number, onDisplaced: () => void): BodyShare {
     const sinceMs = this.#clock.monotonicMs();
-    const node = new Node<Body>({ address, sinceMs, onDisplaced, bytes: 0, largeBytes: 0 });
+    const node = new Node<IncomingBody>({ address, sinceMs, onDisplaced, bytes: 0, largeBytes: 0 });
     if (announcedBytes <= SMALL_BODY_BYTES) this.#small.pushNode(node);
     return {
       grow: (bytes) => this.#grow(node, bytes, Math.max(bytes, announcedBytes) > SMALL_BODY_BYTES),
@@ -180,12 +180,12 @@ export class BodyBudget {
     };
   }
 
-  #grow(node: Node<Body>, bytes: number, isLarge: boolean): boolean {
+  #grow(node: Node<IncomingBody>, bytes: number, isLarge: boolean): boolean {
     if (isLarge) this.#unlist(node);
     return this.#resize(node.value, bytes, isLarge) || (!isLarge && this.#displaceFor(node.value, bytes));
   }
 
-  #unlist(node: Node<Body>): void {
+  #unlist(node: Node<IncomingBody>): void {
     if (node.list !== undefined) this.#small.removeNode(node);
   }
 
@@ -193,7 +193,7 @@ export class BodyBudget {
    * Aborts older small bodies, oldest first, until `body` fits. If the sender's address exceeds its share of the
    * budget, only bodies from that address are aborted.
    */
-  #displaceFor(body: Body, bytes: number): boolean {
+  #displaceFor(body: IncomingBody, bytes: number): boolean {
     const safeSinceMs = this.#clock.monotonicMs() - SAFE_MS;
     // Read `next` in advance, because displacing a body removes it from the list.
     for (let node = this.#small.head, next = node?.next; node !== undefined; node = next, next = node?.next) {
@@ -207,7 +207,7 @@ export class BodyBudget {
     return false;
   }
 
-  #resize(body: Body, bytes: number, isLarge: boolean): boolean {
+  #resize(body: IncomingBody, bytes: number, isLarge: boolean): boolean {
     const largeBytes = isLarge ? bytes : 0;
     const [added, addedLarge] = [bytes - body.bytes, largeBytes - body.largeBytes];
     if (!hasCapacity(this.#total, added, addedLarge, this.#max) || !this.#hasRoomAt(body.address, added, addedLarge))
@@ -252,7 +252,7 @@ export const MIN_PROGRESS_BYTES: number = 16 * 1024;
  */
 const CHECKS_PER_STALL = 10;
 
-interface Watched {
+interface WatchedBody {
   readonly size: () => number;
   readonly onStall: () => void;
   /** The size when the body last made progress. `checks` counts the checks since then. */
@@ -268,7 +268,7 @@ export class BodyWatch {
    * emptying a `Set` on every request leaves old hash tables behind. Those keep their entries alive until V8 runs a
    * full garbage collection.
    */
-  readonly #bodies = new Yallist<Watched>();
+  readonly #bodies = new Yallist<WatchedBody>();
 
   constructor(ports: Pick<Ports, 'clock'>, maxStallMs: number = MAX_STALL_MS) {
     this.#ticker = new Ticker(ports.clock, maxStallMs / CHECKS_PER_STALL, () => this.#check());
@@ -276,7 +276,7 @@ export class BodyWatch {
 
   /** Watches a body and calls `onStall` if it stalls. Returns a function that stops watching. */
   begin(size: () => number, onStall: () => void): () => void {
-    const watched = new Node<Watched>({ size, onStall, lastSize: 0, checks: 0 });
+    const watched = new Node<WatchedBody>({ size, onStall, lastSize: 0, checks: 0 });
     this.#bodies.pushNode(watched);
     this.#ticker.start();
     return () => {
@@ -299,7 +299,7 @@ export class BodyWatch {
 }
 
 /** Clients and peers have separate budgets, so stalled client uploads can't block gossip. */
-type Sender = 'clients' | 'peers';
+type BodySource = 'clients' | 'peers';
 
 /**
  * - `too-large`: the body exceeds the size limit.
@@ -327,7 +327,7 @@ export class BodyReader {
    * Callbacks for clients that wait for 100 Continue before sending their body. An entry lives as long as its request.
    */
   readonly #beforeReading = new WeakMap<IncomingMessage, () => void>();
-  readonly #budgets: Readonly<Record<Sender, BodyBudget>>;
+  readonly #budgets: Readonly<Record<BodySource, BodyBudget>>;
 
   constructor(ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>, options: { readonly trustProxy: boolean }) {
     const { metrics } = ports;
@@ -366,7 +366,7 @@ export class BodyReader {
    * Reads the whole body. A client's body gets its own buffer. A peer's body may be a slice of a larger buffer, so the
    * caller must not keep it. Never rejects.
    */
-  read(req: IncomingMessage, maxBytes: number, sender: Sender): Promise<BodyResult> {
+  read(req: IncomingMessage, maxBytes: number, sender: BodySource): Promise<BodyResult> {
     const announcedBytes = Number(req.headers['content-length'] ?? 0);
     if (announcedBytes > maxBytes) {
       this.#tooLarge.inc();

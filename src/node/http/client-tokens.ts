@@ -26,7 +26,7 @@ export interface TokenHolder {
   readonly may: 'ask' | 'read' | 'write';
 }
 
-interface Entry extends TokenHolder {
+interface TokenEntry extends TokenHolder {
   readonly digest: Buffer;
 }
 
@@ -48,8 +48,8 @@ export class ClientTokens {
   readonly #path: string | undefined;
   readonly #files: Pick<Files, 'read'>;
   /** The tokens of this process and of other nodes. They stay valid whatever the file contains. */
-  readonly #lasting: readonly Entry[];
-  #entries: readonly Entry[] = [];
+  readonly #lasting: readonly TokenEntry[];
+  #entries: readonly TokenEntry[] = [];
   /** The file content that was last loaded. Starts as `undefined` so that an empty file is parsed and rejected too. */
   #text: string | undefined;
   #ticker: Ticker | undefined;
@@ -120,7 +120,7 @@ export class ClientTokens {
   }
 
   #take(tokens: readonly ClientToken[]): void {
-    const entryOf = ({ name, token, mayWrite }: ClientToken): Entry => {
+    const entryOf = ({ name, token, mayWrite }: ClientToken): TokenEntry => {
       return { name, may: mayWrite ? 'write' : 'read', digest: digestOf(token) };
     };
     this.#entries = [...this.#lasting, ...tokens.map(entryOf)];

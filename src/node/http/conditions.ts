@@ -95,7 +95,7 @@ export function conditionOf({
   return accept({ ifMatch: ifMatch?.value, ifNoneMatch: ifNoneMatch?.value });
 }
 
-interface Refusal {
+interface HttpRefusal {
   readonly status: number;
   readonly text: string;
 }
@@ -107,7 +107,7 @@ interface Refusal {
  * `If-Match` is present (RFC 9110 section 13.1.4). Ignoring `Content-Range` would replace the whole value with a
  * fragment (section 14.5).
  */
-export function refusalOfChange(headers: IncomingHttpHeaders): Refusal | undefined {
+export function refusalOfChange(headers: IncomingHttpHeaders): HttpRefusal | undefined {
   if (headers['content-range'] !== undefined) {
     return { status: 400, text: 'Content-Range is not supported: write the whole value' };
   }

@@ -4,7 +4,7 @@ import { faultOf } from '../../gossip/error.js';
 import type { Log } from '../../gossip/ports/ports.js';
 import { jsonLine } from '../text.js';
 import { VERSION } from '../version.js';
-import { schemeOf, type Target } from './request-target.js';
+import { type RequestTarget, schemeOf } from './request-target.js';
 
 /** Alternating header names and values, as accepted by `ServerResponse.writeHead`. */
 export type RawHeaders = readonly string[];
@@ -233,7 +233,7 @@ export function redirect(
   req: IncomingMessage,
   res: ServerResponse,
   successor: HostPort,
-  { path, query }: Target,
+  { path, query }: RequestTarget,
 ): void {
   const url = `${schemeOf(req)}://${formatHostPort(successor)}${path}${query === '' ? '' : `?${query}`}`;
   replyText(req, res, 307, 'This node has been replaced by another node', ['Location', url]);

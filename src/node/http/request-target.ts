@@ -16,7 +16,7 @@ export function isHostField(text: string): boolean {
 }
 
 /** The parts of a request target (RFC 9112 section 3.2) that this server uses. */
-export interface Target {
+export interface RequestTarget {
   /** Still percent-encoded. */
   readonly path: string;
   /** The query string without the question mark. Empty if there is none. */
@@ -24,7 +24,7 @@ export interface Target {
 }
 
 /** Splits a request target in origin or absolute form, ignoring any authority. Returns `undefined` for other forms. */
-export function parseTarget(url: string): Target | undefined {
+export function parseTarget(url: string): RequestTarget | undefined {
   const origin = url.startsWith('/') ? url : stripAuthority(url);
   if (origin === undefined) return undefined;
   const question = origin.indexOf('?');

@@ -70,7 +70,7 @@ export function createHttpGet(proxy?: ForwardProxy): HttpGet {
 
 export const httpGet: HttpGet = createHttpGet();
 
-interface Call {
+interface ListRequest {
   readonly url: URL;
   readonly to: HostPort;
   readonly maxBytes: number;
@@ -79,7 +79,7 @@ interface Call {
   readonly endMs: number;
 }
 
-async function getDirectly(call: Call, lost?: AbortSignal): Promise<HttpGetAnswer> {
+async function getDirectly(call: ListRequest, lost?: AbortSignal): Promise<HttpGetAnswer> {
   const { Agent } = await import('undici');
   const agent = new Agent({ connect: { timeout: CALL_MS, ...connectOptions(ATTEMPT_MS.wan) } });
   return getWith(agent, call, lost).catch((error) => ({ kind: 'failed', reason: platformCode(error) }));
@@ -88,7 +88,7 @@ async function getDirectly(call: Call, lost?: AbortSignal): Promise<HttpGetAnswe
 async function getThrough(
   proxy: ForwardProxy,
   setting: ProxySetting,
-  call: Call,
+  call: ListRequest,
   lost: AbortSignal,
 ): Promise<HttpGetAnswer> {
   const { buildConnector, Client, ProxyAgent } = await import('undici');
@@ -120,7 +120,7 @@ async function getThrough(
 /** Sends the request and destroys the agent. */
 async function getWith(
   agent: Dispatcher,
-  { url, maxBytes, timeout }: Call,
+  { url, maxBytes, timeout }: ListRequest,
   lost?: AbortSignal,
 ): Promise<HttpGetAnswer> {
   // While it is still connecting, undici ignores the request's signal.

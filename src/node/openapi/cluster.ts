@@ -12,7 +12,17 @@ import {
   NODES_PATH,
   TASKS_PATH,
 } from '../envelope/paths.js';
-import { type Answer, FLAG, inPath, json, type Operation, optional, type Paths, refTo, text } from './elements.js';
+import {
+  type ApiOperation,
+  type ApiResponse,
+  FLAG,
+  inPath,
+  json,
+  optional,
+  type Paths,
+  refTo,
+  text,
+} from './elements.js';
 import type { SchemaName } from './schemas.js';
 
 const NODE = inPath('id', 'Node id.', MAX_ID_BYTES, 'node-2');
@@ -25,12 +35,12 @@ const BAD_BODY = { 408: text('The request body arrived too slowly.'), 413: text(
 const BUSY = text('Too many concurrent uploads.', 'Retry-After');
 
 /** A response whose Location header points to the operation's progress. */
-function begun(description: string, schema: SchemaName): Answer {
+function begun(description: string, schema: SchemaName): ApiResponse {
   return { ...json(description, schema), headers: { Location: refTo('headers', 'Location') } };
 }
 
 /** An operation on a single resource, identified by a path parameter. */
-function one(operationId: string, summary: string, name: typeof NODE, schema: SchemaName): Operation {
+function one(operationId: string, summary: string, name: typeof NODE, schema: SchemaName): ApiOperation {
   const responses = { 200: json('The requested resource.', schema), 400: BAD_NAME, 404: text('Not found.') };
   return { operationId, summary, parameters: [name], responses };
 }

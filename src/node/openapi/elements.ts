@@ -4,7 +4,7 @@ import type { SchemaName } from './schemas.js';
 
 export type Json = Readonly<Record<string, unknown>>;
 
-export interface Answer {
+export interface ApiResponse {
   readonly description: string;
   readonly headers?: Readonly<Record<string, Json>>;
   readonly content?: Readonly<Record<string, Json>>;
@@ -14,9 +14,9 @@ export interface Answer {
  * Responses by status code. There is no `default`, because it would stop generated client types from telling responses
  * apart.
  */
-export type Answers = Readonly<Record<string, Answer | Json>>;
+export type Answers = Readonly<Record<string, ApiResponse | Json>>;
 
-export interface Operation {
+export interface ApiOperation {
   /** The function name in generated clients. */
   readonly operationId: string;
   readonly summary: string;
@@ -31,11 +31,11 @@ export interface Operation {
 export interface PathItem {
   readonly summary?: string;
   readonly description?: string;
-  readonly get?: Operation;
-  readonly head?: Operation;
-  readonly put?: Operation;
-  readonly post?: Operation;
-  readonly delete?: Operation;
+  readonly get?: ApiOperation;
+  readonly head?: ApiOperation;
+  readonly put?: ApiOperation;
+  readonly post?: ApiOperation;
+  readonly delete?: ApiOperation;
 }
 
 /** Keyed by the router's path patterns. */
@@ -48,25 +48,25 @@ export function refTo(kind: 'headers' | 'responses' | 'schemas', name: string): 
 }
 
 /** A plain-text response. */
-export function text(description: string, ...headers: readonly HeaderName[]): Answer {
+export function text(description: string, ...headers: readonly HeaderName[]): ApiResponse {
   return { description, ...withHeaders(headers), content: { 'text/plain': { schema: TEXT } } };
 }
 
 /** A JSON response. If several schemas are given, the body matches any one of them. */
-export function json(description: string, schemas: SchemaName | readonly SchemaName[], example?: unknown): Answer {
+export function json(description: string, schemas: SchemaName | readonly SchemaName[], example?: unknown): ApiResponse {
   const [first, ...others] = [schemas].flat().map((name) => refTo('schemas', name));
   const schema = others.length === 0 ? first : { anyOf: [first, ...others] };
   return { description, content: { 'application/json': { schema, ...(example !== undefined && { example }) } } };
 }
 
 /** A response with server-sent events. */
-export function stream(description: string, event: SchemaName, example: string): Answer {
+export function stream(description: string, event: SchemaName, example: string): ApiResponse {
   const contentSchema = { type: 'array', items: refTo('schemas', event) };
   const schema = { ...TEXT, contentMediaType: 'text/event-stream', contentSchema };
   return { description, content: { 'text/event-stream': { schema, example } } };
 }
 
-export function withHeaders(names: readonly HeaderName[]): Pick<Answer, 'headers'> {
+export function withHeaders(names: readonly HeaderName[]): Pick<ApiResponse, 'headers'> {
   if (names.length === 0) return {};
   return { headers: Object.fromEntries(names.map((name) => [name, refTo('headers', name)])) };
 }
@@ -111,7 +111,7 @@ export const HEADERS: Readonly<Record<HeaderName, Json>> = {
 export type RefusalName = 'Unauthorized' | 'Forbidden' | 'TooManyRequests' | 'Unavailable' | 'Moved' | 'Failed';
 
 /** Error responses shared by many routes. */
-export const REFUSALS: Readonly<Record<RefusalName, Answer>> = {
+export const REFUSALS: Readonly<Record<RefusalName, ApiResponse>> = {
   Unauthorized: text('The node requires a token, and none was sent.', 'WWW-Authenticate'),
   Forbidden: text('The token is invalid or does not allow this operation.'),
   TooManyRequests: text('Too many requests from this address.', 'Retry-After'),

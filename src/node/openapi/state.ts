@@ -12,7 +12,7 @@ import {
 import { EVENTS_PATH } from '../routes/event-routes.js';
 import { MCP_PATH } from '../routes/mcp-routes.js';
 import { OVERVIEW_PATH, PAGE_PATH } from '../routes/page-routes.js';
-import { type Json, json, type Operation, optional, type Paths, stream, text } from './elements.js';
+import { type ApiOperation, type Json, json, optional, type Paths, stream, text } from './elements.js';
 import { POSITION } from './values.js';
 
 /** Only the presence of the parameter matters, not its value. */
@@ -24,7 +24,7 @@ const READY_ANSWERS = {
   503: text('The node is not ready. Do not send it requests yet.'),
 };
 
-const metrics = (operationId: string, summary: string): Operation => ({
+const metrics = (operationId: string, summary: string): ApiOperation => ({
   operationId,
   summary,
   responses: { 200: text('Metrics in the Prometheus text format.') },

@@ -6,12 +6,12 @@ import { CONSISTENCIES, DEFAULT_TTL_SECONDS, WAIT_FORM } from '../routes/data-ro
 import { KEYS_PATH } from '../routes/key-routes.js';
 import { WATCH_PATH } from '../routes/watch-routes.js';
 import {
-  type Answer,
+  type ApiOperation,
+  type ApiResponse,
   FLAG,
   inPath,
   type Json,
   json,
-  type Operation,
   optional,
   type Paths,
   stream,
@@ -87,9 +87,9 @@ const CHANGE_ANSWERS = {
   504: text('The outcome is unknown. Read the key with `consistency=quorum` to check.'),
 };
 
-const written = (description: string): Answer => text(description, ...VALUE_HEADERS, 'X-Fencing-Number');
+const written = (description: string): ApiResponse => text(description, ...VALUE_HEADERS, 'X-Fencing-Number');
 
-function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): Operation {
+function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): ApiOperation {
   const clamped = `The node clamps it to between ${inWords(min)} and ${inWords(max)}. For conditional writes the minimum is one second.`;
   const ttl = `Time to live: ${LIFETIME_FORM}. Defaults to ${inWords(DEFAULT_TTL_SECONDS)}. ${clamped}`;
   return {

@@ -1,7 +1,7 @@
 import type { ManagerOrder, Provisioner } from '../../operations/healing/provisioning.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { HEAL_TIMEOUT_MS, OPTIONS } from '../config/options.js';
-import { type Option, type SettingName, type Settings, textOf, variableOf } from '../config/value-types.js';
+import { type Option, type OptionValues, type SettingName, textOf, variableOf } from '../config/value-types.js';
 import { printable } from '../text.js';
 import { CommandProvisioner } from './command.js';
 import { HttpHook } from './http-hook.js';
@@ -56,10 +56,10 @@ const SHARED = [
 ] as const satisfies readonly SettingName[];
 
 /** Returns the environment variable for a setting, or nothing if the setting is unset or has its default value. */
-function variable<Name extends (typeof SHARED)[number]>(name: Name, value: Settings[Name]): NodeJS.ProcessEnv {
-  const option: Option<Settings[Name]> = OPTIONS[name];
+function variable<Name extends (typeof SHARED)[number]>(name: Name, value: OptionValues[Name]): NodeJS.ProcessEnv {
+  const option: Option<OptionValues[Name]> = OPTIONS[name];
   if (value === undefined || value === option.fallback) return {};
-  return { [variableOf(option)]: textOf(option.type, value as Exclude<Settings[Name], undefined>) };
+  return { [variableOf(option)]: textOf(option.type, value as Exclude<OptionValues[Name], undefined>) };
 }
 
 /**

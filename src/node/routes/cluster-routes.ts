@@ -19,7 +19,7 @@ import {
 } from '../envelope/paths.js';
 import { AdminAccess } from '../http/admin-access.js';
 import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyRemoved, replyText } from '../http/replies.js';
-import { countMalformed, flagIn, percentDecode, type Target } from '../http/request-target.js';
+import { countMalformed, flagIn, percentDecode, type RequestTarget } from '../http/request-target.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 import type { GroupRoutes } from './group-routes.js';
 import type { InvitationRoutes } from './invitation-routes.js';
@@ -27,7 +27,12 @@ import { type MigrationRoutes, type TaskClock, taskJson } from './migration-rout
 import type { RolloutRoutes } from './rollout-routes.js';
 
 /** Handles a request. `id` is the value of the route's path parameter. */
-type Answer = (req: IncomingMessage, res: ServerResponse, query: string, id: string) => void | Promise<void>;
+type ClusterRouteHandler = (
+  req: IncomingMessage,
+  res: ServerResponse,
+  query: string,
+  id: string,
+) => void | Promise<void>;
 
 /**
  * The admin API, with which operators inspect and manage the cluster. This class checks admin access for every request
@@ -35,7 +40,11 @@ type Answer = (req: IncomingMessage, res: ServerResponse, query: string, id: str
  */
 export class ClusterRoutes {
   /** The first matching pattern wins. */
-  readonly #routes: readonly { readonly route: string; readonly pattern: RegExp; readonly answer: Answer }[];
+  readonly #routes: readonly {
+    readonly route: string;
+    readonly pattern: RegExp;
+    readonly answer: ClusterRouteHandler;
+  }[];
   readonly #clock: TaskClock;
   readonly #malformed: Counter;
   readonly #access: AdminAccess;
@@ -61,7 +70,7 @@ export class ClusterRoutes {
     this.#malformed = countMalformed(ports.metrics);
     this.#access = new AdminAccess(adminToken);
     this.#operations = operations;
-    const answers: readonly (readonly [string, Answer])[] = [
+    const answers: readonly (readonly [string, ClusterRouteHandler])[] = [
       [NODES_PATH, (req, res) => this.#nodes(req, res)],
       [`${NODES_PATH}/{id}`, (req, res, query, id) => this.#node(req, res, id, query)],
       [DRAIN_PATH, (req, res, query) => this.#drain(req, res, query)],
@@ -89,7 +98,7 @@ export class ClusterRoutes {
     return this.#routes.map(({ route }) => route);
   }
 
-  async handle(req: IncomingMessage, res: ServerResponse, { path, query }: Target): Promise<void> {
+  async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget): Promise<void> {
     const refusal = this.#access.refusalOf(req);
     // Dropping Origin suppresses the CORS headers, so other web pages can't read the response.
     delete req.headers.origin;
@@ -208,7 +217,7 @@ function nodeJson({ answer, ...report }: NodeReport): object {
     state: report.state,
     incarnation: report.incarnation,
     last_heard_ms: report.silentMs,
-    failed_probes: report.failedProbes,
+    failed_probes: report.strikes,
     role: answer?.role,
     children: answer?.children,
     version: answer?.version,

@@ -22,7 +22,7 @@ import {
   TO_WEBSOCKET,
 } from '../http/replies.js';
 import { rateLimitFor } from '../http/request-admission.js';
-import type { Target } from '../http/request-target.js';
+import type { RequestTarget } from '../http/request-target.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { type ClusterView, viewOf } from '../status/cluster-view.js';
 import type { Overview } from '../status/overview-json.js';
@@ -38,7 +38,7 @@ export const OPENAPI_PATH = '/v1/openapi.json';
 
 const JSON_TYPE: RawHeaders = ['Content-Type', 'application/json'];
 
-export type Handler = (req: IncomingMessage, res: ServerResponse, target: Target) => void | Promise<void>;
+export type Handler = (req: IncomingMessage, res: ServerResponse, target: RequestTarget) => void | Promise<void>;
 
 export interface ControlRoutes {
   /** The paths available to clients and supervisors. */
@@ -98,7 +98,7 @@ export function controlRoutes(
     const view = viewOf(core, problemsOf(core), survey);
     return { ...status(), ...(tree.role === 'substrate' && countsOf(view, replication)), assessment: view.assessment };
   };
-  const topologyOf = ({ query }: Target): object => {
+  const topologyOf = ({ query }: RequestTarget): object => {
     const known =
       tree.role === 'substrate'
         ? { peers: topology(gossip, isVerbose(query)), dead: deadOf(gossip), voters: votersOf(gossip) }
@@ -107,7 +107,7 @@ export function controlRoutes(
     return { node_id: nodeId, enclave, ...known, ...treeTopology(tree), ...own };
   };
   const json =
-    (body: (target: Target) => object): Handler =>
+    (body: (target: RequestTarget) => object): Handler =>
     (req, res, target) =>
       reply(req, res, 200, Buffer.from(JSON.stringify(body(target))), JSON_TYPE);
   // A proxy that doesn't forward upgrades turns a WebSocket handshake into a plain GET request.
@@ -216,7 +216,7 @@ function topology(gossip: Gossip, verbose: boolean): object[] {
     ...(verbose && {
       x: {
         state: member.state,
-        strikes: member.failedProbes,
+        strikes: member.strikes,
         incarnation: member.extension?.incarnation,
         learner: member.extension?.learner,
       },
@@ -243,7 +243,7 @@ function parentCandidates({ transient }: TreeManager): object[] {
 
 /** This node's position in the tree, for `/v1/status`. */
 export function treeStatus({ role, substrate, transient }: TreeManager): Readonly<Record<string, unknown>> {
-  if (role === 'substrate') return { role, children: substrate.children.length, room: substrate.capacity };
+  if (role === 'substrate') return { role, children: substrate.children.length, room: substrate.room };
   const { state, parent, isParentCutOff, reattachments, outbox } = transient.status;
   const { counts, last } = reattachments;
   return {

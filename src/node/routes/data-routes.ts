@@ -39,7 +39,7 @@ import {
   flagIn,
   parameterIn,
   percentDecode,
-  type Target,
+  type RequestTarget,
 } from '../http/request-target.js';
 import { entityTag, hasNews, isoTime, remainingSeconds } from '../store/entry-facts.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
@@ -141,7 +141,7 @@ export class DataRoutes {
     return ['ETag', tag, 'X-Created-At', created, 'X-Original-TTL', ttl, 'X-Remaining-TTL', remaining];
   }
 
-  async handle(req: IncomingMessage, res: ServerResponse, target: Target): Promise<void> {
+  async handle(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
     const found = keyOf(res, target);
     if (!found.ok) return this.#refuse(req, res, found.detail ?? 'Invalid key');
     const key = found.value;
@@ -171,7 +171,7 @@ export class DataRoutes {
     replyText(req, res, 400, fault);
   }
 
-  async #readWithQuery(req: IncomingMessage, res: ServerResponse, key: string, target: Target): Promise<void> {
+  async #readWithQuery(req: IncomingMessage, res: ServerResponse, key: string, target: RequestTarget): Promise<void> {
     const search = new URLSearchParams(target.query);
     const consistency = parameterIn(search, 'consistency') ?? CONSISTENCIES[0];
     if (!CONSISTENCIES.some((known) => known === consistency)) {
@@ -213,7 +213,7 @@ export class DataRoutes {
     res: ServerResponse,
     key: string,
     seconds: number,
-    target: Target,
+    target: RequestTarget,
   ): Promise<void> {
     const { store, serving, tree } = this.#core;
     const failover = flagIn(target.query, 'failover');
@@ -300,7 +300,7 @@ export class DataRoutes {
 }
 
 /** Reads the key from the path. If the path has none, reads it from `?key=` and says so in the response's headers. */
-function keyOf(res: ServerResponse, { path, query }: Target): Parsed<string> {
+function keyOf(res: ServerResponse, { path, query }: RequestTarget): Parsed<string> {
   const inQuery = path === DATA_PREFIX ? encodedValuesIn(query, 'key') : [];
   if (inQuery.length > 0) res.setHeader(...KEY_IN_QUERY);
   if (inQuery.length > 1) return refuse('Invalid key: must be given only once');

@@ -27,7 +27,7 @@ const ONLY_POST = JSON.stringify({
   error: { code: -32_000, message: 'only POST is allowed: use the Streamable HTTP transport, not HTTP+SSE' },
 });
 
-interface Parts {
+interface McpRouteParts {
   readonly log: Log;
   readonly host: string;
   /** Returns a client that reads and writes through this node. */
@@ -38,11 +38,11 @@ interface Parts {
 
 /** Serves MCP over HTTP, so that an agent only needs the node's URL. The MCP code is loaded on the first request. */
 export class McpRoutes {
-  readonly #parts: Parts;
+  readonly #parts: McpRouteParts;
   readonly #stopping = new AbortController();
   #http: Promise<McpHttp> | undefined;
 
-  constructor(parts: Parts) {
+  constructor(parts: McpRouteParts) {
     this.#parts = parts;
     // Each read in progress has a listener, so the node's connection limit bounds them.
     setMaxListeners(0, this.#stopping.signal);
@@ -77,7 +77,7 @@ export class McpRoutes {
   }
 
   /** Reads and parses the body of a POST. If that fails, sends the error response. */
-  async #messageOf(req: IncomingMessage, res: ServerResponse, bodies: Parts['bodies']): Promise<unknown> {
+  async #messageOf(req: IncomingMessage, res: ServerResponse, bodies: McpRouteParts['bodies']): Promise<unknown> {
     const maxBytes = Math.min(MAX_MESSAGE_BYTES, bodies.largestBytes);
     const body = await bodies.read(req, maxBytes, 'clients');
     if (!body.ok) return replyToBadBody(req, res, body.reason, maxBytes);

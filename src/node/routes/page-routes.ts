@@ -20,7 +20,7 @@ export const OVERVIEW_PATH = '/v1/overview';
  */
 const PAGE_FILE: URL = new URL('../../../dist/page/index.html', import.meta.url);
 
-interface Page {
+interface PageAsset {
   readonly bytes: Buffer;
   readonly headers: RawHeaders;
 }
@@ -29,7 +29,7 @@ interface Page {
 export class PageRoutes {
   readonly #parts: OverviewParts;
   readonly #startedMs: number;
-  #page: Promise<Page> | undefined;
+  #page: Promise<PageAsset> | undefined;
   #overview: ClusterOverview | undefined;
 
   constructor(parts: OverviewParts) {
@@ -71,7 +71,7 @@ export function wantsHtml({ headers }: IncomingMessage): boolean {
   return headers.accept?.includes('text/html') ?? false;
 }
 
-async function loadPage(): Promise<Page> {
+async function loadPage(): Promise<PageAsset> {
   const bytes = await readFile(PAGE_FILE);
   const html = bytes.toString();
   const policy = [

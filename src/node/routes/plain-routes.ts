@@ -17,7 +17,7 @@ import { type DataRoutes, ttlOf } from './data-routes.js';
  */
 const MAX_COPIED_BYTES = 16 * 1024;
 
-interface Parts {
+interface PlainRouteParts {
   readonly log: Log;
   readonly core: Pick<Core, 'store' | 'serving' | 'gossip' | 'tree'>;
   readonly admission: RequestAdmission;
@@ -31,9 +31,9 @@ interface Parts {
  * to the router, including requests that will be rejected, so that rejections live in one place.
  */
 export class PlainRoutes implements PlainHandler {
-  readonly #parts: Parts;
+  readonly #parts: PlainRouteParts;
 
-  constructor(parts: Parts) {
+  constructor(parts: PlainRouteParts) {
     this.#parts = parts;
   }
 

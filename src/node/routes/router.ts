@@ -24,7 +24,7 @@ import {
   replyText,
 } from '../http/replies.js';
 import { type Allowance, type PeerCertificates, RequestAdmission } from '../http/request-admission.js';
-import { countMalformed, parseTarget, requestFault, type Target } from '../http/request-target.js';
+import { countMalformed, parseTarget, type RequestTarget, requestFault } from '../http/request-target.js';
 import type { Omega } from '../omega-io/create-omega.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { SessionServer } from '../session/session-server.js';
@@ -76,7 +76,7 @@ export const MEANT: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** Resolves an alias. Browsers that request `/` get the status page instead. */
-function meantBy(req: IncomingMessage, target: Target): Target {
+function meantBy(req: IncomingMessage, target: RequestTarget): RequestTarget {
   const path = MEANT.get(target.path);
   return path === undefined || (target.path === PAGE_PATH && wantsHtml(req)) ? target : { ...target, path };
 }
@@ -222,7 +222,7 @@ export class Router {
     replyText(req, res, 417, 'Expectation failed', ['Connection', 'close']);
   };
 
-  async #dispatch(req: IncomingMessage, res: ServerResponse, target: Target): Promise<void> {
+  async #dispatch(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
     const { path } = target;
     if (path === MESSAGE_PATH || path === BOOTSTRAP_PATH || path === REPLICA_PATH) {
       return this.#peers.handle(req, res, path);
@@ -238,7 +238,7 @@ export class Router {
     return PROBES.has(path) ? this.#toControl(req, res, target) : this.#toClient(req, res, target);
   }
 
-  async #toClient(req: IncomingMessage, res: ServerResponse, target: Target): Promise<void> {
+  async #toClient(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
     const { path } = target;
     const successor = isSharedPath(path) ? this.#serving.successor : undefined;
     // Redirect clients even during a drain, because the successor can serve them.
@@ -255,7 +255,7 @@ export class Router {
     return answer === undefined ? this.#toControl(req, res, target) : answer(req, res, target);
   }
 
-  async #toControl(req: IncomingMessage, res: ServerResponse, target: Target): Promise<void> {
+  async #toControl(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
     if (this.#page.serves(req, target.path)) await this.#page.handle(req, res, target.path);
     else await this.#control.handle(req, res, target);
     this.#unread.count(res, 'clients');
@@ -273,7 +273,7 @@ export class Router {
    * Preflights always succeed, even over the rate limit. Browsers hide a failed preflight and its Retry-After from the
    * page, and a success is cheaper to send than a rejection.
    */
-  #options(req: IncomingMessage, res: ServerResponse, target: Target | undefined): void {
+  #options(req: IncomingMessage, res: ServerResponse, target: RequestTarget | undefined): void {
     const isPreflight = req.headers['access-control-request-method'] !== undefined;
     const path = target === undefined ? READY_PATH : (MEANT.get(target.path) ?? target.path);
     if (isPreflight || PROBES.has(path)) {
@@ -284,7 +284,7 @@ export class Router {
   }
 
   /** Allows any origin to call the client routes, and none to call the admin routes or the MCP server. */
-  #replyOptions(req: IncomingMessage, res: ServerResponse, status: number, target: Target | undefined): void {
+  #replyOptions(req: IncomingMessage, res: ServerResponse, status: number, target: RequestTarget | undefined): void {
     const { origin, 'access-control-request-headers': asked } = req.headers;
     const isClosed = target?.path.startsWith(CLUSTER_PREFIX) || (target && meantBy(req, target).path) === MCP_PATH;
     const headers = isClosed ? [] : preflightHeaders(origin, asked);

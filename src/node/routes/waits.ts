@@ -21,7 +21,7 @@ export const CUT_OFF_NOTICE_MS = 2000;
 const SLICE = 50;
 
 /** An HTTP request or session call that is waiting for a value. */
-export interface Waiter {
+export interface ValueWaiter {
   readonly key: string;
   /** The client's address. */
   readonly address: string;
@@ -31,7 +31,7 @@ export interface Waiter {
   readonly canFailOver?: boolean;
 }
 
-interface Wait extends Waiter {
+interface Wait extends ValueWaiter {
   readonly untilMs: number;
   /** The deadline that applies while the node is cut off. */
   readonly cutOffUntilMs: number;
@@ -101,7 +101,7 @@ export class Waits {
    *
    * @param onGone registers a callback to run when the client disconnects
    */
-  hold(waiter: Waiter, ms: number, onGone: (end: () => void) => void): Promise<void> {
+  hold(waiter: ValueWaiter, ms: number, onGone: (end: () => void) => void): Promise<void> {
     return new Promise((resolve) => {
       const nowMs = this.#clock.monotonicMs();
       const cutOffMs = waiter.canFailOver ? Math.min(ms, CUT_OFF_NOTICE_MS) : ms;

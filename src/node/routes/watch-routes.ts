@@ -32,12 +32,12 @@ interface Subscription {
   readonly canFailOver: boolean;
 }
 
-interface Reader extends Subscription {
+interface EventSubscription extends Subscription {
   /** The subscriber has been sent all matching changes up to this id. */
   since: number;
 }
 
-interface Poll extends Reader {
+interface Poll extends EventSubscription {
   readonly end: () => void;
 }
 
@@ -54,7 +54,7 @@ export class WatchRoutes {
   readonly #malformed: Counter;
   readonly #changes: KeyChanges;
   readonly #formatted = new EncodedOnce(formatEvent);
-  readonly #streams: EventStreams<Reader>;
+  readonly #streams: EventStreams<EventSubscription>;
   /** Pending long polls. Bounded by `MAX_POLLS`. */
   readonly #polls = new Set<Poll>();
   #gathering: Timer | undefined;
@@ -221,7 +221,7 @@ export class WatchRoutes {
     }
   }
 
-  #pieceFor(reader: Reader): Buffer | 'lost' | undefined {
+  #pieceFor(reader: EventSubscription): Buffer | 'lost' | undefined {
     const { hasGap, events } = this.#changes.after(reader.since);
     if (hasGap) return 'lost';
     const piece: Buffer[] = [];

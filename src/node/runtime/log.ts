@@ -30,7 +30,7 @@ export interface LineEvents {
   onResumed(dropped: number, reason: string): void;
 }
 
-interface Line {
+interface PendingLogLine {
   readonly text: string;
   readonly events: LineEvents | undefined;
   /** Called once the line has been written or dropped. */
@@ -52,7 +52,7 @@ function setNonBlocking(): void {
  */
 class StandardError {
   /** Bounded by `MAX_WAITING`. */
-  readonly #waiting: Line[] = [];
+  readonly #waiting: PendingLogLine[] = [];
   #waitingLength = 0;
   #isWriting = false;
   /** Whether the last line was only partly written. */
@@ -110,7 +110,7 @@ class StandardError {
     return undefined;
   }
 
-  #written({ events, settle }: Line): void {
+  #written({ events, settle }: PendingLogLine): void {
     settle();
     // Wait until the buffer is half empty, or a slow reader would trigger a report after every line.
     if (this.#dropped === 0 || events === undefined || this.#waitingLength > MAX_WAITING / 2) return;
@@ -119,7 +119,7 @@ class StandardError {
     events.onResumed(dropped, this.#reason);
   }
 
-  #drop({ events, settle }: Line, reason: string): void {
+  #drop({ events, settle }: PendingLogLine, reason: string): void {
     this.#dropped++;
     this.#reason = reason;
     events?.onDropped();

@@ -17,7 +17,7 @@ import type { Waits } from '../routes/waits.js';
 import type { WatchRoutes } from '../routes/watch-routes.js';
 import { hasNews } from '../store/entry-facts.js';
 import { accept, type Parsed, refuse as refused } from '../text.js';
-import type { Call, CallAnswer } from './frames.js';
+import type { CallAnswer, DecodedCall } from './frames.js';
 import type { Rights, Session } from './session-server.js';
 
 const MAX_TOKEN_BYTES = 4096;
@@ -50,7 +50,7 @@ export class SessionCalls {
   }
 
   /** Catches errors, so that they fail the call instead of crashing the process. */
-  make(session: Session, call: Call): void {
+  make(session: Session, call: DecodedCall): void {
     if (call.operation === OPERATIONS.TOKEN) return this.#takeToken(session, call.body);
     this.#made.inc();
     session.canFailOver ||= call.canFailOver;
@@ -68,7 +68,7 @@ export class SessionCalls {
     }
   }
 
-  #failed(call: Call, error: unknown): CallAnswer {
+  #failed(call: DecodedCall, error: unknown): CallAnswer {
     const [operation] = Object.entries(OPERATIONS).find(([, code]) => code === call.operation) ?? [];
     this.#log.error('session call failed with an internal error', { operation, key: call.key, ...faultOf(error) });
     return refuse(call, 500, 'Internal error');
@@ -81,7 +81,7 @@ export class SessionCalls {
   }
 
   /** Runs the checks in the same order as for HTTP data requests. */
-  #refusalOf(session: Session, call: Call): CallAnswer | undefined {
+  #refusalOf(session: Session, call: DecodedCall): CallAnswer | undefined {
     const { admission, core } = this.#parts;
     const departure = this.#departureOf(call);
     if (core.serving.refusal === 'draining') return departure;
@@ -99,7 +99,7 @@ export class SessionCalls {
   }
 
   /** Returns the response that sends clients elsewhere if this node was replaced, is draining or was removed. */
-  #departureOf(call: Call): CallAnswer | undefined {
+  #departureOf(call: DecodedCall): CallAnswer | undefined {
     switch (this.#parts.core.serving.refusal) {
       case 'moved':
         return { id: call.id, status: BY_HTTP };
@@ -121,7 +121,7 @@ export class SessionCalls {
     return session.rights;
   }
 
-  #write(session: Session, call: Call): void {
+  #write(session: Session, call: DecodedCall): void {
     const { id, key, body, ttlSeconds } = call;
     const { core, writes } = this.#parts;
     // Copy the value if it is small compared with its message. A slice would keep the whole message in memory until the
@@ -144,7 +144,7 @@ export class SessionCalls {
   }
 
   /** Handles a conditional write or a delete. */
-  #change(session: Session, call: Call): void {
+  #change(session: Session, call: DecodedCall): void {
     const { writes } = this.#parts;
     const change = changeIn(call);
     if (!change.ok) {
@@ -159,7 +159,7 @@ export class SessionCalls {
     });
   }
 
-  async #answerToChange(call: Call, { condition, value }: Change): Promise<CallAnswer> {
+  async #answerToChange(call: DecodedCall, { condition, value }: SessionChange): Promise<CallAnswer> {
     const { conditional } = this.#parts.core.gossip;
     const key = call.key as string;
     try {
@@ -174,7 +174,7 @@ export class SessionCalls {
   }
 
   /** The session equivalent of `?wait=`. */
-  #wait(session: Session, call: Call): void {
+  #wait(session: Session, call: DecodedCall): void {
     const { core, waits } = this.#parts;
     const { address, canFailOver } = session;
     const key = call.key as string;
@@ -189,7 +189,7 @@ export class SessionCalls {
   }
 
   /** The session equivalent of `/v1/watch`. It responds once, and then the client polls again. */
-  #watch(session: Session, call: Call): void {
+  #watch(session: Session, call: DecodedCall): void {
     const { id, body } = call;
     const [, since, prefix] = WATCH_QUERY.exec(body.toString()) ?? [];
     if (since === undefined || prefix === undefined) return session.answer(refuse(call, 400, 'Invalid query'));
@@ -205,7 +205,7 @@ export class SessionCalls {
   /**
    * Responds when `wait` resolves. Checks access again first, because the token may have been revoked in the meantime.
    */
-  #hold(session: Session, call: Call, wait: (ms: number, onGone: OnGone) => Promise<CallAnswer>): void {
+  #hold(session: Session, call: DecodedCall, wait: (ms: number, onGone: OnGone) => Promise<CallAnswer>): void {
     let end: (() => void) | undefined;
     session.begin();
     void wait(1000 * Math.min(call.ttlSeconds, MAX_HELD_S), (callback) => {
@@ -224,7 +224,7 @@ export class SessionCalls {
       });
   }
 
-  #readFromQuorum(session: Session, call: Call): void {
+  #readFromQuorum(session: Session, call: DecodedCall): void {
     session.begin();
     const answerTo = (outcome: ReadOutcome): CallAnswer => {
       if (outcome.kind === 'found') return readAnswer(call, outcome.entry);
@@ -244,13 +244,13 @@ const WRITES: ReadonlySet<number> = new Set([OPERATIONS.PUT, ...CHANGES]);
 
 type OnGone = (end: () => void) => void;
 
-function refusalOfForm({ operation, key }: Call): string | undefined {
+function refusalOfForm({ operation, key }: DecodedCall): string | undefined {
   if (operation > OPERATIONS.DELETE) return 'Unknown operation';
   if (operation === OPERATIONS.WATCH || key !== undefined) return undefined;
   return `Invalid key: must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`;
 }
 
-interface Change {
+interface SessionChange {
   readonly condition: Condition;
   /** `undefined` for a delete. */
   readonly value?: Uint8Array | undefined;
@@ -258,7 +258,7 @@ interface Change {
 
 const LINE_FEED = 10;
 
-function changeIn({ operation, body }: Call): Parsed<Change> {
+function changeIn({ operation, body }: DecodedCall): Parsed<SessionChange> {
   const end = operation === OPERATIONS.DELETE ? body.length : body.indexOf(LINE_FEED);
   if (end < 0) return refused('Invalid condition: must be followed by a line feed');
   // Copy the value, because a slice would keep the whole message in memory.
@@ -269,7 +269,7 @@ function changeIn({ operation, body }: Call): Parsed<Change> {
   return condition.ok ? accept({ condition: condition.value, value }) : condition;
 }
 
-function changeAnswer({ id }: Call, outcome: ChangeOutcome): CallAnswer {
+function changeAnswer({ id }: DecodedCall, outcome: ChangeOutcome): CallAnswer {
   const { status, text, entry, present } = answerToChange(outcome);
   if (entry !== undefined) return { id, status, entry, body: Buffer.from(String(entry.version.ms)) };
   if (status === 200) return { id, status };
@@ -277,11 +277,11 @@ function changeAnswer({ id }: Call, outcome: ChangeOutcome): CallAnswer {
 }
 
 /** Returns the ETag of the value that the client already has, if it sent one. */
-function knownBy({ body }: Call): string | undefined {
+function knownBy({ body }: DecodedCall): string | undefined {
   return body.length > 0 ? body.toString('latin1') : undefined;
 }
 
-function readAnswer(call: Call, entry: Entry | undefined): CallAnswer {
+function readAnswer(call: DecodedCall, entry: Entry | undefined): CallAnswer {
   const { id, operation } = call;
   if (entry === undefined) return { id, status: 404 };
   if (!hasNews(knownBy(call), entry)) return { id, status: 304, entry };
@@ -290,6 +290,11 @@ function readAnswer(call: Call, entry: Entry | undefined): CallAnswer {
   return bytes.byteLength > MAX_BODY_BYTES ? { id, status: BY_HTTP } : { id, status: 200, entry, body: bytes };
 }
 
-function refuse({ id }: Pick<Call, 'id'>, status: number, text: string | Uint8Array, retryAfter = 0): CallAnswer {
+function refuse(
+  { id }: Pick<DecodedCall, 'id'>,
+  status: number,
+  text: string | Uint8Array,
+  retryAfter = 0,
+): CallAnswer {
   return { id, status, body: typeof text === 'string' ? Buffer.from(text) : text, retryAfter };
 }

@@ -7,7 +7,7 @@ import { MAX_HEAD_BYTES, writeFrameHead } from '../envelope/websocket-frame.js';
 import { entityTag, remainingSeconds } from '../store/entry-facts.js';
 
 /** A decoded client call. */
-export interface Call {
+export interface DecodedCall {
   readonly id: number;
   /** One of `OPERATIONS`, or an unknown code. */
   readonly operation: number;
@@ -34,7 +34,7 @@ export class CallReader {
   }
 
   /** Returns `undefined` if the message doesn't contain another complete call. */
-  next(): Call | undefined {
+  next(): DecodedCall | undefined {
     const [message, at] = [this.#message, this.#at];
     const keyAt = at + CALL.headBytes;
     if (keyAt > message.length) return undefined;

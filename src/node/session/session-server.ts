@@ -8,7 +8,7 @@ import type { AccessRefusal } from '../http/admin-access.js';
 import { clientAddress, type RequestAdmission } from '../http/request-admission.js';
 import { type Opened, WebSocketEndpoint } from '../transport/websocket-endpoint.js';
 import { type CallParts, SessionCalls } from './calls.js';
-import { type Call, type CallAnswer, CallReader, type EncodingClock, encodeAnswers } from './frames.js';
+import { type CallAnswer, CallReader, type DecodedCall, type EncodingClock, encodeAnswers } from './frames.js';
 
 /** Maximum number of calls in progress per session. Further calls are read as earlier ones finish. */
 export const MAX_CALLS = 1024;
@@ -227,7 +227,7 @@ export class SessionServer extends WebSocketEndpoint {
   }
 
   /** Executes a call. It is either answered immediately, or registered with `Session.begin` and answered later. */
-  make(session: Session, call: Call): void {
+  make(session: Session, call: DecodedCall): void {
     this.#calls.make(session, call);
   }
 

@@ -97,7 +97,7 @@ export class ClusterOverview {
   }
 
   #memberNode(member: Member): OverviewNode {
-    const { id, address, enclave, state, failedProbes, sinceMs } = member;
+    const { id, address, enclave, state, strikes, sinceMs } = member;
     const nowMs = this.#parts.core.clock.monotonicMs();
     const lastMs = lastSignMs(member);
     return {
@@ -108,7 +108,7 @@ export class ClusterOverview {
       state,
       ...(sinceMs > Number.NEGATIVE_INFINITY && { since_ms: Math.round(nowMs - sinceMs) }),
       ...(lastMs > Number.NEGATIVE_INFINITY && { last_heard_ms: Math.round(nowMs - lastMs) }),
-      failed_probes: failedProbes,
+      failed_probes: strikes,
       self: false,
       ...ownWord(this.#survey.answerOf(id)),
     };

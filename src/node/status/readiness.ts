@@ -66,7 +66,7 @@ function servingCheck({ serving: { successor, isDraining } }: Core): ReadinessCh
  */
 function memberCheck({ serving: { removal }, gossip: { repair } }: Core): ReadinessCheck {
   if (removal === undefined) return { name: 'member', ok: true, detail: 'not removed' };
-  const { isDone = false, left = 0 } = repair.lastDuty ?? {};
+  const { isDone = false, left = 0 } = repair.removalHandOver ?? {};
   const rest = isDone
     ? 'its data has been handed over, so you can restart it to rejoin'
     : `handing over its data, ${left} ${left === 1 ? 'value' : 'values'} left; do not restart it yet`;

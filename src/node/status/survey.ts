@@ -13,7 +13,7 @@ const KEPT_MS = 20_000;
 const ANSWER_MS = 1000;
 const AT_A_TIME = 16;
 
-interface Asked {
+interface SurveyedNode {
   readonly id: string;
   readonly address: HostPort;
 }
@@ -49,7 +49,7 @@ export class Survey {
   }
 
   /** Starts polling `nodes` in the background, unless the last poll is still running or was too recent. */
-  ask(nodes: readonly Asked[]): void {
+  ask(nodes: readonly SurveyedNode[]): void {
     const nowMs = this.#clock.monotonicMs();
     if (this.#round !== undefined || nowMs < this.#nextMs) return;
     const roundMs = Math.max(ROUND_MS, nodes.length * ROUND_PER_NODE_MS);
@@ -67,7 +67,7 @@ export class Survey {
     if (this.#round !== undefined) await within(this.#clock, this.#round, ANSWER_MS);
   }
 
-  async #askAll(nodes: readonly Asked[]): Promise<void> {
+  async #askAll(nodes: readonly SurveyedNode[]): Promise<void> {
     const left = [...nodes];
     const askOneByOne = async (): Promise<void> => {
       for (let node = left.pop(); node !== undefined; node = left.pop()) {

@@ -17,7 +17,7 @@ const LEAST_USED: number = PAGE_BYTES / 2;
 /** Maximum number of empty pages kept for reuse. */
 const MAX_SPARE_PAGES = 64;
 
-interface Page {
+interface MemoryPage {
   readonly bytes: Uint8Array<ArrayBuffer>;
   /** The same memory as `bytes`, for accessing the headers. */
   readonly words: Int32Array;
@@ -44,12 +44,12 @@ export class ValuePages {
    * The memory that holds the values: shared pages, and the separate buffers of long values. Bounded by the number of
    * values.
    */
-  readonly #places: (Page | ArrayBufferLike | undefined)[] = [];
+  readonly #places: (MemoryPage | ArrayBufferLike | undefined)[] = [];
   readonly #freePlaces: number[] = [];
   /** Three numbers per slot locate its value: the index in `#places`, the offset and the length. */
   #where = new Int32Array(3 * 1024);
   /** Bounded by `MAX_SPARE_PAGES`. */
-  readonly #spare: Page[] = [];
+  readonly #spare: MemoryPage[] = [];
   #current = this.#open();
 
   /** Copies a short value into a page. A long value's buffer is adopted without copying if it contains nothing else. */
@@ -74,7 +74,7 @@ export class ValuePages {
       byteLength <= MAX_PAGED_BYTES &&
       cellBytes(byteLength) === cellBytes(this.lengthOf(slot))
     ) {
-      const page = this.#places[this.#where[3 * slot] as number] as Page;
+      const page = this.#places[this.#where[3 * slot] as number] as MemoryPage;
       if (!page.isRead) return this.#write(page, offset, slot, bytes);
     }
     this.remove(slot);
@@ -87,7 +87,7 @@ export class ValuePages {
     const offset = this.#where[3 * slot + 1] as number;
     this.#where[3 * slot + 1] = OWN_BUFFER;
     if (offset === OWN_BUFFER) return this.#vacate(at);
-    const page = this.#places[at] as Page;
+    const page = this.#places[at] as MemoryPage;
     page.used -= cellBytes(this.lengthOf(slot));
     if (page.used < LEAST_USED && at !== this.#current) this.#giveUp(at, page);
   }
@@ -105,7 +105,7 @@ export class ValuePages {
 
   /** Like `read`, but the bytes may change with the next write. */
   peek(slot: number): ValuePlace {
-    const place = this.#places[this.#where[3 * slot] as number] as Page | ArrayBufferLike;
+    const place = this.#places[this.#where[3 * slot] as number] as MemoryPage | ArrayBufferLike;
     const length = this.lengthOf(slot);
     if (!('isRead' in place)) return { buffer: place, offset: 0, length };
     return { buffer: place.bytes.buffer, offset: (this.#where[3 * slot + 1] as number) + HEAD_BYTES, length };
@@ -114,13 +114,13 @@ export class ValuePages {
   #append(slot: number, bytes: Uint8Array): void {
     const { byteLength } = bytes;
     const size = cellBytes(byteLength);
-    let page = this.#places[this.#current] as Page;
+    let page = this.#places[this.#current] as MemoryPage;
     if (page.end + size > PAGE_BYTES) {
       const full = this.#current;
       this.#current = this.#open();
       // `remove` skips the current page, so check its usage now.
       if (page.used < LEAST_USED) this.#giveUp(full, page);
-      page = this.#places[this.#current] as Page;
+      page = this.#places[this.#current] as MemoryPage;
     }
     const offset = page.end;
     page.end += size;
@@ -129,7 +129,7 @@ export class ValuePages {
     this.#write(page, offset, slot, bytes);
   }
 
-  #write(page: Page, offset: number, slot: number, bytes: Uint8Array): void {
+  #write(page: MemoryPage, offset: number, slot: number, bytes: Uint8Array): void {
     page.words[offset / 4] = slot;
     page.words[offset / 4 + 1] = bytes.byteLength;
     page.bytes.set(bytes, offset + HEAD_BYTES);
@@ -137,7 +137,7 @@ export class ValuePages {
   }
 
   /** Moves a page's live values to the current page, then releases it. */
-  #giveUp(at: number, page: Page): void {
+  #giveUp(at: number, page: MemoryPage): void {
     const { bytes, words, end } = page;
     for (let offset = 0; offset < end; ) {
       const slot = words[offset / 4] as number;
@@ -163,7 +163,7 @@ export class ValuePages {
     return this.#place({ bytes, words: new Int32Array(bytes.buffer), end: 0, used: 0, isRead: false });
   }
 
-  #place(place: Page | ArrayBufferLike): number {
+  #place(place: MemoryPage | ArrayBufferLike): number {
     const at = this.#freePlaces.pop() ?? this.#places.length;
     this.#places[at] = place;
     return at;

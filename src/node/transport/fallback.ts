@@ -1,5 +1,5 @@
 /** One way to get a result. It never rejects, has its own time limit, and stops when the signal aborts. */
-type Attempt<T> = (signal: AbortSignal) => Promise<T>;
+type FallbackAttempt<T> = (signal: AbortSignal) => Promise<T>;
 
 interface FallbackRule<T> {
   /** How long the usual way runs alone, in milliseconds. */
@@ -14,7 +14,11 @@ interface FallbackRule<T> {
  * Tries the usual way, and the fallback too if the usual way fails or is slow. A firewall that drops packets looks like
  * a slow line, so the usual way keeps running. The first final result wins, and the other attempt is aborted.
  */
-export function withFallback<T>(usual: Attempt<T>, fallback: Attempt<T>, rule: FallbackRule<T>): Promise<T> {
+export function withFallback<T>(
+  usual: FallbackAttempt<T>,
+  fallback: FallbackAttempt<T>,
+  rule: FallbackRule<T>,
+): Promise<T> {
   return new Promise((resolve) => {
     const [stopUsual, stopFallback] = [new AbortController(), new AbortController()];
     const finishIfFinal = (result: T, loser: AbortController): T => {

@@ -2,8 +2,8 @@ import { LRUCache } from 'lru-cache';
 import { formatHostPort, formatSeed, type HostPort, type Seed } from '../../gossip/address.js';
 import type { Counter, Metrics } from '../../gossip/ports/ports.js';
 import type {
+  AnswerTimeout,
   BootstrapOutcome,
-  Patience,
   ReplicaOutcome,
   SendOutcome,
   Transport,
@@ -201,7 +201,7 @@ export class HttpTransport implements Transport {
     request: BootstrapRequest,
     timeoutMs: number,
     signal?: AbortSignal,
-    patience?: Patience,
+    patience?: AnswerTimeout,
   ): Promise<BootstrapOutcome> {
     const body = encodeBootstrapRequest({ ...request, clockMs: this.#ageBound.clock.wallMs() });
     const result = await this.#askToJoin(seed, body, { timeoutMs, patience, ...(signal && { signal }) });

@@ -3,7 +3,7 @@ import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { formatHostPort, type Seed } from '../../gossip/address.js';
-import type { Patience, SendOutcome } from '../../gossip/ports/transport.js';
+import type { AnswerTimeout, SendOutcome } from '../../gossip/ports/transport.js';
 import { NO_PROGRESS_MS, PROGRESS_HEADER } from '../envelope/transfers.js';
 import { certificateFault, isTlsFault } from '../tls/certificate-faults.js';
 import { connectOptions, type DialTls, mayDial } from './dialing.js';
@@ -38,7 +38,7 @@ export class PeerConnections implements PeerLink {
   readonly #tls: DialTls | undefined;
   readonly #agents = new Map<Lane, Agent>();
   /** Requests that are queued or in progress. Bounded by `MAX_QUEUED_REQUESTS`. */
-  readonly #exchanges = new Set<Exchange>();
+  readonly #exchanges = new Set<PeerExchange>();
   /**
    * The state of each connection. `ending` means that the connection is closed, is about to be closed by the peer, or
    * was upgraded to a WebSocket.
@@ -88,7 +88,7 @@ export class PeerConnections implements PeerLink {
         this.#exchanges.delete(exchange);
         this.#bytes -= bytes;
       };
-      const exchange = new Exchange(opened, post, keepBytes, { isShakingHands, settle: resolve, release });
+      const exchange = new PeerExchange(opened, post, keepBytes, { isShakingHands, settle: resolve, release });
       this.#exchanges.add(exchange);
     });
   }
@@ -188,7 +188,7 @@ interface ExchangeOwner {
  * One request and its response. If it is aborted while queued, it stays in the queue and counts towards the limits
  * until its turn comes.
  */
-class Exchange {
+class PeerExchange {
   readonly #request: ClientRequest;
   readonly #keepBytes: number;
   readonly #owner: ExchangeOwner;
@@ -234,7 +234,7 @@ class Exchange {
     this.#request.destroy();
   }
 
-  #wasTaken({ answerMs, onTaken }: Patience): void {
+  #wasTaken({ answerMs, onTaken }: AnswerTimeout): void {
     if (this.#done) return;
     this.#waitFor(answerMs);
     onTaken();

@@ -1,7 +1,7 @@
 import type { HostPort } from '../../gossip/address.js';
 import type { ProfileName } from '../../gossip/membership/timing.js';
 import { FULL_BUDGETS } from '../../gossip/ports/budgets.js';
-import type { Patience, SendOutcome } from '../../gossip/ports/transport.js';
+import type { AnswerTimeout, SendOutcome } from '../../gossip/ports/transport.js';
 import { platformCode } from '../runtime/platform-code.js';
 
 /**
@@ -42,7 +42,7 @@ export interface PeerRequest {
    * A longer timeout that applies once the peer accepts the connection. Only used by requests that open their own
    * connection.
    */
-  readonly patience?: Patience | undefined;
+  readonly patience?: AnswerTimeout | undefined;
   /** If set, `timeoutMs` applies only until the first sign of progress, and `NO_PROGRESS_MS` from then on. */
   readonly followsProgress?: boolean;
   /** If set, the body is sent only after the peer has answered `100 Continue`. Not for WebSockets. */

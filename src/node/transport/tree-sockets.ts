@@ -26,7 +26,7 @@ const SERVER_OPTIONS = {
 };
 
 /** Accepts the tree links that other nodes open. */
-export interface LinkTaker {
+export interface LinkAcceptor {
   /**
    * Resolves when a starting node has looked for its cluster. Handshakes wait for that, because a rejected child would
    * back off.
@@ -41,10 +41,10 @@ export interface LinkTaker {
 /** Accepts tree WebSockets on the node's port. */
 export class WsAcceptor extends WebSocketEndpoint {
   readonly #links: WsLinks;
-  readonly #tree: LinkTaker;
+  readonly #tree: LinkAcceptor;
   protected override readonly started: Promise<void> | undefined;
 
-  constructor({ metrics }: Pick<Ports, 'metrics'>, links: WsLinks, limit: UpgradeLimit, tree: LinkTaker) {
+  constructor({ metrics }: Pick<Ports, 'metrics'>, links: WsLinks, limit: UpgradeLimit, tree: LinkAcceptor) {
     super(TREE_PATH, SERVER_OPTIONS, limit, {
       accepted: metrics.counter('repram_links_accepted_total', 'Tree WebSockets accepted.'),
       refused: metrics.counter('repram_links_refused_total', 'Tree WebSocket handshakes rejected.'),

@@ -24,7 +24,7 @@ export interface CleanupParts extends GroupsParts {
   readonly healTimeoutMs: number;
 }
 
-type Ask = (verb: 'describe' | 'destroy', place: number, start: string) => Promise<ProvisionerAnswer>;
+type AskProvisioner = (verb: 'describe' | 'destroy', place: number, start: string) => Promise<ProvisionerAnswer>;
 
 /** A machine that may have to be destroyed. */
 interface Leftover {
@@ -45,14 +45,14 @@ interface Leftover {
 export class Cleanup {
   readonly #parts: CleanupParts;
   readonly #group: string;
-  readonly #ask: Ask;
+  readonly #ask: AskProvisioner;
   readonly #createdMs: number;
   /** The next attempt for each leftover. Bounded by the member table and the task list, which keep a day's history. */
   readonly #retries = new Map<string, { atMs: number; waitMs: number }>();
   /** Ids of finished destroy tasks, which a full task list may drop. Bounded by the member table. */
   #done: ReadonlySet<string> = new Set();
 
-  constructor(parts: CleanupParts, group: string, ask: Ask) {
+  constructor(parts: CleanupParts, group: string, ask: AskProvisioner) {
     this.#parts = parts;
     this.#group = group;
     this.#ask = ask;

@@ -11,7 +11,7 @@ import { ASK_MS, type AskNode } from '../removal.js';
 import type { GroupNow } from './cluster-groups.js';
 import { handedOver, isLiveManager, logicalIdOf, type Manager, type Replaced, replacedIn } from './managers.js';
 import { type Act, quorumOf } from './plan.js';
-import { type Place, Provisioning, type ProvisioningParts, SPARE } from './provisioning.js';
+import { type ConfiguredSlot, Provisioning, type ProvisioningParts, SPARE } from './provisioning.js';
 
 const TICK_MS = 500;
 /** Timeout for checking whether a manager is up. */
@@ -34,7 +34,7 @@ export interface HealerParts extends ProvisioningParts, FormerManagersParts {
  */
 export class Healer {
   readonly #parts: HealerParts;
-  #own: Place;
+  #own: ConfiguredSlot;
   readonly #provisioning: Provisioning;
   readonly #former: FormerManagers;
   readonly #consents: Consents;
@@ -48,7 +48,7 @@ export class Healer {
    */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: HealerParts, own: Place) {
+  constructor(parts: HealerParts, own: ConfiguredSlot) {
     this.#parts = parts;
     this.#own = own;
     this.#provisioning = new Provisioning(parts, own);
@@ -168,7 +168,7 @@ export class Healer {
    * data.
    */
   #wasRemoved(by: string): void {
-    if (!this.#parts.gossip.repair.lastDuty?.isDone) return;
+    if (!this.#parts.gossip.repair.removalHandOver?.isDone) return;
     this.#stepDown(`${by} removed this node so that another can take slot ${this.#title}`);
   }
 

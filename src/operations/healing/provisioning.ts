@@ -3,7 +3,7 @@ import { isCapable, isLive } from '../../gossip/membership/member.js';
 import type { Log, Metrics } from '../../gossip/ports/ports.js';
 import type { Seeds } from '../../omega/seeds.js';
 import type { Invitations } from '../invitations.js';
-import { type Step, type StepResult, taskIdOf } from '../task-runner.js';
+import { type RunnableStep, type StepResult, taskIdOf } from '../task-runner.js';
 import { Cleanup } from './cleanup.js';
 import { type ClusterGroups, type GroupNow, type GroupsParts, START, targetOf } from './cluster-groups.js';
 import { logicalIdOf } from './managers.js';
@@ -14,7 +14,7 @@ const LOOK_MS = 500;
 const MAX_PASSED_SEEDS = 32;
 
 /** The slot that a node is configured to hold in a group. */
-export interface Place {
+export interface ConfiguredSlot {
   readonly group: string;
   readonly size: number;
   /** The slot number, from 1 to `size`, or `SPARE`. */
@@ -40,11 +40,11 @@ export interface ProvisioningParts extends GroupsParts {
 /** Starts and destroys managers of this node's group through the provisioner. Each start or destroy runs as a task. */
 export class Provisioning {
   readonly #parts: ProvisioningParts;
-  readonly #own: Place;
+  readonly #own: ConfiguredSlot;
   readonly #cleanup: Cleanup;
   #isStopped = false;
 
-  constructor(parts: ProvisioningParts, own: Place) {
+  constructor(parts: ProvisioningParts, own: ConfiguredSlot) {
     this.#parts = parts;
     this.#own = own;
     this.#cleanup = new Cleanup(parts, own.group, (verb, place, start) => this.#ask(verb, place, start));
@@ -61,7 +61,7 @@ export class Provisioning {
     const logicalId = logicalIdOf(place);
     const id = taskIdOf(START, `${group} ${place} ${self.instance} ${clock.clusterMs()}`);
     log.info('starting a manager', { group, logicalId, task: id });
-    const steps: readonly Step[] = [
+    const steps: readonly RunnableStep[] = [
       { name: 'start', isVital: true, run: () => this.#start(place, id) },
       { name: 'appear', run: () => this.#appearance(place, id) },
     ];

@@ -21,7 +21,7 @@ export function sizeText(bytes: number): string {
 const STALLED_MS = 5000;
 
 /** Formats a node's catch-up progress: keys, bytes, rate and time left. */
-export class Progress {
+export class CatchUpProgress {
   readonly #clock: Clock;
   readonly #sinceMs: number;
   readonly #former: Holdings;

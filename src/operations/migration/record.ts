@@ -25,7 +25,7 @@ export interface MoveRecord {
   /** How many times the node has started or resumed the migration. */
   readonly attempt: number;
   /** The phase that the node has entered, but not necessarily completed. */
-  readonly phase: Phase;
+  readonly phase: MigrationPhase;
   readonly payload: {
     readonly role: 'source' | 'target';
     readonly source: MoveNode;
@@ -116,19 +116,19 @@ export const MOVE = 'move';
  * - `Complete`: the migration is finished.
  */
 export const PHASES = ['AddLearner', 'CatchUp', 'PromoteLearner', 'LeadershipTransfer', 'Cutover', 'Complete'] as const;
-export type Phase = (typeof PHASES)[number];
+export type MigrationPhase = (typeof PHASES)[number];
 
 /** An action that undoes a phase. */
 export type Compensation = 'RemoveLearner' | 'RemoveVoter' | 'GiveBack';
 
 interface Rules {
-  readonly next: Phase | undefined;
+  readonly next: MigrationPhase | undefined;
   /** Compensations, in order. `undefined` if the migration can't be rolled back from this phase. */
   readonly undo: readonly Compensation[] | undefined;
 }
 
 /** For each phase: the next phase, and how to roll back everything up to and including this one. */
-export const RULES: Readonly<Record<Phase, Rules>> = {
+export const RULES: Readonly<Record<MigrationPhase, Rules>> = {
   AddLearner: { next: 'CatchUp', undo: ['RemoveLearner'] },
   CatchUp: { next: 'PromoteLearner', undo: ['RemoveLearner'] },
   PromoteLearner: { next: 'LeadershipTransfer', undo: ['RemoveVoter'] },
@@ -138,7 +138,7 @@ export const RULES: Readonly<Record<Phase, Rules>> = {
 };
 
 /** The task step name for each phase. */
-export const STEPS: Readonly<Record<Phase, string>> = {
+export const STEPS: Readonly<Record<MigrationPhase, string>> = {
   AddLearner: 'add-learner',
   CatchUp: 'catch-up',
   PromoteLearner: 'promote-learner',
@@ -148,11 +148,11 @@ export const STEPS: Readonly<Record<Phase, string>> = {
 };
 
 /** Returns the latest phase that appears in a task's steps. */
-export function phaseAfter(steps: readonly { readonly name: string }[]): Phase {
+export function phaseAfter(steps: readonly { readonly name: string }[]): MigrationPhase {
   return PHASES.findLast((phase) => steps.some(({ name }) => name === STEPS[phase])) ?? 'AddLearner';
 }
 
-function isPhase(text: unknown): text is Phase {
+function isPhase(text: unknown): text is MigrationPhase {
   return typeof text === 'string' && Object.hasOwn(RULES, text);
 }
 

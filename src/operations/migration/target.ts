@@ -1,9 +1,9 @@
 import { isLive, type Member } from '../../gossip/membership/member.js';
 import { ASK_MS } from '../removal.js';
-import type { Step, StepResult } from '../task-runner.js';
+import type { RunnableStep, StepResult } from '../task-runner.js';
 import type { MoveParts } from './moves.js';
-import { Progress, sizeText } from './progress.js';
-import { type Compensation, MOVE, type MoveRecord, PHASES, type Phase, RULES, STEPS } from './record.js';
+import { CatchUpProgress, sizeText } from './progress.js';
+import { type Compensation, type MigrationPhase, MOVE, type MoveRecord, PHASES, RULES, STEPS } from './record.js';
 
 /** Polling interval. */
 const LOOK_MS = 200;
@@ -23,8 +23,8 @@ const OBJECTIONS = {
 
 const CANCELLED: StepResult = { state: 'failed', detail: 'cancelled' };
 
-type Tell = Parameters<Step['run']>[0];
-type Effects = Readonly<Record<Phase, (tell: Tell) => Promise<StepResult>>>;
+type Tell = Parameters<RunnableStep['run']>[0];
+type Effects = Readonly<Record<MigrationPhase, (tell: Tell) => Promise<StepResult>>>;
 
 /**
  * The target's side of a migration, which drives the process. Each phase is one task step: it persists the record, then
@@ -56,7 +56,7 @@ export class TargetMove {
   }
 
   /** The remaining steps, starting at the record's phase. */
-  get steps(): readonly Step[] {
+  get steps(): readonly RunnableStep[] {
     return PHASES.slice(PHASES.indexOf(this.#record.phase)).map((phase) => ({
       name: STEPS[phase],
       isVital: true,
@@ -81,7 +81,7 @@ export class TargetMove {
   }
 
   /** Writes the record before applying the effect, so that a restarted node knows what may already have happened. */
-  async #enter(phase: Phase, tell: Tell): Promise<StepResult> {
+  async #enter(phase: MigrationPhase, tell: Tell): Promise<StepResult> {
     const { clock, memory, reached } = this.#parts;
     await reached(`before checkpoint ${phase}`);
     const record = { ...this.#record, phase, updatedMs: clock.wallMs() };
@@ -144,7 +144,7 @@ export class TargetMove {
     const sinceMs = clock.monotonicMs();
     const former = store.held;
     const wanted = (await askNode(this.#record.payload.source.address, ASK_MS))?.storage;
-    const progress = new Progress(clock, former, wanted);
+    const progress = new CatchUpProgress(clock, former, wanted);
     let toldMs = clock.monotonicMs();
     for (;;) {
       const { catchUp, status } = gossip.repair;

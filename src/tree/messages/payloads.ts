@@ -63,7 +63,7 @@ export function maxValuesOf(type: unknown): number {
 }
 
 /** Returns the payload of a frame, independent of the codec. */
-export function payloadFields(frame: Frame): Fields {
+export function payloadFields(frame: Frame): PayloadFields {
   switch (frame.type) {
     case 'hello':
       return helloFields(frame);
@@ -129,7 +129,7 @@ function withMessage<Type extends FrameType, Message>(
 /**
  * The fields of an object by wire name, which is the same in every encoding. Fields that are `undefined` are omitted.
  */
-export type Fields = Readonly<Record<string, unknown>>;
+export type PayloadFields = Readonly<Record<string, unknown>>;
 
 /** Returns `undefined` if the value is not an object or has an invalid field. */
 function readFields<T>(object: unknown, read: (fields: FieldReader) => T | undefined): T | undefined {
@@ -154,7 +154,7 @@ function readEntries<T>(
   return taken;
 }
 
-function helloFields(hello: HelloFrame): Fields {
+function helloFields(hello: HelloFrame): PayloadFields {
   return {
     node_id: hello.nodeId,
     enclave: hello.enclave,
@@ -189,7 +189,7 @@ function saysInbound(capabilities: unknown): boolean {
   return inbound === true || inbound === 'true';
 }
 
-function welcomeFields(welcome: WelcomeFrame): Fields {
+function welcomeFields(welcome: WelcomeFrame): PayloadFields {
   const timestampS = Math.floor((welcome.extension?.sentMs ?? 0) / 1000);
   const sync = { type: 'SYNC', from: welcome.parentId, timestampS, messageId: '' } as const;
   return {
@@ -218,7 +218,7 @@ function nodeOf(entry: unknown): NodeInfo | undefined {
 }
 
 /** Builds the `x` field of a hello or welcome. */
-function extensionFields(extension: FrameExtension | undefined): Fields | undefined {
+function extensionFields(extension: FrameExtension | undefined): PayloadFields | undefined {
   return (
     extension && {
       incarnation: extension.incarnation,
@@ -249,7 +249,7 @@ function readExtension(fields: FieldReader): { readonly extension?: FrameExtensi
 /** Control characters, bidirectional controls, line separators that JSON does not escape, and lone surrogates. */
 const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}\u2028\u2029\p{Cs}]/gu;
 
-function goodbyeFields(goodbye: GoodbyeFrame): Fields {
+function goodbyeFields(goodbye: GoodbyeFrame): PayloadFields {
   return {
     reason: reasonOf(goodbye.reason),
     alternative_parents: goodbye.alternatives
@@ -278,7 +278,7 @@ function reasonOf(text: string): string {
   return text.slice(0, MAX_REASON_CHARACTERS).replace(UNPRINTABLE, '');
 }
 
-function viewFields(view: ViewFrame): Fields {
+function viewFields(view: ViewFrame): PayloadFields {
   const members = view.members.slice(0, MAX_VIEW_MEMBERS).map((member) => candidateFields(member, 'plain'));
   const lost = view.cutOffFrom?.slice(0, MAX_ALTERNATIVES).map((member) => candidateFields(member, 'plain'));
   return { basis: view.replicas, members, x: lost && { cut_off_from: lost } };
@@ -301,13 +301,13 @@ function readCutOff(x: FieldReader): Pick<ViewFrame, 'cutOffFrom'> {
 }
 
 /**
- * Selects the wire position of a candidate's capacity (`room`). A `goodbye` frame nests it under `x`, because older
+ * Selects the wire position of a candidate's `room`. A `goodbye` frame nests it under `x`, because older
  * nodes read that frame too. A `view` frame has it as a plain field.
  */
 type RoomPlace = 'extension' | 'plain';
 
-function candidateFields(candidate: Candidate, place: RoomPlace): Fields {
-  const { capacity: room } = candidate;
+function candidateFields(candidate: Candidate, place: RoomPlace): PayloadFields {
+  const { room } = candidate;
   return {
     id: candidate.id,
     address: hostOnTheWire(candidate.address),
@@ -328,16 +328,16 @@ function readCandidate(entry: unknown, place: RoomPlace): Candidate | undefined 
   }));
 }
 
-function readRoom(fields: FieldReader): { readonly capacity?: number } {
-  const capacity = fields.parsed('room', () => fields.count('room', Number.MAX_SAFE_INTEGER));
-  return capacity === undefined ? {} : { capacity };
+function readRoom(fields: FieldReader): { readonly room?: number } {
+  const room = fields.parsed('room', () => fields.count('room', Number.MAX_SAFE_INTEGER));
+  return room === undefined ? {} : { room };
 }
 
-function askFields({ id, kind, body }: AskFrame): Fields {
+function askFields({ id, kind, body }: AskFrame): PayloadFields {
   return { id, kind, body };
 }
 
-function answerFields({ id, status, body }: AnswerFrame): Fields {
+function answerFields({ id, status, body }: AnswerFrame): PayloadFields {
   return { id, status, body: body.byteLength === 0 ? undefined : body };
 }
 

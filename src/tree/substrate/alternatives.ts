@@ -4,12 +4,12 @@ import { type Member, memberInfo } from '../../gossip/membership/member.js';
 import { type Rng, sample, shuffledByWeight } from '../../gossip/ports/ports.js';
 import { type Candidate, candidateOf, MAX_ALTERNATIVES } from '../frame.js';
 
-/** The capacity assumed for a member that hasn't announced its own. */
-const UNKNOWN_CAPACITY = 10;
+/** The room assumed for a member that hasn't announced its own. */
+const UNKNOWN_ROOM = 10;
 
 /** Returns the live members as candidate parents. */
-export function memberCandidates({ members, capacities }: Gossip): readonly Candidate[] {
-  return members.live().map((member) => candidateOf(memberInfo(member), capacities.of(member.id)));
+export function memberCandidates({ members, rooms }: Gossip): readonly Candidate[] {
+  return members.live().map((member) => candidateOf(memberInfo(member), rooms.of(member.id)));
 }
 
 /** A node that can't find its cluster, such as after a restart behind a partition, has no majority. */
@@ -27,7 +27,7 @@ export function chooseUnreached(rng: Rng, { members }: Gossip, enclave: string):
 
 /**
  * Chooses alternative parents for a child, starting with members of its enclave. Each group is shuffled, weighted by
- * capacity, so that the children of one parent spread out. Full members are listed only if all members are full.
+ * room, so that the children of one parent spread out. Full members are listed only if all members are full.
  */
 export function chooseAlternatives(
   rng: Rng,
@@ -35,21 +35,21 @@ export function chooseAlternatives(
   child: { readonly id: string; readonly enclave: string },
 ): readonly Candidate[] {
   const others = members.filter(({ id }) => id !== child.id);
-  const free = others.filter(({ capacity }) => capacity !== 0);
+  const free = others.filter(({ room }) => room !== 0);
   const chosen = free.length > 0 ? free : others;
   const near = chosen.filter(({ enclave }) => enclave === child.enclave);
   const far = chosen.filter(({ enclave }) => enclave !== child.enclave);
-  return [...byCapacity(rng, near), ...byCapacity(rng, far)].slice(0, MAX_ALTERNATIVES);
+  return [...byRoom(rng, near), ...byRoom(rng, far)].slice(0, MAX_ALTERNATIVES);
 }
 
-function byCapacity(rng: Rng, candidates: readonly Candidate[]): Candidate[] {
-  return shuffledByWeight(rng, candidates, ({ capacity }) => Math.max(1, capacity ?? UNKNOWN_CAPACITY));
+function byRoom(rng: Rng, candidates: readonly Candidate[]): Candidate[] {
+  return shuffledByWeight(rng, candidates, ({ room }) => Math.max(1, room ?? UNKNOWN_ROOM));
 }
 
 /** A substrate with fewer children than this doesn't redirect new ones to balance load. */
 export const MIN_CHILDREN = 16;
 /**
- * The minimum margin for load balancing. A new child is redirected only if another member's free capacity exceeds this
+ * The minimum margin for load balancing. A new child is redirected only if another member's room exceeds this
  * node's by more than the margin.
  */
 export const MIN_SLACK = 4;
@@ -57,8 +57,8 @@ export const MIN_SLACK = 4;
 export const SLACK_SHARE = 0.1;
 
 interface Redirected {
-  /** The capacity that the member last announced. */
-  readonly capacity: number;
+  /** The room that the member last announced. */
+  readonly room: number;
   /** Children redirected to the member since that announcement. */
   readonly children: number;
 }
@@ -68,7 +68,7 @@ interface Redirected {
  * slow substrate would otherwise stay empty. A substrate that has far more children than another redirects new children
  * there.
  *
- * Announced capacities are a few seconds old, so children redirected since the announcement are subtracted.
+ * Announcements are a few seconds old, so children redirected since the announcement are subtracted.
  */
 export class LoadBalancer {
   readonly #gossip: Gossip;
@@ -79,34 +79,34 @@ export class LoadBalancer {
     this.#gossip = gossip;
   }
 
-  /** Returns true if another member of the enclave has much more free capacity than this node. */
-  isUneven(enclave: string, own: { readonly capacity: number; readonly size: number }): boolean {
+  /** Returns true if another member of the enclave has much more room than this node. */
+  isUneven(enclave: string, own: { readonly room: number; readonly size: number }): boolean {
     if (own.size < MIN_CHILDREN) return false;
     const slack = Math.max(MIN_SLACK, own.size * SLACK_SHARE);
-    return (this.#leastLoaded(enclave)?.capacity ?? 0) > own.capacity + slack;
+    return (this.#leastLoaded(enclave)?.room ?? 0) > own.room + slack;
   }
 
-  /** Picks the member with the most free capacity, and counts one child against it. */
+  /** Picks the member with the most room, and counts one child against it. */
   choose(enclave: string): Candidate | undefined {
     const chosen = this.#leastLoaded(enclave);
     if (chosen === undefined) return undefined;
     const { id } = chosen.member;
-    const { capacities } = this.#gossip;
-    const announced = capacities.of(id) ?? 0;
-    for (const other of this.#redirected.keys()) if (capacities.of(other) === undefined) this.#redirected.delete(other);
-    this.#redirected.set(id, { capacity: announced, children: this.#redirectedTo(id, announced) + 1 });
-    return candidateOf(memberInfo(chosen.member), chosen.capacity);
+    const { rooms } = this.#gossip;
+    const announced = rooms.of(id) ?? 0;
+    for (const other of this.#redirected.keys()) if (rooms.of(other) === undefined) this.#redirected.delete(other);
+    this.#redirected.set(id, { room: announced, children: this.#redirectedTo(id, announced) + 1 });
+    return candidateOf(memberInfo(chosen.member), chosen.room);
   }
 
-  /** Finds the enclave's member with the most free capacity. Runs for every hello, so it avoids allocations. */
-  #leastLoaded(enclave: string): { readonly member: Member; readonly capacity: number } | undefined {
-    const { members, capacities } = this.#gossip;
-    let best: { readonly member: Member; readonly capacity: number } | undefined;
+  /** Finds the enclave's member with the most room. Runs for every hello, so it avoids allocations. */
+  #leastLoaded(enclave: string): { readonly member: Member; readonly room: number } | undefined {
+    const { members, rooms } = this.#gossip;
+    let best: { readonly member: Member; readonly room: number } | undefined;
     for (const member of members.live()) {
-      const announced = member.enclave === enclave ? capacities.of(member.id) : undefined;
+      const announced = member.enclave === enclave ? rooms.of(member.id) : undefined;
       if (announced === undefined) continue;
-      const capacity = announced - this.#redirectedTo(member.id, announced);
-      if (capacity > (best?.capacity ?? 0)) best = { member, capacity };
+      const room = announced - this.#redirectedTo(member.id, announced);
+      if (room > (best?.room ?? 0)) best = { member, room };
     }
     return best;
   }
@@ -114,6 +114,6 @@ export class LoadBalancer {
   /** A new announcement resets the count, because it already reflects the children redirected earlier. */
   #redirectedTo(id: string, announced: number): number {
     const redirected = this.#redirected.get(id);
-    return redirected?.capacity === announced ? redirected.children : 0;
+    return redirected?.room === announced ? redirected.children : 0;
   }
 }

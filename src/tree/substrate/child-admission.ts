@@ -5,7 +5,7 @@ import type { Candidate, HelloFrame } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
 import { chooseAlternatives, chooseUnreached, LoadBalancer, majorityFor, memberCandidates } from './alternatives.js';
 import type { ChildSocket } from './child-socket.js';
-import type { Verdict } from './child-state.js';
+import type { AdmissionResult } from './child-state.js';
 import type { Children } from './children.js';
 
 /** How long a child's existing socket has to answer a ping when a new socket claims the same id, in milliseconds. */
@@ -94,7 +94,7 @@ function isSameProcess({ instance }: ChildSocket, challenger: ChildSocket): bool
 }
 
 export interface Decision {
-  readonly verdict: Verdict;
+  readonly verdict: AdmissionResult;
   /** Other parents that a rejected child can try. */
   readonly alternatives: readonly Candidate[];
 }
@@ -141,7 +141,7 @@ export class ChildAdmission {
     return chooseAlternatives(this.#rng, memberCandidates(this.#gossip), child);
   }
 
-  #verdictOn({ nodeId: id, address, httpPort, enclave, extension }: HelloFrame): Verdict {
+  #verdictOn({ nodeId: id, address, httpPort, enclave, extension }: HelloFrame): AdmissionResult {
     if (isForeign(this.#self, extension)) {
       this.#gossip.otherClusters.keptOut({ id, address, httpPort, ...(extension && { extension }) });
       return 'foreign';
@@ -163,13 +163,13 @@ export class ChildAdmission {
   }
 
   /**
-   * A reconnecting child replaces its old socket, so it needs no free capacity. A child is redirected at most once to
+   * A reconnecting child replaces its old socket, so it needs no free slot. A child is redirected at most once to
    * balance load. Older nodes are never redirected, because they treat a goodbye as final.
    */
-  #placeFor(id: string, enclave: string, extension: HelloFrame['extension']): Verdict {
+  #placeFor(id: string, enclave: string, extension: HelloFrame['extension']): AdmissionResult {
     const children = this.#children;
     if (children.get(id) !== undefined) return this.#contests.isFree(id) ? 'contested' : 'id-taken';
-    if (children.capacity === 0) return 'at-capacity';
+    if (children.room === 0) return 'at-capacity';
     const mayBeRedirected = extension !== undefined && extension.isRedirected === undefined;
     return mayBeRedirected && this.#balancer.isUneven(enclave, children) ? 'elsewhere' : 'admitted';
   }

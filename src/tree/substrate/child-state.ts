@@ -20,13 +20,13 @@ export type ChildState = (typeof CHILD_STATES)[number];
  * - `contested`: an attached child has the same id.
  * - `id-taken`: this node or a live member has the same id.
  * - `foreign`: the child belongs to another cluster.
- * - `at-capacity`: this node has no capacity left.
- * - `elsewhere`: another member has much more capacity.
+ * - `at-capacity`: this node has no room left.
+ * - `elsewhere`: another member has much more room.
  * - `no-majority`: the child asked for a majority, and this node can't be sure that it has one.
  * - `draining`: this node is shutting down.
  * - `outdated`: the hello is too old.
  */
-export type Verdict =
+export type AdmissionResult =
   | 'admitted'
   | 'contested'
   | 'id-taken'
@@ -57,7 +57,7 @@ export type Verdict =
  * - `ended`: the connection has closed.
  */
 export type ChildEvent =
-  | Verdict
+  | AdmissionResult
   | 'hello-again'
   | 'work'
   | 'talk'
@@ -103,14 +103,14 @@ export interface ChildTransition {
 }
 
 /** The transitions from one state. Events that aren't listed are ignored. */
-type Row = Readonly<Partial<Record<ChildEvent, ChildTransition>>>;
+type ChildTransitions = Readonly<Partial<Record<ChildEvent, ChildTransition>>>;
 
 const TERMINATED: ChildTransition = { to: 'closed', actions: [{ kind: 'terminate' }] };
 const ENDED: ChildTransition = { to: 'closed', actions: [] };
 const VIOLATION = closed(CLOSE.policy);
 const ID_TAKEN = refused('id taken', CLOSE.policy);
 
-const WAITING: Row = {
+const WAITING: ChildTransitions = {
   admitted: { to: 'attached', actions: [{ kind: 'welcome' }] },
   contested: { to: 'contesting', actions: [{ kind: 'contest' }] },
   'id-taken': ID_TAKEN,
@@ -130,7 +130,7 @@ const WAITING: Row = {
   ended: ENDED,
 };
 
-const CONTESTING: Row = {
+const CONTESTING: ChildTransitions = {
   'hello-again': VIOLATION,
   unreadable: VIOLATION,
   'rival-alive': ID_TAKEN,
@@ -141,7 +141,7 @@ const CONTESTING: Row = {
   ended: ENDED,
 };
 
-const ATTACHED: Row = {
+const ATTACHED: ChildTransitions = {
   'hello-again': VIOLATION,
   work: { to: 'attached', actions: [{ kind: 'handle' }] },
   talk: { to: 'attached', actions: [{ kind: 'handle' }] },
@@ -155,7 +155,7 @@ const ATTACHED: Row = {
   ended: ENDED,
 };
 
-const LEAVING: Row = {
+const LEAVING: ChildTransitions = {
   // The child may have sent this frame before it read the goodbye.
   work: { to: 'leaving', actions: [{ kind: 'handle' }] },
   unreadable: VIOLATION,
@@ -168,7 +168,7 @@ const LEAVING: Row = {
   ended: ENDED,
 };
 
-const TABLE: Readonly<Record<ChildState, Row>> = {
+const TABLE: Readonly<Record<ChildState, ChildTransitions>> = {
   waiting: WAITING,
   contesting: CONTESTING,
   attached: ATTACHED,

@@ -19,7 +19,7 @@ import type { ClusterView } from './cluster-view.js';
  * - `dropped`: the write has expired or is too old to accept.
  * - `misplaced`: the write was dropped because its enclave differs from the child's.
  */
-type Outcome = 'held' | 'passed' | 'dropped' | 'misplaced';
+type ChildWriteResult = 'held' | 'passed' | 'dropped' | 'misplaced';
 
 /** Forwards children's writes to the cluster, and the cluster's writes to the children. */
 export class ChildWrites {
@@ -35,7 +35,7 @@ export class ChildWrites {
    */
   readonly #sent: Dedup;
   readonly #rounds: WriteRounds;
-  readonly #outcomes: Readonly<Record<Outcome, Counter>>;
+  readonly #outcomes: Readonly<Record<ChildWriteResult, Counter>>;
 
   constructor(
     ports: Pick<TreePorts, 'clock' | 'metrics' | 'age'>,
@@ -81,7 +81,7 @@ export class ChildWrites {
    * Forwards the write with this node as the sender, keeping the child's message id. All nodes must see the same
    * sender. For a message id in an older node's format, the sender is used to derive the value's version.
    */
-  #proxy(child: ChildSocket, put: PutMessage): Outcome {
+  #proxy(child: ChildSocket, put: PutMessage): ChildWriteResult {
     const { id, enclave } = child;
     if (put.enclave !== undefined && put.enclave !== enclave) return 'misplaced';
     const bytes = MAX_QUEUED_UP_BYTES + put.data.byteLength;
@@ -114,8 +114,8 @@ function withoutReply(put: PutMessage): PutMessage {
   return message;
 }
 
-function outcomeCounters(metrics: Metrics): Readonly<Record<Outcome, Counter>> {
-  const of = (outcome: Outcome): Counter =>
+function outcomeCounters(metrics: Metrics): Readonly<Record<ChildWriteResult, Counter>> {
+  const of = (outcome: ChildWriteResult): Counter =>
     metrics.counter('repram_tree_child_writes_total', 'Writes received from children, by outcome.', { outcome });
   return { held: of('held'), passed: of('passed'), dropped: of('dropped'), misplaced: of('misplaced') };
 }
@@ -189,7 +189,7 @@ class WriteRounds {
   /** Runs rounds until the queue is empty, yielding after each child. */
   *#rounds(): Generator<void, void, undefined> {
     while (this.#waiting.length > 0) {
-      const round = new Round(this.#waiting);
+      const round = new FanOutRound(this.#waiting);
       this.#waiting = [];
       this.#waitingBytes = 0;
       for (const child of this.#children.all()) {
@@ -207,7 +207,7 @@ class WriteRounds {
  * The writes of one round. Children in the same enclave share one array of frames, so it is encoded only once. A child
  * that already has some of the writes gets its own array.
  */
-class Round {
+class FanOutRound {
   readonly #writes: readonly WriteDown[];
   readonly #holders: ReadonlySet<string | undefined>;
   /** Keyed by enclave. Bounded by the number of enclaves that the children belong to. */

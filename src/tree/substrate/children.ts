@@ -38,7 +38,7 @@ export class Children {
   }
 
   /** How many more children this node accepts. */
-  get capacity(): number {
+  get room(): number {
     return this.#isClosed ? 0 : Math.max(0, this.#max - this.size);
   }
 

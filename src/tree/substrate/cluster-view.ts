@@ -14,7 +14,7 @@ import type { Children } from './children.js';
 const BATCH_MS = 200;
 /**
  * The maximum interval between membership updates to the children, in milliseconds. Updates are repeated because a
- * member's free capacity can change while the membership stays the same.
+ * member's room can change while the membership stays the same.
  */
 const VIEW_PERIOD_MS = 10_000;
 /** How many children are sent the member list in one turn of the event loop. This takes 1 to 2 ms. */
@@ -142,7 +142,7 @@ export class ClusterView {
   }
 
   #viewOf(enclave: string): ViewFrame {
-    const self = candidateOf(selfInfo(this.#self), this.#children.capacity);
+    const self = candidateOf(selfInfo(this.#self), this.#children.room);
     const members = chooseMembers(this.#rng, memberCandidates(this.#gossip), enclave);
     return {
       type: 'view',

@@ -4,7 +4,7 @@ import type { Counter } from '../../gossip/ports/ports.js';
 import type { ReplicaReply, ReplicaRequest } from '../../gossip/replication/requests.js';
 import type { Self } from '../../gossip/self.js';
 import { Turns } from '../../gossip/timers.js';
-import type { Change } from '../../gossip/voting/outcomes.js';
+import type { ConditionalChange } from '../../gossip/voting/outcomes.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../gossip/wire/replica-codec.js';
 import { ANSWER_STATUSES, type AnswerStatus, type AskFrame } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
@@ -123,7 +123,7 @@ export class QuestionHandler {
     this.#reply(child, id, { status: 'ok', body: this.#encoded<'read'>({ op: 'read', ...(lineage && { lineage }) }) });
   }
 
-  async #change(child: ChildSocket, id: number, change: Change): Promise<void> {
+  async #change(child: ChildSocket, id: number, change: ConditionalChange): Promise<void> {
     child.questionsUnderWay++;
     const outcome = await this.#gossip.conditional.make(change);
     child.questionsUnderWay--;

@@ -85,8 +85,8 @@ export class Substrate implements ChildListener {
   }
 
   /** How many more children this node accepts. */
-  get capacity(): number {
-    return this.#children.capacity;
+  get room(): number {
+    return this.#children.room;
   }
 
   /** The attached children, including those that were asked to leave. */

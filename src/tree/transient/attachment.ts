@@ -12,7 +12,7 @@ import {
 } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
 import { Candidates, type Scope } from './candidates.js';
-import { type LossCause, Parent, type ParentListener, type Target, type UpstreamLink } from './parent.js';
+import { type LossCause, Parent, type ParentListener, type ParentTarget, type UpstreamLink } from './parent.js';
 import { ParentSearch, type SearchListener } from './parent-search.js';
 
 /** Full-jitter backoff, used after a failed search and after repeatedly losing a parent right after attaching. */
@@ -41,18 +41,18 @@ export const MAX_BRIEF = 2;
  * - `homeward`: the parent is in another enclave, and a node in this node's enclave was found.
  * - `minority`: the parent is cut off from the majority of this node's enclave.
  */
-export type Departure = LossCause | 'start' | 'goodbye' | 'homeward' | 'minority' | 'stopped';
+export type DetachCause = LossCause | 'start' | 'goodbye' | 'homeward' | 'minority' | 'stopped';
 
 /** Whether the node can keep its parent if it finds no better one. */
-function isOptional(cause: Departure): boolean {
+function isOptional(cause: DetachCause): boolean {
   return cause === 'homeward' || cause === 'minority';
 }
 
 /** Receives attachment events synchronously. */
 export interface AttachmentListener {
   /** @param durationMs the time since the previous parent was lost or sent a goodbye */
-  attached(parent: Parent, welcome: WelcomeFrame, cause: Departure, durationMs: number): void;
-  detached(parent: Parent, cause: Departure): void;
+  attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void;
+  detached(parent: Parent, cause: DetachCause): void;
   /** Called for frames from the current parent, and for writes and ACKs from a previous one. */
   heard(parent: Parent, frame: Frame): void;
 }
@@ -80,7 +80,7 @@ export class Attachment implements ParentListener, SearchListener {
   /** Previous parents whose links are still closing, which takes at most a second. */
   readonly #former = new Set<Parent>();
   /** Why a new parent is needed, and since when (in monotonic time). `undefined` if none is needed. */
-  #departure: { readonly cause: Departure; readonly sinceMs: number } | undefined;
+  #departure: { readonly cause: DetachCause; readonly sinceMs: number } | undefined;
   /** The backoff timer between searches. */
   #pause: Timer | undefined;
   /** The number of consecutive failed searches, and of consecutive brief attachments. */
@@ -123,7 +123,7 @@ export class Attachment implements ParentListener, SearchListener {
   }
 
   /** A move to a node without a majority gains nothing, unless it leads back to this node's enclave. */
-  settlesFor({ enclave }: Target): boolean {
+  settlesFor({ enclave }: ParentTarget): boolean {
     return !this.mayStay || (this.#isAbroad && enclave === this.#self.enclave);
   }
 
@@ -131,7 +131,7 @@ export class Attachment implements ParentListener, SearchListener {
    * Earlier releases and older nodes accept a child even if they have no majority. When leaving a parent that is cut off,
    * such a node is only worth trying if it is on the other side of the partition.
    */
-  wants(target: Target, { parentId, extension }: WelcomeFrame): boolean {
+  wants(target: ParentTarget, { parentId, extension }: WelcomeFrame): boolean {
     if (this.#departure?.cause !== 'minority') return true;
     return extension?.majority === true || this.#candidates.isUnreached(parentId) || this.settlesFor(target);
   }
@@ -315,7 +315,7 @@ export class Attachment implements ParentListener, SearchListener {
    * Records why a new parent is needed. The first cause is kept until a parent is found. The exceptions are `homeward`
    * and `minority`, which any other cause overrides.
    */
-  #depart(cause: Departure): void {
+  #depart(cause: DetachCause): void {
     const { clock } = this.#ports;
     if (this.#departure !== undefined && !this.mayStay) return;
     this.#departure = { cause, sinceMs: clock.monotonicMs() };

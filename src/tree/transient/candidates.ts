@@ -3,13 +3,13 @@ import { type Counter, type Ports, type Rng, shuffledByWeight } from '../../goss
 import type { Self } from '../../gossip/self.js';
 import { type Candidate, MAX_ALTERNATIVES, MAX_VIEW_MEMBERS } from '../frame.js';
 import type { SeedList } from '../ports.js';
-import type { Target } from './parent.js';
+import type { ParentTarget } from './parent.js';
 
 /** Maximum number of addresses remembered as leading to this node itself. */
 export const MAX_OWN_ADDRESSES = 1024;
 
-/** The capacity assumed for a candidate that hasn't announced its own. */
-const UNKNOWN_CAPACITY = 1;
+/** The room assumed for a candidate that hasn't announced its own. */
+const UNKNOWN_ROOM = 1;
 
 /** Which candidates to consider: all of them, or only those known to be in this node's enclave. */
 export type Scope = 'any' | 'home';
@@ -20,15 +20,15 @@ export class Candidates {
   readonly #self: Self;
   readonly #seeds: SeedList;
   /** The alternatives from the last goodbye. Bounded by `MAX_ALTERNATIVES`. */
-  #alternatives: readonly Target[] = [];
+  #alternatives: readonly ParentTarget[] = [];
   /** Replicas that the parent can't reach while it is cut off. Bounded by `MAX_ALTERNATIVES`. */
-  #unreached: readonly Target[] = [];
+  #unreached: readonly ParentTarget[] = [];
   /** The members that the parent has reported, starting with this node's enclave. Bounded by `MAX_VIEW_MEMBERS`. */
-  #members: readonly Target[] = [];
+  #members: readonly ParentTarget[] = [];
   /** Addresses that lead to this node itself. Bounded by `MAX_OWN_ADDRESSES`. */
   readonly #ownAddresses = new Set<string>();
   /** The most recently lost parent. */
-  #lost: Target | undefined;
+  #lost: ParentTarget | undefined;
   readonly #dropped: Counter;
 
   constructor(ports: Pick<Ports, 'rng' | 'metrics'>, self: Self, seeds: SeedList) {
@@ -56,7 +56,7 @@ export class Candidates {
   }
 
   /** Stores the alternatives from a goodbye, and returns them in the order in which to try them. */
-  setAlternatives(alternatives: readonly Candidate[], scope: Scope): readonly Target[] {
+  setAlternatives(alternatives: readonly Candidate[], scope: Scope): readonly ParentTarget[] {
     this.#alternatives = alternatives.slice(0, MAX_ALTERNATIVES).map(targetOf);
     return this.#select(scope, this.#shuffled(this.#alternatives), undefined);
   }
@@ -94,7 +94,7 @@ export class Candidates {
   /**
    * A lost parent remains a candidate and is tried last. If it is an older node, it may not be listed anywhere else.
    */
-  lost(parent: Target): void {
+  lost(parent: ParentTarget): void {
     this.#lost = parent;
   }
 
@@ -112,36 +112,36 @@ export class Candidates {
   /**
    * Returns the candidates for one search, without duplicates, in this order: replicas that the parent is cut off from,
    * alternatives from the last goodbye, members of this node's enclave, other members, seeds, and the lost parent. Each
-   * group is shuffled, weighted by capacity, so that the children of one parent spread out.
+   * group is shuffled, weighted by room, so that the children of one parent spread out.
    *
    * @param except the address of the current parent
    */
-  round(scope: Scope, except?: HostPort): readonly Target[] {
+  round(scope: Scope, except?: HostPort): readonly ParentTarget[] {
     const ordered = this.#groups().flatMap((group) => this.#shuffled(group));
-    const isLost = ({ address }: Target): boolean =>
+    const isLost = ({ address }: ParentTarget): boolean =>
       this.#lost !== undefined && sameHostPort(address, this.#lost.address);
     const targets = this.#select(scope, ordered, except);
     return [...targets.filter((target) => !isLost(target)), ...targets.filter(isLost)];
   }
 
-  #groups(): readonly (readonly Target[])[] {
+  #groups(): readonly (readonly ParentTarget[])[] {
     const seeds = this.#seeds.current().map((address) => ({ address }));
     const lost = this.#lost ? [this.#lost] : [];
     return [this.#unreached, this.#alternatives, ...this.#byEnclave(this.#members), seeds, lost];
   }
 
-  #select(scope: Scope, targets: readonly Target[], except: HostPort | undefined): readonly Target[] {
+  #select(scope: Scope, targets: readonly ParentTarget[], except: HostPort | undefined): readonly ParentTarget[] {
     return this.#usable(targets)
       .filter(({ enclave }) => scope === 'any' || enclave === this.#self.enclave)
       .filter(({ address }) => except === undefined || !sameHostPort(address, except));
   }
 
-  #byEnclave(targets: readonly Target[]): [readonly Target[], readonly Target[]] {
-    const isOwn = ({ enclave }: Target): boolean => enclave === this.#self.enclave;
+  #byEnclave(targets: readonly ParentTarget[]): [readonly ParentTarget[], readonly ParentTarget[]] {
+    const isOwn = ({ enclave }: ParentTarget): boolean => enclave === this.#self.enclave;
     return [targets.filter(isOwn), targets.filter((target) => !isOwn(target))];
   }
 
-  #usable(targets: readonly Target[]): readonly Target[] {
+  #usable(targets: readonly ParentTarget[]): readonly ParentTarget[] {
     const seen = new Set<string>();
     return targets.filter((target) => {
       const name = formatSeed(target.address);
@@ -151,21 +151,21 @@ export class Candidates {
     });
   }
 
-  #isUsable({ id, address }: Target): boolean {
+  #isUsable({ id, address }: ParentTarget): boolean {
     const isSelf = id === this.#self.id || seedIsAt(address, this.#self.address);
     return !isSelf && !this.#ownAddresses.has(formatSeed(address));
   }
 
-  /** Candidates without free capacity come last. */
-  #shuffled(targets: readonly Target[]): readonly Target[] {
-    return shuffledByWeight(this.#rng, targets, ({ capacity }) => capacity ?? UNKNOWN_CAPACITY);
+  /** Candidates without room come last. */
+  #shuffled(targets: readonly ParentTarget[]): readonly ParentTarget[] {
+    return shuffledByWeight(this.#rng, targets, ({ room }) => room ?? UNKNOWN_ROOM);
   }
 }
 
-function targetOf({ id, address, httpPort, enclave, capacity }: Candidate): Target {
-  return { address: { host: address, port: httpPort }, id, enclave, ...(capacity !== undefined && { capacity }) };
+function targetOf({ id, address, httpPort, enclave, room }: Candidate): ParentTarget {
+  return { address: { host: address, port: httpPort }, id, enclave, ...(room !== undefined && { room }) };
 }
 
-function candidateOf({ id = '', address, enclave = '', capacity }: Target): Candidate {
-  return { id, address: address.host, httpPort: address.port, enclave, ...(capacity !== undefined && { capacity }) };
+function candidateOf({ id = '', address, enclave = '', room }: ParentTarget): Candidate {
+  return { id, address: address.host, httpPort: address.port, enclave, ...(room !== undefined && { room }) };
 }

@@ -4,7 +4,7 @@ import type { Self } from '../../gossip/self.js';
 import type { ClusterIdentity } from '../../gossip/wire/message.js';
 import type { WelcomeFrame } from '../frame.js';
 import type { Candidates } from './candidates.js';
-import type { Target } from './parent.js';
+import type { ParentTarget } from './parent.js';
 
 /** Returns `undefined` if the parent runs an earlier release. */
 export function identityOf({ parentId, topology }: WelcomeFrame): ClusterIdentity | undefined {
@@ -38,7 +38,7 @@ export class ClusterCheck {
   }
 
   /** @param mayFallBack false if this node can keep its current parent, and so needs no last resort */
-  accepts(target: Target, welcome: WelcomeFrame, mayFallBack = true): boolean {
+  accepts(target: ParentTarget, welcome: WelcomeFrame, mayFallBack = true): boolean {
     const theirs = identityOf(welcome)?.id;
     const isAccepted =
       theirs === undefined ||
@@ -77,7 +77,7 @@ export class ClusterCheck {
    * Whether to accept a parent from another cluster as a last resort. The parent must be a seed, or a former member
    * with the same id and address.
    */
-  #isFallback(theirs: string, { id, address }: Target, { parentId, topology }: WelcomeFrame): boolean {
+  #isFallback(theirs: string, { id, address }: ParentTarget, { parentId, topology }: WelcomeFrame): boolean {
     if (!this.#passedBefore.has(theirs)) return false;
     const { seeds } = this.#candidates;
     const isAmong = (places: readonly Seed[]): boolean => places.some((place) => seedIsAt(place, address));

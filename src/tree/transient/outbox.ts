@@ -78,7 +78,7 @@ export interface OutboxOptions {
 }
 
 /** A write that hasn't reached a quorum yet. */
-interface Pending {
+interface OutboxWrite {
   readonly message: PutMessage;
   readonly expiresAtMs: number;
   /** When the write was added, on the monotonic clock. */
@@ -100,7 +100,7 @@ export class Outbox {
   readonly #options: OutboxOptions;
   readonly #maxBytes: number;
   /** The pending writes, keyed by message id, oldest first. Bounded by `MAX_OUTBOX_WRITES` and `#maxBytes`. */
-  readonly #writes = new Map<string, Pending>();
+  readonly #writes = new Map<string, OutboxWrite>();
   /** Ids of the writes that at least one substrate has stored, ordered by first ACK. A subset of `#writes`. */
   readonly #held = new Set<string>();
   /** The ids to send to the current parent. Those before index `#sent` have been sent. */
@@ -173,7 +173,7 @@ export class Outbox {
   }
 
   /** Adds a write, and resolves with the outcome to report to the client. Never rejects. */
-  add(message: PutMessage, expiresAtMs: number, onRemark?: Pending['onRemark']): Promise<UplinkWrite> {
+  add(message: PutMessage, expiresAtMs: number, onRemark?: OutboxWrite['onRemark']): Promise<UplinkWrite> {
     if (this.#isOver) return Promise.resolve('pending');
     if (!this.hasCapacity) return Promise.resolve('overloaded');
     while (this.#isFull) this.#evict();
@@ -187,7 +187,7 @@ export class Outbox {
         resolve(outcome);
       };
       const addedMs = this.#clock.monotonicMs();
-      const write: Pending = { message, expiresAtMs, addedMs, acked: new Set(), wasSent: false, onRemark, answer };
+      const write: OutboxWrite = { message, expiresAtMs, addedMs, acked: new Set(), wasSent: false, onRemark, answer };
       this.#writes.set(message.messageId, write);
       this.#queue.push(message.messageId);
       this.#bytes += costOf(message);
@@ -268,7 +268,7 @@ export class Outbox {
     return quorumSize(Number.POSITIVE_INFINITY, this.#options.replication);
   }
 
-  #settleIfReached(id: string, write: Pending): void {
+  #settleIfReached(id: string, write: OutboxWrite): void {
     if (this.#replicas === undefined || this.#replicas < 1) return;
     if (write.acked.size < quorumSize(this.#replicas, this.#options.replication)) return;
     this.#remove(id, write);
@@ -284,23 +284,23 @@ export class Outbox {
     this.#answer(write, 'pending');
   }
 
-  #isExpired({ expiresAtMs }: Pending): boolean {
+  #isExpired({ expiresAtMs }: OutboxWrite): boolean {
     return this.#clock.nowMs() >= expiresAtMs;
   }
 
-  #expire(id: string, write: Pending): void {
+  #expire(id: string, write: OutboxWrite): void {
     this.#expired.inc();
     this.#remove(id, write);
     this.#answer(write, 'pending');
   }
 
-  #remove(id: string, write: Pending): void {
+  #remove(id: string, write: OutboxWrite): void {
     this.#writes.delete(id);
     this.#held.delete(id);
     this.#bytes -= costOf(write.message);
   }
 
-  #answer(write: Pending, outcome: UplinkWrite): void {
+  #answer(write: OutboxWrite, outcome: UplinkWrite): void {
     const { answer } = write;
     write.answer = undefined;
     answer?.(outcome);

@@ -12,7 +12,7 @@ import {
 import { CLOSE, type DialOutcome, type TreePorts } from '../ports.js';
 import type { Candidates, Scope } from './candidates.js';
 import { ClusterCheck } from './cluster-check.js';
-import { type Target, UpstreamLink } from './parent.js';
+import { type ParentTarget, UpstreamLink } from './parent.js';
 
 /**
  * The reasons for rejection that an operator can act on. Some keys must match the goodbye reasons that parents send.
@@ -72,7 +72,7 @@ class Objections {
   }
 
   /** @param reason arbitrary text if it comes from a goodbye. Unknown reasons are ignored. */
-  add(reason: string, { address }: Target, detail?: string): void {
+  add(reason: string, { address }: ParentTarget, detail?: string): void {
     if (!isObjection(reason)) return;
     const { level, means } = OBJECTIONS[reason];
     this.#latest = detail === undefined ? means : `${means}: ${detail}`;
@@ -103,7 +103,7 @@ export const WELCOME_TIMEOUT_MS = 3000;
 export const MAX_DIALS = 256;
 
 /** One pass through the candidates. */
-interface Round {
+interface SearchRound {
   scope: Scope;
   /** The address of the current parent, which is never dialled. */
   parent: HostPort | undefined;
@@ -112,13 +112,13 @@ interface Round {
    * The candidates still to dial, in order. Holds at most the known candidates, plus five alternatives from each
    * goodbye.
    */
-  waiting: Target[];
+  waiting: ParentTarget[];
   /** Addresses that were dialled. Bounded by `MAX_DIALS`. */
   readonly tried: Set<string>;
   /** Addresses that have no majority, and get a second hello that doesn't ask for one. Bounded by `MAX_DIALS`. */
   readonly lastResorts: Set<string>;
   /** The last resorts that haven't been dialled again yet. They wait until `waiting` is empty. */
-  readonly deferred: Target[];
+  readonly deferred: ParentTarget[];
   /** Links that opened during the handshake with another candidate. Bounded by `MAX_DIALS`. */
   readonly reserves: UpstreamLink[];
   dialling: number;
@@ -131,9 +131,9 @@ export interface SearchListener {
   /** True if this node can keep its current parent, and is only looking for a better one. */
   readonly mayStay: boolean;
   /** Whether to accept a candidate that has no majority, if no other candidate accepts this node. */
-  settlesFor(target: Target): boolean;
+  settlesFor(target: ParentTarget): boolean;
   /** Whether a candidate that has accepted this node is worth moving to. */
-  wants(target: Target, welcome: WelcomeFrame): boolean;
+  wants(target: ParentTarget, welcome: WelcomeFrame): boolean;
   /** A candidate has accepted this node. */
   found(link: UpstreamLink, welcome: WelcomeFrame): void;
   /**
@@ -158,7 +158,7 @@ export class ParentSearch {
   readonly #objections: Objections;
   readonly #clusters: ClusterCheck;
   readonly #cut: Counter;
-  #round: Round | undefined;
+  #round: SearchRound | undefined;
   #greeted: UpstreamLink | undefined;
   /**
    * True if a candidate has redirected this node since it was last attached. Only one redirect is allowed, because a
@@ -217,7 +217,7 @@ export class ParentSearch {
   }
 
   /** Adds newly known candidates to the running search. Those in `preferred` go to the front. */
-  extend(scope: Scope, parent: HostPort | undefined, preferred: readonly Target[] = []): void {
+  extend(scope: Scope, parent: HostPort | undefined, preferred: readonly ParentTarget[] = []): void {
     const round = this.#round;
     if (round === undefined) return;
     round.scope = scope;
@@ -263,7 +263,7 @@ export class ParentSearch {
     void dialled.then((outcome) => this.#dialled(round, target, outcome));
   }
 
-  #nextTarget(round: Round): Target | undefined {
+  #nextTarget(round: SearchRound): ParentTarget | undefined {
     for (let target = round.waiting.shift(); target !== undefined; target = round.waiting.shift()) {
       const name = formatSeed(target.address);
       if (round.tried.has(name) || (round.parent && sameHostPort(target.address, round.parent))) continue;
@@ -278,7 +278,7 @@ export class ParentSearch {
     return round.deferred.shift();
   }
 
-  #dialled(round: Round, target: Target, outcome: DialOutcome): void {
+  #dialled(round: SearchRound, target: ParentTarget, outcome: DialOutcome): void {
     round.dialling--;
     if (round !== this.#round) {
       if (outcome.kind === 'open') outcome.link.terminate();
@@ -306,7 +306,7 @@ export class ParentSearch {
   }
 
   /** Keeps a link in reserve while the handshake with another candidate is in progress. */
-  #reserve({ reserves }: Round, link: UpstreamLink): void {
+  #reserve({ reserves }: SearchRound, link: UpstreamLink): void {
     const drop = (): void => {
       const at = reserves.indexOf(link);
       if (at >= 0) reserves.splice(at, 1);
@@ -355,7 +355,7 @@ export class ParentSearch {
       for (const { address } of named) {
         if (round.lastResorts.has(formatSeed(address))) round.tried.delete(formatSeed(address));
       }
-      // The candidate that redirected us still has capacity. Try it again last, in case the node it suggested is
+      // The candidate that redirected us still has room. Try it again last, in case the node it suggested is
       // unreachable.
       round.tried.delete(formatSeed(target.address));
       round.waiting.push(target);
@@ -365,7 +365,7 @@ export class ParentSearch {
     this.#proceed(named);
   }
 
-  #keepAsLastResort(round: Round, target: Target): void {
+  #keepAsLastResort(round: SearchRound, target: ParentTarget): void {
     const name = formatSeed(target.address);
     if (round.lastResorts.has(name)) return;
     round.lastResorts.add(name);
@@ -395,7 +395,7 @@ export class ParentSearch {
    * Sends a hello on a reserve link, favouring candidates in `preferred`. Dials the next candidate if no link is in
    * reserve.
    */
-  #proceed(preferred: readonly Target[] = []): void {
+  #proceed(preferred: readonly ParentTarget[] = []): void {
     const reserves = this.#round?.reserves ?? [];
     const isPreferred = ({ target }: UpstreamLink): boolean =>
       preferred.some(({ address }) => sameHostPort(address, target.address));
@@ -411,7 +411,7 @@ export class ParentSearch {
     return greeted;
   }
 
-  #hello(target: Target): HelloFrame {
+  #hello(target: ParentTarget): HelloFrame {
     const { id, enclave, cluster, address, incarnation, instance } = this.#self;
     const { clock } = this.#ports;
     return {

@@ -9,12 +9,12 @@ import type { FrameCodec, FrameFault } from '../messages/payloads.js';
 import { CLOSE, type CloseCode, type Link } from '../ports.js';
 
 /** An address to attach to, with any known details of the node there. */
-export interface Target {
+export interface ParentTarget {
   readonly address: Seed;
   readonly id?: string;
   readonly enclave?: string;
   /** How many more children the node accepts, if known. */
-  readonly capacity?: number;
+  readonly room?: number;
 }
 
 export interface UpstreamListener {
@@ -27,7 +27,7 @@ const NO_LISTENER: UpstreamListener = { frame: () => undefined, fault: () => und
 
 /** A link to a candidate or parent that encodes and decodes frames. It has one listener at a time. */
 export class UpstreamLink {
-  readonly target: Target;
+  readonly target: ParentTarget;
   readonly #link: Link;
   readonly #codec: FrameCodec;
   #listener: UpstreamListener = NO_LISTENER;
@@ -39,7 +39,7 @@ export class UpstreamLink {
    */
   readonly #roundTrips: { readonly ping: number; readonly onDone: () => void }[] = [];
 
-  constructor(link: Link, codec: FrameCodec, target: Target) {
+  constructor(link: Link, codec: FrameCodec, target: ParentTarget) {
     this.target = target;
     this.#link = link;
     this.#codec = codec;
@@ -113,7 +113,7 @@ export const MAX_QUESTIONS = 64;
 
 export type ParentAnswer = Pick<AnswerFrame, 'status' | 'body'>;
 
-interface Waiting {
+interface PendingAnswer {
   timer: Timer;
   readonly settle: (answer: ParentAnswer) => void;
 }
@@ -128,7 +128,7 @@ export class Questions {
   readonly #link: UpstreamLink;
   readonly #refused: Counter;
   /** Keyed by request id. Bounded by `MAX_QUESTIONS`. */
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new Map<number, PendingAnswer>();
   #lastId = 0;
   #isOver = false;
 
@@ -263,7 +263,7 @@ export class Parent {
     this.#heartbeat.start();
   }
 
-  get target(): Target {
+  get target(): ParentTarget {
     return this.#link.target;
   }
 
@@ -338,7 +338,7 @@ export class Parent {
 }
 
 /** An older parent doesn't list itself in its welcome, so fall back to the enclave that other nodes reported for it. */
-function infoOf(target: Target, { parentId, topology, extension }: WelcomeFrame): ParentInfo {
+function infoOf(target: ParentTarget, { parentId, topology, extension }: WelcomeFrame): ParentInfo {
   const listed = topology.find(({ id }) => id === parentId);
   const known = target.id === parentId ? target.enclave : undefined;
   return {

@@ -8,12 +8,12 @@ import type { Self } from '../../gossip/self.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/sender.js';
 import { Ticker } from '../../gossip/timers.js';
 import type { Version } from '../../gossip/version.js';
-import type { Change, ChangeOutcome } from '../../gossip/voting/outcomes.js';
+import type { ChangeOutcome, ConditionalChange } from '../../gossip/voting/outcomes.js';
 import type { AckMessage, ClusterIdentity, PutMessage } from '../../gossip/wire/message.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import type { Candidate, Frame, WelcomeFrame } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
-import { Attachment, type AttachmentListener, type Departure, type TransientState } from './attachment.js';
+import { Attachment, type AttachmentListener, type DetachCause, type TransientState } from './attachment.js';
 import { identityOf } from './cluster-check.js';
 import { Outbox, type OutboxOptions, OutboxSender, QuorumView } from './outbox.js';
 import type { LossCause, Parent, ParentAnswer, ParentInfo } from './parent.js';
@@ -45,10 +45,10 @@ export type TransientChange =
   | {
       readonly kind: 'attached';
       readonly parent: ParentInfo;
-      readonly cause: Departure;
+      readonly cause: DetachCause;
       readonly durationMs: number;
     }
-  | { readonly kind: 'detached'; readonly parent: ParentInfo; readonly cause: Departure };
+  | { readonly kind: 'detached'; readonly parent: ParentInfo; readonly cause: DetachCause };
 
 const SWEEP_PERIOD_MS = 10_000;
 /** How often `settled` checks the outbox, in milliseconds. */
@@ -221,7 +221,7 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   /** If the parent is lost during the request, the change may still have been applied. */
-  async change(change: Change): Promise<ChangeOutcome> {
+  async change(change: ConditionalChange): Promise<ChangeOutcome> {
     const parent = this.#attachment.parent;
     if (parent === undefined || !this.#isAskable(parent.info)) {
       return { kind: 'undecided', why: 'this node has no parent that supports conditional writes' };
@@ -244,7 +244,7 @@ export class Transient implements Uplink, AttachmentListener {
     return entry.key === key ? { kind: 'found', entry } : UNREACHED;
   }
 
-  attached(parent: Parent, welcome: WelcomeFrame, cause: Departure, durationMs: number): void {
+  attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void {
     const { info } = parent;
     this.#quorum.attached(info, welcome);
     this.#outbox.replicas = this.#quorum.replicas;
@@ -266,7 +266,7 @@ export class Transient implements Uplink, AttachmentListener {
    * Discards the parent's ACKs, because its copies may be lost. If it is still alive, it receives the writes again
    * through the next parent and acknowledges them again.
    */
-  detached(parent: Parent, cause: Departure): void {
+  detached(parent: Parent, cause: DetachCause): void {
     const { info } = parent;
     this.#sender.setParent(undefined);
     this.#repair.setParent(undefined);
@@ -332,7 +332,7 @@ export class Transient implements Uplink, AttachmentListener {
 /** The result of a read that reached no other node. */
 const UNREACHED: UplinkRead = { kind: 'unreached', answered: 0, needed: 1 };
 
-/** Why a transient had to search for another parent. See `Departure`. */
+/** Why a transient had to search for another parent. See `DetachCause`. */
 export type ReattachmentCause = LossCause | 'goodbye' | 'homeward' | 'minority';
 
 const CAUSES: readonly ReattachmentCause[] = ['closed', 'silent', 'unreadable', 'goodbye', 'homeward', 'minority'];

@@ -3,11 +3,11 @@ import { each, type HostileInput, requestBytes } from './input.js';
 const MESSAGE = '/v1/gossip/message';
 const JSON_TYPE = ['Content-Type: application/json'];
 
-type Fields = Readonly<Record<string, unknown>>;
+type GossipFields = Readonly<Record<string, unknown>>;
 
 const info = { id: 'peer', address: '127.0.0.1', port: 9090, http_port: 1, enclave: 'default' };
 const nowS = Math.floor(Date.now() / 1000);
-const PUT: Fields = {
+const PUT: GossipFields = {
   type: 'PUT',
   from: 'peer',
   timestamp: nowS,
@@ -16,16 +16,16 @@ const PUT: Fields = {
   data: 'YQ==',
   ttl: 300,
 };
-const PUTS: Fields = { type: 'PUTS', from: 'peer', timestamp: nowS, x: { at: nowS * 1000, puts: [PUT] } };
-const ACK: Fields = { type: 'ACK', from: 'peer', timestamp: nowS, message_id: 'put-1' };
-const PING: Fields = { type: 'PING', from: 'peer', timestamp: nowS };
-const PONG: Fields = { type: 'PONG', from: 'peer', timestamp: nowS };
-const SYNC: Fields = { type: 'SYNC', from: 'stranger', timestamp: nowS, message_id: '', node_info: info };
-const LEAVE: Fields = { type: 'LEAVE', from: 'peer', timestamp: nowS, x: { incarnation: 1 } };
-const NEWS: Fields = { type: 'NEWS', from: 'peer', timestamp: nowS, x: { news: [] } };
-const PINGREQ: Fields = { type: 'PINGREQ', from: 'peer', timestamp: nowS, to: 'a', x: { timeout_ms: 1 } };
-const PINGACK: Fields = { type: 'PINGACK', from: 'peer', timestamp: nowS, message_id: 'q', x: { acked: true } };
-const CONSENT: Fields = { type: 'CONSENT', from: 'peer', timestamp: nowS, x: { group: 'g', place: 1 } };
+const PUTS: GossipFields = { type: 'PUTS', from: 'peer', timestamp: nowS, x: { at: nowS * 1000, puts: [PUT] } };
+const ACK: GossipFields = { type: 'ACK', from: 'peer', timestamp: nowS, message_id: 'put-1' };
+const PING: GossipFields = { type: 'PING', from: 'peer', timestamp: nowS };
+const PONG: GossipFields = { type: 'PONG', from: 'peer', timestamp: nowS };
+const SYNC: GossipFields = { type: 'SYNC', from: 'stranger', timestamp: nowS, message_id: '', node_info: info };
+const LEAVE: GossipFields = { type: 'LEAVE', from: 'peer', timestamp: nowS, x: { incarnation: 1 } };
+const NEWS: GossipFields = { type: 'NEWS', from: 'peer', timestamp: nowS, x: { news: [] } };
+const PINGREQ: GossipFields = { type: 'PINGREQ', from: 'peer', timestamp: nowS, to: 'a', x: { timeout_ms: 1 } };
+const PINGACK: GossipFields = { type: 'PINGACK', from: 'peer', timestamp: nowS, message_id: 'q', x: { acked: true } };
+const CONSENT: GossipFields = { type: 'CONSENT', from: 'peer', timestamp: nowS, x: { group: 'g', place: 1 } };
 
 const body = (name: string, content: string | Uint8Array, expect: HostileInput['expect'] = 400): HostileInput => ({
   name,
@@ -34,7 +34,7 @@ const body = (name: string, content: string | Uint8Array, expect: HostileInput['
 });
 
 /** Builds `base` with one field changed; `undefined` omits the field. */
-const message = (base: Fields, field: string, value: unknown, expect: number = 400): HostileInput => ({
+const message = (base: GossipFields, field: string, value: unknown, expect: number = 400): HostileInput => ({
   name: `${base['type']} with ${field} ${describeValue(value)}`,
   bytes: requestBytes('POST', MESSAGE, JSON.stringify({ ...base, [field]: value }), JSON_TYPE),
   expect,

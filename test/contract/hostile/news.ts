@@ -13,9 +13,9 @@ const info = {
   x: { incarnation: 1, instance: 'i' },
 };
 
-type Fields = Readonly<Record<string, unknown>>;
+type NewsFields = Readonly<Record<string, unknown>>;
 
-const post = (name: string, fields: Fields, expect: number): HostileInput => ({
+const post = (name: string, fields: NewsFields, expect: number): HostileInput => ({
   name,
   bytes: requestBytes('POST', MESSAGE, JSON.stringify({ from: 'peer', ...fields }), ['Content-Type: application/json']),
   expect,
@@ -32,7 +32,7 @@ const carried = (news: unknown, expect: number): HostileInput[] => [
 ];
 
 /** Builds each kind of membership update about `id`, with extreme values for `inc` and `silent`. */
-const against = (id: string): readonly Fields[] => [
+const against = (id: string): readonly NewsFields[] => [
   { k: 'suspect', id, inc: MAX, by: 'peer', silent: MAX },
   { k: 'dead', id, inc: MAX, by: 'peer', silent: MAX },
   { k: 'dead', id, inc: 0, by: 'another', silent: 0 },
@@ -73,7 +73,7 @@ const NEWS: readonly HostileInput[] = [
   ...[0, 1, MAX].map((accused) => post(`PING with accused ${accused}`, { type: 'PING', x: { accused } }, 200)),
 ];
 
-const request = (fields: Fields, extension: Fields, expect: number): HostileInput =>
+const request = (fields: NewsFields, extension: NewsFields, expect: number): HostileInput =>
   post(
     `PINGREQ with ${show({ ...fields, ...extension })}`,
     { type: 'PINGREQ', message_id: 'q', to: 'rumoured', ...fields, x: { timeout_ms: 500, ...extension } },

@@ -5,17 +5,23 @@ const REPLICA = '/v1/replica';
 const lenient = new Encoder({ useRecords: false, variableMapSize: true, tagUint8Array: false });
 const text = (value: string): Uint8Array => Buffer.from(value);
 
-type Fields = Readonly<Record<string, unknown>>;
+type ReplicaFields = Readonly<Record<string, unknown>>;
 
-const READ: Fields = { op: 'read', from: text('nobody'), enclave: text('default'), at: Date.now(), key: text('k') };
-const ENTRY: Fields = {
+const READ: ReplicaFields = {
+  op: 'read',
+  from: text('nobody'),
+  enclave: text('default'),
+  at: Date.now(),
+  key: text('k'),
+};
+const ENTRY: ReplicaFields = {
   key: text('k'),
   data: text('v'),
   ttl: 600,
   expires: Date.now() + 600_000,
   version: [Date.now(), 0, text('peer')],
 };
-const GIVE: Fields = { ...READ, op: 'give', entries: [ENTRY] };
+const GIVE: ReplicaFields = { ...READ, op: 'give', entries: [ENTRY] };
 
 const body = (name: string, bytes: Uint8Array, expect: HostileInput['expect'] = 400): HostileInput => ({
   name,
@@ -23,8 +29,12 @@ const body = (name: string, bytes: Uint8Array, expect: HostileInput['expect'] = 
   expect,
 });
 
-const question = (name: string, base: Fields, changed: Fields, expect: HostileInput['expect'] = 400): HostileInput =>
-  body(name, lenient.encode({ ...base, ...changed }), expect);
+const question = (
+  name: string,
+  base: ReplicaFields,
+  changed: ReplicaFields,
+  expect: HostileInput['expect'] = 400,
+): HostileInput => body(name, lenient.encode({ ...base, ...changed }), expect);
 
 /** CBOR values of the wrong type for a string, count, list or time. */
 const WRONG = [null, true, -1, 1.5, 2n ** 63n, Number.NaN, 'text', [], {}, new Date(0), /a/, new Set([1])] as const;

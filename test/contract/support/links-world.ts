@@ -6,7 +6,7 @@ import { systemClock } from '../../../src/node/runtime/system-clock.js';
 import { WsLinks, type WsLinksOptions } from '../../../src/node/transport/tree-links.js';
 import { WsAcceptor, WsDialer } from '../../../src/node/transport/tree-sockets.js';
 import type { DialOutcome, Link } from '../../../src/tree/ports.js';
-import type { Listener } from '../../sim/world/links.js';
+import type { SimListener } from '../../sim/world/links.js';
 import { Network } from '../../sim/world/network.js';
 import { ProcessClock, SimProcess } from '../../sim/world/process.js';
 import { SimDialer, SimLinks } from '../../sim/world/sim-link.js';
@@ -15,14 +15,14 @@ import { ReadableMetrics, RecordingLog, SeededRng } from '../../support/ports.js
 import { VirtualClock } from '../../support/virtual-clock.js';
 
 /** The events that one end of a link has received. */
-export interface Told {
+export interface LinkEvents {
   readonly messages: (string | Uint8Array)[];
   readonly closes: number[];
   pongs: number;
 }
 
-export function listenTo(link: Link): Told {
-  const told: Told = { messages: [], closes: [], pongs: 0 };
+export function listenTo(link: Link): LinkEvents {
+  const told: LinkEvents = { messages: [], closes: [], pongs: 0 };
   link.onMessage = (data) => void told.messages.push(data);
   link.onClose = (code) => void told.closes.push(code);
   link.onPong = () => {
@@ -178,8 +178,8 @@ export async function simLinksWorld(): Promise<LinksWorld> {
   const accepted: Link[] = [];
   let mayAccept = true;
   let greeting: Uint8Array | undefined;
-  const listener: Listener = { process: new SimProcess(clock, () => undefined), answer: () => undefined };
-  const accepting: Listener = {
+  const listener: SimListener = { process: new SimProcess(clock, () => undefined), answer: () => undefined };
+  const accepting: SimListener = {
     ...listener,
     links: {
       mayAccept: () => mayAccept,

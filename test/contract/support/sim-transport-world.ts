@@ -2,7 +2,7 @@ import type { HostPort } from '../../../src/gossip/address.js';
 import { SIGNATURE_HEADER } from '../../../src/node/envelope/signature.js';
 import { HttpTransport } from '../../../src/node/transport/http-transport.js';
 import { SimConnections } from '../../sim/world/connections.js';
-import type { Listener } from '../../sim/world/links.js';
+import type { SimListener } from '../../sim/world/links.js';
 import { Network } from '../../sim/world/network.js';
 import { ProcessClock, SimProcess } from '../../sim/world/process.js';
 import { peerGuards } from '../../support/peer-guards.js';
@@ -32,7 +32,7 @@ export async function simWorld(secrets: readonly string[] = [], maxAgeMs = 0): P
   const bodies: Uint8Array[] = [];
   const signatures: (string | undefined)[] = [];
   let behaviour: Behaviour = { status: 200 };
-  const listener: Listener = {
+  const listener: SimListener = {
     process: new SimProcess(clock, () => undefined),
     answer: ({ body, headers }) => {
       bodies.push(body);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { findServer } from './programs.js';
 
 /** What an operator fills in. `folder` contains `proxy.crt`, and its key as both `proxy.key` and `proxy.crt.key`. */
-export interface Site {
+export interface ProxySite {
   readonly folder: string;
   readonly port: number;
   /** Three nodes, as `host:port`. */
@@ -17,11 +17,11 @@ export interface ReverseProxy {
   readonly env: NodeJS.ProcessEnv | undefined;
   readonly checksReadiness: boolean;
   /** Writes the shipped configuration, adapted to listen on loopback and write only to the folder. Returns the command. */
-  prepare(site: Site): readonly string[];
+  prepare(site: ProxySite): readonly string[];
 }
 
 /** Each replacement has to match, so that a changed file can't make a test listen on, or dial, a real address. */
-function filledIn(file: string, site: Site, more: readonly (readonly [string, string])[]): string {
+function filledIn(file: string, site: ProxySite, more: readonly (readonly [string, string])[]): string {
   let text = readFileSync(join('deploy/proxies', file), 'utf8');
   const nodes = site.nodes.map((node, i) => [`10.0.0.${i + 1}:8080`, node] as const);
   for (const [shipped, own] of [...nodes, ...more]) {
@@ -32,7 +32,7 @@ function filledIn(file: string, site: Site, more: readonly (readonly [string, st
   return site.letsNodesAttach ? text.replace(/# (.*\/v1\/ws)/, '$1') : text;
 }
 
-function written({ folder, port }: Site, text: string): string {
+function written({ folder, port }: ProxySite, text: string): string {
   const path = join(folder, `${port}.conf`);
   writeFileSync(path, text);
   return path;

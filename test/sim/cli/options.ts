@@ -50,13 +50,13 @@ export interface ManyRuns {
   readonly pool: PoolOptions;
 }
 
-export type Options =
+export type SimCommand =
   | { readonly command: 'help' | 'list' }
   | { readonly command: 'one'; readonly one: OneRun }
   | { readonly command: 'many'; readonly many: ManyRuns };
 
 /** @throws UsageError if a flag is invalid */
-export function parseOptions(args: readonly string[]): Options {
+export function parseOptions(args: readonly string[]): SimCommand {
   const values = parseFlags(args, FLAGS);
   if (values.help) return { command: 'help' };
   if (values.list) return { command: 'list' };

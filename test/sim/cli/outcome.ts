@@ -15,7 +15,7 @@ interface Failure {
 }
 
 /** The result of a run. A run that crashed has no digest and no events. */
-export interface Outcome extends Job {
+export interface RunResult extends Job {
   readonly failure: Failure | undefined;
   /** SHA-256 of the event log. */
   readonly digest: string | undefined;
@@ -25,13 +25,13 @@ export interface Outcome extends Job {
 }
 
 /** Builds the outcome of a run that crashed or hung, and so could not report its own. */
-export function lostOutcome(job: Job, invariant: string, detail: string, realMs: number): Outcome {
+export function lostOutcome(job: Job, invariant: string, detail: string, realMs: number): RunResult {
   const failure = { invariant, atMs: undefined, detail };
   return { ...job, failure, digest: undefined, events: 0, simulatedMs: 0, realMs };
 }
 
 /** Builds the outcome of a run that timed out after `limitMs` of real time. */
-export function lateOutcome(job: Job, limitMs: number): Outcome {
+export function lateOutcome(job: Job, limitMs: number): RunResult {
   return lostOutcome(job, 'every run finishes in time', `timed out after ${limitMs / 1000} s of real time`, limitMs);
 }
 
@@ -57,15 +57,15 @@ const MAX_FAILURES = 1000;
 /** Aggregates the outcomes of many runs. */
 export class Totals {
   readonly #startedMs = performance.now();
-  readonly #failures: Outcome[] = [];
+  readonly #failures: RunResult[] = [];
   /** Number of failed runs per invariant. */
   readonly #byInvariant = new Map<string, number>();
   #runs = 0;
   #failed = 0;
   #simulatedMs = 0;
-  #slowest: Outcome | undefined;
+  #slowest: RunResult | undefined;
 
-  add(outcome: Outcome): void {
+  add(outcome: RunResult): void {
     this.#runs++;
     this.#simulatedMs += outcome.simulatedMs;
     if (this.#slowest === undefined || outcome.realMs > this.#slowest.realMs) this.#slowest = outcome;
@@ -84,7 +84,7 @@ export class Totals {
     return this.#failed;
   }
 
-  get failures(): readonly Outcome[] {
+  get failures(): readonly RunResult[] {
     return this.#failures;
   }
 
@@ -94,7 +94,7 @@ export class Totals {
   }
 
   /** The run that took longest in real time. */
-  get slowest(): Outcome | undefined {
+  get slowest(): RunResult | undefined {
     return this.#slowest;
   }
 
@@ -117,13 +117,13 @@ export function describeFailure({ invariant, atMs, detail }: Failure): string {
 }
 
 /** Summarizes a failed run in a series: the first line of the failure, and the command to replay it. */
-export function describeFailed(outcome: Outcome): readonly string[] {
+export function describeFailed(outcome: RunResult): readonly string[] {
   if (outcome.failure === undefined) return [];
   const [first = '', ...more] = describeFailure(outcome.failure).split('\n');
   return [`✗ ${first}${more.length > 0 ? ' …' : ''}`, `    ${replayCommand(outcome)}`];
 }
 
-export function describeSpeed({ simulatedMs, realMs }: Outcome): string {
+export function describeSpeed({ simulatedMs, realMs }: RunResult): string {
   return `${seconds(simulatedMs)} simulated in ${seconds(realMs)}, ${times(simulatedMs / realMs)} real time`;
 }
 

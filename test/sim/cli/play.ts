@@ -11,11 +11,11 @@ import {
   type Job,
   lateOutcome,
   lostOutcome,
-  type Outcome,
+  type RunResult,
   replayCommand,
 } from './outcome.js';
 import { END_SIGNALS } from './series.js';
-import { type EventFilter, Output, Timeline } from './timeline.js';
+import { type EventFilter, LinePrinter, Timeline } from './timeline.js';
 
 /** A run's return value, or the uncaught error that ended it. */
 type Contained<Value> = { readonly value: Value } | { readonly escaped: unknown };
@@ -43,7 +43,7 @@ function contained<Value>(run: () => Promise<Value>): Promise<Contained<Value>> 
 
 /** `isClean` is false if the process must not be reused, because the failed run may still be active in it. */
 export interface Played {
-  readonly outcome: Outcome;
+  readonly outcome: RunResult;
   readonly isClean: boolean;
 }
 
@@ -73,7 +73,7 @@ function detailOf(error: unknown): string {
 /** Runs one seed and prints the result. Returns true if all invariants held. */
 export async function playOne({ scenario, seed = freshSeed(), filter, print }: OneRun): Promise<boolean> {
   const job = { scenario, seed };
-  const output = new Output(process.stdout);
+  const output = new LinePrinter(process.stdout);
   if (print === 'timeline') return showTimeline(job, filter, output);
   const { outcome } = await play(job);
   if (print === 'json') output.line(JSON.stringify(outcome));
@@ -81,7 +81,7 @@ export async function playOne({ scenario, seed = freshSeed(), filter, print }: O
   return outcome.failure === undefined;
 }
 
-async function showTimeline(job: Job, filter: EventFilter, output: Output): Promise<boolean> {
+async function showTimeline(job: Job, filter: EventFilter, output: LinePrinter): Promise<boolean> {
   const timeline = new Timeline(output, filter);
   const { outcome } = await play(job, (event) => timeline.add(event));
   const { failure, digest, events, scenario, seed } = outcome;
@@ -96,7 +96,7 @@ async function showTimeline(job: Job, filter: EventFilter, output: Output): Prom
 }
 
 /** Failures go to stderr, so that stdout contains only the digest. */
-function printDigest({ digest, failure }: Outcome, output: Output): void {
+function printDigest({ digest, failure }: RunResult, output: LinePrinter): void {
   if (digest !== undefined) output.line(digest);
   if (failure !== undefined) process.stderr.write(`${describeFailure(failure)}\n`);
 }
@@ -122,8 +122,8 @@ export async function playLimited(one: OneRun, limitMs: number, args: readonly s
   return code === 0;
 }
 
-function printLate(outcome: Outcome, print: OneRun['print']): void {
-  const output = new Output(process.stdout);
+function printLate(outcome: RunResult, print: OneRun['print']): void {
+  const output = new LinePrinter(process.stdout);
   if (print === 'json') output.line(JSON.stringify(outcome));
   else if (print === 'timeline') for (const line of describeFailed(outcome)) output.line(line);
   else if (outcome.failure !== undefined) process.stderr.write(`${describeFailure(outcome.failure)}\n`);

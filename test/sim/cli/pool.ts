@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
-import { type Job, lateOutcome, lostOutcome, type Outcome } from './outcome.js';
+import { type Job, lateOutcome, lostOutcome, type RunResult } from './outcome.js';
 import type { Played } from './play.js';
 
 /**
@@ -86,7 +86,7 @@ export class Pool {
   }
 
   /** Runs all jobs, in no particular order. Takes the next job from `jobs` only when a worker is free. */
-  async run(jobs: Iterable<Job>, onOutcome: (outcome: Outcome) => void): Promise<void> {
+  async run(jobs: Iterable<Job>, onOutcome: (outcome: RunResult) => void): Promise<void> {
     const queue = jobs[Symbol.iterator]();
     const turns = Array.from({ length: this.#options.workers }, () => this.#work(queue, onOutcome));
     await Promise.all(turns);
@@ -98,7 +98,7 @@ export class Pool {
     for (const worker of this.#workers) worker.end();
   }
 
-  async #work(queue: Iterator<Job>, onOutcome: (outcome: Outcome) => void): Promise<void> {
+  async #work(queue: Iterator<Job>, onOutcome: (outcome: RunResult) => void): Promise<void> {
     let worker: WorkerProcess | undefined;
     for (let next = queue.next(); !next.done && !this.#isStopped; next = queue.next()) {
       worker ??= this.#start();

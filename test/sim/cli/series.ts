@@ -8,12 +8,12 @@ import {
   describeTotals,
   freshSeed,
   type Job,
-  type Outcome,
+  type RunResult,
   seedAfter,
   Totals,
 } from './outcome.js';
 import { Pool, type PoolOptions } from './pool.js';
-import { Output, ProgressLine } from './timeline.js';
+import { LinePrinter, ProgressLine } from './timeline.js';
 
 /** Signals that stop a run or a series gracefully. */
 export const END_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
@@ -44,7 +44,7 @@ interface SeriesResult {
 async function playSeries(jobs: Iterable<Job>, options: SeriesOptions): Promise<SeriesResult> {
   const { pool: poolOptions, total, failFast = false, silent = false, budgetMs = Number.POSITIVE_INFINITY } = options;
   const totals = new Totals();
-  const output = new Output(process.stdout);
+  const output = new LinePrinter(process.stdout);
   const progress = new ProgressLine(process.stderr);
   const pool = new Pool(poolOptions);
   let isInterrupted = false;
@@ -52,7 +52,7 @@ async function playSeries(jobs: Iterable<Job>, options: SeriesOptions): Promise<
     isInterrupted = true;
     pool.stop();
   };
-  const failed = (outcome: Outcome): void => {
+  const failed = (outcome: RunResult): void => {
     progress.clear();
     if (silent || totals.failed > (options.maxShown ?? MAX_SHOWN)) return;
     for (const line of describeFailed(outcome)) output.line(line);
@@ -79,7 +79,7 @@ function* whileWithin(jobs: Iterable<Job>, totals: Totals, budgetMs: number): Ge
 /** Runs many seeds of one scenario. Returns true if all runs finished and passed. */
 export async function playMany(options: ManyRuns): Promise<boolean> {
   const { scenario, runs, fromSeed = freshSeed(), failFast, json, pool } = options;
-  const output = new Output(process.stdout);
+  const output = new LinePrinter(process.stdout);
   if (!json) output.line(`${runs} runs of ${scenario} from seed ${fromSeed} on ${pool.workers} workers`);
   const { totals, isInterrupted } = await playSeries(seedsFrom(scenario, fromSeed, runs), {
     pool,
@@ -112,7 +112,7 @@ export async function soak(args: readonly string[]): Promise<boolean> {
     throw new UsageError(`invalid --hours ${JSON.stringify(hours)}: expected a positive number, such as 8 or 0.5`);
   }
   const pool = parsePool(values);
-  const output = new Output(process.stdout);
+  const output = new LinePrinter(process.stdout);
   output.line(
     `running all scenarios on ${pool.workers} workers until Ctrl-C${hours === undefined ? '' : ` or for ${hours} hours`}`,
   );
@@ -165,7 +165,7 @@ export async function playCi(args: readonly string[]): Promise<boolean> {
   const budgetSeconds = parseWhole('budget', budget, { max: 86_400, what: 'seconds' });
   const runs = parseWhole('runs', count, { max: 10_000_000 });
   const fromSeed = parseSeed('from-seed', values['from-seed']) ?? freshSeed();
-  const output = new Output(process.stdout);
+  const output = new LinePrinter(process.stdout);
   const { scenario } = DEFAULTS;
   const ofRough = Math.floor(runs / MIXED_PER_ROUGH);
   const total = CORPUS.length + runs + ofRough;

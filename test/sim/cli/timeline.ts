@@ -7,7 +7,7 @@ interface Sink {
 }
 
 /** Prints lines. Uses colour on a terminal, unless NO_COLOR is set. */
-export class Output {
+export class LinePrinter {
   readonly #sink: Sink;
   readonly #isColoured: boolean;
 
@@ -196,12 +196,12 @@ const MAX_NODES = 30;
 
 /** Prints a run's events as they happen, one per line. */
 export class Timeline {
-  readonly #output: Output;
+  readonly #output: LinePrinter;
   readonly #filter: EventFilter;
   readonly #recent = new RecentEvents();
   #isEmpty = true;
 
-  constructor(output: Output, filter: EventFilter) {
+  constructor(output: LinePrinter, filter: EventFilter) {
     this.#output = output;
     this.#filter = filter;
   }

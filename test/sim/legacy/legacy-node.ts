@@ -5,14 +5,14 @@ import {
   type LegacyParts,
   type LegacyPost,
   type LegacyResponse,
+  LegacySender,
   LegacyStore,
   type LegacyValue,
   MESSAGE_PATH,
   PeerTable,
-  Sender,
   Timers,
 } from './parts.js';
-import { Heartbeat, Replication, Topology } from './rounds.js';
+import { Heartbeat, LegacyTopology, Replication } from './rounds.js';
 import {
   answerText,
   Composer,
@@ -61,7 +61,7 @@ export class LegacyNode {
   readonly #parts: LegacyParts;
   readonly #store: LegacyStore;
   readonly #heartbeat: Heartbeat;
-  readonly #topology: Topology;
+  readonly #topology: LegacyTopology;
   readonly #replication: Replication;
 
   constructor(ports: LegacyNodePorts, options: LegacyNodeOptions) {
@@ -80,12 +80,12 @@ export class LegacyNode {
       rng,
       timers: new Timers(clock),
       peers: new PeerTable(id),
-      sender: new Sender(post, flavour, options.secret),
+      sender: new LegacySender(post, flavour, options.secret),
       composer: new Composer(clock, new MessageIds(ports, flavour), this.#self),
     };
     this.#store = new LegacyStore(clock);
     this.#heartbeat = new Heartbeat(this.#parts);
-    this.#topology = new Topology(this.#parts, replication);
+    this.#topology = new LegacyTopology(this.#parts, replication);
     this.#replication = new Replication(this.#parts, this.#store, { enclave, replication, minTtl });
   }
 

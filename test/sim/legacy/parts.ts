@@ -142,7 +142,7 @@ export type LegacyPost = (
 ) => Promise<LegacyResponse | undefined>;
 
 /** Sends a node's requests, signed if the cluster has a secret. Any status other than 200 counts as a failure. */
-export class Sender {
+export class LegacySender {
   readonly #post: LegacyPost;
   readonly #flavour: LegacyFlavour;
   readonly #secret: string | undefined;
@@ -217,7 +217,7 @@ export interface LegacyValue {
   readonly expiresAtMs: number;
 }
 
-interface Held {
+interface LegacyStoredValue {
   readonly bytes: Uint8Array;
   /** Monotonic, so a wall-clock jump doesn't affect the TTL. */
   readonly deadlineMs: number;
@@ -227,7 +227,7 @@ interface Held {
 export class LegacyStore {
   readonly #clock: Clock;
   /** Stored values by key. `sweep` drops the expired ones. */
-  readonly #held = new Map<string, Held>();
+  readonly #held = new Map<string, LegacyStoredValue>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -247,7 +247,7 @@ export class LegacyStore {
     for (const [key, held] of this.#held) if (this.#isOver(held)) this.#held.delete(key);
   }
 
-  #isOver(held: Held): boolean {
+  #isOver(held: LegacyStoredValue): boolean {
     return this.#clock.monotonicMs() >= held.deadlineMs;
   }
 }
@@ -255,7 +255,7 @@ export class LegacyStore {
 /** How long a write waits for its quorum. */
 const WRITE_TIMEOUT_MS = 5000;
 
-interface Pending {
+interface LegacyPendingWrite {
   copies: number;
   readonly quorum: number;
   readonly timer: Timer;
@@ -271,7 +271,7 @@ export function quorumOf(enclaveNodes: number, replication: number): number {
 export class PendingWrites {
   readonly #timers: Timers;
   /** Pending writes by message id. Each entry is removed within the 5 s write timeout. */
-  readonly #pending = new Map<string, Pending>();
+  readonly #pending = new Map<string, LegacyPendingWrite>();
   #ended = false;
 
   constructor(timers: Timers) {
@@ -314,6 +314,6 @@ export interface LegacyParts {
   readonly rng: Rng;
   readonly timers: Timers;
   readonly peers: PeerTable;
-  readonly sender: Sender;
+  readonly sender: LegacySender;
   readonly composer: Composer;
 }

@@ -54,7 +54,7 @@ const MAX_OWED = 4;
  * Models how older nodes exchange topology, including a flaw. A node answers every SYNC in which the sender describes
  * itself. The answer includes a SYNC of the same kind, so two nodes keep answering each other forever.
  */
-export class Topology {
+export class LegacyTopology {
   readonly #parts: LegacyParts;
   readonly #replication: number;
   /** Pending answers per peer, including the one being sent. At most `MAX_OWED`; the entry is deleted at zero. */

@@ -265,7 +265,7 @@ export class MessageIds {
   }
 }
 
-type Body = Partial<Omit<LegacyMessage, 'type' | 'from' | 'timestamp'>>;
+type LegacyBody = Partial<Omit<LegacyMessage, 'type' | 'from' | 'timestamp'>>;
 
 export class Composer {
   readonly #clock: Clock;
@@ -301,7 +301,7 @@ export class Composer {
     return this.#message('ACK', { to: put.from, key: put.key ?? '', message_id: put.message_id });
   }
 
-  #message(type: string, body: Body): LegacyMessage {
+  #message(type: string, body: LegacyBody): LegacyMessage {
     const timestamp = Math.floor(this.#clock.nowMs() / 1000);
     return { type, from: this.#self.id, timestamp, ...body, message_id: body.message_id ?? this.#ids.forOther() };
   }

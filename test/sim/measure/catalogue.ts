@@ -1,7 +1,7 @@
 import { Worker } from 'node:worker_threads';
 import { KILLED, SILENT, STOPPED } from './detection.js';
 import { HALF_LOST, STALLED, STALLED_TRUSTING, THIRD_LOST } from './false-evictions.js';
-import { type Figures, joinFigures, type Measurement } from './results.js';
+import { joinFigures, type MeasuredFigures, type Measurement } from './results.js';
 import { IDLE, JOIN, LOSSY_WRITE, START, WRITE } from './traffic.js';
 
 const MEASUREMENTS: readonly Measurement[] = [
@@ -33,7 +33,7 @@ export interface Job {
 }
 
 export interface Measured extends Job {
-  readonly figures: Figures;
+  readonly figures: MeasuredFigures;
 }
 
 interface JobOptions {
@@ -66,7 +66,7 @@ export async function measure(job: Job): Promise<Measured> {
   const { name, size, firstSeed, seeds } = job;
   const measurement = MEASUREMENTS.find((other) => other.name === name);
   if (measurement === undefined) throw new Error(`unknown measurement: ${name}`);
-  const runs: Figures[] = [];
+  const runs: MeasuredFigures[] = [];
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     try {
       runs.push(await measurement.take(size, seed));

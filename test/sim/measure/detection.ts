@@ -4,7 +4,7 @@ import { selfInfo } from '../../../src/gossip/self.js';
 import type { SimConfig, SimNode } from '../world/node.js';
 import type { WorldObserver } from '../world/observer.js';
 import { World } from '../world/world.js';
-import type { Figures, Measurement } from './results.js';
+import type { MeasuredFigures, Measurement } from './results.js';
 
 /**
  * In a cluster from `standingCluster`, the nodes' periodic timers start within this window, which is one topology sync
@@ -59,7 +59,7 @@ const MANY = 300;
 const SYNCS_BELOW = 100;
 const NEVER_MS = 24 * 60 * 60 * 1000;
 
-type Fault = (world: World, victim: SimNode) => void;
+type NodeFault = (world: World, victim: SimNode) => void;
 
 /** Records when each survivor evicts each failed node. */
 class Evictions implements WorldObserver {
@@ -95,7 +95,7 @@ class Evictions implements WorldObserver {
    * Returns how long the survivors took to evict each failed node, in milliseconds. Reports the first eviction, the
    * last one, and the full list.
    */
-  figures(): Figures {
+  figures(): MeasuredFigures {
     const delaysMs = [...this.#goneMs].map(([victim, goneMs]) =>
       [...(this.#evictedMs.get(victim) ?? [])].map(([, atMs]) => atMs - goneMs),
     );
@@ -116,7 +116,7 @@ function seedsAt(size: number): number {
   return size <= 300 ? 4 : 1;
 }
 
-function detectionOf(name: string, fault: Fault): Measurement {
+function detectionOf(name: string, fault: NodeFault): Measurement {
   return {
     name,
     seeds: seedsAt,

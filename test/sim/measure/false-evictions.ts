@@ -4,7 +4,7 @@ import type { SimConfig, SimNode } from '../world/node.js';
 import type { WorldObserver } from '../world/observer.js';
 import { World } from '../world/world.js';
 import { startedCluster } from './detection.js';
-import type { Figures, Measurement } from './results.js';
+import type { MeasuredFigures, Measurement } from './results.js';
 
 /**
  * When the two nodes die, in ms after message loss starts. The deaths are spaced so that each is measured on its own.
@@ -42,7 +42,7 @@ class DeathsUnderLoss implements WorldObserver {
   }
 
   /** Reports Infinity for a dead node that is still listed somewhere. */
-  figures(): Figures {
+  figures(): MeasuredFigures {
     return { killedMs: [this.#tookMs(this.#killed)], silentMs: [this.#tookMs(this.#silent)] };
   }
 
@@ -88,7 +88,7 @@ class FalseEvictions implements WorldObserver {
     this.#counts[`${of}At${at}`]++;
   }
 
-  figures(): Figures {
+  figures(): MeasuredFigures {
     const { healthyAtHealthy, healthyAtFaulty, faultyAtHealthy, faultyAtFaulty } = this.#counts;
     return {
       healthyAtHealthy: [healthyAtHealthy],
@@ -112,7 +112,7 @@ interface Trouble {
 
 interface Begun {
   readonly faulty: readonly SimNode[];
-  readonly figures?: () => Figures;
+  readonly figures?: () => MeasuredFigures;
 }
 
 /** The targets require this many seeds per measurement. */

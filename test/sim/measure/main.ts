@@ -4,7 +4,7 @@ import { Results } from './results.js';
 import { renderMarkdown } from './tables.js';
 import { brokenBounds, missedTargets } from './targets.js';
 
-interface Options {
+interface MeasureOptions {
   /** Cluster sizes, ascending. */
   readonly sizes: readonly number[];
   /** Maximum number of seeds per measurement. */
@@ -44,7 +44,7 @@ propagation. The same options produce the same tables on every machine.
 `;
 
 /** @throws UsageError naming the flag and its allowed values */
-function parseOptions(args: readonly string[]): Options {
+function parseOptions(args: readonly string[]): MeasureOptions {
   const values = parseFlags(args, FLAGS);
   return {
     sizes: parseSizes(values.sizes ?? SIZES),
@@ -72,7 +72,7 @@ function parseNames(list: string | undefined): readonly string[] {
 const EXIT_OK = 0;
 const EXIT_FAILED = 1;
 
-async function measure(args: readonly string[], options: Options): Promise<number> {
+async function measure(args: readonly string[], options: MeasureOptions): Promise<number> {
   const { sizes, maxSeeds, only, workers, checks } = options;
   const jobs = jobsOf(sizes, { maxSeeds, only });
   let done = 0;

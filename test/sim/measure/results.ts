@@ -2,10 +2,10 @@ import { formatNumber, percentile } from '../../../scripts/lib/figures.js';
 import type { Measured } from './catalogue.js';
 
 /** The result of a measurement: for each named figure, one value per sample. */
-export type Figures = Readonly<Record<string, readonly number[]>>;
+export type MeasuredFigures = Readonly<Record<string, readonly number[]>>;
 
 /** Concatenates the values of several runs, in run order. */
-export function joinFigures(runs: readonly Figures[]): Figures {
+export function joinFigures(runs: readonly MeasuredFigures[]): MeasuredFigures {
   const joined: Record<string, number[]> = {};
   for (const figures of runs) {
     for (const [name, values] of Object.entries(figures)) joined[name] = [...(joined[name] ?? []), ...values];
@@ -21,7 +21,7 @@ export interface Measurement {
   /** Number of seeds to run (starting at seed 1) for `size` nodes; 0 skips that size. */
   readonly seeds: (size: number) => number;
   /** @throws Error if the event being measured never happens */
-  readonly take: (size: number, seed: number) => Promise<Figures>;
+  readonly take: (size: number, seed: number) => Promise<MeasuredFigures>;
 }
 
 export function formatMs(ms: number): string {
@@ -65,7 +65,7 @@ export class Results {
   readonly sizes: readonly number[];
   /** The finished jobs for each measurement and size, in seed order. */
   readonly #shares = new Map<string, Measured[]>();
-  readonly #figures = new Map<string, Figures>();
+  readonly #figures = new Map<string, MeasuredFigures>();
 
   constructor(measured: readonly Measured[], sizes: readonly number[]) {
     this.sizes = [...new Set(sizes)].sort((a, b) => a - b);

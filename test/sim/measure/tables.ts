@@ -53,13 +53,13 @@ const SERF_MEASURED_MS: Readonly<Record<number, readonly [number, number]>> = {
  */
 const MEMBERLIST_IDLE_BYTES = 600;
 
-interface Case {
+interface TableCase {
   readonly title: string;
   readonly name: string;
   readonly size: number;
 }
 
-const CASES: readonly Case[] = [
+const CASES: readonly TableCase[] = [
   { title: '50 % loss, 60 s', name: 'half-lost', size: 10 },
   { title: '30 % loss, 10 min', name: 'third-lost', size: 50 },
   { title: 'stalled, 1 min', name: 'stalled', size: 10 },
@@ -92,7 +92,7 @@ probe rounds, whether unanswered or refused. It gets no suspicion period in whic
   rows: (results) => CASES.filter(({ name, size }) => results.seeds(name, size) > 0).map((one) => rowOf(results, one)),
 };
 
-function rowOf(results: Results, { title, name, size }: Case): readonly string[] {
+function rowOf(results: Results, { title, name, size }: TableCase): readonly string[] {
   const all = results.values(name, 'all', size);
   return [
     title,

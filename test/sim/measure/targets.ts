@@ -98,7 +98,7 @@ export function brokenBounds(results: Results): readonly string[] {
 }
 
 /** A design goal, expressed as an upper limit. */
-interface Target {
+interface DesignGoal {
   readonly what: string;
   /** Returns the figure to compare with the target, or undefined if it wasn't measured. */
   readonly of: (results: Results) => number | undefined;
@@ -150,7 +150,7 @@ function ofHealthy(results: Results): number | undefined {
   return sum(['healthyAtHealthy', 'healthyAtFaulty'].flatMap((kind) => results.values('stalled', kind, 100)));
 }
 
-const TARGETS: readonly Target[] = [
+const TARGETS: readonly DesignGoal[] = [
   {
     what: 'time until all nodes evict a killed node, p99 at every size',
     of: overSizes('killed', 'lastMs', p99),
@@ -250,7 +250,7 @@ tables below have the details.`,
     }),
 };
 
-function verdictOf({ wants, atMost }: Target, value: number, results: Results): string {
+function verdictOf({ wants, atMost }: DesignGoal, value: number, results: Results): string {
   if (value > atMost) return '**no**';
   return wants === undefined || results.seeds(wants.name, wants.size) >= SEEDS ? 'yes' : 'so far';
 }

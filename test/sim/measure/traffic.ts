@@ -5,12 +5,12 @@ import { isJsonObject } from '../../../src/gossip/wire/fields.js';
 import { MAX_REPLICA_BYTES, MAX_REPLICA_VALUES } from '../../../src/gossip/wire/limits.js';
 import { writesIn } from '../oracle/wire.js';
 import type { HostAnswer, Machine } from '../world/links.js';
-import type { Exchange, ExchangeResult } from '../world/network.js';
+import type { ExchangeResult, RequestInTransit } from '../world/network.js';
 import type { SimNode } from '../world/node.js';
 import type { WorldObserver } from '../world/observer.js';
 import { World } from '../world/world.js';
 import { PHASES_MS, standingCluster, startedCluster } from './detection.js';
-import { type Figures, joinFigures, type Measurement } from './results.js';
+import { joinFigures, type MeasuredFigures, type Measurement } from './results.js';
 
 /** Counts which nodes list which others as live, starting when it is registered as an observer. */
 export class Acquaintance implements WorldObserver {
@@ -117,16 +117,16 @@ class Flow implements WorldObserver {
   readonly #in = new Map<Machine, number>();
   readonly #out = new Map<Machine, number>();
 
-  sent({ from, request }: Exchange): void {
+  sent({ from, request }: RequestInTransit): void {
     add(this.#out, from, REQUEST_HEAD_BYTES + request.body.byteLength);
   }
 
-  taken({ request }: Exchange, by: Machine, answer: HostAnswer): void {
+  taken({ request }: RequestInTransit, by: Machine, answer: HostAnswer): void {
     add(this.#in, by, REQUEST_HEAD_BYTES + request.body.byteLength);
     add(this.#out, by, ANSWER_HEAD_BYTES + answer.body.byteLength);
   }
 
-  concluded({ from }: Exchange, result: ExchangeResult): void {
+  concluded({ from }: RequestInTransit, result: ExchangeResult): void {
     if ('answer' in result) add(this.#in, from, ANSWER_HEAD_BYTES + result.answer.body.byteLength);
   }
 
@@ -245,7 +245,7 @@ const writing = (name: string, loss: number, watchedMs: number): Measurement => 
     await world.run(PHASES_MS);
     world.network.setBase({ loss });
     const holders = new Holders(world);
-    const writes: Figures[] = [];
+    const writes: MeasuredFigures[] = [];
     for (let count = 0; count < writesAt(size); count++) {
       holders.clear();
       const origin = nodes[randomInt(rng, size)] as SimNode;

@@ -367,7 +367,7 @@ const TREE: readonly Mutation[] = [
     name: 'children-without-bound',
     caughtBy: INVARIANTS.bounds,
     scenario: 'tree-full',
-    plant: getter(Children, 'capacity', () => 1),
+    plant: getter(Children, 'room', () => 1),
   },
   {
     name: 'the-copy-of-a-transient-counts',

@@ -9,7 +9,7 @@ import { MAX_QUEUED_BYTES, MAX_QUEUED_REQUESTS } from '../../../src/node/transpo
 import { MAX_WAITING_SOCKETS } from '../../../src/tree/substrate/substrate.js';
 import { MAX_OUTBOX_WRITES } from '../../../src/tree/transient/outbox.js';
 import type { SimHost } from '../world/host.js';
-import type { Exchange, Post } from '../world/network.js';
+import type { Post, RequestInTransit } from '../world/network.js';
 import type { SimNode } from '../world/node.js';
 import type { SimLink } from '../world/sim-link.js';
 import type { World } from '../world/world.js';
@@ -172,7 +172,7 @@ export class NobodyIsFlooded implements Invariant {
     this.#cast = cast;
   }
 
-  sent(exchange: Exchange): void {
+  sent(exchange: RequestInTransit): void {
     const node = this.#cast.at(exchange.from);
     if (!isOurs(node)) return;
     if (exchange.type !== 'BOOTSTRAP' && this.#isRepeated(node, exchange)) return;
@@ -192,7 +192,7 @@ export class NobodyIsFlooded implements Invariant {
     if (isOurs(host)) this.#counts.forget(host);
   }
 
-  #countSync(node: SimNode, { request, to }: Exchange): void {
+  #countSync(node: SimNode, { request, to }: RequestInTransit): void {
     const message = readMessage(request.body);
     if (message === undefined || message.node?.id !== message.from) return;
     const { syncIntervalMs } = node.config;
@@ -204,7 +204,7 @@ export class NobodyIsFlooded implements Invariant {
     this.#add(node, asks, ASKS_PER_INTERVAL, INVARIANTS.syncs, `SYNCs requesting a reply to ${address}`);
   }
 
-  #countProbe(node: SimNode, { request }: Exchange): void {
+  #countProbe(node: SimNode, { request }: RequestInTransit): void {
     const id = readMessage(request.body)?.to ?? '';
     const count = this.#count(node, `PING ${id}`, PROBE_PERIODS * node.config.pingIntervalMs);
     this.#add(node, count, PROBES_IN_TEN_PERIODS, INVARIANTS.probes, `probes to ${id}`);
@@ -232,7 +232,7 @@ export class NobodyIsFlooded implements Invariant {
    * Returns true if this message was already sent to this address. Retries happen when the peer is busy or a connection
    * breaks.
    */
-  #isRepeated(node: SimNode, { request: { body }, to, type }: Exchange): boolean {
+  #isRepeated(node: SimNode, { request: { body }, to, type }: RequestInTransit): boolean {
     let sends = this.#sends.get(body);
     if (sends === undefined) {
       sends = new Map();

@@ -2,7 +2,7 @@ import { type HostPort, sameHostPort } from '../../../src/gossip/address.js';
 import { isGone, type MemberEvent } from '../../../src/gossip/membership/member.js';
 import type { SimHost } from '../world/host.js';
 import type { HostAnswer, Machine } from '../world/links.js';
-import type { Exchange, Post, PostResult } from '../world/network.js';
+import type { Post, PostResult, RequestInTransit } from '../world/network.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 import type { Invariant } from './invariant.js';
@@ -25,7 +25,7 @@ const SILENT_PERIODS = 9;
 const ROUNDING_MS = 0.001;
 
 /** Number of consecutive failed probes that evict a member that still sends messages but is unreachable. */
-const UNREACHABLE_FAILED_PROBES = 30;
+const UNREACHABLE_STRIKES = 30;
 
 /** Maximum number of failures recorded per member. The earliest failures are enough to justify an eviction. */
 const MAX_REMEMBERED = 128;
@@ -57,7 +57,7 @@ interface Eviction {
  * - Three probes were refused, at least half a period apart.
  * - One probe was refused, and another node reported the member dead.
  * - The member has shown no sign of life for nine periods.
- * - `UNREACHABLE_FAILED_PROBES` probes failed in a row.
+ * - `UNREACHABLE_STRIKES` probes failed in a row.
  *
  * The evidence comes from the messages that the process received and the results of its requests.
  */
@@ -75,7 +75,7 @@ export class EvictionTakesEvidence implements Invariant {
     this.#cast = cast;
   }
 
-  taken(exchange: Exchange, by: Machine, answer: HostAnswer): void {
+  taken(exchange: RequestInTransit, by: Machine, answer: HostAnswer): void {
     const node = this.#cast.at(by);
     const message = readMessage(exchange.request.body);
     if (!isOurs(node) || message === undefined || answer.status !== 200) return;
@@ -138,7 +138,7 @@ export class EvictionTakesEvidence implements Invariant {
     const isRefused = refusals > 0 && refusals + WEIGHT_OF_A_DEATH * deaths.size >= EVICTING_WEIGHT;
     const silentMs = atMs - heardMs;
     const isSilent = failures.length > 0 && silentMs + ROUNDING_MS >= SILENT_PERIODS * pingIntervalMs;
-    if (isRefused || isSilent || failures.length >= UNREACHABLE_FAILED_PROBES) return;
+    if (isRefused || isSilent || failures.length >= UNREACHABLE_STRIKES) return;
     const detail =
       `${node.id} evicted ${id} ${silentMs.toFixed(0)} ms after its last sign of life; ${refusals} of ` +
       `${failures.length} failed probes counted as refusals; reported dead by [${[...deaths].join(' ')}]`;

@@ -46,7 +46,7 @@ export const INVARIANTS = {
 export type InvariantName = (typeof INVARIANTS)[keyof typeof INVARIANTS];
 
 /** An entry that was offered to a repram-node store, along with the ledger's previous copy of that key. */
-export interface Sighting {
+export interface OfferedEntry {
   readonly node: SimNode;
   readonly entry: Entry;
   readonly outcome: PutOutcome;
@@ -60,7 +60,7 @@ export interface Sighting {
 /** A property that must always hold. It observes the world and reports failures through `World.violated`. */
 export interface Invariant extends WorldObserver {
   /** Called for every entry offered to a repram-node store, after the ledger has recorded it. */
-  offered?(sighting: Sighting): void;
+  offered?(sighting: OfferedEntry): void;
   /** Called once per virtual second to inspect all processes. */
   scan?(): void;
   /**

@@ -8,7 +8,7 @@ import { SimNode } from '../world/node.js';
 import type { WorldObserver } from '../world/observer.js';
 import type { SimProcess } from '../world/process.js';
 import type { World } from '../world/world.js';
-import type { Sighting } from './invariant.js';
+import type { OfferedEntry } from './invariant.js';
 
 /**
  * A two-level map: by process, then by id or another key. Entries for a process stay until `forget` is called. The
@@ -165,7 +165,7 @@ export class Ledger {
     this.#holdings.delete(node);
   }
 
-  stored(node: SimNode, entry: Entry, outcome: PutOutcome): Sighting {
+  stored(node: SimNode, entry: Entry, outcome: PutOutcome): OfferedEntry {
     const value = textOf(entry.bytes);
     const write = this.#world.clients.writes.get(value);
     const copies = this.#holdings.get(node);

@@ -4,7 +4,7 @@ import { MAX_MEMBERS } from '../../../src/gossip/membership/member-table.js';
 import { REMOVAL_MEMORY_MS } from '../../../src/gossip/membership/tombstones.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
 import type { HostAnswer, Machine } from '../world/links.js';
-import type { Exchange, Post, PostResult } from '../world/network.js';
+import type { Post, PostResult, RequestInTransit } from '../world/network.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { INVARIANTS, type Invariant } from './invariant.js';
@@ -49,7 +49,7 @@ export class TableKeepsItsRules implements Invariant {
     this.#cast = cast;
   }
 
-  taken(exchange: Exchange, by: Machine, answer: HostAnswer): void {
+  taken(exchange: RequestInTransit, by: Machine, answer: HostAnswer): void {
     const node = this.#cast.at(by);
     if (!isOurs(node) || answer.status !== 200) return;
     const message = readMessage(exchange.request.body);
@@ -135,7 +135,7 @@ interface Goodbyes {
  * Records that `node` marked member `id` as having left gracefully. `known` is the incarnation that `node` listed for
  * that member.
  */
-interface Departure {
+interface DepartedNode {
   readonly node: SimNode;
   readonly id: string;
   readonly known: number;
@@ -153,14 +153,14 @@ export class GoodbyesAreBelieved implements Invariant {
   /**
    * Departures in the current step. They are checked at its end, because the goodbye may be observed after its effect.
    */
-  #departures: Departure[] = [];
+  #departures: DepartedNode[] = [];
 
   constructor(world: World, cast: Cast) {
     this.#world = world;
     this.#cast = cast;
   }
 
-  taken(exchange: Exchange, by: Machine, answer: HostAnswer): void {
+  taken(exchange: RequestInTransit, by: Machine, answer: HostAnswer): void {
     const node = this.#cast.at(by);
     if (isOurs(node) && answer.status === 200) this.#tell(node, readMessage(exchange.request.body));
   }

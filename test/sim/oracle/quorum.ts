@@ -1,12 +1,12 @@
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
 import type { WriteOperation } from '../world/host.js';
 import type { HostAnswer, Machine } from '../world/links.js';
-import type { Exchange, Post, PostResult } from '../world/network.js';
+import type { Post, PostResult, RequestInTransit } from '../world/network.js';
 import { isTransient, type SimNode } from '../world/node.js';
 import type { WorldObserver } from '../world/observer.js';
 import type { SimLink } from '../world/sim-link.js';
 import type { World } from '../world/world.js';
-import { INVARIANTS, type Invariant, type Sighting, writeText } from './invariant.js';
+import { INVARIANTS, type Invariant, type OfferedEntry, writeText } from './invariant.js';
 import { type Cast, isOurs, PerNode } from './ledger.js';
 import type { TreeWatch } from './tree.js';
 import { readFrame, readMessage, readReply } from './wire.js';
@@ -49,7 +49,7 @@ export class Acquaintances implements WorldObserver {
     if ((reply.node?.incarnation ?? 0) > acquaintance.goodbye) acquaintance.metMs = this.#world.elapsedMs;
   }
 
-  taken(exchange: Exchange, by: Machine, _answer: HostAnswer): void {
+  taken(exchange: RequestInTransit, by: Machine, _answer: HostAnswer): void {
     const node = this.#cast.at(by);
     const message = readMessage(exchange.request.body);
     if (!isOurs(node) || message === undefined) return;
@@ -84,7 +84,7 @@ export class Acquaintances implements WorldObserver {
 }
 
 /** A write that is still waiting for its response. */
-interface Open {
+interface UnansweredWrite {
   /** Ids of the nodes that stored the write or already had a newer version. */
   readonly holders: Set<string>;
   /** The nodes that the origin had met when the write started. */
@@ -101,7 +101,7 @@ export class QuorumIsHeld implements Invariant {
   readonly #cast: Cast;
   readonly #acquaintances: Acquaintances;
   /** Writes without a response yet. Bounded by the number of writes in the run. */
-  readonly #open = new Map<WriteOperation, Open>();
+  readonly #open = new Map<WriteOperation, UnansweredWrite>();
   /** Ids of the nodes that operators have removed. Bounded by the number of removals in the run. */
   readonly #removed = new Set<string>();
 
@@ -111,7 +111,7 @@ export class QuorumIsHeld implements Invariant {
     this.#acquaintances = acquaintances;
   }
 
-  offered({ node, outcome, write }: Sighting): void {
+  offered({ node, outcome, write }: OfferedEntry): void {
     if (write === undefined || (outcome !== 'stored' && outcome !== 'stale')) return;
     if (node.isTransient) return;
     if (write.host === node && !this.#open.has(write) && write.status === undefined) {
@@ -121,7 +121,7 @@ export class QuorumIsHeld implements Invariant {
   }
 
   /** An older node's store can't be observed, so this reads the value back. */
-  taken(exchange: Exchange, by: Machine, answer: HostAnswer): void {
+  taken(exchange: RequestInTransit, by: Machine, answer: HostAnswer): void {
     if (exchange.type !== 'PUT' || answer.status !== 200) return;
     const host = this.#cast.at(by);
     if (host === undefined || isOurs(host)) return;
@@ -204,7 +204,7 @@ export class CarriedQuorumIsHeld implements Invariant {
     if (isOurs(write.host) && write.host.isTransient) this.#holders.set(write, new Set());
   }
 
-  offered({ node, outcome, write }: Sighting): void {
+  offered({ node, outcome, write }: OfferedEntry): void {
     if (write === undefined || node.isTransient || node.enclave !== write.host.enclave) return;
     if (outcome === 'stored' || outcome === 'stale') this.#holders.get(write)?.add(node.id);
   }

@@ -5,7 +5,7 @@ import { textOf } from '../world/host.js';
 import type { SimNode } from '../world/node.js';
 import { momentText, versionText } from '../world/observer.js';
 import type { World } from '../world/world.js';
-import { INVARIANTS, type Invariant, type InvariantName, type Sighting } from './invariant.js';
+import { INVARIANTS, type Invariant, type InvariantName, type OfferedEntry } from './invariant.js';
 import { type Copy, isOurs, type Ledger } from './ledger.js';
 
 /**
@@ -52,7 +52,7 @@ export class ExpiredIsGone implements Invariant {
     this.#ledger = ledger;
   }
 
-  offered({ node, entry, write, copy }: Sighting): void {
+  offered({ node, entry, write, copy }: OfferedEntry): void {
     if (write?.host === node && isOurs(write.host) && !this.#expiries.has(write))
       this.#expiries.set(write, this.#atMs(node, entry));
     const dueMs = write && this.#expiries.get(write);
@@ -172,7 +172,7 @@ export class StoredIsKept implements Invariant {
     this.#ledger = ledger;
   }
 
-  offered({ node, entry, outcome, before }: Sighting): void {
+  offered({ node, entry, outcome, before }: OfferedEntry): void {
     if (before === undefined) return;
     this.#touched.push({ node, key: entry.key, superseded: outcome === 'expired' ? before : undefined });
     if (

@@ -1,6 +1,6 @@
 import type { SimHost } from '../world/host.js';
 import type { Machine } from '../world/links.js';
-import type { Exchange } from '../world/network.js';
+import type { RequestInTransit } from '../world/network.js';
 import { isTransient, type SimNode } from '../world/node.js';
 import type { WorldObserver } from '../world/observer.js';
 import type { World } from '../world/world.js';
@@ -25,7 +25,7 @@ interface ConvergenceTiming {
 const SEND_TIMEOUT_MS = 5000;
 const LONGEST_RETRY_PAUSE_MS = 3000;
 const LONGEST_ROUND_PAUSE_MS = 4000;
-const FAILED_PROBES = 3;
+const STRIKES = 3;
 const LEGACY_PING_INTERVAL_MS = 30_000;
 
 /**
@@ -51,8 +51,8 @@ function convergenceBoundMs(nodes: number, timing: ConvergenceTiming): number {
   const meetingMs = Math.min(recoveryIntervalMs, LONGEST_ROUND_PAUSE_MS) + askingMs;
   const revivalMs = roundsMs + pingTimeoutMs;
   const spreadMs = (Math.ceil(Math.log2(Math.max(2, nodes))) + 3) * syncIntervalMs;
-  const detectionMs = roundsMs + FAILED_PROBES * (pingIntervalMs + pingTimeoutMs);
-  const legacyMs = legacy === 0 ? 0 : (FAILED_PROBES + 1) * LEGACY_PING_INTERVAL_MS;
+  const detectionMs = roundsMs + STRIKES * (pingIntervalMs + pingTimeoutMs);
+  const legacyMs = legacy === 0 ? 0 : (STRIKES + 1) * LEGACY_PING_INTERVAL_MS;
   return recoveryMs + meetingMs + revivalMs + spreadMs + detectionMs + legacyMs;
 }
 
@@ -228,13 +228,13 @@ export class IdleWatch implements WorldObserver {
     this.#busy.clear();
   }
 
-  taken(exchange: Exchange, by: Machine): void {
+  taken(exchange: RequestInTransit, by: Machine): void {
     const isBacklog = this.#world.clock.monotonicMs() - exchange.sentMs > LONGEST_WAY_MS;
     const host = isBacklog ? this.#cast.at(by) : undefined;
     if (host !== undefined) this.#busy.add(host);
   }
 
-  sent(exchange: Exchange): void {
+  sent(exchange: RequestInTransit): void {
     const host = this.#cast.at(exchange.from);
     if (host !== undefined) this.#sent.set(host, (this.#sent.get(host) ?? 0) + 1);
   }

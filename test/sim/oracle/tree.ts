@@ -158,7 +158,7 @@ export class AttachedToOne implements Invariant {
 }
 
 /**
- * How long a transient may take to attach once a parent with free capacity is reachable. This is the longest backoff
+ * How long a transient may take to attach once a parent with room is reachable. This is the longest backoff
  * between rounds, plus the timeouts for a dead socket and for one unresponsive candidate.
  */
 const REATTACHED_WITHIN_MS: number = 60_000 + 10_000 + 5000;

@@ -29,10 +29,10 @@ export interface WireMessage {
   /** The writes in a batch. */
   readonly puts: readonly WireMessage[];
   /** Members that have left or were removed, according to the message's membership updates. */
-  readonly gone: readonly Departure[];
+  readonly gone: readonly AnnouncedLeave[];
 }
 
-interface Departure {
+interface AnnouncedLeave {
   readonly id: string;
   readonly incarnation: number;
 }
@@ -49,7 +49,7 @@ const NONE: readonly never[] = [];
 const PUTS_OPENING = 0x86;
 const ACK_OPENING = 0x82;
 
-type Fields = Readonly<Record<string, unknown>>;
+type WireFields = Readonly<Record<string, unknown>>;
 
 /** The same buffer is sent to many peers, so it is parsed only once. */
 const read = new WeakMap<Uint8Array, WireMessage | undefined>();
@@ -77,7 +77,7 @@ export function readReply(answer: Pick<HostAnswer, 'status' | 'body'>): WireMess
   return messageOf(answer.body[0] === ACK_OPENING ? fields : objectIn(objectIn(fields, 'x'), 'reply'));
 }
 
-function messageOf(fields: Fields | undefined): WireMessage | undefined {
+function messageOf(fields: WireFields | undefined): WireMessage | undefined {
   if (fields === undefined) return undefined;
   return {
     type: text(fields, 'type'),
@@ -105,7 +105,7 @@ function deathsIn(news: unknown): readonly Death[] {
   return items.flatMap((item) => (item === undefined ? [] : [{ id: text(item, 'id'), by: text(item, 'by') }]));
 }
 
-function departuresIn(news: unknown): readonly Departure[] {
+function departuresIn(news: unknown): readonly AnnouncedLeave[] {
   if (!Array.isArray(news)) return NONE;
   const items = news.map(object).filter((item) => item?.['k'] === 'left' || item?.['k'] === 'removed');
   return items.flatMap((item) =>
@@ -113,7 +113,7 @@ function departuresIn(news: unknown): readonly Departure[] {
   );
 }
 
-function nodeOf(fields: Fields | undefined): WireNode | undefined {
+function nodeOf(fields: WireFields | undefined): WireNode | undefined {
   if (fields === undefined) return undefined;
   const x = objectIn(fields, 'x') ?? {};
   return {
@@ -129,9 +129,9 @@ type Put = readonly [author: number, ms: number, logical: number, at: number, ag
 type Puts = readonly [Text, Text, number, readonly Text[], readonly (readonly Text[])[], readonly Put[]];
 
 /** Converts a CBOR write batch to the fields of its JSON form. */
-function fieldsOfPuts(body: Uint8Array): Fields {
+function fieldsOfPuts(body: Uint8Array): WireFields {
   const [from, id, at, part, authors, puts]: Puts = decode(body);
-  const fieldsOfPut = ([author, ms, logical, , , , key]: Puts[5][number]): Fields => {
+  const fieldsOfPut = ([author, ms, logical, , , , key]: Puts[5][number]): WireFields => {
     const [from, enclave, , origin, instance] = (authors[author] ?? NONE).map(String);
     const id = ['hlc', ms, logical, instance, origin].join('.');
     return { type: 'PUT', from, message_id: id, key: String(key), x: { enclave } };
@@ -140,7 +140,7 @@ function fieldsOfPuts(body: Uint8Array): Fields {
   return { type: 'PUTS', from: String(from), message_id: String(id), x };
 }
 
-function parsed(body: Uint8Array): Fields | undefined {
+function parsed(body: Uint8Array): WireFields | undefined {
   try {
     if (body[0] === PUTS_OPENING) return fieldsOfPuts(body);
     if (body[0] === ACK_OPENING) return { type: 'ACK', from: String(decode(body)[0]) };
@@ -150,20 +150,20 @@ function parsed(body: Uint8Array): Fields | undefined {
   }
 }
 
-function object(value: unknown): Fields | undefined {
-  return typeof value === 'object' && value !== null ? (value as Fields) : undefined;
+function object(value: unknown): WireFields | undefined {
+  return typeof value === 'object' && value !== null ? (value as WireFields) : undefined;
 }
 
-function objectIn(fields: Fields | undefined, name: string): Fields | undefined {
+function objectIn(fields: WireFields | undefined, name: string): WireFields | undefined {
   return object(fields?.[name]);
 }
 
-function text(fields: Fields, name: string): string {
+function text(fields: WireFields, name: string): string {
   const value = fields[name];
   return typeof value === 'string' ? value : '';
 }
 
-function number(fields: Fields | undefined, name: string): number | undefined {
+function number(fields: WireFields | undefined, name: string): number | undefined {
   const value = fields?.[name];
   return typeof value === 'number' ? value : undefined;
 }
@@ -212,7 +212,7 @@ function textOf(value: unknown): string {
   return value instanceof Uint8Array ? Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString() : '';
 }
 
-function mapIn(bytes: Uint8Array): Fields | undefined {
+function mapIn(bytes: Uint8Array): WireFields | undefined {
   try {
     return object(decode(bytes));
   } catch {

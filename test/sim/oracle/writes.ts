@@ -2,12 +2,12 @@ import { isDeletion } from '../../../src/gossip/version.js';
 import { compareVersions } from '../../support/history/version-order.js';
 import type { WriteOperation } from '../world/host.js';
 import type { HostAnswer, Machine } from '../world/links.js';
-import type { Exchange } from '../world/network.js';
+import type { RequestInTransit } from '../world/network.js';
 import { isTransient, type SimNode } from '../world/node.js';
 import { versionText } from '../world/observer.js';
 import type { SimLink } from '../world/sim-link.js';
 import type { World } from '../world/world.js';
-import { INVARIANTS, type Invariant, type Sighting, writeText } from './invariant.js';
+import { INVARIANTS, type Invariant, type OfferedEntry, writeText } from './invariant.js';
 import { type Cast, isOurs, PerNode } from './ledger.js';
 import { readFrame, readMessage, type WireMessage, writesIn } from './wire.js';
 
@@ -21,7 +21,7 @@ export class ValuesAreGenuine implements Invariant {
     this.#world = world;
   }
 
-  offered({ node, entry, outcome, write }: Sighting): void {
+  offered({ node, entry, outcome, write }: OfferedEntry): void {
     if (outcome !== 'stored' || write?.key === entry.key || isDeletion(entry.version)) return;
     const what = write === undefined ? 'that no client wrote' : `that came from ${writeText(write)}`;
     const detail = `${node.id} stored ${entry.bytes.byteLength} bytes under ${entry.key} (version ${versionText(entry.version)}) ${what}`;
@@ -46,7 +46,7 @@ export class VersionsAreNames implements Invariant {
     this.#world = world;
   }
 
-  offered({ node, entry, outcome, write, before }: Sighting): void {
+  offered({ node, entry, outcome, write, before }: OfferedEntry): void {
     const { version } = entry;
     if (write?.version === undefined || !isOurs(write.host) || outcome === 'full') return;
     const isNew = !this.#offered.has(write);
@@ -87,14 +87,14 @@ export class EnclavesKeepTheirData implements Invariant {
     this.#cast = cast;
   }
 
-  offered({ node, entry, outcome, write }: Sighting): void {
+  offered({ node, entry, outcome, write }: OfferedEntry): void {
     if (write === undefined || (outcome !== 'stored' && outcome !== 'stale')) return;
     if (write.host.enclave === node.enclave) return;
     const detail = `${node.id} in enclave ${node.enclave} accepted ${entry.key} (${outcome}) from enclave ${write.host.enclave}: ${writeText(write)}`;
     this.#world.violated(INVARIANTS.enclaves, detail);
   }
 
-  sent({ type, from, to, request }: Exchange): void {
+  sent({ type, from, to, request }: RequestInTransit): void {
     if (type !== 'PUT' && type !== 'PUTS') return;
     const sender = this.#cast.at(from);
     const machine = this.#world.network.machineAt(to);
@@ -153,7 +153,7 @@ export class OnceIsEnough implements Invariant {
     this.#cast = cast;
   }
 
-  offered({ node, entry, outcome, write }: Sighting): void {
+  offered({ node, entry, outcome, write }: OfferedEntry): void {
     // Only track writes that arrived in a gossip message and were stored. A write that loses to a newer version changes
     // nothing, so it may arrive any number of times.
     if (write === undefined || write.isConditional || write.host === node || outcome !== 'stored') return;
@@ -165,7 +165,7 @@ export class OnceIsEnough implements Invariant {
    * Matches the writes in a message with the entries that were stored while the node handled it. A write that repair
    * delivers again doesn't count as a duplicate.
    */
-  taken({ request }: Exchange, by: Machine, { status }: HostAnswer): void {
+  taken({ request }: RequestInTransit, by: Machine, { status }: HostAnswer): void {
     const node = this.#cast.at(by);
     if (isOurs(node) && status === 200) {
       const writes = writesIn(request.body);
@@ -195,7 +195,7 @@ export class OnceIsEnough implements Invariant {
    * A node forwards a message to all recipients from one buffer, so a different buffer means that it forwarded the
    * message again.
    */
-  sent({ id, type, from, to, request }: Exchange): void {
+  sent({ id, type, from, to, request }: RequestInTransit): void {
     if (type !== 'PUT') return;
     const node = this.#cast.at(from);
     const message = readMessage(request.body);

@@ -1,5 +1,5 @@
 import { AFTER_FAULTS_MS, Buggify, EQUAL_AFTER_FAULTS_MS } from './buggify.js';
-import { Cluster, running } from './cluster.js';
+import { running, SimCluster } from './cluster.js';
 import { between } from './drawn.js';
 import type { Scenario } from './scenario.js';
 import { Workload } from './workload.js';
@@ -18,7 +18,7 @@ export const oneSlowNode: Scenario = {
   summary:
     'one of 50 nodes is slow, then too slow, for 40 s each; no other node is evicted, and it rejoins once it is fast',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 50);
+    const cluster = await running(new SimCluster(world), 50);
     const slow = cluster.nodes[25];
     if (slow === undefined) return;
     let evictions = 0;
@@ -55,7 +55,7 @@ export function loss(percent: number, count: number): Scenario {
     name: `loss-${percent}`,
     summary: `${count} nodes lose ${percent} % of requests and responses for 2 minutes; all replicas are complete afterwards`,
     play: async (world, oracle) => {
-      const cluster = await running(new Cluster(world), count);
+      const cluster = await running(new SimCluster(world), count);
       const workload = new Workload(world, { perSecond: 10, hosts: () => cluster.nodes });
       world.network.setBase({ loss: percent / 100 });
       workload.start();
@@ -78,7 +78,7 @@ export const clockSkew: Scenario = {
     '8 nodes start with clocks up to a day off, which jump by up to an hour under load; all replicas are complete at rest',
   play: async (world, oracle) => {
     const rng = world.fork('clock-skew');
-    const cluster = new Cluster(world);
+    const cluster = new SimCluster(world);
     for (const seat of cluster.add(8)) cluster.machine(seat).wall.offsetMs = Math.round(between(rng, -DAY_MS, DAY_MS));
     await running(cluster, 0);
     const workload = new Workload(world, { perSecond: 15, keys: 5, hosts: () => cluster.nodes });
@@ -97,7 +97,7 @@ export const randomEverything: Scenario = {
   name: 'random-everything',
   summary: 'ten minutes of every kind of fault on 12 nodes in 2 enclaves under load; replicas are equal afterwards',
   play: async (world, oracle) => {
-    const cluster = new Cluster(world);
+    const cluster = new SimCluster(world);
     cluster.add(8);
     cluster.add(4, 'second');
     const workload = new Workload(world, { perSecond: 8, hosts: () => cluster.nodes });

@@ -2,9 +2,9 @@ import type { Rng } from '../../../src/gossip/ports/ports.js';
 import type { Conditions, Machine, Path } from '../world/links.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
-import { type Cluster, isUp, type Seat, seatName } from './cluster.js';
+import { isUp, type Seat, type SimCluster, seatName } from './cluster.js';
 import { arrivalMs, between, chance, pick } from './drawn.js';
-import { CUTS, type Episode, type Fault, type FaultSite, LINK_FAULTS, LinkLayers } from './link-faults.js';
+import { CUTS, type Episode, type FaultSite, LINK_FAULTS, type LinkFault, LinkLayers } from './link-faults.js';
 
 /**
  * Most clock jumps are small, as on well-maintained machines. A few are large and may exceed `MAX_CLOCK_SKEW_MS` (60
@@ -15,16 +15,16 @@ const LARGE_SKEW_MS = 90_000;
 const LARGE_SKEW_SHARE = 0.1;
 
 /** SIGKILL, followed by a restart. */
-const crash: Fault = (site) => down(site, 'crash', 15_000, (node) => site.world.kill(node));
+const crash: LinkFault = (site) => down(site, 'crash', 15_000, (node) => site.world.kill(node));
 
 /** The machine loses power and comes back. */
-const powerLoss: Fault = (site) => down(site, 'power loss', 20_000, (node) => site.world.cutPower(node));
+const powerLoss: LinkFault = (site) => down(site, 'power loss', 20_000, (node) => site.world.cutPower(node));
 
 /** A graceful shutdown, followed by a restart. */
-const leaving: Fault = (site) => down(site, 'leave', 15_000, (node) => void site.world.leave(node));
+const leaving: LinkFault = (site) => down(site, 'leave', 15_000, (node) => void site.world.leave(node));
 
 /** The event loop stalls. */
-const pause: Fault = (site) => {
+const pause: LinkFault = (site) => {
   const node = pick(site.rng, site.cluster.nodes);
   if (node === undefined || node.process.isStalled) return undefined;
   const lastsMs = between(site.rng, 1000, 30_000);
@@ -33,7 +33,7 @@ const pause: Fault = (site) => {
 };
 
 /** A machine's clock jumps forward or back, and is corrected later. */
-const clockJump: Fault = (site) => {
+const clockJump: LinkFault = (site) => {
   const node = pick(site.rng, site.cluster.nodes);
   if (node === undefined) return undefined;
   const reach = chance(site.rng, LARGE_SKEW_SHARE) ? LARGE_SKEW_MS : SMALL_SKEW_MS;
@@ -47,7 +47,7 @@ const clockJump: Fault = (site) => {
 };
 
 /** The process handles peer requests slowly, one at a time. */
-const slowProcess: Fault = (site) => {
+const slowProcess: LinkFault = (site) => {
   const node = pick(site.rng, site.cluster.nodes);
   if (node === undefined || node.machine.serviceMs > 0) return undefined;
   const { machine } = node;
@@ -62,7 +62,7 @@ const slowProcess: Fault = (site) => {
   };
 };
 
-const NODE_FAULTS: Readonly<Record<string, Fault>> = {
+const NODE_FAULTS: Readonly<Record<string, LinkFault>> = {
   crash,
   'power-loss': powerLoss,
   leave: leaving,
@@ -95,7 +95,7 @@ function whenEnded(site: FaultSite, node: SimNode, begin: () => void): void {
   begin();
 }
 
-interface Return {
+interface ScheduledReturn {
   readonly text: string;
   readonly begin: () => void;
 }
@@ -104,7 +104,7 @@ interface Return {
  * Picks the id, address and clock that a node restarts with. A seed keeps its address, because nodes that start later
  * would have no other way to find the cluster.
  */
-function drawReturn(site: FaultSite, seat: Seat): Return {
+function drawReturn(site: FaultSite, seat: Seat): ScheduledReturn {
   const { world, cluster, rng } = site;
   const drawn = rng.next();
   const start = (): void => cluster.start(seat);
@@ -178,13 +178,13 @@ const ALL_BACK_MS = 12_000;
 export class Buggify {
   readonly #site: FaultSite;
   readonly #options: Required<BuggifyOptions>;
-  readonly #faults: readonly (readonly [string, Fault])[];
+  readonly #faults: readonly (readonly [string, LinkFault])[];
   readonly #perSecond: number;
   /** Faults in progress. Bounded by their rate and duration. */
   readonly #episodes = new Set<Episode>();
   #runs = false;
 
-  constructor(world: World, cluster: Cluster, options: BuggifyOptions) {
+  constructor(world: World, cluster: SimCluster, options: BuggifyOptions) {
     const rng = world.fork('faults');
     this.#options = { kindShare: 0.5, corruption: false, longLinkShare: 0, others: [], cuts: CUTS, ...options };
     const { others, longLinkShare, cuts } = this.#options;

@@ -15,7 +15,7 @@ import { rootLists } from './root-lists.js';
 import type { Scenario } from './scenario.js';
 import { GOODBYES, loneSurvivor, removedAlive, SUCCESSORS, TALK } from './traps/departures.js';
 import { missedWrites, quorumReads, REPLICAS } from './traps/replicas.js';
-import { ACCUSATIONS, FAILED_PROBES } from './traps/suspicions.js';
+import { ACCUSATIONS, STRIKES } from './traps/suspicions.js';
 import { busyPeer, FULL_QUEUES, forwarding, fullOfWrites, idle, oneJoin } from './traps/traffic.js';
 import { FALSE_ACKS, unsigned, WRITERS } from './traps/writes.js';
 import { treeAbroad, treeCrowd, treeEarly, treeFaults, treeFull, treeLateCount, treeRough } from './tree.js';
@@ -27,7 +27,7 @@ const TRAPS: readonly Scenario[] = [
   ...FALSE_ACKS,
   ...WRITERS,
   ...REPLICAS,
-  ...FAILED_PROBES,
+  ...STRIKES,
   ...GOODBYES,
   ...SUCCESSORS,
   ...TALK,

@@ -3,7 +3,7 @@ import type { Oracle } from '../oracle/oracle.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { Buggify } from './buggify.js';
-import { Cluster, isUp, reached, type Seat } from './cluster.js';
+import { isUp, reached, type Seat, SimCluster } from './cluster.js';
 import { Contention } from './contention.js';
 import { arrivalMs, between, chance, drawWorld, pick, wholeBetween } from './drawn.js';
 import { Movers } from './moves.js';
@@ -33,11 +33,11 @@ const CUTS = ['silent'] as const;
 /** Injects machine-level faults in addition to those from `Buggify`. */
 class Mishaps {
   readonly #world: World;
-  readonly #cluster: Cluster;
+  readonly #cluster: SimCluster;
   readonly #rng: Rng;
   #runs = true;
 
-  constructor(world: World, cluster: Cluster) {
+  constructor(world: World, cluster: SimCluster) {
     this.#world = world;
     this.#cluster = cluster;
     this.#rng = world.fork('mishaps');
@@ -132,7 +132,7 @@ const claims: Scenario = {
   play: async (world, oracle) => {
     const rng = world.fork('claims');
     const size = pick(rng, SIZES) ?? 3;
-    const cluster = new Cluster(world, { haveDisks: true });
+    const cluster = new SimCluster(world, { haveDisks: true });
     cluster.add(size);
     if (chance(rng, 0.2)) cluster.addTransients(1);
     await cluster.startAll();
@@ -180,7 +180,7 @@ const claimsQuiet: Scenario = {
   summary: '1 to 8 healthy nodes whose clients compete for the same keys; every answer is definite',
   play: async (world, oracle) => {
     const rng = world.fork('claims');
-    const cluster = new Cluster(world);
+    const cluster = new SimCluster(world);
     cluster.add(pick(rng, SIZES) ?? 3);
     await cluster.startAll();
     await cluster.allKnowAllWithin(15 * SECOND_MS);
@@ -204,7 +204,7 @@ const claimsHalves: Scenario = {
   summary: '3 to 8 nodes with changing partitions; at most one client gets each key, and writes work again soon after',
   play: async (world, oracle) => {
     const rng = world.fork('claims');
-    const cluster = new Cluster(world, { haveDisks: true });
+    const cluster = new SimCluster(world, { haveDisks: true });
     cluster.add(wholeBetween(rng, 3, 8));
     await cluster.startAll();
     await cluster.allKnowAllWithin(15 * SECOND_MS);
@@ -230,7 +230,7 @@ const claimsRestarts: Scenario = {
     '3 to 5 nodes on a bad network, with a crash and restart every few seconds; at most one client gets each key',
   play: async (world, oracle) => {
     const rng = world.fork('claims');
-    const cluster = new Cluster(world, { haveDisks: true });
+    const cluster = new SimCluster(world, { haveDisks: true });
     cluster.add(wholeBetween(rng, 3, 5));
     await cluster.startAll();
     await cluster.allKnowAllWithin(15 * SECOND_MS);

@@ -38,7 +38,7 @@ interface ClusterOptions {
  * A set of simulated nodes that share seeds and should form one cluster. Each node has a `Seat`, so scenarios can stop
  * it and restart it with the same configuration.
  */
-export class Cluster {
+export class SimCluster {
   readonly world: World;
   /** One seat for each node that the scenario has added. */
   readonly seats: Seat[] = [];
@@ -158,7 +158,7 @@ export class Cluster {
 }
 
 /** Adds `count` nodes, starts them, and waits until all nodes list each other. */
-export async function running(cluster: Cluster, count: number): Promise<Cluster> {
+export async function running(cluster: SimCluster, count: number): Promise<SimCluster> {
   cluster.add(count);
   await cluster.startAll();
   await cluster.allKnowAllWithin(KNOWN_MS);

@@ -1,5 +1,5 @@
 import { type Rng, randomInt } from '../../../src/gossip/ports/ports.js';
-import type { Answer, Named } from '../world/contenders.js';
+import type { ContenderAnswer, TaggedValue } from '../world/contenders.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { arrivalMs, between, chance, pick, wholeBetween } from './drawn.js';
@@ -22,11 +22,11 @@ const PER_SECOND = 2;
 const OVERLAP_MS = 3;
 
 /** One client's view of a key. */
-interface Known {
+interface ClientKeyView {
   /** The client's own value, if the client may still hold the key. */
-  own?: Named | undefined;
+  own?: TaggedValue | undefined;
   /** The value that the client last read. */
-  present?: Named | undefined;
+  present?: TaggedValue | undefined;
 }
 
 /**
@@ -55,7 +55,7 @@ export class Contention {
     this.#runs = false;
   }
 
-  #schedule(rng: Rng, known: Map<string, Known>): void {
+  #schedule(rng: Rng, known: Map<string, ClientKeyView>): void {
     this.#world.after(arrivalMs(rng, PER_SECOND), () => {
       if (!this.#runs) return;
       this.#request(rng, known);
@@ -63,7 +63,7 @@ export class Contention {
     });
   }
 
-  #request(rng: Rng, known: Map<string, Known>): void {
+  #request(rng: Rng, known: Map<string, ClientKeyView>): void {
     const { keys, freshKeysMs = Infinity, plainShare } = this.#options;
     const number = randomInt(rng, keys) + keys * Math.floor(this.#world.elapsedMs / freshKeysMs);
     const isMixed = plainShare !== undefined && number % 2 === 1;
@@ -73,7 +73,7 @@ export class Contention {
     this.#world.after(between(rng, 0, OVERLAP_MS), () => this.#ask(rng, key, known));
   }
 
-  #ask(rng: Rng, key: string, known: Map<string, Known>): void {
+  #ask(rng: Rng, key: string, known: Map<string, ClientKeyView>): void {
     const state = known.get(key) ?? {};
     known.set(key, state);
     const times = chance(rng, 0.15) ? 2 : 1;
@@ -90,12 +90,12 @@ export class Contention {
     if (node !== undefined) this.#world.contenders.put(node, key, ttlSeconds);
   }
 
-  #draw(rng: Rng, key: string, state: Known): (node: SimNode) => void {
+  #draw(rng: Rng, key: string, state: ClientKeyView): (node: SimNode) => void {
     const { contenders } = this.#world;
     const ttlSeconds = wholeBetween(rng, 1, 10);
     const drawn = rng.next();
     const { own, present } = state;
-    const onAnswer = (answer: Answer): void => learn(state, answer);
+    const onAnswer = (answer: ContenderAnswer): void => learn(state, answer);
     if (drawn < 0.15) return (node) => contenders.readOnQuorum(node, key, onAnswer);
     if (drawn < 0.17) return (node) => contenders.delete(node, key, undefined, onAnswer);
     if (own !== undefined && drawn < 0.6) return (node) => contenders.replace(node, key, own, ttlSeconds, onAnswer);
@@ -106,7 +106,7 @@ export class Contention {
   }
 }
 
-function learn(state: Known, { outcome, present }: Answer): void {
+function learn(state: ClientKeyView, { outcome, present }: ContenderAnswer): void {
   const named = present?.value === undefined ? undefined : { value: present.value, tag: present.tag };
   if (outcome === 'done') state.own = named;
   if (outcome === 'unmet') state.own = undefined;

@@ -1,4 +1,4 @@
-import { Cluster, reached, running, type Seat } from './cluster.js';
+import { reached, running, type Seat, SimCluster } from './cluster.js';
 import { between } from './drawn.js';
 import type { Scenario } from './scenario.js';
 import { expectStatus, Workload } from './workload.js';
@@ -16,7 +16,7 @@ export const crashOfEach: Scenario = {
   name: 'crash-of-each',
   summary: '10 nodes are killed and restarted in turn; all detect each crash within 4 s; replicas are equal at rest',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 10);
+    const cluster = await running(new SimCluster(world), 10);
     const workload = new Workload(world, { perSecond: 10, hosts: () => cluster.nodes });
     workload.start();
     for (const seat of cluster.seats) {
@@ -27,7 +27,7 @@ export const crashOfEach: Scenario = {
   },
 };
 
-async function crashAndReturn(cluster: Cluster, seat: Seat): Promise<void> {
+async function crashAndReturn(cluster: SimCluster, seat: Seat): Promise<void> {
   const { world } = cluster;
   if (seat.node !== undefined) world.kill(seat.node);
   const isOutOfAllLists = (): boolean => cluster.nodes.every(({ peers }) => !peers.includes(seat.id));
@@ -43,7 +43,7 @@ export const rollingRestart: Scenario = {
   name: 'rolling-restart',
   summary: '5 nodes restart gracefully one by one under load; the only error clients see is 503 from the stopping node',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 5);
+    const cluster = await running(new SimCluster(world), 5);
     const stopping = new Set<string>();
     world.observe({
       wrote: ({ host, status, id }) => {
@@ -76,7 +76,7 @@ export const majorityCrash: Scenario = {
   name: 'majority-crash',
   summary: '3 of 5 replicas crash; writes return 202 until they are back, then 201; replicas are equal at rest',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { config: { replication: 5 } }), 5);
+    const cluster = await running(new SimCluster(world, { config: { replication: 5 } }), 5);
     const [survivors, victims] = [cluster.seats.slice(0, 2), cluster.seats.slice(2)];
     await expectStatus(world, cluster.seats, 201, 'before the crash');
     for (const { node } of victims) if (node !== undefined) world.kill(node);
@@ -96,7 +96,7 @@ export const restartStorm: Scenario = {
   summary: 'all 12 nodes are killed at once and restarted within 2 s, five times; replicas are equal at rest',
   play: async (world, oracle) => {
     const rng = world.fork('restart-storm');
-    const cluster = await running(new Cluster(world), 12);
+    const cluster = await running(new SimCluster(world), 12);
     const workload = new Workload(world, { perSecond: 10, hosts: () => cluster.nodes });
     workload.start();
     for (let round = 0; round < 5; round++) {
@@ -124,7 +124,7 @@ export const returnBehind: Scenario = {
   summary:
     'a node leaves, then returns with its clock 2 minutes behind through a seed that has forgotten it; all nodes list it',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { seeds: 1 }), 5);
+    const cluster = await running(new SimCluster(world, { seeds: 1 }), 5);
     const [seed, , gone] = cluster.seats;
     if (seed?.node === undefined || gone?.node === undefined) return;
     await cluster.leave(gone);
@@ -147,7 +147,7 @@ export const returnCollides: Scenario = {
   name: 'return-collides',
   summary: 'a node restarts with an incarnation that has already said goodbye; all nodes list it',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { seeds: 2 }), 5);
+    const cluster = await running(new SimCluster(world, { seeds: 2 }), 5);
     const [deaf, other, gone] = cluster.seats;
     if (deaf === undefined || other?.node === undefined || gone?.node === undefined) return;
     world.kill(gone.node);

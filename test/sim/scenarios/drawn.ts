@@ -6,7 +6,7 @@ import { type SimLegacy, startLegacy } from '../world/legacy-host.js';
 import type { World, WorldOptions } from '../world/world.js';
 import { forkSeed } from '../world/world.js';
 import { AFTER_FAULTS_MS, Buggify, EQUAL_AFTER_FAULTS_MS } from './buggify.js';
-import { Cluster } from './cluster.js';
+import { SimCluster } from './cluster.js';
 import type { Scenario } from './scenario.js';
 import { Workload } from './workload.js';
 
@@ -47,9 +47,9 @@ export function drawWorld(seed: number): WorldOptions {
 }
 
 /** Builds a random cluster: 5 to 20 nodes in one or two enclaves, some with small storage limits. */
-function drawCluster(world: World): Cluster {
+function drawCluster(world: World): SimCluster {
   const rng = world.fork('mixed');
-  const cluster = new Cluster(world, {
+  const cluster = new SimCluster(world, {
     seeds: wholeBetween(rng, 1, 4),
     config: { replication: wholeBetween(rng, 2, 5) },
   });
@@ -99,7 +99,7 @@ class OldNodes {
   readonly #seeds: readonly HostPort[];
   #nodes: readonly SimLegacy[] = [];
 
-  constructor(world: World, cluster: Cluster) {
+  constructor(world: World, cluster: SimCluster) {
     this.#world = world;
     this.#seeds = cluster.seats[0]?.seeds ?? [];
   }

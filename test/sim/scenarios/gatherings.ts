@@ -1,6 +1,6 @@
 import type { SimHost } from '../world/host.js';
 import type { World } from '../world/world.js';
-import { Cluster, running } from './cluster.js';
+import { running, SimCluster } from './cluster.js';
 import type { Scenario } from './scenario.js';
 import { expectStatus, Workload } from './workload.js';
 
@@ -18,7 +18,7 @@ export function cleanStart(count: number, withinMs: number): Scenario {
       count <= FULL_FAN_OUT_NODES ? 'everyone' : 'a quorum'
     }`,
     play: async (world, oracle) => {
-      const cluster = new Cluster(world);
+      const cluster = new SimCluster(world);
       cluster.add(count);
       await cluster.startAll();
       await cluster.allKnowAllWithin(withinMs);
@@ -55,7 +55,7 @@ export const joinStorm: Scenario = {
   name: 'join-storm',
   summary: '100 nodes join through one node at the same time; all list each other within 20 s',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { seeds: 1 }), 1);
+    const cluster = await running(new SimCluster(world, { seeds: 1 }), 1);
     for (const seat of cluster.add(100)) cluster.start(seat);
     await cluster.allKnowAllWithin(20_000);
     await expectStatus(world, cluster.seats.slice(0, 10), 201, 'after the storm');
@@ -68,7 +68,7 @@ export const enclaves: Scenario = {
   summary:
     'two enclaves of 6 and 5 nodes in one cluster; no data crosses between them; all replicas are complete at rest',
   play: async (world, oracle) => {
-    const cluster = new Cluster(world);
+    const cluster = new SimCluster(world);
     cluster.add(5, 'second');
     await running(cluster, 6);
     const workload = new Workload(world, { perSecond: 20, hosts: () => cluster.nodes });
@@ -85,7 +85,7 @@ export const fullStorage: Scenario = {
   summary:
     '2 of 5 nodes have room for only a few values; they return 507 until values expire, and the others return 201',
   play: async (world, oracle) => {
-    const cluster = new Cluster(world, { config: { replication: 3 } });
+    const cluster = new SimCluster(world, { config: { replication: 3 } });
     cluster.add(3);
     const small = cluster.add(2, 'default', { maxStorageBytes: 20_000 });
     await cluster.startAll();

@@ -1,10 +1,10 @@
 import { type Rng, shuffled } from '../../../src/gossip/ports/ports.js';
 import { nextNode } from '../../../src/operations/rollout.js';
 import type { Oracle } from '../oracle/oracle.js';
-import type { Answer, OnAnswer } from '../world/contenders.js';
+import type { ContenderAnswer, OnAnswer } from '../world/contenders.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
-import { Cluster, reached, running, type Seat } from './cluster.js';
+import { reached, running, type Seat, SimCluster } from './cluster.js';
 import { Contention } from './contention.js';
 import { between, chance, drawWorld, pick, wholeBetween } from './drawn.js';
 import type { Scenario } from './scenario.js';
@@ -21,12 +21,12 @@ export const NEXT_IS_SAFE = 'conditional writes keep working after a stop that `
 class Disturber {
   readonly #world: World;
   readonly #rng: Rng;
-  readonly #cluster: Cluster;
+  readonly #cluster: SimCluster;
   readonly #members: readonly Seat[];
   readonly #laptops: readonly Seat[];
   #keys = 0;
 
-  constructor(cluster: Cluster, laptops: readonly Seat[]) {
+  constructor(cluster: SimCluster, laptops: readonly Seat[]) {
     this.#world = cluster.world;
     this.#rng = cluster.world.fork('disturber');
     this.#cluster = cluster;
@@ -141,13 +141,13 @@ class Disturber {
     this.#world.network.partition([away, rest].map((seats) => seats.map((seat) => this.#cluster.machine(seat))));
   }
 
-  #write(node: SimNode, key: string, ttlSeconds: number, isPlain: boolean): Promise<Answer> {
+  #write(node: SimNode, key: string, ttlSeconds: number, isPlain: boolean): Promise<ContenderAnswer> {
     const { contenders } = this.#world;
     return this.#answer((onAnswer) => contenders[isPlain ? 'put' : 'create'](node, key, ttlSeconds, onAnswer));
   }
 
-  #answer(ask: (onAnswer: OnAnswer) => void): Promise<Answer> {
-    return this.#result(new Promise<Answer>(ask));
+  #answer(ask: (onAnswer: OnAnswer) => void): Promise<ContenderAnswer> {
+    return this.#result(new Promise<ContenderAnswer>(ask));
   }
 
   async #result<T>(promise: Promise<T>): Promise<T> {
@@ -184,7 +184,7 @@ async function nextAt({
 async function play(world: World, oracle: Oracle): Promise<void> {
   const rng = world.fork('histories');
   const size = pick(rng, [3, 3, 5]) ?? 3;
-  const cluster = new Cluster(world, { haveDisks: chance(rng, 0.5), config: { replication: size } });
+  const cluster = new SimCluster(world, { haveDisks: chance(rng, 0.5), config: { replication: size } });
   await running(cluster, size);
   const laptops = cluster.addTransients(chance(rng, 0.5) ? 1 : 0);
   for (const laptop of laptops) cluster.start(laptop);

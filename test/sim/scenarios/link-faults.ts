@@ -3,13 +3,13 @@ import type { Conditions, Machine, Path } from '../world/links.js';
 import type { Network } from '../world/network.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
-import type { Cluster } from './cluster.js';
+import type { SimCluster } from './cluster.js';
 import { between, chance, pick, wholeBetween } from './drawn.js';
 
 /** Everything that a fault can act on. */
 export interface FaultSite {
   readonly world: World;
-  readonly cluster: Cluster;
+  readonly cluster: SimCluster;
   readonly links: LinkLayers;
   readonly rng: Rng;
   /** Machines outside the cluster whose links also get faults. */
@@ -32,7 +32,7 @@ export interface Episode {
 }
 
 /** Starts a fault. Returns `undefined` if there is nothing to apply it to. */
-export type Fault = (site: FaultSite) => Episode | undefined;
+export type LinkFault = (site: FaultSite) => Episode | undefined;
 
 /** A fault's effect on one direction of a link. */
 interface LinkChange {
@@ -82,7 +82,7 @@ const LONG_MS = [20_000, 60_000] as const;
 export const CUTS: readonly Path[] = ['silent', 'silent', 'refused', 'reset'];
 
 /** Splits the machines into two or three groups that can't reach each other. */
-const partition: Fault = (site) => {
+const partition: LinkFault = (site) => {
   const groupCount = wholeBetween(site.rng, 2, 3);
   const groups = new Map<Machine, number>();
   for (const machine of machinesOf(site)) groups.set(machine, wholeBetween(site.rng, 1, groupCount));
@@ -90,28 +90,28 @@ const partition: Fault = (site) => {
 };
 
 /** Two groups can't reach each other, but a few bridge machines can talk to both. */
-const bridge: Fault = (site) => {
+const bridge: LinkFault = (site) => {
   const sides = new Map<Machine, number>();
   for (const machine of machinesOf(site)) sides.set(machine, chance(site.rng, 0.15) ? 0 : wholeBetween(site.rng, 1, 2));
   return cut(site, 'bridge', (from, to) => (sides.get(from) ?? 0) * (sides.get(to) ?? 0) === 2);
 };
 
 /** Cuts either all outbound or all inbound links of one machine. */
-const oneWay: Fault = (site) => {
+const oneWay: LinkFault = (site) => {
   const machine = pick(site.rng, machinesOf(site));
   const isOut = chance(site.rng, 0.5);
   return cut(site, `one-way ${isOut ? 'from' : 'to'} ${machine?.label}`, (from, to) => (isOut ? from : to) === machine);
 };
 
 /** Silently drops everything that one machine sends to another. */
-const halfOpen: Fault = (site) => {
+const halfOpen: LinkFault = (site) => {
   const [from, to] = sample(site.rng, machinesOf(site), 2);
   if (from === undefined || to === undefined) return undefined;
   return changed(site, `half-open ${from.label} to ${to.label}`, [{ from, to, conditions: { path: 'silent' } }]);
 };
 
 /** A machine's links go down and up every 0.1 to 4 s. */
-const flapping: Fault = (site) => {
+const flapping: LinkFault = (site) => {
   const machine = pick(site.rng, machinesOf(site));
   if (machine === undefined) return undefined;
   const periodMs = between(site.rng, 100, 4000);
@@ -135,7 +135,7 @@ const flapping: Fault = (site) => {
 };
 
 /** Degrades all links of one machine. */
-function badLine(name: string, draw: (site: FaultSite) => Partial<Conditions>): Fault {
+function badLine(name: string, draw: (site: FaultSite) => Partial<Conditions>): LinkFault {
   return (site) => {
     const machine = pick(site.rng, machinesOf(site));
     if (machine === undefined) return undefined;
@@ -143,7 +143,7 @@ function badLine(name: string, draw: (site: FaultSite) => Partial<Conditions>): 
   };
 }
 
-export const LINK_FAULTS: Readonly<Record<string, Fault>> = {
+export const LINK_FAULTS: Readonly<Record<string, LinkFault>> = {
   partition,
   bridge,
   'one-way': oneWay,

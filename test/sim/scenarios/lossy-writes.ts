@@ -4,7 +4,7 @@ import type { SimHost, WriteOperation } from '../world/host.js';
 import type { SimNode } from '../world/node.js';
 import type { WorldObserver } from '../world/observer.js';
 import type { World } from '../world/world.js';
-import { Cluster, isUp, reached, running } from './cluster.js';
+import { isUp, reached, running, SimCluster } from './cluster.js';
 import { arrivalMs, between, pick } from './drawn.js';
 import { equalWithin } from './partitions.js';
 import type { Scenario } from './scenario.js';
@@ -87,7 +87,7 @@ const TTL_SECONDS = 36_000;
 
 const ALL_BACK_MS = 10_000;
 
-interface Report {
+interface LossReport {
   readonly acknowledged: number;
   readonly crashes: number;
   /** Copies of acknowledged writes that were missing when faults stopped. */
@@ -98,14 +98,14 @@ interface Report {
 
 /** Writes unique keys during message loss and crashes. */
 class LossyWrites {
-  readonly #cluster: Cluster;
+  readonly #cluster: SimCluster;
   readonly #world: World;
   readonly #rng: Rng;
   readonly #custody: Custody;
   #crashes = 0;
   #runs = true;
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: SimCluster) {
     this.#cluster = cluster;
     this.#world = cluster.world;
     this.#rng = cluster.world.fork('lossy writes');
@@ -113,7 +113,7 @@ class LossyWrites {
   }
 
   /** Writes `count` values at 100 per second, then lets the cluster repair. */
-  async play(count: number): Promise<Report> {
+  async play(count: number): Promise<LossReport> {
     const world = this.#world;
     world.network.setBase({ loss: LOSS });
     this.#crashAgain();
@@ -156,7 +156,7 @@ export function lossyWrites(name: string, count: number, nodes: number, replicat
     name,
     summary: `${count} writes to ${nodes} nodes with 20 % loss and tolerable crashes; all nodes have every acknowledged write 10 s later`,
     play: async (world, oracle) => {
-      const cluster = await running(new Cluster(world, { config: { replication } }), nodes);
+      const cluster = await running(new SimCluster(world, { config: { replication } }), nodes);
       const report = await new LossyWrites(cluster).play(count);
       world.note('reached', JSON.stringify(report));
       if (report.crashes < count / 4000 || report.acknowledged < count / 10) {

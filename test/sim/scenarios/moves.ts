@@ -17,7 +17,7 @@ const FAULT_EVERY_MS = 8 * SECOND_MS;
 const OVER_MS = 3 * MINUTE_MS;
 
 /** A machine, its disk and its current process. */
-interface Place {
+interface MachineState {
   readonly id: string;
   readonly disk: SimDisk;
   node: SimNode;
@@ -26,7 +26,7 @@ interface Place {
 /** Runs random migrations between nodes while injecting faults. */
 export class Movers {
   /** One entry for each machine in the run. */
-  readonly places: Place[] = [];
+  readonly places: MachineState[] = [];
   readonly #world: World;
   readonly #rng: Rng;
   #isOver = false;
@@ -91,7 +91,7 @@ export class Movers {
     else if (this.nodes.length > 3) this.#crash(place);
   }
 
-  #crash(place: Place): void {
+  #crash(place: MachineState): void {
     this.#world.kill(place.node);
     this.#world.after(between(this.#rng, 0, 20 * SECOND_MS), () => {
       if (!this.#isOver && place.node.process.hasEnded) this.#restart(place);
@@ -105,11 +105,11 @@ export class Movers {
   }
 
   /** Whether a migration has replaced this node, in which case it isn't restarted. */
-  #hasMoved({ id }: Place): boolean {
+  #hasMoved({ id }: MachineState): boolean {
     return this.nodes.some(({ core }) => core.moves.all().some((task) => task.target === id && task.state === 'done'));
   }
 
-  #restart(place: Place): void {
+  #restart(place: MachineState): void {
     if (!this.#hasMoved(place)) place.node = this.#start(place.id, place.disk, place.node);
   }
 

@@ -2,7 +2,7 @@ import type { HostPort } from '../../../src/gossip/address.js';
 import { FLAVOURS } from '../legacy/wire.js';
 import { type SimLegacy, startLegacy } from '../world/legacy-host.js';
 import type { World } from '../world/world.js';
-import { Cluster, reached, running } from './cluster.js';
+import { reached, running, SimCluster } from './cluster.js';
 import type { Scenario } from './scenario.js';
 import { expectStatus, Workload } from './workload.js';
 
@@ -18,7 +18,7 @@ export const oldAndNew: Scenario = {
   summary:
     '4 older and 5 current nodes under load; an older node dies and its peers keep announcing it; current nodes still return 201',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 5);
+    const cluster = await running(new SimCluster(world), 5);
     const old = startOld(world, 4, addressesOf(cluster), 3);
     await reached(world, 'current nodes list the older nodes', () => isKnownToOurs(world), ALL_TOGETHER_MS);
     const workload = new Workload(world, { perSecond: 6, hosts: () => world.hosts });
@@ -51,7 +51,7 @@ export const oldStorm: Scenario = {
   name: 'old-storm',
   summary: '2 older nodes with too few peers flood each other with SYNCs; the current node does not join in',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { config: { replication: 5 } }), 1);
+    const cluster = await running(new SimCluster(world, { config: { replication: 5 } }), 1);
     startOld(world, 2, addressesOf(cluster), 5);
     await reached(world, 'current nodes list the older nodes', () => isKnownToOurs(world), ALL_TOGETHER_MS);
     await world.run(STORM_BEGINS_MS);
@@ -74,7 +74,7 @@ export const oldStorm: Scenario = {
   },
 };
 
-function addressesOf(cluster: Cluster): readonly HostPort[] {
+function addressesOf(cluster: SimCluster): readonly HostPort[] {
   return cluster.seats.map(({ address }) => address);
 }
 

@@ -1,7 +1,7 @@
 import type { Oracle } from '../oracle/oracle.js';
 import type { WriteOperation } from '../world/host.js';
 import type { World } from '../world/world.js';
-import { Cluster, reached, running, type Seat } from './cluster.js';
+import { reached, running, type Seat, SimCluster } from './cluster.js';
 import type { Scenario } from './scenario.js';
 import { ANSWERED_MS, expectStatus } from './workload.js';
 
@@ -24,7 +24,7 @@ export const totalIsolation: Scenario = {
   summary:
     '8 nodes are all cut off for 3 minutes; writes return 202; they reunite within 35 s and all replicas are complete',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 8);
+    const cluster = await running(new SimCluster(world), 8);
     world.network.partition(cluster.seats.map((seat) => [cluster.machine(seat)]));
     await reached(world, 'every node is alone', () => cluster.nodes.every(({ peers }) => peers.length === 0), ALONE_MS);
     await expectStatus(world, cluster.seats, 202, 'alone');
@@ -41,7 +41,7 @@ export const isolationOfOne: Scenario = {
   summary:
     '1 of 8 nodes is cut off for 2 minutes; it returns 202, the others 201; it rejoins within 35 s with complete replicas',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 8);
+    const cluster = await running(new SimCluster(world), 8);
     const [one, others] = [cluster.seats.slice(4, 5), cluster.seats.toSpliced(4, 1)];
     world.network.partition([one, others].map((group) => group.map((seat) => cluster.machine(seat))));
     const isCutOff = (): boolean => cluster.nodes.every(({ id, peers }) => peers.length === (id === 'n5' ? 0 : 6));
@@ -80,7 +80,7 @@ function twoHalves(path: 'silent' | 'refused'): Scenario {
     name: `two-halves-${path}`,
     summary: `6 nodes split in half for 5 minutes (${path}) with writes to both; they reunite in 15 s, are equal 10 s later, and newer writes win`,
     play: async (world, oracle) => {
-      const cluster = await running(new Cluster(world), 6);
+      const cluster = await running(new SimCluster(world), 6);
       const [left, right] = [cluster.seats.slice(0, 3), cluster.seats.slice(3)];
       const machines = [left, right].map((half) => half.map((seat) => cluster.machine(seat)));
       world.network.partition(machines, path);
@@ -104,7 +104,7 @@ export function equalWithin(world: World, oracle: Oracle, withinMs: number): Pro
   return reached(world, 'all replicas are equal', areEqual, withinMs, () => oracle.difference);
 }
 
-function areApart(cluster: Cluster): boolean {
+function areApart(cluster: SimCluster): boolean {
   return cluster.nodes.every(({ peers }) => peers.length === 2);
 }
 
@@ -136,7 +136,7 @@ function put(world: World, half: readonly Seat[], i: number, key: string): Write
   return world.clients.put(node, key, TTL_SECONDS);
 }
 
-function expectKept({ world, nodes }: Cluster, { id, key, value }: WriteOperation): void {
+function expectKept({ world, nodes }: SimCluster, { id, key, value }: WriteOperation): void {
   for (const node of nodes) {
     const read = world.clients.get(node, key);
     if (read?.value === value) continue;

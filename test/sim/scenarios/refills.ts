@@ -1,7 +1,7 @@
 import type { WriteOperation } from '../world/host.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
-import { Cluster, reached, running } from './cluster.js';
+import { reached, running, SimCluster } from './cluster.js';
 import type { Scenario } from './scenario.js';
 import { CHECKS } from './traps/support.js';
 import { Workload } from './workload.js';
@@ -20,7 +20,11 @@ const AWAY_MS = 100;
 const NOTICED_MS = 4000;
 
 /** Writes `count` unique keys and checks that all are acknowledged. */
-async function filled({ world, nodes }: Cluster, count: number, perSecond: number): Promise<readonly WriteOperation[]> {
+async function filled(
+  { world, nodes }: SimCluster,
+  count: number,
+  perSecond: number,
+): Promise<readonly WriteOperation[]> {
   const writes: WriteOperation[] = [];
   for (let i = 0; i < count; i++) {
     const node = nodes[i % nodes.length];
@@ -57,7 +61,7 @@ export function lateJoiner(count: number): Scenario {
     name: `late-joiner-${count}`,
     summary: `a node joins 5 nodes that store ${count} keys, and has them all within 20 s`,
     play: async (world, oracle) => {
-      const cluster = await running(new Cluster(world), 5);
+      const cluster = await running(new SimCluster(world), 5);
       const writes = await filled(cluster, count, 500);
       const [seat] = cluster.add(1);
       if (seat === undefined) return;
@@ -74,7 +78,7 @@ export const fastRestart: Scenario = {
   summary:
     '5 nodes are killed in turn and restarted within 0.1 s; peers notice within 4 s, and each is refilled within 10 s',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 5);
+    const cluster = await running(new SimCluster(world), 5);
     const writes = await filled(cluster, 200, 100);
     for (const seat of cluster.seats) {
       if (seat.node === undefined) continue;
@@ -104,7 +108,7 @@ export function readyRestart(count: number, atATime: number): Scenario {
     name: `ready-restart-${atATime}-of-${count}`,
     summary: `${count} nodes restart under load, ${atATime} at a time, as soon as the previous are ready; a ready node has every value`,
     play: async (world, oracle) => {
-      const cluster = await running(new Cluster(world, { config: SLOW_REPAIR }), count);
+      const cluster = await running(new SimCluster(world, { config: SLOW_REPAIR }), count);
       const writes = await filled(cluster, 300, 100);
       const workload = new Workload(world, { perSecond: 20, hosts: () => cluster.nodes });
       workload.start();
@@ -132,7 +136,7 @@ export const lastCopies: Scenario = {
   name: 'last-copies',
   summary: 'an isolated node accepts 20 writes and leaves as soon as it reconnects; the other nodes have the writes',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 3);
+    const cluster = await running(new SimCluster(world), 3);
     const { writes, leftBehind } = await leaveWithLastCopies(cluster);
     for (const node of cluster.nodes) await hasAllWithin(world, node, writes, RESTARTED_HAS_ALL_MS);
     if (leftBehind > 0) world.violated(CHECKS.handedOver, `${leftBehind} values were reported as lost`);
@@ -149,7 +153,7 @@ export const lossAfterLeaving: Scenario = {
   summary:
     'like last-copies, but one peer stalls for 2 s and the other is killed once the writer has left; nothing is lost',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 3);
+    const cluster = await running(new SimCluster(world), 3);
     const [, quick, slow] = cluster.nodes;
     if (quick === undefined || slow === undefined) return;
     const { writes } = await leaveWithLastCopies(cluster, () => world.stall(slow, 2000));
@@ -162,7 +166,7 @@ export const lossAfterLeaving: Scenario = {
 
 /** Stops the first node while it has the only copies of some values. `before` runs just before the stop. */
 async function leaveWithLastCopies(
-  cluster: Cluster,
+  cluster: SimCluster,
   before: () => void = () => undefined,
 ): Promise<{ readonly writes: readonly WriteOperation[]; readonly leftBehind: number }> {
   const { world } = cluster;

@@ -5,7 +5,7 @@ import type { Oracle } from '../oracle/oracle.js';
 import { type SimLegacy, startLegacy } from '../world/legacy-host.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
-import { Cluster, reached, running, type Seat } from './cluster.js';
+import { reached, running, type Seat, SimCluster } from './cluster.js';
 import type { Scenario } from './scenario.js';
 import { Impostor } from './traps/support.js';
 
@@ -67,7 +67,7 @@ export const removedForADay: Scenario = {
   name: 'removed-for-a-day',
   summary: 'an older node and forged messages announce a removed node for 24 hours; no node lists it again',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { config: CONFIG }), 6);
+    const cluster = await running(new SimCluster(world, { config: CONFIG }), 6);
     const [first, , restarting, away, victim] = cluster.seats;
     if (first?.node === undefined || restarting?.node === undefined) throw new Error('expected six nodes');
     if (away?.node === undefined || victim?.node === undefined) throw new Error('expected six nodes');
@@ -96,14 +96,14 @@ export const removedForADay: Scenario = {
   },
 };
 
-async function cutOff({ world, nodes }: Cluster, oracle: Oracle, node: SimNode): Promise<void> {
+async function cutOff({ world, nodes }: SimCluster, oracle: Oracle, node: SimNode): Promise<void> {
   const others = nodes.filter((other) => other !== node).map(({ machine }) => machine);
   world.network.partition([[node.machine], others]);
   oracle.removals.cutOff(node);
   await world.run(MINUTE_MS);
 }
 
-async function restart(cluster: Cluster, seat: Seat): Promise<void> {
+async function restart(cluster: SimCluster, seat: Seat): Promise<void> {
   if (seat.node !== undefined) cluster.world.kill(seat.node);
   await cluster.world.run(MINUTE_MS);
   cluster.start(seat);
@@ -114,7 +114,7 @@ function join(world: World, id: string, seed: Seat): SimNode {
 }
 
 /** A restarted node has a later incarnation, so the tombstone doesn't block it. */
-async function comesBackOnPurpose(cluster: Cluster, seat: Seat): Promise<void> {
+async function comesBackOnPurpose(cluster: SimCluster, seat: Seat): Promise<void> {
   const { world } = cluster;
   cluster.start(seat);
   const isListed = (): boolean => world.nodes.every(({ id, peers }) => id === seat.id || peers.includes(seat.id));

@@ -1,7 +1,7 @@
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import { DOMAIN, PUBLIC_KEY, type Weather } from '../world/discovery.js';
 import type { World } from '../world/world.js';
-import { Cluster, isUp, type Seat } from './cluster.js';
+import { isUp, type Seat, SimCluster } from './cluster.js';
 import { between, pick, wholeBetween } from './drawn.js';
 import type { Scenario } from './scenario.js';
 
@@ -22,11 +22,11 @@ const BAD_WEATHER: readonly Weather[] = ['down', 'silent', 'old', 'forged'];
 /** Injects faults into nodes that find each other only through a root list. At most one node is cut off at a time. */
 class Misfortunes {
   readonly #world: World;
-  readonly #cluster: Cluster;
+  readonly #cluster: SimCluster;
   readonly #rng;
   #isolated: Seat | undefined;
 
-  constructor(world: World, cluster: Cluster) {
+  constructor(world: World, cluster: SimCluster) {
     this.#world = world;
     this.#cluster = cluster;
     this.#rng = world.fork('misfortunes');
@@ -124,7 +124,7 @@ export const rootLists: Scenario = {
   summary: 'public nodes that rely on a root list face partitions, address changes, restarts, bad DNS and clock skew',
   play: async (world, oracle) => {
     const rng = world.fork('plan');
-    const cluster = new Cluster(world, { seeds: 0, config: CONFIG });
+    const cluster = new SimCluster(world, { seeds: 0, config: CONFIG });
     const first = cluster.add(NODES).slice(0, 3);
     world.discovery.publish(
       first.map(({ address }) => address),

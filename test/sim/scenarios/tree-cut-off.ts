@@ -1,6 +1,6 @@
 import type { Oracle } from '../oracle/oracle.js';
 import type { World } from '../world/world.js';
-import { Cluster, reached, running, type Seat } from './cluster.js';
+import { reached, running, type Seat, SimCluster } from './cluster.js';
 import type { Scenario } from './scenario.js';
 import { allAttachedWithin, EQUAL_AND_CARRIED_MS, TREE_CHECKS } from './tree.js';
 import { expectRead, expectStatus, writeAt } from './workload.js';
@@ -13,7 +13,7 @@ const WATCHED_MS = 60_000;
 const ALL_TOGETHER_MS = 35_000;
 
 /** Starts transients whose only seed is `parent`. */
-async function attach(cluster: Cluster, oracle: Oracle, parent: Seat, count: number): Promise<readonly Seat[]> {
+async function attach(cluster: SimCluster, oracle: Oracle, parent: Seat, count: number): Promise<readonly Seat[]> {
   const seats = cluster.addTransients(count, 'default', {}, [parent.address]);
   for (const seat of seats) cluster.start(seat);
   await allAttachedWithin(cluster, oracle, 'after the start', ATTACHED_MS);
@@ -21,23 +21,23 @@ async function attach(cluster: Cluster, oracle: Oracle, parent: Seat, count: num
 }
 
 /** Separates groups of substrates. The transients still reach all of them. */
-function split(cluster: Cluster, groups: readonly (readonly Seat[])[]): void {
+function split(cluster: SimCluster, groups: readonly (readonly Seat[])[]): void {
   cluster.world.network.partition(groups.map((seats) => seats.map((seat) => cluster.machine(seat))));
 }
 
-function expectWelcomes({ world, transients }: Cluster, oracle: Oracle, most: number): void {
+function expectWelcomes({ world, transients }: SimCluster, oracle: Oracle, most: number): void {
   for (const node of transients) {
     const welcomes = oracle.tree.welcomes(node);
     if (welcomes > most) world.violated(TREE_CHECKS.flaps, `${node.id} attached ${welcomes} times`);
   }
 }
 
-function allReport({ world, transients }: Cluster, isCutOff: boolean, withinMs: number): Promise<number> {
+function allReport({ world, transients }: SimCluster, isCutOff: boolean, withinMs: number): Promise<number> {
   const isSo = (): boolean => transients.every(({ core }) => core.tree.isCutOff === isCutOff);
   return reached(world, TREE_CHECKS.admits, isSo, withinMs);
 }
 
-async function heal(world: World, oracle: Oracle, cluster: Cluster): Promise<void> {
+async function heal(world: World, oracle: Oracle, cluster: SimCluster): Promise<void> {
   world.network.heal();
   await cluster.allKnowAllWithin(ALL_TOGETHER_MS);
   await allReport(cluster, false, ATTACHED_MS);
@@ -49,7 +49,7 @@ function cutOff(few: number, many: number): Scenario {
     name: `tree-cut-off-${few}-${many}`,
     summary: `substrates split ${few} to ${many}; children of the minority move to the majority within 15 s, once, with their writes`,
     play: async (world, oracle) => {
-      const cluster = await running(new Cluster(world), few + many);
+      const cluster = await running(new SimCluster(world), few + many);
       const [minority, majority] = [cluster.seats.slice(0, few), cluster.seats.slice(few)];
       const [parent] = minority;
       if (parent === undefined) return;
@@ -84,7 +84,7 @@ const noMajority: Scenario = {
   name: 'tree-no-majority',
   summary: '3 substrates all lose each other; 200 children stay, say so and back off, then move to the first majority',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { config: { maxChildren: 400 } }), 3);
+    const cluster = await running(new SimCluster(world, { config: { maxChildren: 400 } }), 3);
     const substrates = cluster.seats.slice();
     const [first, ...others] = substrates;
     if (first === undefined) return;

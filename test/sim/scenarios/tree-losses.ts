@@ -2,7 +2,7 @@ import type { Oracle } from '../oracle/oracle.js';
 import type { WriteOperation } from '../world/host.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
-import { Cluster, running, type Seat } from './cluster.js';
+import { running, type Seat, SimCluster } from './cluster.js';
 import type { Scenario } from './scenario.js';
 import { allAttachedWithin, childrenOf, EQUAL_AND_CARRIED_MS, TREE_CHECKS } from './tree.js';
 import { ANSWERED_MS, expectRead, Workload, writeAt } from './workload.js';
@@ -36,13 +36,13 @@ const WRITE_EVERY_MS = 3000;
 class Losses {
   readonly #world: World;
   readonly #oracle: Oracle;
-  readonly #cluster: Cluster;
+  readonly #cluster: SimCluster;
   /** For each substrate, a transient that knows no other seed. */
   readonly #loyal: readonly Seat[];
   /** Writes to verify at the end of the scenario. Bounded by the number of failures and transients. */
   readonly #probes: WriteOperation[] = [];
 
-  constructor(cluster: Cluster, oracle: Oracle, loyal: readonly Seat[]) {
+  constructor(cluster: SimCluster, oracle: Oracle, loyal: readonly Seat[]) {
     this.#world = cluster.world;
     this.#oracle = oracle;
     this.#cluster = cluster;
@@ -160,7 +160,7 @@ export const treeLosses: Scenario = {
   summary:
     'each of 3 substrates leaves, crashes, loses power and is cut off, then all crash; 7 transients reattach in time and nothing is lost',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), SUBSTRATES);
+    const cluster = await running(new SimCluster(world), SUBSTRATES);
     const loyal = cluster.seats.flatMap(({ address }) => cluster.addTransients(1, 'default', {}, [address]));
     for (const seat of [...loyal, ...cluster.addTransients(ROAMING)]) cluster.start(seat);
     await allAttachedWithin(cluster, oracle, 'after the start', FOUND_MS);

@@ -3,7 +3,7 @@ import { EQUAL_WITHIN_MS } from '../oracle/rest.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { AFTER_FAULTS_MS, Buggify, type BuggifyOptions, EQUAL_AFTER_FAULTS_MS } from './buggify.js';
-import { Cluster, reached, running, type Seat } from './cluster.js';
+import { reached, running, type Seat, SimCluster } from './cluster.js';
 import { between, chance, drawWorld, wholeBetween } from './drawn.js';
 import type { Scenario } from './scenario.js';
 import { CHECKS } from './traps/support.js';
@@ -29,7 +29,12 @@ const CARRIED_MS = 12_000;
 export const EQUAL_AND_CARRIED_MS: number = EQUAL_WITHIN_MS + CARRIED_MS;
 
 /** Waits until every transient is attached and returns the time it took. Reports a violation on timeout. */
-export function allAttachedWithin(cluster: Cluster, oracle: Oracle, when: string, withinMs: number): Promise<number> {
+export function allAttachedWithin(
+  cluster: SimCluster,
+  oracle: Oracle,
+  when: string,
+  withinMs: number,
+): Promise<number> {
   const detached = (): readonly string[] =>
     cluster.transients.flatMap((node) => (oracle.tree.parentOf(node) === undefined ? [node.id] : []));
   const why = (): string => `${when}, still without a parent: ${detached().join(' ')}`;
@@ -37,7 +42,7 @@ export function allAttachedWithin(cluster: Cluster, oracle: Oracle, when: string
 }
 
 /** Returns the transients currently attached to `parent`. */
-export function childrenOf({ transients }: Cluster, oracle: Oracle, parent: SimNode): readonly SimNode[] {
+export function childrenOf({ transients }: SimCluster, oracle: Oracle, parent: SimNode): readonly SimNode[] {
   return transients.filter((node) => oracle.tree.parentOf(node) === parent);
 }
 
@@ -64,7 +69,7 @@ export const treeAbroad: Scenario = {
   summary:
     'transients seeded only with another enclave find their own, use the other while their own is cut off, and return',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { seeds: FOREIGN }), FOREIGN);
+    const cluster = await running(new SimCluster(world, { seeds: FOREIGN }), FOREIGN);
     const abroad = cluster.seats.slice();
     const travellers = cluster.addTransients(2, HOME);
     for (const seat of travellers) cluster.start(seat);
@@ -87,7 +92,7 @@ export const treeAbroad: Scenario = {
 };
 
 /** Waits until every transient is attached to a node in `enclave`. */
-async function attachedTo(cluster: Cluster, oracle: Oracle, enclave: string, withinMs: number): Promise<void> {
+async function attachedTo(cluster: SimCluster, oracle: Oracle, enclave: string, withinMs: number): Promise<void> {
   const elsewhere = (): readonly SimNode[] =>
     cluster.transients.filter((node) => oracle.tree.parentOf(node)?.enclave !== enclave);
   const why = (): string =>
@@ -112,7 +117,7 @@ export const treeCrowd: Scenario = {
   summary:
     '300 transients on 3 substrates; one substrate is killed; its children reattach evenly within 3 s and switch only once',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { config: { maxChildren: 400 } }), SUBSTRATES);
+    const cluster = await running(new SimCluster(world, { config: { maxChildren: 400 } }), SUBSTRATES);
     const crowd = cluster.addTransients(CROWD);
     await cluster.startAll();
     await allAttachedWithin(cluster, oracle, 'after the start', ATTACHED_MS);
@@ -135,7 +140,7 @@ export const treeCrowd: Scenario = {
   },
 };
 
-function expectShares(cluster: Cluster, oracle: Oracle, survivors: readonly Seat[]): void {
+function expectShares(cluster: SimCluster, oracle: Oracle, survivors: readonly Seat[]): void {
   const most = (CROWD / survivors.length) * UNEVEN;
   const nodes = survivors.flatMap(({ node }): readonly SimNode[] => (node === undefined ? [] : [node]));
   for (const node of nodes) {
@@ -185,14 +190,14 @@ export const treeRough: Scenario = drawn(
  * Builds a random cluster with transients. With one enclave, the substrates may have barely enough slots. With two
  * enclaves there are always plenty, because a transient that attaches outside its enclave runs no anti-entropy.
  */
-function drawTree(world: World): Cluster {
+function drawTree(world: World): SimCluster {
   const rng = world.fork('tree');
   const [substrates, transients] = [wholeBetween(rng, 3, 6), wholeBetween(rng, 2, 8)];
   const hasTwoEnclaves = chance(rng, 0.3);
   const isTight = !hasTwoEnclaves && chance(rng, 0.5);
   const maxChildren = isTight ? Math.ceil(transients / substrates) + wholeBetween(rng, 0, 1) : 100;
   const config = { maxChildren, replication: wholeBetween(rng, 2, 5) };
-  const cluster = new Cluster(world, { seeds: wholeBetween(rng, 1, 3), config });
+  const cluster = new SimCluster(world, { seeds: wholeBetween(rng, 1, 3), config });
   const ofSecond = hasTwoEnclaves ? wholeBetween(rng, 1, substrates - 1) : 0;
   const attachedOfSecond = hasTwoEnclaves ? wholeBetween(rng, 1, transients - 1) : 0;
   cluster.add(ofSecond, 'second');
@@ -216,7 +221,7 @@ export const treeEarly: Scenario = {
   name: 'tree-early',
   summary: 'a child writes through a parent that has just restarted; the parent does not assume it is alone',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 3);
+    const cluster = await running(new SimCluster(world), 3);
     const substrates = cluster.seats.slice();
     const [seat] = substrates.slice(-1);
     if (seat?.node === undefined) return;
@@ -252,7 +257,7 @@ export const treeFull: Scenario = {
   name: 'tree-full',
   summary: '8 transients share 3 substrates with 3 slots each; they wait while no slot is free and then reattach',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { config: { maxChildren: 3 } }), SUBSTRATES);
+    const cluster = await running(new SimCluster(world, { config: { maxChildren: 3 } }), SUBSTRATES);
     for (const seat of cluster.addTransients(8)) cluster.start(seat);
     await allAttachedWithin(cluster, oracle, 'at the start', ATTACHED_MS);
     const [away] = cluster.seats;
@@ -274,7 +279,7 @@ export const treeLateCount: Scenario = {
   summary:
     'a child writes just after its parent starts counting a second member, which is cut off; the write returns 202',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 1);
+    const cluster = await running(new SimCluster(world), 1);
     const children = cluster.addTransients(1);
     for (const child of children) cluster.start(child);
     await allAttachedWithin(cluster, oracle, 'after the start', CHILD_ATTACHED_MS);

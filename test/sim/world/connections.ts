@@ -11,7 +11,7 @@ import {
   type PeerRequest,
   type PeerResult,
 } from '../../../src/node/transport/peer-link.js';
-import type { HostAnswer, Listener, Machine } from './links.js';
+import type { HostAnswer, Machine, SimListener } from './links.js';
 import type { Connection, ExchangeResult, Network } from './network.js';
 import type { SimProcess } from './process.js';
 
@@ -28,7 +28,7 @@ const MAX_DISCARDED_BYTES = 64 * 1024;
 const LANES = ['bulk', 'control', 'replica', 'join'] as const;
 
 /** A request that is queued or in flight. */
-interface Pending {
+interface QueuedRequest {
   readonly request: PeerRequest;
   readonly keepBytes: number;
   /**
@@ -41,7 +41,7 @@ interface Pending {
 /** A slot for one connection, which carries one request at a time. */
 interface Slot {
   readonly lane: Lane;
-  underWay: Pending | undefined;
+  underWay: QueuedRequest | undefined;
   connection: Connection | undefined;
   /** World time at which the last request was sent. */
   sentMs: number;
@@ -67,7 +67,7 @@ export class SimConnections implements PeerLink {
   readonly #onLost: () => void;
   readonly #peer: Machine;
   readonly #mayDial: boolean;
-  readonly #queues: Readonly<Record<Lane, Pending[]>> = { bulk: [], control: [], replica: [], join: [] };
+  readonly #queues: Readonly<Record<Lane, QueuedRequest[]>> = { bulk: [], control: [], replica: [], join: [] };
   /** The connections of each lane, at most `LANE_CONNECTIONS` each. The oldest come first and are reused first. */
   readonly #slots: Readonly<Record<Lane, Slot[]>> = { bulk: [], control: [], replica: [], join: [] };
   #requests = 0;
@@ -118,7 +118,7 @@ export class SimConnections implements PeerLink {
       const timer = this.#parts.clock.setTimer(request.timeoutMs, () => this.#giveUp(pending, { kind: 'timeout' }));
       const abort = (): void => this.#giveUp(pending, { kind: 'aborted' });
       request.signal?.addEventListener('abort', abort);
-      const pending: Pending = {
+      const pending: QueuedRequest = {
         request,
         keepBytes,
         settle: (result) => {
@@ -144,7 +144,7 @@ export class SimConnections implements PeerLink {
   }
 
   /** Called when the peer's process has exited and its kernel resets the connections that it had accepted. */
-  broken(listener: Listener): void {
+  broken(listener: SimListener): void {
     for (const lane of LANES) {
       for (const slot of this.#slots[lane]) {
         if (slot.connection?.listener !== listener) continue;
@@ -177,7 +177,7 @@ export class SimConnections implements PeerLink {
     return added;
   }
 
-  #dispatch(slot: Slot, pending: Pending): void {
+  #dispatch(slot: Slot, pending: QueuedRequest): void {
     const { network, machine, process } = this.#parts;
     if (slot.connection === undefined || this.#isIdleTooLong(slot)) {
       slot.connection = { listener: undefined };
@@ -189,7 +189,7 @@ export class SimConnections implements PeerLink {
     network.carry(machine, process, this.address, pending.request, concluded, slot.connection);
   }
 
-  #concluded(slot: Slot, pending: Pending, result: ExchangeResult): void {
+  #concluded(slot: Slot, pending: QueuedRequest, result: ExchangeResult): void {
     if (slot.underWay !== pending) return;
     slot.answeredMs = this.#parts.clock.monotonicMs();
     const isOver = 'failure' in result || result.answer.headers['connection'] === 'close' || slot.lane === 'join';
@@ -206,7 +206,7 @@ export class SimConnections implements PeerLink {
    * Fails a request and closes its connection. Closing takes a moment, so queued requests that are cancelled at the
    * same instant don't open new connections.
    */
-  #giveUp(pending: Pending, failure: SendOutcome): void {
+  #giveUp(pending: QueuedRequest, failure: SendOutcome): void {
     const { lane } = pending.request;
     pending.settle?.({ failure });
     const slot = this.#slots[lane].find(({ underWay }) => underWay === pending);
@@ -220,7 +220,7 @@ export class SimConnections implements PeerLink {
   }
 
   /** A connection attempt outlives its cancelled request. It occupies the slot until it succeeds or times out. */
-  #keepConnecting(slot: Slot, pending: Pending): void {
+  #keepConnecting(slot: Slot, pending: QueuedRequest): void {
     const { clock, network, machine } = this.#parts;
     const sinceMs = clock.monotonicMs() - slot.sentMs;
     for (const atMs of CONNECT_ATTEMPTS_MS) {
@@ -243,7 +243,7 @@ export class SimConnections implements PeerLink {
     this.#release(pending, result);
   }
 
-  #release(pending: Pending | undefined, result?: PeerResult): void {
+  #release(pending: QueuedRequest | undefined, result?: PeerResult): void {
     if (pending === undefined) return;
     this.#requests--;
     this.#bytes -= pending.request.body.byteLength;

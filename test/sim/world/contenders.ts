@@ -14,22 +14,22 @@ import type { SimNode } from './node.js';
 import type { World } from './world.js';
 
 /** A value and its entity tag, for use in a condition. */
-export interface Named {
+export interface TaggedValue {
   readonly value: string;
   readonly tag: string;
 }
 
 /** The result of a conditional write, deletion or quorum read, as the client sees it. */
-export interface Answer {
+export interface ContenderAnswer {
   readonly outcome: RegisterChange['outcome'] | 'read';
   /** The key's current state. `value` is missing if the response contained only the tag. */
   readonly present?: { readonly tag: string; readonly value?: string | undefined } | undefined;
 }
 
 /** Not called if the node exits before it answers. */
-export type OnAnswer = (answer: Answer) => void;
+export type OnAnswer = (answer: ContenderAnswer) => void;
 
-type Open<Operation> = { -readonly [Field in keyof Operation]: Operation[Field] };
+type MutableOperation<Operation> = { -readonly [Field in keyof Operation]: Operation[Field] };
 
 /**
  * Simulated clients that make conditional writes, plain writes and quorum reads. Records every operation for
@@ -81,12 +81,12 @@ export class Contenders {
     this.#write({ node, key, needs: 'nothing', condition: { ifNoneMatch: '*' }, onAnswer }, ttlSeconds);
   }
 
-  replace(node: SimNode, key: string, former: Named, ttlSeconds: number, onAnswer?: OnAnswer): void {
+  replace(node: SimNode, key: string, former: TaggedValue, ttlSeconds: number, onAnswer?: OnAnswer): void {
     this.#write({ node, key, needs: former, condition: { ifMatch: former.tag }, onAnswer }, ttlSeconds);
   }
 
   /** @param former if omitted, the deletion is unconditional */
-  delete(node: SimNode, key: string, former?: Named, onAnswer?: OnAnswer): void {
+  delete(node: SimNode, key: string, former?: TaggedValue, onAnswer?: OnAnswer): void {
     const condition = former === undefined ? {} : { ifMatch: former.tag };
     this.#change({ node, key, needs: former ?? 'whatever', condition, onAnswer });
   }
@@ -109,13 +109,16 @@ export class Contenders {
     });
   }
 
-  #write(call: Call, ttlSeconds: number): void {
+  #write(call: ContenderCall, ttlSeconds: number): void {
     const { value } = this.#world.clients.beginConditional(call.node, call.key, ttlSeconds);
     this.#change(call, { value, ttlSeconds });
   }
 
-  #begin({ node, key, needs }: Pick<Call, 'node' | 'key' | 'needs'>, write?: Written): Open<RegisterChange> {
-    const operation: Open<RegisterChange> = {
+  #begin(
+    { node, key, needs }: Pick<ContenderCall, 'node' | 'key' | 'needs'>,
+    write?: ValueToWrite,
+  ): MutableOperation<RegisterChange> {
+    const operation: MutableOperation<RegisterChange> = {
       ...{ kind: 'change', key, node: node.id, invokedMs: this.#world.elapsedMs, completedMs: undefined },
       ...{ value: write?.value, lifetimeMs: (write?.ttlSeconds ?? 0) * 1000, needs, outcome: 'unknown' },
     };
@@ -123,7 +126,7 @@ export class Contenders {
     return operation;
   }
 
-  #change({ node, key, needs, condition, onAnswer }: Call, write?: Written): void {
+  #change({ node, key, needs, condition, onAnswer }: ContenderCall, write?: ValueToWrite): void {
     const operation = this.#begin({ node, key, needs }, write);
     const what = write === undefined ? 'deletion' : `write of ${write.value} (TTL ${write.ttlSeconds} s)`;
     this.#world.note('put', `${key} ${what}, expecting ${typeof needs === 'string' ? needs : needs.value}`, node.id);
@@ -136,7 +139,7 @@ export class Contenders {
     });
   }
 
-  #answered(operation: Open<RegisterChange>, outcome: ChangeOutcome | undefined): void {
+  #answered(operation: MutableOperation<RegisterChange>, outcome: ChangeOutcome | undefined): void {
     operation.completedMs = this.#world.elapsedMs;
     operation.outcome = outcome === undefined ? 'undone' : OUTCOMES[outcome.kind];
     if (outcome?.kind === 'unmet' && outcome.present !== undefined) this.#foundTags.set(operation, outcome.present.tag);
@@ -153,7 +156,7 @@ export class Contenders {
   }
 }
 
-interface Call {
+interface ContenderCall {
   readonly node: SimNode;
   readonly key: string;
   readonly needs: Needs;
@@ -161,7 +164,7 @@ interface Call {
   readonly onAnswer: OnAnswer | undefined;
 }
 
-interface Written {
+interface ValueToWrite {
   readonly value: string;
   readonly ttlSeconds: number;
 }
@@ -193,7 +196,7 @@ function hasVoters({ members }: World): boolean {
   return members.filter(({ self }) => isIn(voters, self)).length >= majorityOf(voters.length);
 }
 
-function presentOf(outcome: ChangeOutcome | undefined, write: Written | undefined): Answer['present'] {
+function presentOf(outcome: ChangeOutcome | undefined, write: ValueToWrite | undefined): ContenderAnswer['present'] {
   if (outcome?.kind === 'written') return { tag: entityTag(outcome.entry), value: write?.value };
   return outcome?.kind === 'unmet' ? outcome.present : undefined;
 }

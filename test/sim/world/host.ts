@@ -4,7 +4,7 @@ import type { Version } from '../../../src/gossip/version.js';
 import { compareVersions } from '../../support/history/version-order.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
 import type { SimConnections } from './connections.js';
-import type { Listener, Machine } from './links.js';
+import type { Machine, SimListener } from './links.js';
 import type { WorldObserver } from './observer.js';
 import type { SimProcess } from './process.js';
 
@@ -18,7 +18,7 @@ export interface HeldValue {
 export type PutStatus = 201 | 202 | 503 | 507;
 
 /** A simulated repram-node or older node: a process on a machine that serves peers and clients. */
-export interface SimHost extends Listener {
+export interface SimHost extends SimListener {
   readonly id: string;
   readonly enclave: string;
   readonly address: HostPort;
@@ -73,7 +73,7 @@ export interface ReadOperation {
 }
 
 /** Simulated clients. Every value they write is unique, so a read identifies the write that it saw. */
-export class Clients {
+export class SimClients {
   /** All writes, keyed by their value. Bounded by the length of the run. */
   readonly writes = new Map<string, WriteOperation>();
   readonly #clock: VirtualClock;

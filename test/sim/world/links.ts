@@ -83,7 +83,7 @@ export interface LinkAcceptance {
 }
 
 /** A process that listens for connections on a machine. */
-export interface Listener {
+export interface SimListener {
   readonly process: SimProcess;
   /** True if the process accepts CBOR-encoded writes. */
   readonly takesCbor?: boolean;
@@ -105,7 +105,7 @@ export class Machine {
   readonly wall: WallClock = { offsetMs: 0 };
   /** The name shown in the event log: the node's id, or the address if no node has run here yet. */
   label: string;
-  listener: Listener | undefined;
+  listener: SimListener | undefined;
   /** A machine without power drops all traffic instead of refusing connections. */
   hasPower = true;
   /** Processing time per peer request. Requests are handled one at a time. */

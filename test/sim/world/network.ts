@@ -10,14 +10,14 @@ import {
   type HostRequest,
   LinkQueues,
   Links,
-  type Listener,
   Machine,
   type Override,
+  type SimListener,
 } from './links.js';
 import type { SimProcess } from './process.js';
 
 /** A request in transit. */
-export interface Exchange {
+export interface RequestInTransit {
   readonly id: number;
   readonly from: Machine;
   readonly to: HostPort;
@@ -32,7 +32,7 @@ export type ExchangeResult = { readonly answer: HostAnswer } | { readonly failur
 /** A connection from a process to a machine. The first request establishes it. */
 export interface Connection {
   /** The process that accepted the connection. Undefined while connecting. */
-  listener: Listener | undefined;
+  listener: SimListener | undefined;
 }
 
 /** A request from its sender's point of view, from submission to result. */
@@ -61,13 +61,13 @@ export interface NetworkObserver {
   posted?(post: Post): void;
   /** The process received the result of its request. Not called for requests that were rejected immediately. */
   settled?(post: Post, result: PostResult): void;
-  sent?(exchange: Exchange): void;
+  sent?(exchange: RequestInTransit): void;
   /** A request or response was dropped. */
-  lost?(exchange: Exchange, what: 'request' | 'answer'): void;
+  lost?(exchange: RequestInTransit, what: 'request' | 'answer'): void;
   /** A process handled the request. `answer` is its response, before the network can alter it. */
-  taken?(exchange: Exchange, by: Machine, answer: HostAnswer): void;
+  taken?(exchange: RequestInTransit, by: Machine, answer: HostAnswer): void;
   /** A response or failure reached the sender. */
-  concluded?(exchange: Exchange, result: ExchangeResult): void;
+  concluded?(exchange: RequestInTransit, result: ExchangeResult): void;
 }
 
 /** Totals for requests and responses. Only body bytes are counted. */
@@ -173,7 +173,7 @@ export class Network {
     request: HostRequest,
     done: (result: ExchangeResult) => void,
     connection: Connection = { listener: undefined },
-  ): Exchange {
+  ): RequestInTransit {
     const type = typeOf(request);
     const exchange = { id: ++this.#exchanges, from, to, type, request, sentMs: this.#clock.monotonicMs() };
     const target = this.machineAt(to);
@@ -196,7 +196,12 @@ export class Network {
     return from.hasPower && path === 'open' ? drawDelayMs(this.#rng, delay) : undefined;
   }
 
-  #arrive(exchange: Exchange, target: Machine, connection: Connection, back: (result: ExchangeResult) => void): void {
+  #arrive(
+    exchange: RequestInTransit,
+    target: Machine,
+    connection: Connection,
+    back: (result: ExchangeResult) => void,
+  ): void {
     const { path, busy, corruption } = this.conditions(exchange.from, target);
     if (path === 'silent' || !target.hasPower) return this.#observer.lost?.(exchange, 'request');
     if (path === 'reset') return back({ failure: { kind: 'reset' } });
@@ -232,7 +237,7 @@ export class Network {
   }
 
   #return(
-    exchange: Exchange,
+    exchange: RequestInTransit,
     target: Machine,
     asker: SimProcess,
     result: ExchangeResult,
@@ -265,7 +270,7 @@ export class Network {
   #depart(
     from: Machine,
     to: Machine,
-    exchange: Exchange,
+    exchange: RequestInTransit,
     what: 'request' | 'answer',
     bytes: number,
     arrive: () => void,

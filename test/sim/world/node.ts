@@ -6,7 +6,7 @@ import type { ReadOutcome } from '../../../src/gossip/replication/quorum-reader.
 import type { WriteOutcome } from '../../../src/gossip/replication/writes/writer.js';
 import type { Self } from '../../../src/gossip/self.js';
 import { type ClaimsFile, type Clocks, type FormerVoter, leftSince } from '../../../src/gossip/voting/claims-memory.js';
-import type { Change, ChangeOutcome } from '../../../src/gossip/voting/outcomes.js';
+import type { ChangeOutcome, ConditionalChange } from '../../../src/gossip/voting/outcomes.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import { defaultConfig } from '../../../src/node/config/resolve.js';
@@ -335,7 +335,7 @@ export class SimNode implements SimHost {
   }
 
   /** Performs a conditional write or a deletion. Returns `undefined` if the node is rejecting clients. */
-  async change(change: Change): Promise<ChangeOutcome | undefined> {
+  async change(change: ConditionalChange): Promise<ChangeOutcome | undefined> {
     if (this.#refusesClients) return undefined;
     return this.#writes.during(() => this.core.gossip.conditional.make(change));
   }

@@ -7,7 +7,7 @@ import type { Version } from '../../../src/gossip/version.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
 import { VIRTUAL_START_MS } from '../../support/virtual-clock.js';
 import type { ReadOperation, SimHost, WriteOperation } from './host.js';
-import type { Exchange, ExchangeResult, NetworkObserver } from './network.js';
+import type { ExchangeResult, NetworkObserver, RequestInTransit } from './network.js';
 import type { SimNode } from './node.js';
 import type { SimProcess } from './process.js';
 import type { LinkObserver } from './sim-link.js';
@@ -126,12 +126,12 @@ function format(message: string, fields: LogFields = {}): string {
 }
 
 /** How a process exited: SIGKILL, power loss or graceful shutdown. */
-export type Ending = 'killed' | 'power lost' | 'left';
+export type ProcessExit = 'killed' | 'power lost' | 'left';
 
 /** Hooks for events in a world. They are called from inside node code, so they must not throw or modify anything. */
 export interface WorldObserver extends NetworkObserver, LinkObserver {
   started?(host: SimHost): void;
-  ended?(host: SimHost, how: Ending): void;
+  ended?(host: SimHost, how: ProcessExit): void;
   /** A repram-node process offered an entry to its store, from a local write or from a peer. */
   stored?(node: SimNode, entry: Entry, outcome: PutOutcome): void;
   memberChanged?(node: SimNode, event: MemberEvent): void;
@@ -226,7 +226,7 @@ export function logTo(
   };
 }
 
-function named({ id, type }: Exchange): string {
+function named({ id, type }: RequestInTransit): string {
   return `#${id} ${type}`;
 }
 

@@ -2,7 +2,7 @@ import { formatHostPort } from '../../../src/gossip/address.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
 import type { SimHost } from './host.js';
 import type { Network } from './network.js';
-import type { Ending, WorldObserver } from './observer.js';
+import type { ProcessExit, WorldObserver } from './observer.js';
 
 interface Leaving {
   readonly ended: Promise<void>;
@@ -82,7 +82,7 @@ export class ProcessTable {
   }
 
   /** Does nothing if the process has already exited, for example if it was killed during shutdown. */
-  #end(host: SimHost, how: Ending): void {
+  #end(host: SimHost, how: ProcessExit): void {
     if (host.process.hasEnded) return;
     host.process.end();
     host.machine.listener = undefined;

@@ -16,7 +16,7 @@ function compileCheckpoint(): () => void {
 }
 
 /** A callback deferred by a stall. */
-interface Waiting {
+interface DeferredCallback {
   readonly run: () => void;
 }
 
@@ -33,8 +33,8 @@ export class SimProcess {
   #stalledUntilMs = 0;
   #resumedMs = Number.NEGATIVE_INFINITY;
   /** Callbacks that became due during the current stall. */
-  #dueTimers: Waiting[] = [];
-  #dueInputs: Waiting[] = [];
+  #dueTimers: DeferredCallback[] = [];
+  #dueInputs: DeferredCallback[] = [];
 
   constructor(clock: VirtualClock, onRun: (process: SimProcess) => void) {
     this.#clock = clock;
@@ -101,7 +101,7 @@ export class SimProcess {
     this.onEnd.clear();
   }
 
-  #enter(run: () => void, waiting: Waiting[]): void {
+  #enter(run: () => void, waiting: DeferredCallback[]): void {
     if (this.#state === 'ended') return;
     if (this.#state === 'stalled') {
       waiting.push({ run });

@@ -3,7 +3,7 @@ import type { Clock } from '../../../src/gossip/ports/ports.js';
 import { mayDial } from '../../../src/node/transport/dialing.js';
 import { type ChildLink, CLOSE, type CloseCode, type DialOutcome, type LinkDialer } from '../../../src/tree/ports.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
-import type { Listener, Machine } from './links.js';
+import type { Machine, SimListener } from './links.js';
 import type { SimProcess } from './process.js';
 import {
   type PacketPorts,
@@ -299,7 +299,7 @@ export class SimLinks {
   }
 
   /** The kernel accepts the connection immediately. The process answers the upgrade request when it next runs. */
-  #accept(link: SimLink, listener: Listener, machine: Machine): SimLink {
+  #accept(link: SimLink, listener: SimListener, machine: Machine): SimLink {
     const { clock } = this.#ports;
     const { process } = listener;
     const accepted: SimLink = new SimLink(
@@ -314,7 +314,7 @@ export class SimLinks {
     return accepted;
   }
 
-  #answer(accepted: SimLink, link: SimLink, listener: Listener, frame: StreamFrame | 'ended'): void {
+  #answer(accepted: SimLink, link: SimLink, listener: SimListener, frame: StreamFrame | 'ended'): void {
     if (frame === 'ended' || frame.kind !== 'request') return;
     const { network, rng } = this.#ports;
     const { busy } = network.conditions(link.machine, accepted.machine);

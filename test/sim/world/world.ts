@@ -4,7 +4,7 @@ import { SeededRng } from '../../support/ports.js';
 import { VIRTUAL_START_MS, VirtualClock } from '../../support/virtual-clock.js';
 import { Contenders } from './contenders.js';
 import { Discovery } from './discovery.js';
-import { Clients, type SimHost } from './host.js';
+import { SimClients, type SimHost } from './host.js';
 import { Network } from './network.js';
 import { createNode, type NodeOptions, SimNode, watchNode } from './node.js';
 import { broadcast, EventLog, type LoggedEvent, logTo, type WorldObserver } from './observer.js';
@@ -38,7 +38,7 @@ export class World {
   readonly network: Network;
   /** WebSockets between machines. */
   readonly links: SimLinks;
-  readonly clients: Clients;
+  readonly clients: SimClients;
   /** Clients that make conditional writes. */
   readonly contenders: Contenders = new Contenders(this);
   readonly log: EventLog;
@@ -58,7 +58,7 @@ export class World {
     this.network = new Network({ clock: this.clock, rng: this.fork('network') }, this.#observer);
     const linkPorts = { clock: this.clock, network: this.network, rng: this.fork('links') };
     this.links = new SimLinks(linkPorts, this.#observer);
-    this.clients = new Clients(this.clock, this.#observer);
+    this.clients = new SimClients(this.clock, this.#observer);
     // These come first, so that a write's version is recorded before other observers see its entry.
     this.#observers.push(this.clients, this.contenders);
     const parts = { clock: this.clock, network: this.network, observer: this.#observer };

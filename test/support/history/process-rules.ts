@@ -2,12 +2,12 @@ import { describeOperation, describeRead, describeWrite } from './describe.js';
 import type { KeyHistory, Observation } from './key-history.js';
 import type { KnownWrite } from './known-write.js';
 import type { Operation, ReadOperation } from './operation.js';
-import { endedMs, ProcessView, type Sighting } from './process-view.js';
+import { endedMs, type ObservedOperation, ProcessView } from './process-view.js';
 import type { Violation, ViolationCode } from './violation.js';
 
 interface ProcessHistory {
   /** The values revealed by the process's reads and acknowledged writes. */
-  readonly sightings: Sighting[];
+  readonly sightings: ObservedOperation[];
   readonly reads: Observation[];
 }
 

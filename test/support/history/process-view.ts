@@ -2,13 +2,13 @@ import type { KnownWrite } from './known-write.js';
 import type { Operation } from './operation.js';
 
 /** One operation at a process, and the value that the process returned or acknowledged. */
-export interface Sighting {
+export interface ObservedOperation {
   readonly operation: Operation;
   /** Undefined for a read that found nothing. */
   readonly write: KnownWrite | undefined;
 }
 
-export interface KnownSighting extends Sighting {
+export interface KnownSighting extends ObservedOperation {
   readonly write: KnownWrite;
 }
 
@@ -22,11 +22,11 @@ export class ProcessView {
   /**
    * `#last` is the operation that started last. `#lastOther` is the last one that saw a different value than `#last`.
    */
-  #last: Sighting | undefined;
-  #lastOther: Sighting | undefined;
+  #last: ObservedOperation | undefined;
+  #lastOther: ObservedOperation | undefined;
 
   /** Must be called in the order in which the operations finished. */
-  add(sighting: Sighting): void {
+  add(sighting: ObservedOperation): void {
     if (shows(sighting)) {
       const { write } = sighting;
       if (!this.#first.has(write)) this.#first.set(write, sighting);
@@ -44,14 +44,14 @@ export class ProcessView {
    * Checks whether `write` was replaced. If so, returns the first operation that saw it and a later operation that saw
    * a different value.
    */
-  replaced(write: KnownWrite): { readonly first: KnownSighting; readonly by: Sighting } | undefined {
+  replaced(write: KnownWrite): { readonly first: KnownSighting; readonly by: ObservedOperation } | undefined {
     const first = this.#first.get(write);
     const by = this.#last?.write === write ? this.#lastOther : this.#last;
     if (first === undefined || by === undefined) return undefined;
     return endedMs(first.operation) < by.operation.invokedMs ? { first, by } : undefined;
   }
 
-  #noteLast(sighting: Sighting): void {
+  #noteLast(sighting: ObservedOperation): void {
     const last = this.#last;
     if (last === undefined || sighting.operation.invokedMs > last.operation.invokedMs) {
       if (last !== undefined && last.write !== sighting.write) this.#lastOther = last;
@@ -67,10 +67,10 @@ export function endedMs(operation: Operation): number {
   return operation.completedMs ?? Number.POSITIVE_INFINITY;
 }
 
-function shows(sighting: Sighting): sighting is KnownSighting {
+function shows(sighting: ObservedOperation): sighting is KnownSighting {
   return sighting.write !== undefined;
 }
 
-function beganLater(sighting: Sighting, than: Sighting | undefined): boolean {
+function beganLater(sighting: ObservedOperation, than: ObservedOperation | undefined): boolean {
   return than === undefined || sighting.operation.invokedMs > than.operation.invokedMs;
 }

@@ -1,4 +1,4 @@
-import type { CliIo, Output, StoppableNode, StopSignal } from '../../../src/cli/io.js';
+import type { CliIo, CliOutput, StoppableNode, StopSignal } from '../../../src/cli/io.js';
 import { runCli } from '../../../src/cli/program.js';
 import type { Repram } from '../../../src/client/types.js';
 import type { HttpAnswer, HttpCall, HttpStream, StreamCall } from '../../../src/node/api-client/http.js';
@@ -32,7 +32,7 @@ export interface World {
   readonly env?: Readonly<Record<string, string>>;
   readonly tty?: boolean;
   /** The width and colour support of stdout. */
-  readonly screen?: Partial<Pick<Output, 'columns' | 'hasColors'>>;
+  readonly screen?: Partial<Pick<CliOutput, 'columns' | 'hasColors'>>;
   readonly stdin?: string | Uint8Array;
   /** Input typed at the terminal. stdin counts as a terminal unless `stdin` is set. */
   readonly typed?: string;
@@ -45,7 +45,7 @@ export interface World {
   readonly startNode?: (config: NodeConfig) => Promise<StoppableNode>;
 }
 
-export interface Ran {
+export interface CliResult {
   readonly code: number;
   readonly stdout: string;
   readonly stdoutBytes: Uint8Array;
@@ -56,7 +56,7 @@ export interface Ran {
   readonly pauses: readonly number[];
 }
 
-class Captured implements Output {
+class Captured implements CliOutput {
   readonly chunks: Uint8Array[] = [];
   readonly columns: number = 100;
   readonly isTty: boolean;
@@ -139,7 +139,7 @@ export class FakeWorld {
     this.#handlers.get(name)?.();
   }
 
-  async run(...args: string[]): Promise<Ran> {
+  async run(...args: string[]): Promise<CliResult> {
     const code = await runCli(args, this.#io());
     const stdoutBytes = this.stdout.bytes();
     const stderr = Buffer.from(this.stderr.bytes()).toString();
@@ -190,6 +190,6 @@ async function* stdinOf(content: string | Uint8Array): AsyncGenerator<Uint8Array
 }
 
 /** Runs one command line in a fresh `FakeWorld`. */
-export function run(world: World, ...args: string[]): Promise<Ran> {
+export function run(world: World, ...args: string[]): Promise<CliResult> {
   return new FakeWorld(world).run(...args);
 }

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import type { Change } from '../../../src/client/types.js';
-import { type Asked, answerWith, asked, hang, unreached, useScriptedFetch } from './scripted-fetch.js';
+import { answerWith, asked, type FetchCall, hang, unreached, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -103,7 +103,7 @@ test('keep renews three times per TTL until stopped, and retries sooner after a 
 });
 
 /** An event stream that either breaks after three seconds or stays open. */
-function stream(call: Asked, events: readonly object[], end: 'breaks' | 'stays'): Response {
+function stream(call: FetchCall, events: readonly object[], end: 'breaks' | 'stays'): Response {
   const text = events.map((event) => `event: x\ndata: ${JSON.stringify(event)}\n\n`).join('');
   const body = new ReadableStream({
     start(controller) {
@@ -177,7 +177,7 @@ test.each([true, false])('watch reports keys that vanished during a failover (ex
   const [seen, abort] = [[] as string[], new AbortController()];
   const done = collect(connect(['a', 'b']).watch('', { existing, signal: abort.signal }), seen);
   const keys = [value('brief', '"1"', 97), value('gone', '"2"', 50), value('lagging', '"3"', 50)];
-  const first = (call: Asked) => {
+  const first = (call: FetchCall) => {
     if (call.ms > 0) return unreached();
     return call.path.startsWith('/v1/watch') ? stream(call, [hello(1)], 'breaks') : Response.json({ keys });
   };
@@ -309,7 +309,7 @@ test('watch polls older nodes every two seconds, and detects rewritten keys', as
 });
 
 /** A node without keys whose stream stays open. */
-function quietNode(call: Asked, events: readonly object[] = []): Response {
+function quietNode(call: FetchCall, events: readonly object[] = []): Response {
   return call.path.startsWith('/v1/keys') ? Response.json({ keys: [] }) : stream(call, [hello(1), ...events], 'stays');
 }
 

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, vi } from 'vitest';
 
-export interface Asked {
+export interface FetchCall {
   readonly method: string;
   readonly host: string;
   readonly path: string;
@@ -10,10 +10,10 @@ export interface Asked {
   readonly ms: number;
 }
 
-export type Script = (asked: Asked) => Response | Promise<Response>;
+export type Script = (asked: FetchCall) => Response | Promise<Response>;
 
 /** Every request of the current test. */
-export const asked: Asked[] = [];
+export const asked: FetchCall[] = [];
 let script: Script = unreached;
 
 /** Sets the script that answers subsequent `fetch` calls. */
@@ -27,7 +27,7 @@ export function unreached(): never {
 }
 
 /** Simulates a node that accepts a request and never answers. */
-export function hang({ signal }: Asked): Promise<Response> {
+export function hang({ signal }: FetchCall): Promise<Response> {
   return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
 }
 
@@ -43,8 +43,8 @@ export function useScriptedFetch(): void {
     vi.stubGlobal('fetch', async (url: string, { method = 'GET', headers, signal }: RequestInit) => {
       const { host, pathname, search } = new URL(url);
       const ms = performance.now() - beganMs;
-      asked.push({ method, host, path: pathname + search, headers, signal, ms } as unknown as Asked);
-      const response = await script(asked.at(-1) as Asked);
+      asked.push({ method, host, path: pathname + search, headers, signal, ms } as unknown as FetchCall);
+      const response = await script(asked.at(-1) as FetchCall);
       response.headers.set('x-repram-node', '1.0.0');
       return response;
     });

@@ -2,12 +2,12 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { EventQueue } from '../../../src/gossip/event-queue.js';
 import { RecordingLog } from '../../support/ports.js';
 
-interface Event {
+interface TestEvent {
   readonly kind: string;
 }
 
 let log: RecordingLog;
-let queue: EventQueue<Event>;
+let queue: EventQueue<TestEvent>;
 let seen: string[];
 
 beforeEach(() => {

@@ -12,7 +12,7 @@ const node = (id, parts = {}) => ({
   address: { host: `${id}.test`, port: 8080 },
   enclave: 'default',
   state: 'alive',
-  failedProbes: 0,
+  strikes: 0,
   silentMs: 0,
   answer: { role: 'substrate', children: [], peers: IDS.filter((other) => other !== id) },
   ...parts,

@@ -49,14 +49,14 @@ export function nodeCommand(log: string): readonly string[] {
   return ['sh', '-c', 'wine "$@" >"$0" 2>&1; code=$?; tail -n 12 "$0"; exit $code', log, NODE, CLI];
 }
 
-export interface Ran {
+export interface WineResult {
   readonly code: number | null;
   readonly stdout: string;
   readonly stderr: string;
 }
 
 /** Runs Node.js for Windows and waits for it to exit. */
-export async function node(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Ran> {
+export async function node(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<WineResult> {
   const folder = mkdtempSync(join(FOLDER, 'run-'));
   const files = ['stdout', 'stderr'].map((name) => join(folder, name));
   const fds = files.map((file) => openSync(file, 'w'));
@@ -75,7 +75,7 @@ export async function node(args: readonly string[], env: Readonly<Record<string,
 export async function interrupted(
   args: readonly string[],
   meanwhile: () => Promise<void>,
-): Promise<Pick<Ran, 'code' | 'stdout'>> {
+): Promise<Pick<WineResult, 'code' | 'stdout'>> {
   // Use exec, because a parent shell would exit on Ctrl-C before the node does.
   const line = `exec ${['wine', NODE, windowsPath(CLI), ...args].map((word) => `'${word}'`).join(' ')}`;
   const env = { ...process.env, ...WINE_ENV };
@@ -96,6 +96,6 @@ export async function interrupted(
 }
 
 /** Runs a `repram-node` command and waits for it to exit. */
-export function repram(args: readonly string[], env?: Readonly<Record<string, string>>): Promise<Ran> {
+export function repram(args: readonly string[], env?: Readonly<Record<string, string>>): Promise<WineResult> {
   return node([windowsPath(CLI), ...args], env);
 }

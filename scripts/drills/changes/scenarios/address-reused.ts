@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { DrillNode, Place } from '../../nodes.js';
+import type { DrillNode, NodeLocation } from '../../nodes.js';
 import { expect, expectClusterId, expectOneCluster, expectSoon, order, sharedClusterId } from '../operator.js';
 import { expectReady } from '../rolled-cluster.js';
 import type { Scenario } from '../scenario.js';
@@ -18,7 +18,7 @@ export const addressReused: Scenario = {
     await cluster.start();
     await trial.load();
     const ourId = await sharedClusterId(cluster.nodes);
-    const other = await cluster.add('other-1', stage.vacant[0] as Place, { REPRAM_PEERS: '' });
+    const other = await cluster.add('other-1', stage.vacant[0] as NodeLocation, { REPRAM_PEERS: '' });
     await expectReady(other);
     await trial.keep([other], OTHER_VALUES, OTHER_LABEL);
     const theirId = await sharedClusterId([other]);

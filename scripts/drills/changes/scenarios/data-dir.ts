@@ -1,7 +1,7 @@
 // Scenarios in which a node with a data directory rejoins its cluster.
 import { setTimeout as delay } from 'node:timers/promises';
 import { fill } from '../../load.js';
-import { type DrillNode, endpoints, type Place } from '../../nodes.js';
+import { type DrillNode, endpoints, type NodeLocation } from '../../nodes.js';
 import { withDataDir } from '../changes.js';
 import { expect, expectClusterId, expectOneCluster, order, sharedClusterId } from '../operator.js';
 import { expectReady, expectWaiting, idOf } from '../rolled-cluster.js';
@@ -38,7 +38,7 @@ export const seedsReplaced: Scenario = {
     const seeds = cluster.nodes;
     const id = await sharedClusterId(seeds);
     const join = async (number: number): Promise<DrillNode> => {
-      const place = stage.vacant[number] as Place;
+      const place = stage.vacant[number] as NodeLocation;
       const node = await cluster.add(idOf(terms.nodes + number), place, withDataDir(stage, number));
       await cluster.admit(node);
       return node;
@@ -63,7 +63,7 @@ export const enclaveOfOne: Scenario = {
     await trial.load();
     const id = await sharedClusterId(cluster.nodes);
     const start = (): Promise<DrillNode> =>
-      cluster.add('solo', stage.vacant[0] as Place, { ...withDataDir(stage, 0), REPRAM_ENCLAVE: 'solo' });
+      cluster.add('solo', stage.vacant[0] as NodeLocation, { ...withDataDir(stage, 0), REPRAM_ENCLAVE: 'solo' });
     let solo = await start();
     await expectWaiting(solo, /repram-node begin/);
     await order([solo], 'begin');

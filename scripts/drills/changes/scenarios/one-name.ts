@@ -3,17 +3,17 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { freePort } from '../../../lib/node-process.js';
-import type { Place } from '../../nodes.js';
+import type { NodeLocation } from '../../nodes.js';
 import type { Variables } from '../changes.js';
 import { expectOneCluster, sharedClusterId } from '../operator.js';
 import type { Scenario } from '../scenario.js';
-import type { Stage } from '../stage.js';
+import type { ChangeFixtures } from '../stage.js';
 
 /** How long the load runs. Must exceed 10 s, the interval at which nodes repeat their DNS lookups. */
 const LOAD_MS = 12_000;
 
 /** Returns the addresses 127.0.0.1, 127.0.0.2 and so on, all with the same port. */
-async function places(nodes: number): Promise<readonly Place[]> {
+async function places(nodes: number): Promise<readonly NodeLocation[]> {
   const port = await freePort();
   return Array.from({ length: nodes }, (_, number) => ({ host: `127.0.0.${number + 1}`, port, enter: [] }));
 }
@@ -31,7 +31,7 @@ async function whyLeftOut(): Promise<string | undefined> {
   }
 }
 
-function oneName(stage: Stage): Variables {
+function oneName(stage: ChangeFixtures): Variables {
   return {
     REPRAM_PEERS: `nodes.drill.internal:${stage.places[0]?.port}`,
     NODE_OPTIONS: `--import=${new URL('../one-name-dns.js', import.meta.url).href}`,

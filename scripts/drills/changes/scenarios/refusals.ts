@@ -1,5 +1,5 @@
 // Scenarios in which one node rejects another and then goes away. The rejected node must recover.
-import { endpoints, type Place } from '../../nodes.js';
+import { endpoints, type NodeLocation } from '../../nodes.js';
 import { expect, expectClusterId, expectOneCluster, expectSoon, sharedClusterId } from '../operator.js';
 import { expectReady, expectWaiting, idOf } from '../rolled-cluster.js';
 import type { Scenario } from '../scenario.js';
@@ -32,10 +32,16 @@ export const staleRefusal: Scenario = {
   title: "the first node's only seed rejects it and then stops for good",
   async play(trial) {
     const { cluster, stage } = trial;
-    const seed = await cluster.add('other-1', stage.vacant[0] as Place, { REPRAM_CLUSTER: 'old', REPRAM_PEERS: '' });
+    const seed = await cluster.add('other-1', stage.vacant[0] as NodeLocation, {
+      REPRAM_CLUSTER: 'old',
+      REPRAM_PEERS: '',
+    });
     await expectReady(seed);
     const named = { REPRAM_CLUSTER: 'new' };
-    const first = await cluster.add(idOf(0), stage.places[0] as Place, { ...named, REPRAM_PEERS: seed.endpoint });
+    const first = await cluster.add(idOf(0), stage.places[0] as NodeLocation, {
+      ...named,
+      REPRAM_PEERS: seed.endpoint,
+    });
     await expectWaiting(first, /another cluster/);
     await cluster.stop(seed);
 

@@ -1,6 +1,6 @@
 import { EXIT } from '../../../../src/cli/errors.js';
 import { isInside, NamespaceNetwork } from '../../network.js';
-import type { DrillNode, Place } from '../../nodes.js';
+import type { DrillNode, NodeLocation } from '../../nodes.js';
 import { command, expect, expectOneCluster, expectSoon, order, sharedClusterId } from '../operator.js';
 import type { Scenario } from '../scenario.js';
 
@@ -48,7 +48,7 @@ export const halvesRemoved: Scenario = {
   },
 };
 
-function placesOf(nodes: readonly DrillNode[]): readonly Place[] {
+function placesOf(nodes: readonly DrillNode[]): readonly NodeLocation[] {
   return nodes.map(({ place }) => place);
 }
 

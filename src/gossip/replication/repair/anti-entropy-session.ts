@@ -30,7 +30,7 @@ export type SessionOutcome = 'equal' | 'repaired' | 'differs' | 'failed';
  * Sends a request to the peer. On failure or timeout, resolves with `undefined` and passes a readable reason to
  * `tellWhy`. `bytes` is the size of the entries in the request and reply, and extends the timeout. Never rejects.
  */
-export type Ask = <Op extends ReplicaOp>(
+export type AskReplica = <Op extends ReplicaOp>(
   question: QuestionOf<Op>,
   bytes?: number,
   tellWhy?: (reason: string) => void,
@@ -88,7 +88,7 @@ export class AntiEntropySession {
   readonly #rng: Rng;
   readonly #store: Store;
   readonly #local: LocalReplica;
-  readonly #askOther: Ask;
+  readonly #askOther: AskReplica;
   readonly #options: SessionOptions;
   readonly #selection: Selection;
   readonly #deadlineMs: number;
@@ -106,7 +106,12 @@ export class AntiEntropySession {
   #unheld = 0;
   #failure = 'its reply does not match the request';
 
-  constructor(ports: Pick<GossipPorts, 'clock' | 'rng'>, local: LocalReplica, ask: Ask, options: SessionOptions) {
+  constructor(
+    ports: Pick<GossipPorts, 'clock' | 'rng'>,
+    local: LocalReplica,
+    ask: AskReplica,
+    options: SessionOptions,
+  ) {
     this.#clock = ports.clock;
     this.#rng = ports.rng;
     this.#store = local.store;

@@ -2,7 +2,7 @@ import type { Belonging } from '../../belonging/belonging.js';
 import type { ClusterClock } from '../../cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Counter, Log, Timer } from '../../ports/ports.js';
-import { AntiEntropySession, type Ask, type OneWay, type SessionOutcome } from './anti-entropy-session.js';
+import { AntiEntropySession, type AskReplica, type OneWay, type SessionOutcome } from './anti-entropy-session.js';
 import { BRANCHES } from './key-space.js';
 import type { LocalReplica } from './local-replica.js';
 
@@ -37,7 +37,7 @@ export interface Partner {
   readonly id: string;
   /** Identifies the partner's current process. */
   readonly instance: string;
-  readonly ask: Ask;
+  readonly ask: AskReplica;
   /** See `SessionOptions.isUploading`. */
   readonly isUploading?: () => boolean;
   /**
@@ -54,7 +54,7 @@ export interface Partner {
  * - `new`: it started recently and hasn't synced with any partner.
  * - `settled`: it is as up to date as any other node.
  */
-export type Phase = 'catching-up' | 'new' | 'settled';
+export type RepairPhase = 'catching-up' | 'new' | 'settled';
 
 /** The replicas that this node can sync with: the members of its enclave, or its parent if it is a transient. */
 export interface Partners {
@@ -65,7 +65,7 @@ export interface Partners {
   /** If true, catch-up can't time out before at least one session has completed. */
   readonly mustTell: boolean;
   /** Picks the next partner, preferring `again`. Returns `undefined` if none is available right now. */
-  choose(phase: Phase, again: string | undefined): Partner | undefined;
+  choose(phase: RepairPhase, again: string | undefined): Partner | undefined;
   /** Called after each session. `unheld` is the number of the partner's values that this node has no room for. */
   compared(partner: Partner, outcome: SessionOutcome, unheld: number): void;
 }
@@ -186,7 +186,7 @@ export class AntiEntropy {
     return { kind: 'equal', memberId, ageMs: this.#ports.clock.monotonicMs() - atMs };
   }
 
-  get phase(): Phase {
+  get phase(): RepairPhase {
     const { kind } = this.catchUp;
     // Once a node has synced with all known partners, it follows the normal schedule, even if it is still looking for
     // its cluster.

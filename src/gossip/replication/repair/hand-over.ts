@@ -46,7 +46,7 @@ export interface Copies {
 }
 
 /** The state of the handover to one member. */
-interface Taker {
+interface Recipient {
   /** The member is stopping too, and accepts nothing. */
   isLeaving: boolean;
   /** The member has no room for more values. */
@@ -77,7 +77,7 @@ export class HandOver {
   readonly #hints: HintedHandoff;
   readonly #replication: number;
   /** Keyed by member id. Bounded by the size of the enclave. */
-  readonly #takers = new Map<string, Taker>();
+  readonly #recipients = new Map<string, Recipient>();
   /** Whether all writes have finished, so that this node's data is final. */
   #isSettled = false;
   /** Whether dead members have been tried too, in case they are back. */
@@ -111,7 +111,7 @@ export class HandOver {
   /** Number of values with no known copy on a remaining node. */
   get unshared(): number {
     if (!this.#isSettled) return this.#countValues();
-    const underWay = [...this.#takers.values()].map(({ session }) => session?.unshared ?? this.#held);
+    const underWay = [...this.#recipients.values()].map(({ session }) => session?.unshared ?? this.#held);
     return Math.min(this.#values, this.#leastLacked(), ...underWay);
   }
 
@@ -141,8 +141,8 @@ export class HandOver {
     await this.#share(early);
     await settled;
     this.#isSettled = true;
-    for (const taker of this.#takers.values()) {
-      Object.assign(taker, { isFull: false, lacked: Number.POSITIVE_INFINITY, session: undefined });
+    for (const recipient of this.#recipients.values()) {
+      Object.assign(recipient, { isFull: false, lacked: Number.POSITIVE_INFINITY, session: undefined });
     }
     this.#held = this.#countHeld(() => true);
     this.#values = this.#countValues();
@@ -166,7 +166,7 @@ export class HandOver {
     const isOver = AbortSignal.any([signal, done.signal]);
     while (!isOver.aborted && !this.#isShared()) {
       for (const member of this.#next()) this.#begin(member, isOver);
-      const givings = [...this.#takers.values()].flatMap(({ giving }) => giving ?? []);
+      const givings = [...this.#recipients.values()].flatMap(({ giving }) => giving ?? []);
       await Promise.race([...givings, this.#ports.clock.sleep(AGAIN_MS, isOver)]);
     }
     done.abort();
@@ -177,13 +177,13 @@ export class HandOver {
     if (this.#leastLacked() > 0) return staying.length === 0 && this.#hasAskedDead;
     const { holders, wanted } = this.copies;
     const mayTake = (member: Member): boolean =>
-      countsForQuorum(member) && this.#lackedBy(member) > 0 && !this.#takerOf(member).isFull;
+      countsForQuorum(member) && this.#lackedBy(member) > 0 && !this.#recipientOf(member).isFull;
     return holders >= wanted || !staying.some(mayTake);
   }
 
   /** Live members that are not stopping. */
   #staying(): readonly Member[] {
-    const isStaying = (member: Member): boolean => speaksExtension(member) && !this.#takerOf(member).isLeaving;
+    const isStaying = (member: Member): boolean => speaksExtension(member) && !this.#recipientOf(member).isLeaving;
     return this.#members.enclavePeers().filter(isStaying);
   }
 
@@ -193,39 +193,41 @@ export class HandOver {
    */
   #next(): readonly Member[] {
     const stalledMs = this.#ports.clock.monotonicMs() - STALLED_MS;
-    const isBusy = ({ giving, sinceMs, session }: Taker): boolean =>
+    const isBusy = ({ giving, sinceMs, session }: Recipient): boolean =>
       giving !== undefined && Math.max(sinceMs, session?.movedMs ?? sinceMs) > stalledMs;
-    const busy = [...this.#takers.values()].filter(isBusy).length;
+    const busy = [...this.#recipients.values()].filter(isBusy).length;
     const { holders, wanted } = this.copies;
     const places = Math.max(AT_A_TIME, wanted - holders) - busy;
     const isLastCopy = this.#leastLacked() > 0;
-    const failures = (member: Member): number => this.#takerOf(member).failures;
+    const failures = (member: Member): number => this.#recipientOf(member).failures;
     return this.#staying()
       .filter((member) => isCapable(member) && this.#lackedBy(member) > 0)
-      .filter((member) => this.#takerOf(member).giving === undefined && (isLastCopy || !this.#takerOf(member).isFull))
+      .filter(
+        (member) => this.#recipientOf(member).giving === undefined && (isLastCopy || !this.#recipientOf(member).isFull),
+      )
       .sort((a, b) => failures(a) - failures(b) || incarnationOf(a) - incarnationOf(b))
       .slice(0, Math.max(0, places));
   }
 
   #begin(member: Member, signal: AbortSignal): void {
-    const taker = this.#takerOf(member);
-    taker.sinceMs = this.#ports.clock.monotonicMs();
-    taker.giving = this.#give(member, taker, signal).then(() => {
-      taker.giving = undefined;
-      taker.session = undefined;
+    const recipient = this.#recipientOf(member);
+    recipient.sinceMs = this.#ports.clock.monotonicMs();
+    recipient.giving = this.#give(member, recipient, signal).then(() => {
+      recipient.giving = undefined;
+      recipient.session = undefined;
     });
   }
 
-  async #give(member: Member, taker: Taker, signal: AbortSignal): Promise<void> {
+  async #give(member: Member, recipient: Recipient, signal: AbortSignal): Promise<void> {
     // First check whether the member is stopping too, in which case it answers `busy`. A stopping member must not count
     // as a copy, even if it is already in sync.
     const offer = await this.#client.ask(member, OFFER, STAYS_MS);
-    if (offer.kind === 'busy') taker.isLeaving = true;
+    if (offer.kind === 'busy') recipient.isLeaving = true;
     if (offer.kind === 'busy' || signal.aborted) return;
-    if (offer.kind === 'ok' && (await this.#compare(member, taker, signal))) return;
-    const isDeaf = offer.kind === 'rejected' && taker.failures >= REFUSALS;
-    if (isDeaf && (await this.#write(member, signal))) taker.lacked = 0;
-    else await this.#ports.clock.sleep(Math.min(AGAIN_MS * 2 ** taker.failures++, MAX_AGAIN_MS), signal);
+    if (offer.kind === 'ok' && (await this.#compare(member, recipient, signal))) return;
+    const isDeaf = offer.kind === 'rejected' && recipient.failures >= REFUSALS;
+    if (isDeaf && (await this.#write(member, signal))) recipient.lacked = 0;
+    else await this.#ports.clock.sleep(Math.min(AGAIN_MS * 2 ** recipient.failures++, MAX_AGAIN_MS), signal);
   }
 
   /**
@@ -250,7 +252,7 @@ export class HandOver {
   }
 
   /** Returns whether the session made progress. */
-  async #compare(member: Member, taker: Taker, signal: AbortSignal): Promise<boolean> {
+  async #compare(member: Member, recipient: Recipient, signal: AbortSignal): Promise<boolean> {
     const session = new AntiEntropySession(
       this.#ports,
       this.#local,
@@ -258,26 +260,26 @@ export class HandOver {
       // Skip writes that may still be in flight. Once this node's data is final, send everything.
       { signal, settlingMs: this.#isSettled ? 0 : SETTLING_MS, only: 'give' },
     );
-    taker.session = session;
+    recipient.session = session;
     const outcome = await session.run();
     // Ignore the result of a session that started before this node's data was final.
-    if (taker.session === undefined) return true;
+    if (recipient.session === undefined) return true;
     const { unshared, moved } = session;
-    taker.lacked = Math.min(unshared, taker.lacked);
-    if (unshared > 0 && moved === 0 && outcome !== 'failed') taker.isFull = true;
+    recipient.lacked = Math.min(unshared, recipient.lacked);
+    if (unshared > 0 && moved === 0 && outcome !== 'failed') recipient.isFull = true;
     return unshared === 0 || moved > 0;
   }
 
-  #takerOf({ id }: Member): Taker {
-    const known = this.#takers.get(id);
+  #recipientOf({ id }: Member): Recipient {
+    const known = this.#recipients.get(id);
     if (known !== undefined) return known;
-    const taker = { isLeaving: false, isFull: false, failures: 0, lacked: Number.POSITIVE_INFINITY, sinceMs: 0 };
-    this.#takers.set(id, taker);
-    return taker;
+    const recipient = { isLeaving: false, isFull: false, failures: 0, lacked: Number.POSITIVE_INFINITY, sinceMs: 0 };
+    this.#recipients.set(id, recipient);
+    return recipient;
   }
 
   #lackedBy(member: Member): number {
-    return Math.min(this.#held, this.#takerOf(member).lacked);
+    return Math.min(this.#held, this.#recipientOf(member).lacked);
   }
 
   #leastLacked(): number {
@@ -306,7 +308,7 @@ export class HandOver {
  * partitioned at the time and may have acknowledged writes since. Retries indefinitely, until other nodes have
  * everything.
  */
-export class LastDuty {
+export class RemovalHandOver {
   readonly #ports: Pick<Ports, 'clock' | 'log'>;
   readonly #begin: () => HandOver;
   readonly #stopping = new AbortController();

@@ -23,12 +23,12 @@ import {
   LEFT_ALONE_MS,
   type Partner,
   type Partners,
-  type Phase,
+  type RepairPhase,
   type RepairStatus,
 } from './anti-entropy.js';
 import type { SessionOutcome } from './anti-entropy-session.js';
 import type { Arrivals } from './arrivals.js';
-import { HandOver, LastDuty } from './hand-over.js';
+import { HandOver, RemovalHandOver } from './hand-over.js';
 import { HintedHandoff } from './hinted-handoff.js';
 import type { LocalReplica } from './local-replica.js';
 
@@ -66,7 +66,7 @@ export class Repair {
   readonly #partners: MemberPartners;
   readonly #antiEntropy: AntiEntropy;
   readonly #replication: number;
-  #lastDuty: LastDuty | undefined;
+  #removalHandOver: RemovalHandOver | undefined;
   #isStopping = false;
   #mergedMs = Number.NEGATIVE_INFINITY;
 
@@ -165,13 +165,13 @@ export class Repair {
   /** Stops anti-entropy and returns the handover for a node that is shutting down. */
   handOver(): HandOver {
     this.#isStopping = true;
-    this.#lastDuty?.stop();
+    this.#removalHandOver?.stop();
     return this.#handOver();
   }
 
   /** Set once an operator has removed this node. */
-  get lastDuty(): LastDuty | undefined {
-    return this.#lastDuty;
+  get removalHandOver(): RemovalHandOver | undefined {
+    return this.#removalHandOver;
   }
 
   /**
@@ -180,8 +180,8 @@ export class Repair {
    */
   giveAll(): Promise<boolean> {
     if (this.#isStopping) return Promise.resolve(false);
-    this.#lastDuty = new LastDuty(this.#ports, () => this.#handOver());
-    return this.#lastDuty.run();
+    this.#removalHandOver = new RemovalHandOver(this.#ports, () => this.#handOver());
+    return this.#removalHandOver.run();
   }
 
   #handOver(): HandOver {
@@ -195,7 +195,7 @@ export class Repair {
   }
 
   stop(): void {
-    this.#lastDuty?.stop();
+    this.#removalHandOver?.stop();
     this.hints.stop();
     void this.#antiEntropy.stop();
   }
@@ -279,7 +279,7 @@ class MemberPartners implements Partners {
   }
 
   /** Picks the member with id `again` if possible, and otherwise a random verified, live member. */
-  choose(phase: Phase, again: string | undefined): Partner | undefined {
+  choose(phase: RepairPhase, again: string | undefined): Partner | undefined {
     const nowMs = this.#clock.monotonicMs();
     for (const [id, untilMs] of this.#newcomers) if (untilMs <= nowMs) this.#newcomers.delete(id);
     const able = this.#members
@@ -323,7 +323,7 @@ class MemberPartners implements Partners {
     if (speaksExtension(member)) return !this.#through.has(member.extension.instance);
     // Older nodes can't sync, so they aren't awaited. But wait for a member that hasn't answered yet, because it may
     // turn out to run repram-node.
-    return member.state === 'alive' && !member.reachable && member.failedProbes === 0;
+    return member.state === 'alive' && !member.reachable && member.strikes === 0;
   }
 
   /**

@@ -7,7 +7,7 @@ import { type QuorumOptions, quorumSize, writeTargets } from '../quorum.js';
 import type { Applier } from './receiver.js';
 import { withRemark } from './remarks.js';
 import type { Spreader } from './spreader.js';
-import type { Waiter } from './write-batcher.js';
+import type { AckWaiter } from './write-batcher.js';
 
 /** Maximum number of proxied writes that can be waiting for ACKs. */
 export const MAX_PROXIED_WRITES = 65_536;
@@ -89,7 +89,7 @@ export class ProxyWriter {
     const { timestampS, messageId, key } = message;
     const acks = quorumSize(members.replicaCount(), this.#options.replication) - members.ownCopies;
     const proxied = this.#proxied.get(messageId);
-    const waiter: Waiter = {
+    const waiter: AckWaiter = {
       get isWaiting() {
         return proxied !== undefined && proxied.acked.size < acks;
       },

@@ -9,7 +9,14 @@ import type { Part, PutMessage, PutsMessage } from '../../wire/message.js';
 import { FULL_FAN_OUT, fanOut, type QuorumOptions } from '../quorum.js';
 import type { Repair } from '../repair/repair.js';
 import { bothRemarks, type Remark } from './remarks.js';
-import { type Batch, type BatchListener, type Pace, type Waiter, type Write, WriteBatcher } from './write-batcher.js';
+import {
+  type AckWaiter,
+  type Batch,
+  type BatchListener,
+  type OutgoingWrite,
+  type Urgency,
+  WriteBatcher,
+} from './write-batcher.js';
 
 /** How long a member that missed writes is skipped as a relay. */
 const PASSED_OVER_MS = 5000;
@@ -37,10 +44,10 @@ export class Spreader implements BatchListener {
   readonly #ticker: Ticker;
   #connecting: Timer | undefined;
   /** Decided writes waiting to be announced. Flushed on the next turn of the event loop. */
-  #decided: Write[] = [];
+  #decided: OutgoingWrite[] = [];
   /** Time until which each member is skipped as a relay, by member id. Bounded by the size of the enclave. */
   readonly #passedOver = new Map<string, number>();
-  #known: { readonly enclave: readonly Member[]; readonly place: Place } | undefined;
+  #known: { readonly enclave: readonly Member[]; readonly place: RingPosition } | undefined;
 
   constructor(
     ports: GossipPorts,
@@ -78,7 +85,7 @@ export class Spreader implements BatchListener {
    * Sends one of this node's writes to the enclave. The first `acks` members get it immediately. The message itself
    * doesn't set `wantsReply`.
    */
-  begin(write: Write, acks: number): void {
+  begin(write: OutgoingWrite, acks: number): void {
     const { message, waiter } = write;
     const { awaited } = this.#voters;
     if (waiter === undefined || awaited.length === 0) return this.#start([write], acks);
@@ -120,10 +127,10 @@ export class Spreader implements BatchListener {
    * This node's position in the ring. Includes unverified members that haven't failed a probe, so that a node that has
    * just started reaches all members.
    */
-  get #place(): Place {
+  get #place(): RingPosition {
     const enclave = this.#peers.members.enclavePeers();
     if (this.#known?.enclave !== enclave) {
-      const members = enclave.filter((member) => member.verified || member.failedProbes === 0);
+      const members = enclave.filter((member) => member.verified || member.strikes === 0);
       this.#known = { enclave, place: placeOf(this.#peers.self.id, members) };
     }
     return this.#known.place;
@@ -157,7 +164,7 @@ export class Spreader implements BatchListener {
     if (decided.length > 0) this.#start(decided, 0);
   }
 
-  #start(writes: readonly Write[], acks: number): void {
+  #start(writes: readonly OutgoingWrite[], acks: number): void {
     const relay = this.#relay;
     if (relay === undefined) return this.#cover(this.#everybody, writes, acks, this.#options.replication - 1 - acks);
     this.#batcher.add(relay, this.#everybody, writes, acks > 0 ? 'now' : 'soon');
@@ -169,7 +176,7 @@ export class Spreader implements BatchListener {
   }
 
   /** Sends a write directly to `count` more members to get their ACKs. They will also receive it from the relay. */
-  #ask(write: Write, count: number): void {
+  #ask(write: OutgoingWrite, count: number): void {
     write.asked ??= [];
     const { asked } = write;
     const others = this.#place.members.filter((member) => this.#canRelay(member) && !asked.includes(member.id));
@@ -183,33 +190,33 @@ export class Spreader implements BatchListener {
    * Sends writes to each member in `part`. If `part` is the whole enclave, sends them to this node's group and to the
    * other groups' relays.
    *
-   * @param acks number of members that get the writes at pace `now`
-   * @param soon number of further members that get them at pace `soon`
+   * @param acks number of members that get the writes at urgency `now`
+   * @param soon number of further members that get them at urgency `soon`
    * @param except a member that already has them
    */
-  #cover(part: Part, writes: readonly Write[], acks = 0, soon = 0, except?: string): void {
+  #cover(part: Part, writes: readonly OutgoingWrite[], acks = 0, soon = 0, except?: string): void {
     const { members, group, otherGroups } = this.#place;
     const near = isWhole(part) ? group : members.filter(({ id }) => isWithin(part, id));
     let rank = 0;
     for (const member of near) {
       if (member.id === except || !spreads(member)) continue;
-      this.#batcher.add(member, undefined, writes, isCapable(member) ? paceOf(rank++, acks, soon) : 'later');
+      this.#batcher.add(member, undefined, writes, isCapable(member) ? urgencyOf(rank++, acks, soon) : 'later');
     }
     if (!isWhole(part)) return;
-    for (const other of otherGroups) this.#handOn(other, writes, paceOf(rank++, acks, soon));
+    for (const other of otherGroups) this.#handOn(other, writes, urgencyOf(rank++, acks, soon));
     const older = members.filter((member) => !spreads(member) && member.id !== except);
     if (older.length > 0) for (const write of writes) this.#sendToOlder(older, write);
   }
 
   /** Sends the writes to another group's relay, or directly to the group's members if it has no relay. */
-  #handOn(part: Part, writes: readonly Write[], pace: Pace): void {
+  #handOn(part: Part, writes: readonly OutgoingWrite[], urgency: Urgency): void {
     const relay = this.#relayOf(part);
     if (relay === undefined) this.#cover(part, writes);
-    else this.#batcher.add(relay, part, writes, pace);
+    else this.#batcher.add(relay, part, writes, urgency);
   }
 
   /** Older nodes don't accept batches, and relays don't forward writes to them, so each gets every write directly. */
-  #sendToOlder(members: readonly Member[], { message, waiter }: Write): void {
+  #sendToOlder(members: readonly Member[], { message, waiter }: OutgoingWrite): void {
     const isOwn = message.from === this.#peers.self.id;
     const put: PutMessage = isOwn ? { ...message, wantsReply: true } : message;
     const verified = members.filter((member) => member.verified);
@@ -240,13 +247,13 @@ export class Spreader implements BatchListener {
 }
 
 /** @param rank the member's position among the recipients, starting at 0 */
-function paceOf(rank: number, acks: number, soon: number): Pace {
+function urgencyOf(rank: number, acks: number, soon: number): Urgency {
   if (rank < acks) return 'now';
   return rank < acks + soon ? 'soon' : 'later';
 }
 
 /** A node's position in its enclave. The members form a ring, sorted by id. */
-export interface Place {
+export interface RingPosition {
   /** All other members in ring order, starting with the one after this node. */
   readonly members: readonly Member[];
   /** The other members of this node's group. */
@@ -259,7 +266,7 @@ export interface Place {
  * Splits the enclave into groups of equal size. A group has up to 11 nodes, or √n if that is larger, so a small enclave
  * is one group.
  */
-export function placeOf(selfId: string, others: readonly Member[]): Place {
+export function placeOf(selfId: string, others: readonly Member[]): RingPosition {
   const ids = [selfId, ...others.map(({ id }) => id)].sort();
   const count = Math.ceil(ids.length / Math.max(FULL_FAN_OUT + 1, Math.sqrt(ids.length)));
   const startOf = (group: number): string => ids[Math.floor((group * ids.length) / count)] ?? selfId;
@@ -295,14 +302,14 @@ const UNSAID: Remark = { isOvertaken: true, clusterMs: 0 };
 class HeldAcks {
   readonly #clock: Clock;
   /** Maps each held write to the ids of the voters it is waiting for. Entries last at most `VOTE_TIMEOUT_MS`. */
-  readonly #waiting = new Map<Waiter, Set<string>>();
+  readonly #waiting = new Map<AckWaiter, Set<string>>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   /** Wraps `waiter` so that it gets no ACKs until all `voters` have answered, or until `VOTE_TIMEOUT_MS` has passed. */
-  hold(waiter: Waiter, voters: readonly Member[]): Waiter {
+  hold(waiter: AckWaiter, voters: readonly Member[]): AckWaiter {
     const silent = new Set(voters.map(({ id }) => id));
     const acks: (readonly [Member, boolean])[] = [];
     let remarks: Remark | undefined;
@@ -313,7 +320,7 @@ class HeldAcks {
       for (const [member, isTaken] of acks.splice(0)) waiter.settled(member, isTaken, remarks);
     };
     const timer = this.#clock.setTimer(VOTE_TIMEOUT_MS, release);
-    const holder: Waiter = {
+    const holder: AckWaiter = {
       get isWaiting() {
         return waiter.isWaiting;
       },

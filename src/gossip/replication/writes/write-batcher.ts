@@ -13,13 +13,13 @@ import { type Remark, remarkIn } from './remarks.js';
  * - `soon`: the copy is needed to reach the configured replication.
  * - `later`: the copy exceeds the configured replication.
  */
-export type Pace = 'now' | 'soon' | 'later';
+export type Urgency = 'now' | 'soon' | 'later';
 
-/** Interval between messages to a member at pace `soon`. */
+/** Interval between messages to a member at urgency `soon`. */
 const SOON_MS = 2;
 /**
- * Interval between messages to a member at pace `later`. A longer interval saves little, and the larger batches would
- * block the receiver long enough to delay its clients.
+ * Interval between messages to a member at urgency `later`. A longer interval saves little, and the larger batches
+ * would block the receiver long enough to delay its clients.
  */
 const LATER_MS = 150;
 /**
@@ -36,7 +36,7 @@ const MAX_BATCH_BYTES: number = 48 * 1024;
 const PATIENCE_MS = 500;
 
 /** Waits for the ACKs of a write. */
-export interface Waiter {
+export interface AckWaiter {
   /** Whether more ACKs are needed. */
   readonly isWaiting: boolean;
   /** Called with each member's result. `isTaken` is true if the member accepted the write. */
@@ -44,9 +44,9 @@ export interface Waiter {
 }
 
 /** A write being sent to other members. */
-export interface Write {
+export interface OutgoingWrite {
   readonly message: PutMessage;
-  readonly waiter?: Waiter;
+  readonly waiter?: AckWaiter;
   /** Ids of the members that were asked for an ACK. Bounded by the size of the enclave. */
   asked?: string[];
   /** A cached message that contains only this write. It may be large, so it is built once for all members. */
@@ -58,18 +58,18 @@ export interface Batch {
   readonly member: Member;
   /** The part of the enclave that the member should relay the writes to. */
   readonly part: Part | undefined;
-  readonly writes: readonly Write[];
+  readonly writes: readonly OutgoingWrite[];
 }
 
 interface Gathered extends Batch {
-  readonly writes: Write[];
+  readonly writes: OutgoingWrite[];
   bytes: number;
   /** Whether the batch goes out with the next send. */
   isDue: boolean;
 }
 
 /** The send queue for one member and one relay range (`Part`). */
-interface Line {
+interface SendQueue {
   /** The batch being filled. */
   gathered: Gathered | undefined;
   /** Whether the queue is waiting out the interval between two messages. */
@@ -85,8 +85,8 @@ export interface BatchListener {
 }
 
 /**
- * Collects the writes for each member and sends them in batches. Each write's `Pace` sets how long it may wait. ACKs go
- * to the write's `Waiter`, and failures to the `BatchListener`.
+ * Collects the writes for each member and sends them in batches. Each write's `Urgency` sets how long it may wait. ACKs
+ * go to the write's `AckWaiter`, and failures to the `BatchListener`.
  */
 export class WriteBatcher {
   readonly #ports: Pick<Ports, 'clock' | 'rng'>;
@@ -98,7 +98,7 @@ export class WriteBatcher {
    * for every message would leave old hash tables behind, and V8 keeps their entries alive until a full garbage
    * collection.
    */
-  readonly #lines = new Map<string, Line>();
+  readonly #lines = new Map<string, SendQueue>();
   /** Number of queues with `isPausing` set. */
   #pauses = 0;
   #prompt = PROMPT_MESSAGES;
@@ -119,14 +119,14 @@ export class WriteBatcher {
    * Queues writes for a member. They are sent on the next event loop turn, or when the pause after the previous message
    * ends.
    */
-  add(member: Member, part: Part | undefined, writes: readonly Write[], pace: Pace): void {
+  add(member: Member, part: Part | undefined, writes: readonly OutgoingWrite[], urgency: Urgency): void {
     const line = this.#lineOf(part === undefined ? member.id : `${member.id} ${part.from} ${part.until}`);
     for (const write of writes) this.#gather(line, member, part, write);
-    if (pace === 'now') {
+    if (urgency === 'now') {
       this.#depart(line);
     } else if (!line.isPausing) {
       this.#depart(line);
-      this.#pause(line, pace);
+      this.#pause(line, urgency);
     } else if (this.#prompt > 0) {
       this.#prompt--;
       this.#depart(line);
@@ -139,10 +139,10 @@ export class WriteBatcher {
     for (const line of this.#lines.values()) this.#sendNow(line);
   }
 
-  #lineOf(name: string): Line {
+  #lineOf(name: string): SendQueue {
     const known = this.#lines.get(name);
     if (known !== undefined) return known;
-    const line: Line = { gathered: undefined, isPausing: false };
+    const line: SendQueue = { gathered: undefined, isPausing: false };
     this.#lines.set(name, line);
     return line;
   }
@@ -153,7 +153,7 @@ export class WriteBatcher {
     }
   }
 
-  #gather(line: Line, member: Member, part: Part | undefined, write: Write): void {
+  #gather(line: SendQueue, member: Member, part: Part | undefined, write: OutgoingWrite): void {
     const bytes = sizeOf(write.message);
     const { gathered } = line;
     if (gathered !== undefined && gathered.bytes + bytes <= MAX_BATCH_BYTES) {
@@ -168,7 +168,7 @@ export class WriteBatcher {
     line.gathered = { member, part, writes: [write], bytes, isDue: false };
   }
 
-  #depart({ gathered }: Line): void {
+  #depart({ gathered }: SendQueue): void {
     if (gathered !== undefined) gathered.isDue = true;
     this.#departSoon();
   }
@@ -186,15 +186,15 @@ export class WriteBatcher {
    * Starts the interval before the next message. It is jittered, so that members don't all get their messages at the
    * same moment.
    */
-  #pause(line: Line, pace: Pace): void {
+  #pause(line: SendQueue, urgency: Urgency): void {
     const { clock, rng } = this.#ports;
-    const pauseMs = pace === 'soon' ? SOON_MS : LATER_MS;
+    const pauseMs = urgency === 'soon' ? SOON_MS : LATER_MS;
     const end = (): void => {
       line.isPausing = false;
       this.#pauses--;
       if (line.gathered !== undefined) {
         this.#sendNow(line);
-        this.#pause(line, pace);
+        this.#pause(line, urgency);
       } else if (this.#pauses === 0) {
         this.#prompt = PROMPT_MESSAGES;
       }
@@ -210,7 +210,7 @@ export class WriteBatcher {
     for (const batch of full) void this.#send(batch);
   }
 
-  #sendNow(line: Line): void {
+  #sendNow(line: SendQueue): void {
     const batch = line.gathered;
     line.gathered = undefined;
     if (batch !== undefined) void this.#send(batch);

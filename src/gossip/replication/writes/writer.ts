@@ -23,13 +23,13 @@ import { PendingValues } from './pending-values.js';
 import type { Applier } from './receiver.js';
 import { bothRemarks, fateOf, type Remark } from './remarks.js';
 import type { Spreader } from './spreader.js';
-import type { Waiter } from './write-batcher.js';
+import type { AckWaiter } from './write-batcher.js';
 
 /**
  * A write waiting for its quorum. Counts the distinct members that have acknowledged it. It uses arrays because only a
  * few members acknowledge a write, and allocating sets would dominate the cost.
  */
-export class PendingWrite implements Waiter {
+export class PendingWrite implements AckWaiter {
   /** The members' remarks so far, combined. */
   remark: Remark | undefined;
   /** Number of ACKs needed in addition to the writer's own copy. */
@@ -104,7 +104,7 @@ export class PendingWrite implements Waiter {
  * The effect of removing a member: `waited` writes were waiting for a quorum, and `answered` of them finished as a
  * result.
  */
-export interface Verdict {
+export interface AckTally {
   readonly memberId: string;
   readonly waited: number;
   readonly answered: number;
@@ -163,13 +163,13 @@ export class Writer {
    */
   readonly #byId = new Map<string, PendingWrite>();
   readonly #values: PendingValues;
-  #known: Known | undefined;
+  #known: WritePeers | undefined;
   /**
    * Number of writes that are waiting for this node to find its peers, or are being checked for loss. Bounded by
    * `MAX_PENDING_WRITES`.
    */
   #held = 0;
-  #verdict: Verdict | undefined;
+  #verdict: AckTally | undefined;
   #uplink: Uplink | undefined;
   readonly #outcomes: Readonly<Record<WriteOutcome, Counter>>;
   readonly #repeated: Counter;
@@ -213,7 +213,7 @@ export class Writer {
   }
 
   /** Reports how removing this member affected the pending writes. Only the most recent removal is recorded. */
-  verdictAfter(memberId: string): Verdict | undefined {
+  verdictAfter(memberId: string): AckTally | undefined {
     return this.#verdict?.memberId === memberId ? this.#verdict : undefined;
   }
 
@@ -394,13 +394,13 @@ export class Writer {
   }
 
   /** Member data needed for each write, cached until the membership changes. */
-  get #enclave(): Known {
+  get #enclave(): WritePeers {
     const peers = this.#peers.members.enclavePeers();
     if (this.#known?.peers !== peers) {
       this.#known = {
         peers,
         voters: peers.filter(countsForQuorum).map(({ id }) => id),
-        newcomers: forwards(peers.length) ? [] : peers.filter((member) => !member.verified && member.failedProbes > 0),
+        newcomers: forwards(peers.length) ? [] : peers.filter((member) => !member.verified && member.strikes > 0),
         hasOlder: peers.some((member) => !spreads(member)),
       };
     }
@@ -408,7 +408,7 @@ export class Writer {
   }
 }
 
-interface Known {
+interface WritePeers {
   readonly peers: readonly Member[];
   /** Ids of the members whose copies count towards a quorum. */
   readonly voters: readonly string[];

@@ -2,7 +2,7 @@ import type { MemberEventKind } from '../../../../src/gossip/membership/member.j
 import { selfInfo } from '../../../../src/gossip/self.js';
 import type { SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
-import { Cluster, reached, running } from '../cluster.js';
+import { reached, running, SimCluster } from '../cluster.js';
 import { ALONE_MS } from '../partitions.js';
 import type { Scenario } from '../scenario.js';
 import { CHECKS, Impostor, isTo, watchSent } from './support.js';
@@ -15,7 +15,7 @@ const newName: Scenario = {
   name: 'new-name',
   summary: 'a node with a different id takes over an address; the others drop the previous node within 15 s',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 4);
+    const cluster = await running(new SimCluster(world), 4);
     const [seat] = cluster.seats.slice(-1);
     if (seat?.node === undefined) return;
     world.kill(seat.node);
@@ -34,7 +34,7 @@ const newNameInBusyTimes: Scenario = {
   name: 'new-name-in-busy-times',
   summary: 'a node is replaced at its address while others keep joining; the successor does not keep the old id alive',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { seeds: 1 }), 4);
+    const cluster = await running(new SimCluster(world, { seeds: 1 }), 4);
     const [seed] = cluster.nodes;
     const [seat] = cluster.seats.slice(-1);
     if (seat?.node === undefined || seed === undefined) return;
@@ -56,7 +56,7 @@ const seedReplaced: Scenario = {
   name: 'seed-replaced',
   summary: 'the seed leaves and another node takes its address; all nodes list each other within 40 s',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { seeds: 1 }), 5);
+    const cluster = await running(new SimCluster(world, { seeds: 1 }), 5);
     const [seed] = cluster.seats;
     if (seed === undefined) return;
     await cluster.leave(seed);
@@ -72,7 +72,7 @@ const withoutSeeds: Scenario = {
   name: 'without-seeds',
   summary: 'an evicted node restarts without seeds; the others find it within 10 s',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { seeds: 1 }), 3);
+    const cluster = await running(new SimCluster(world, { seeds: 1 }), 3);
     await world.run(3000);
     const [lost, ...others] = [...cluster.nodes].reverse();
     if (lost === undefined) return;
@@ -90,7 +90,7 @@ const changeOfEnclave: Scenario = {
   name: 'change-of-enclave',
   summary: 'a node restarts in another enclave; it rejects the writes that are still sent to it',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 3);
+    const cluster = await running(new SimCluster(world), 3);
     const [writer, , moved] = cluster.nodes;
     if (writer === undefined || moved === undefined) return;
     const { id, address, config } = moved;
@@ -128,7 +128,7 @@ export const loneSurvivor: Scenario = {
   name: 'lone-survivor',
   summary: 'a node loses all its peers; it contacts the seeds as soon as it notices, one at a time',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world, { seeds: SEEDS }), 4);
+    const cluster = await running(new SimCluster(world, { seeds: SEEDS }), 4);
     await world.run(12_000);
     const [survivor] = cluster.nodes.slice(-1);
     if (survivor === undefined) return;
@@ -176,8 +176,8 @@ function delay(world: World, from: SimNode, to: SimNode, isLate: boolean): void 
   world.network.setLink(from.machine, to.machine, isLate ? late : undefined);
 }
 
-async function threeNodes(world: World): Promise<Cluster> {
-  const cluster = await running(new Cluster(world), 3);
+async function threeNodes(world: World): Promise<SimCluster> {
+  const cluster = await running(new SimCluster(world), 3);
   await world.run(2000);
   return cluster;
 }
@@ -250,7 +250,7 @@ function talkOfTheDead(isItself: boolean): Scenario {
     name: isItself ? 'word-of-the-dead' : 'talk-of-the-dead',
     summary: `endless messages ${isItself ? 'from' : 'about'} a dead member; it stays dead, and probes to it are rate-limited`,
     play: async (world, oracle) => {
-      const cluster = await running(new Cluster(world), 3);
+      const cluster = await running(new SimCluster(world), 3);
       const [listener, talker, dead] = cluster.nodes;
       if (listener === undefined || talker === undefined || dead === undefined) return;
       world.kill(dead);
@@ -291,7 +291,7 @@ export const removedAlive: Scenario = {
   name: 'removed-alive',
   summary: 'a live node is removed and then announced for 90 s; all nodes drop it and none lists it again',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 4);
+    const cluster = await running(new SimCluster(world), 4);
     const [first, talker, , removed] = cluster.nodes;
     if (first === undefined || talker === undefined || removed === undefined) return;
     const { extension: _, ...withoutIncarnation } = selfInfo(removed.self);

@@ -3,7 +3,7 @@ import { textOf } from '../../world/host.js';
 import { startLegacy } from '../../world/legacy-host.js';
 import type { SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
-import { Cluster, reached, running } from '../cluster.js';
+import { reached, running, SimCluster } from '../cluster.js';
 import type { Scenario } from '../scenario.js';
 import { CHECKS } from './support.js';
 
@@ -15,7 +15,7 @@ const tiedWrites: Scenario = {
   name: 'tied-writes',
   summary: 'three nodes each write a shared key and their own key at the same instant; all keep the same values',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 3);
+    const cluster = await running(new SimCluster(world), 3);
     for (let i = 0; i < 10; i++) {
       for (const node of cluster.nodes) {
         world.clients.put(node, `default/tied-${i}`, 600);
@@ -31,7 +31,7 @@ const lateOverwrite: Scenario = {
   name: 'late-overwrite',
   summary: 'an overwrite has already expired when it arrives; it still removes the value it replaces',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 2);
+    const cluster = await running(new SimCluster(world), 2);
     const [writer, other] = cluster.nodes;
     if (writer === undefined || other === undefined) return;
     world.clients.put(writer, 'default/overwritten', 600);
@@ -53,7 +53,7 @@ const lateWrite: Scenario = {
   name: 'late-write',
   summary: 'a write arrives after a newer one has expired; the older value does not come back',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 2);
+    const cluster = await running(new SimCluster(world), 2);
     const [writer, other] = cluster.nodes;
     if (writer === undefined || other === undefined) return;
     const delay = { kind: 'uniform', minMs: 4000, maxMs: 4000 } as const;
@@ -75,7 +75,7 @@ const wrongClocks: Scenario = {
   name: 'wrong-clocks',
   summary: 'clocks start hours to years apart; the last write wins on any node and lives for its TTL',
   play: async (world, oracle) => {
-    const cluster = new Cluster(world);
+    const cluster = new SimCluster(world);
     const seats = cluster.add(OFF_MS.length);
     for (const [at, seat] of seats.entries()) cluster.machine(seat).wall.offsetMs = OFF_MS[at] ?? 0;
     await cluster.startAll();
@@ -105,7 +105,7 @@ const ttlRanges: Scenario = {
   name: 'ttl-ranges',
   summary: 'a node never keeps a value beyond its own maximum TTL, whether it arrived by write or by repair',
   play: async (world, oracle) => {
-    const cluster = new Cluster(world);
+    const cluster = new SimCluster(world);
     cluster.add(2);
     const [strict] = cluster.add(1, 'default', { maxTtlSeconds: 10 });
     await cluster.startAll();
@@ -151,7 +151,7 @@ export const missedWrites: Scenario = {
   name: 'missed-writes',
   summary: `an older node is too busy to accept a write, ${TIMES} times; each write arrives within 10 s of its recovery`,
   play: async (world, oracle) => {
-    const { nodes, seats } = await running(new Cluster(world), 2);
+    const { nodes, seats } = await running(new SimCluster(world), 2);
     const [writer] = nodes;
     const [seed] = seats;
     if (writer === undefined || seed === undefined) return;
@@ -182,7 +182,7 @@ export const quorumReads: Scenario = {
   name: 'quorum-reads',
   summary: 'a quorum read sees an overwrite that its node missed, and sees that a later overwrite has expired',
   play: async (world, oracle) => {
-    const { nodes } = await running(new Cluster(world), 3);
+    const { nodes } = await running(new SimCluster(world), 3);
     const [writer, , behind] = nodes;
     if (writer === undefined || behind === undefined) return;
     // Wait for three voters, because a single voter might be the unreachable node.
@@ -206,13 +206,13 @@ export const quorumReads: Scenario = {
   },
 };
 
-interface Sighting {
+interface ObservedRead {
   readonly reader: SimNode;
   readonly expected: string | undefined;
   readonly found: string | undefined;
 }
 
-function expectRead(world: World, { reader, expected, found }: Sighting): void {
+function expectRead(world: World, { reader, expected, found }: ObservedRead): void {
   if (found !== expected) world.violated(CHECKS.quorumRead, `${reader.id} reads ${found} instead of ${expected}`);
 }
 
@@ -228,7 +228,7 @@ async function readOnQuorum(
   reader: SimNode,
   key: string,
   expected: string | undefined,
-): Promise<Sighting> {
+): Promise<ObservedRead> {
   let outcome: ReadOutcome | undefined;
   reader.process.input(() => {
     void reader.core.gossip.reader.read(key).then((result) => {

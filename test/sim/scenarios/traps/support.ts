@@ -6,7 +6,7 @@ import { decodePutsCbor, isPutsCbor } from '../../../../src/gossip/wire/puts-cbo
 import { MESSAGE_PATH } from '../../../../src/node/envelope/paths.js';
 import type { SimHost } from '../../world/host.js';
 import type { Machine } from '../../world/links.js';
-import type { Exchange } from '../../world/network.js';
+import type { RequestInTransit } from '../../world/network.js';
 import type { SimNode } from '../../world/node.js';
 import { SimProcess } from '../../world/process.js';
 import type { World } from '../../world/world.js';
@@ -111,7 +111,11 @@ export function writesOf(message: Message): readonly PutMessage[] {
 }
 
 /** Calls `onMessage` for every message that `by` sends from now on. */
-export function watchSent(world: World, by: SimHost, onMessage: (message: Message, exchange: Exchange) => void): void {
+export function watchSent(
+  world: World,
+  by: SimHost,
+  onMessage: (message: Message, exchange: RequestInTransit) => void,
+): void {
   world.observe({
     sent: (exchange) => {
       if (exchange.from !== by.machine || exchange.request.path !== MESSAGE_PATH) return;
@@ -124,6 +128,6 @@ export function watchSent(world: World, by: SimHost, onMessage: (message: Messag
   });
 }
 
-export function isTo(exchange: Exchange, host: SimHost): boolean {
+export function isTo(exchange: RequestInTransit, host: SimHost): boolean {
   return formatHostPort(exchange.to) === host.machine.name;
 }

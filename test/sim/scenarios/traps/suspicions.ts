@@ -1,6 +1,6 @@
 import type { SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
-import { Cluster, reached, running } from '../cluster.js';
+import { reached, running, SimCluster } from '../cluster.js';
 import type { Scenario } from '../scenario.js';
 import { CHECKS, forbid, Impostor, isTo, watchSent } from './support.js';
 
@@ -13,7 +13,7 @@ const REFUSED_MS = 100;
 const RELIEF_MS = 6000;
 
 async function fourNodes(world: World): Promise<readonly SimNode[]> {
-  const cluster = await running(new Cluster(world), 4);
+  const cluster = await running(new SimCluster(world), 4);
   await world.run(5000);
   return cluster.nodes;
 }
@@ -78,7 +78,7 @@ const suddenDeath: Scenario = {
   },
 };
 
-export const FAILED_PROBES: readonly Scenario[] = [shortSilences, busyMember, suddenDeath];
+export const STRIKES: readonly Scenario[] = [shortSilences, busyMember, suddenDeath];
 
 const SETTLED_MS = 10_000;
 const REFUTED_MS = 4000;
@@ -89,7 +89,7 @@ const accused: Scenario = {
   summary:
     'a healthy member is reported as suspect, then as dead; it refutes each report within 4 s and is not evicted',
   play: async (world, oracle) => {
-    const { nodes } = await running(new Cluster(world), 5);
+    const { nodes } = await running(new SimCluster(world), 5);
     await world.run(SETTLED_MS);
     const [listener, accuser, victim] = nodes;
     if (listener === undefined || accuser === undefined || victim === undefined) return;
@@ -113,7 +113,7 @@ const pathDown: Scenario = {
   name: 'path-down',
   summary: 'two of five nodes cannot reach each other for a minute; the others vouch for them, so neither is suspected',
   play: async (world, oracle) => {
-    const { nodes } = await running(new Cluster(world), 5);
+    const { nodes } = await running(new SimCluster(world), 5);
     await world.run(SETTLED_MS);
     const [one, other] = nodes;
     if (one === undefined || other === undefined) return;
@@ -134,7 +134,7 @@ const silenceInACrowd: Scenario = {
   name: 'silence-in-a-crowd',
   summary: `one of ${CROWD} nodes loses power; all others evict it within ${FOUND_OUT_MS / 1000} s`,
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), CROWD);
+    const cluster = await running(new SimCluster(world), CROWD);
     await world.run(SETTLED_MS);
     const [, , , , silent] = cluster.nodes;
     if (silent === undefined) return;

@@ -3,7 +3,7 @@ import { QUIET_PERIOD_MS } from '../../../../src/gossip/replication/repair/anti-
 import type { WriteOperation } from '../../world/host.js';
 import type { SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
-import { Cluster, running } from '../cluster.js';
+import { running, SimCluster } from '../cluster.js';
 import type { Scenario } from '../scenario.js';
 import { CHECKS, isTo, watchSent, writesOf } from './support.js';
 
@@ -28,7 +28,7 @@ export const idle: Scenario = {
   name: 'idle',
   summary: `${NODES} idle nodes send only their periodic messages`,
   play: async (world, oracle) => {
-    const cluster = new Cluster(world);
+    const cluster = new SimCluster(world);
     cluster.add(NODES);
     const quota = new Quota(world, NODES, () => SETTLING_ALLOWANCE);
     await cluster.startAll();
@@ -56,7 +56,7 @@ export const oneJoin: Scenario = {
   name: 'one-join',
   summary: `one node joins ${MANY_NODES} idle nodes; they list it right away, and the join causes at most ${SYNCS_AFTER_A_JOIN} SYNCs`,
   play: async (world, oracle) => {
-    const cluster = new Cluster(world);
+    const cluster = new SimCluster(world);
     cluster.add(MANY_NODES);
     await cluster.startAll();
     await cluster.allKnowAllWithin(20_000);
@@ -103,7 +103,7 @@ export const forwarding: Scenario = {
   name: 'forwarding',
   summary: `writes are forwarded among ${FORWARDING_NODES} nodes; each node receives each write once, and none returns to its origin`,
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), FORWARDING_NODES);
+    const cluster = await running(new SimCluster(world), FORWARDING_NODES);
     await world.run(3000);
     const sent = watchForwarding(world);
     for (const node of cluster.nodes) {
@@ -165,7 +165,7 @@ export const busyPeer: Scenario = {
   name: 'busy-peer',
   summary: `a peer answers ${WRITES} writes with 429; the retry backlog stays bounded and retries back off`,
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 2);
+    const cluster = await running(new SimCluster(world), 2);
     const [writer, busy] = cluster.nodes;
     if (writer === undefined || busy === undefined) return;
     world.network.setMachine(busy.machine, { busy: 1 });
@@ -216,7 +216,7 @@ function fullQueue(load: Load): Scenario {
     name: load.name,
     summary: `a peer stalls during ${load.writes} writes of ${load.of}; its queue overflows without harming the other nodes`,
     play: async (world, oracle) => {
-      const cluster = await running(new Cluster(world, { config: { replication: 3 } }), 3);
+      const cluster = await running(new SimCluster(world, { config: { replication: 3 } }), 3);
       await world.run(3000);
       // The writer sends each write to `deaf` immediately, but batches its writes to `sound`.
       const [writer, deaf, sound] = cluster.nodes;
@@ -308,7 +308,7 @@ export const fullOfWrites: Scenario = {
   name: 'full-of-writes',
   summary: `${MAX_PENDING} writes wait for an unreachable quorum; further writes return 503, and the node recovers`,
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 12);
+    const cluster = await running(new SimCluster(world), 12);
     await world.run(3000);
     const [writer, ...others] = cluster.nodes;
     if (writer === undefined) return;

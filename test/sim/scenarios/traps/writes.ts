@@ -1,12 +1,12 @@
 import type { SimHost } from '../../world/host.js';
 import type { SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
-import { Cluster, running } from '../cluster.js';
+import { running, SimCluster } from '../cluster.js';
 import type { Scenario } from '../scenario.js';
 import { CHECKS, Impostor, isTo, watchSent, writesOf } from './support.js';
 
-async function threeNodes(world: World, config: { readonly maxStorageBytes?: number } = {}): Promise<Cluster> {
-  const cluster = new Cluster(world, { config: { replication: 3 } });
+async function threeNodes(world: World, config: { readonly maxStorageBytes?: number } = {}): Promise<SimCluster> {
+  const cluster = new SimCluster(world, { config: { replication: 3 } });
   cluster.add(2);
   cluster.add(1, 'default', config);
   await cluster.startAll();
@@ -71,7 +71,7 @@ const deafWriter: Scenario = {
   name: 'deaf-writer',
   summary: 'one of 13 nodes is cut off and accepts a write; the client gets an answer after the write timeout',
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 13);
+    const cluster = await running(new SimCluster(world), 13);
     await world.run(3000);
     const [writer, ...others] = cluster.nodes;
     if (writer === undefined) return;
@@ -87,7 +87,7 @@ const deafWriter: Scenario = {
 export const WRITERS: readonly Scenario[] = [earlyWrite, fullPeer, deafWriter];
 
 /** Returns the node ids to forge ACKs for. `holder` is the member that really has the write. */
-type Acknowledgers = (cluster: Cluster, holder: SimHost) => readonly string[];
+type Acknowledgers = (cluster: SimCluster, holder: SimHost) => readonly string[];
 
 /**
  * A write needs three of five copies. Only the writer and one member have it, and false ACKs must not make up the
@@ -98,7 +98,7 @@ function falseAcks(kind: string, summary: string, acknowledgers: Acknowledgers):
     name: `false-acks-${kind}`,
     summary: `one real acknowledgement among five nodes is not a quorum, even if ${summary}`,
     play: async (world, oracle) => {
-      const cluster = new Cluster(world, { config: { replication: 5 } });
+      const cluster = new SimCluster(world, { config: { replication: 5 } });
       cluster.add(5);
       cluster.add(3, 'other');
       await cluster.startAll();
@@ -157,7 +157,7 @@ export const unsigned: Scenario = {
   summary: 'a cluster with a secret neither trusts nor stores unsigned messages',
   world: () => ({ secret: 'of the trap' }),
   play: async (world, oracle) => {
-    const cluster = await running(new Cluster(world), 3);
+    const cluster = await running(new SimCluster(world), 3);
     const [node, other] = cluster.nodes;
     if (node === undefined || other === undefined) return;
     const impostor = new Impostor(world);

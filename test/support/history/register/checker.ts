@@ -9,7 +9,7 @@ import {
   valueText,
 } from './operation.js';
 import { withPlainRules } from './plain-writes.js';
-import { ANY_VALUE, EMPTY, findOrder, type State, type Step, UNHEARD_OF } from './search.js';
+import { ANY_VALUE, EMPTY, findOrder, type SearchStep, type State, UNHEARD_OF } from './search.js';
 
 export interface RegisterOptions {
   /**
@@ -89,7 +89,7 @@ function writtenBy(operation: RegisterOperation | undefined): string | undefined
 function stepsOf(
   operations: readonly RegisterOperation[],
   { earlyMs = 0, lateMs = Infinity }: RegisterOptions,
-): readonly Step[] {
+): readonly SearchStep[] {
   const writes = new Map<string, number>();
   for (const [index, operation] of operations.entries()) {
     if (operation.kind === 'read' || operation.outcome === 'unmet' || operation.value === undefined) continue;
@@ -104,7 +104,7 @@ function stepsOf(
     if (needs === 'nothing') return EMPTY;
     return typeof needs === 'string' ? needs : stateOf(needs.value);
   };
-  return operations.map((operation): Step => {
+  return operations.map((operation): SearchStep => {
     const { kind, invokedMs: fromMs, completedMs: untilMs = Infinity } = operation;
     if (kind === 'read' || operation.outcome === 'unmet') {
       return { kind: 'look', fromMs, untilMs, state: stateOf(operation.found) };

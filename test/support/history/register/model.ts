@@ -6,7 +6,7 @@ interface Around {
   readonly afterMs: number;
 }
 
-type Named = 'nothing' | 'anything' | 'whatever' | 'present' | 'former';
+type ConditionChoice = 'nothing' | 'anything' | 'whatever' | 'present' | 'former';
 
 export type RegisterCommand =
   | { readonly kind: 'pass'; readonly ms: number }
@@ -17,7 +17,7 @@ export type RegisterCommand =
 
 interface ChangeChoices {
   /** The condition. `present` means the current value and `former` the previous one. */
-  readonly over: Named;
+  readonly over: ConditionChoice;
   readonly lifetimeMs: number;
   /** `late` means that the answer is lost and the change may be applied later. */
   readonly answer: 'told' | 'lost' | 'late' | 'refused';
@@ -35,12 +35,12 @@ export const REGISTER_DEFECTS = [
 ] as const;
 export type RegisterDefect = (typeof REGISTER_DEFECTS)[number];
 
-interface Held {
+interface ModelValue {
   readonly value: string;
   readonly endsMs: number;
 }
 
-interface Open {
+interface OpenChange {
   readonly change: RegisterChange;
   /** How many more times the change can be applied. */
   times: number;
@@ -53,9 +53,9 @@ interface Open {
 export class RegisterModel {
   readonly operations: RegisterOperation[] = [];
   readonly #defect: RegisterDefect | undefined;
-  readonly #open: Open[] = [];
-  #held: Held | undefined;
-  #former: Held | undefined;
+  readonly #open: OpenChange[] = [];
+  #held: ModelValue | undefined;
+  #former: ModelValue | undefined;
   #nowMs = 10_000;
   #fence = 0;
   #count = 0;
@@ -123,7 +123,7 @@ export class RegisterModel {
     this.#put(value, lifetimeMs);
   }
 
-  #needs(over: Named, found: string | undefined): Needs {
+  #needs(over: ConditionChoice, found: string | undefined): Needs {
     if (over !== 'present' && over !== 'former') return over;
     return { value: (over === 'present' ? found : this.#former?.value) ?? 'none' };
   }

@@ -7,7 +7,7 @@ export type Needs = 'nothing' | 'anything' | 'whatever' | { readonly value: stri
 /** Stands for a value whose entity tag is known but can't be matched to a write. */
 export const SOME_VALUE = 'some value';
 
-interface Call {
+interface RegisterCall {
   readonly key: string;
   /** The node that received the call. */
   readonly node: string;
@@ -16,7 +16,7 @@ interface Call {
 }
 
 /** A quorum read that was answered. */
-export interface RegisterRead extends Call {
+export interface RegisterRead extends RegisterCall {
   readonly kind: 'read';
   readonly completedMs: number;
   /** Undefined if the key was not found. */
@@ -31,7 +31,7 @@ export interface RegisterRead extends Call {
  * - `undone`: it was refused for another reason and must not take effect.
  * - `unknown`: it may have been applied or may still be, at most once.
  */
-export interface RegisterChange extends Call {
+export interface RegisterChange extends RegisterCall {
   readonly kind: 'change';
   readonly completedMs: number | undefined;
   /** Unique among the changes to this key. Undefined for a deletion. */

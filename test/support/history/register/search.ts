@@ -20,7 +20,7 @@ export interface Look extends Moment {
 }
 
 /** A write or deletion. It takes effect only if the state matches `needs`. */
-export interface Change extends Moment {
+export interface SearchChange extends Moment {
   readonly kind: 'change';
   readonly needs: State | 'anything' | 'whatever';
   /** Changes with a fencing number must take effect in ascending order of that number. */
@@ -33,7 +33,7 @@ export interface Change extends Moment {
   readonly endsMs: number;
 }
 
-export type Step = Look | Change;
+export type SearchStep = Look | SearchChange;
 
 /** One possible outcome of the steps so far. */
 interface Way {
@@ -62,7 +62,7 @@ export type SearchResult =
 /** Breaks ties between simultaneous events, so that steps whose intervals touch count as concurrent. */
 const ORDER = { begins: 0, isOver: 1, ends: 2 } as const;
 
-interface Event {
+interface SearchEvent {
   readonly atMs: number;
   readonly what: keyof typeof ORDER;
   readonly step: number;
@@ -76,12 +76,12 @@ interface Event {
  *
  * @param mostWays the maximum number of ways to examine before giving up
  */
-export function findOrder(steps: readonly Step[], mostWays: number): SearchResult {
+export function findOrder(steps: readonly SearchStep[], mostWays: number): SearchResult {
   return new Search(steps, mostWays).run();
 }
 
 class Search {
-  readonly #steps: readonly Step[];
+  readonly #steps: readonly SearchStep[];
   readonly #mostWays: number;
   /** Steps that have started but not finished, in ascending order. */
   #open: readonly number[] = [];
@@ -94,7 +94,7 @@ class Search {
   #ways: readonly Way[] = [{ state: EMPTY, done: [] }];
   #looked = 0;
 
-  constructor(steps: readonly Step[], mostWays: number) {
+  constructor(steps: readonly SearchStep[], mostWays: number) {
     this.#steps = steps;
     this.#mostWays = mostWays;
     this.#isOver = steps.map(() => false);
@@ -209,8 +209,8 @@ class Search {
   }
 }
 
-function eventsOf(steps: readonly Step[]): readonly Event[] {
-  const events = steps.flatMap((each, step): Event[] => {
+function eventsOf(steps: readonly SearchStep[]): readonly SearchEvent[] {
+  const events = steps.flatMap((each, step): SearchEvent[] => {
     const [begins, isOver] = [
       { atMs: each.fromMs, what: 'begins', step } as const,
       { atMs: each.untilMs, what: 'isOver', step } as const,
@@ -223,7 +223,7 @@ function eventsOf(steps: readonly Step[]): readonly Event[] {
     .sort((a, b) => a.atMs - b.atMs || ORDER[a.what] - ORDER[b.what] || a.step - b.step);
 }
 
-function passes({ needs, fence = 0 }: Change, state: State, nextFence: number): boolean {
+function passes({ needs, fence = 0 }: SearchChange, state: State, nextFence: number): boolean {
   if (fence > nextFence) return false;
   if (needs === 'whatever') return true;
   return needs === 'anything' ? state !== EMPTY : state === needs;
@@ -247,11 +247,11 @@ function with_(sorted: readonly number[], added: number): readonly number[] {
  * but uses only a subset of its optional steps.
  */
 class Ways {
-  readonly #steps: readonly Step[];
+  readonly #steps: readonly SearchStep[];
   /** Entries grouped by their state and required steps. Bounded by `mostWays`. */
   readonly #groups = new Map<string, { readonly way: Way; readonly optional: readonly number[] }[]>();
 
-  constructor(steps: readonly Step[]) {
+  constructor(steps: readonly SearchStep[]) {
     this.#steps = steps;
   }
 

@@ -13,9 +13,9 @@ const NODES = [
   },
 ];
 
-type Step = readonly [name: string, state: string, detail?: string];
+type StepRow = readonly [name: string, state: string, detail?: string];
 
-function task(state: string, ...steps: readonly Step[]) {
+function task(state: string, ...steps: readonly StepRow[]) {
   return {
     ...{ id: 't1', kind: 'remove', target: 'b', state, by: 'a', began_at: '2026-01-01T00:00:00.000Z' },
     changed_at: '2026-01-01T00:00:01.000Z',
@@ -121,7 +121,7 @@ describe('nodes rm', () => {
     'DELETE /v1/cluster/nodes/b': [accepted(task('running'))],
     'GET /v1/cluster/tasks/t1': states.map(jsonAnswer),
   });
-  const steps: readonly Step[] = [
+  const steps: readonly StepRow[] = [
     ['tell', 'done', 'all of 3'],
     ['check', 'running', '1 of 2'],
   ];

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Claim, ClaimOptions, Repram } from '../../../../src/client/types.js';
 import { listening } from '../../../support/listening.js';
-import { FakeWorld, type Ran, run } from '../harness.js';
+import { type CliResult, FakeWorld, run } from '../harness.js';
 
 let folder = '';
 beforeEach(async () => {
@@ -73,7 +73,7 @@ describe('claim', () => {
     onSignal: string,
     then: (world: FakeWorld) => unknown,
     env = {},
-  ): Promise<Ran> => {
+  ): Promise<CliResult> => {
     const file = join(await mkdtemp(join(folder, 'run-')), 'ready');
     const world = new FakeWorld({ client, env });
     const code = `${onSignal}; require('fs').writeFileSync(process.argv[1], 'ready'); setInterval(() => {}, 1000)`;

@@ -1,10 +1,10 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
-import { type Asked, answerWith, asked, useScriptedFetch } from '../scripted-fetch.js';
+import { answerWith, asked, type FetchCall, useScriptedFetch } from '../scripted-fetch.js';
 
 useScriptedFetch();
 
-function kindOf({ headers }: Asked): string {
+function kindOf({ headers }: FetchCall): string {
   return headers['if-match'] ? 'replace' : headers['if-none-match'] ? 'create' : 'put';
 }
 
@@ -15,7 +15,7 @@ function stored(ttl: number, more: object = {}): Response {
 }
 
 /** A node with a TTL range of 300 to 600 s. `conditional` may override its response to a conditional write. */
-function useNode(conditional: (call: Asked) => Response | undefined = () => undefined): void {
+function useNode(conditional: (call: FetchCall) => Response | undefined = () => undefined): void {
   answerWith((call) => {
     if (call.method !== 'PUT') return new Response('healthy');
     const ttl = Math.min(600, Number(/ttl=(\d+)/.exec(call.path)?.[1] ?? 600));

@@ -1,6 +1,14 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
-import { type Asked, answerWith, asked, hang, type Script, unreached, useScriptedFetch } from '../scripted-fetch.js';
+import {
+  answerWith,
+  asked,
+  type FetchCall,
+  hang,
+  type Script,
+  unreached,
+  useScriptedFetch,
+} from '../scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -8,12 +16,12 @@ const VALUE = { etag: '"1"', 'x-original-ttl': '15', 'x-fencing-number': '1' };
 const requests = () => asked.map(({ method, host, path }) => `${host[0]} ${method} ${path}`);
 
 /** Answers with the node's name, or lists it as the only key. */
-function well({ method, host, path }: Asked): Response {
+function well({ method, host, path }: FetchCall): Response {
   const body = path.startsWith('/v1/keys') ? JSON.stringify({ keys: [host[0]] }) : host[0];
   return new Response(body, { status: method === 'PUT' ? 201 : 200, headers: VALUE });
 }
 
-function cutOff(call: Asked): Response {
+function cutOff(call: FetchCall): Response {
   const headers = { ...VALUE, 'x-repram-cut-off': 'true' };
   return new Response(well(call).body, { status: call.method === 'PUT' ? 202 : 200, headers });
 }
@@ -113,7 +121,7 @@ describe('a claim', () => {
 
   test('survives although the same client keeps reading from the node that gets no majority', async () => {
     const { repram, claim, holding } = await claimOn(['a', 'b', 'c']);
-    const slowly = (call: Asked) => new Promise<Response>((resolve) => setTimeout(() => resolve(well(call)), 150));
+    const slowly = (call: FetchCall) => new Promise<Response>((resolve) => setTimeout(() => resolve(well(call)), 150));
     nodesAre({ a: (call) => (call.path === '/v1/data/other' ? slowly(call) : stuck(call)), b: holding, c: holding });
     for (let i = 0; i < 200; i++) {
       void repram.get('other');

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CHECK_MS } from '../../../../src/gossip/belonging/belonging.js';
-import type { Finding } from '../../../../src/gossip/belonging/seed-book.js';
+import type { SeedFinding } from '../../../../src/gossip/belonging/seed-book.js';
 import { evict, FakeSeeds, foundClosed, foundOther, otherCluster, seedOf } from '../../../support/belonging.js';
 import { GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
 
@@ -15,7 +15,7 @@ beforeEach(() => {
 afterEach(() => bench.gossip.stop());
 
 const report = () => bench.gossip.belonging.alone;
-const note = (id: string, finding: Finding): void => bench.gossip.belonging.book.note(seedOf(id), finding);
+const note = (id: string, finding: SeedFinding): void => bench.gossip.belonging.book.note(seedOf(id), finding);
 
 describe('the report on why a node is alone', () => {
   it('is absent if the node has no seeds, or knows a node of its enclave', async () => {

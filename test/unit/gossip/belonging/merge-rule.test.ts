@@ -6,7 +6,7 @@ import {
   linksTo,
   type MergeFacts,
 } from '../../../../src/gossip/belonging/merge-rule.js';
-import { type Finding, SeedBook } from '../../../../src/gossip/belonging/seed-book.js';
+import { SeedBook, type SeedFinding } from '../../../../src/gossip/belonging/seed-book.js';
 import { BELONGING_STATES, type BelongingState } from '../../../../src/gossip/belonging/state.js';
 import { MemberTable } from '../../../../src/gossip/membership/member-table.js';
 import type { JoinerLinks, NodeInfo, OtherCluster } from '../../../../src/gossip/wire/message.js';
@@ -19,7 +19,7 @@ interface Situation extends Partial<Pick<MergeFacts, 'hasAsked' | 'hasListened' 
   readonly remembers?: boolean;
   readonly id?: string;
   /** What each seed answered, keyed by node id. `undefined` means that the seed hasn't answered yet. */
-  readonly seeds?: Readonly<Record<string, Finding | undefined>>;
+  readonly seeds?: Readonly<Record<string, SeedFinding | undefined>>;
   readonly areComplete?: boolean;
   readonly members?: readonly NodeInfo[];
   readonly isSeparate?: boolean;
@@ -45,14 +45,14 @@ function factsOf(state: BelongingState, situation: Situation = {}): MergeFacts {
   };
 }
 
-const SILENT: Finding = { state: 'silent' };
-const VACANT: Finding = { state: 'vacant' };
+const SILENT: SeedFinding = { state: 'silent' };
+const VACANT: SeedFinding = { state: 'vacant' };
 const STRANGER = otherCluster('c2');
 const KNOWS = otherCluster('c2', { knowsYou: true });
 const WANTS = otherCluster('c2', { knowsYou: true, wantsYou: true });
 const PROVISIONAL = otherCluster('c2', { isProvisional: true });
 const THEIRS = foundOther(STRANGER);
-const rival = (parts: Partial<OtherCluster> = {}): Finding => foundOther(otherCluster('c3', parts));
+const rival = (parts: Partial<OtherCluster> = {}): SeedFinding => foundOther(otherCluster('c3', parts));
 
 // The other cluster always answers at seed `a`.
 const ONE_SEED = { a: THEIRS, b: SILENT, c: SILENT };

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { LISTEN_MS } from '../../../../src/gossip/belonging/belonging.js';
 import type { ClusterRecord } from '../../../../src/gossip/belonging/memory.js';
-import type { Finding } from '../../../../src/gossip/belonging/seed-book.js';
+import type { SeedFinding } from '../../../../src/gossip/belonging/seed-book.js';
 import type { NodeInfo } from '../../../../src/gossip/wire/message.js';
 import {
   entryOf,
@@ -16,7 +16,7 @@ import {
 import { GossipBench, IDENTITY, infoOf } from '../../../support/gossip-bench.js';
 
 /** What is known about each seed. `undefined` means that the seed hasn't answered yet. */
-type Known = Readonly<Record<string, Finding | 'itself' | 'vacant' | 'silent' | 'met' | undefined>>;
+type SeedFindings = Readonly<Record<string, SeedFinding | 'itself' | 'vacant' | 'silent' | 'met' | undefined>>;
 
 const WRONG_SECRET = foundClosed('secret', 'it has a different cluster secret');
 
@@ -38,7 +38,7 @@ function open(former?: Omit<ClusterRecord, 'network' | 'seeds'>): void {
 beforeEach(() => open());
 afterEach(() => bench.gossip.stop());
 
-function seedsAre(known: Known): void {
+function seedsAre(known: SeedFindings): void {
   seeds.list = Object.keys(known).map(seedOf);
   for (const [id, found] of Object.entries(known)) {
     if (found !== undefined)
@@ -84,7 +84,7 @@ describe('a node that remembers no cluster', () => {
     expect(await everSettles()).toBe(false);
   });
 
-  test.each<[string, Known]>([
+  test.each<[string, SeedFindings]>([
     ['it has no seeds', {}],
     ['its only seed is itself', { self: 'itself' }],
     ['no process listens at any seed', { self: 'itself', a: 'vacant', b: 'vacant' }],

@@ -213,7 +213,7 @@ describe('FailureDetector', () => {
     await bench.clock.run(100);
     bench.gossip.members.learn(infoOf('a', { address: 'b.test' }), 'direct');
     await bench.clock.run(400);
-    expect([pingsOf('b.test'), bench.member('a').failedProbes, failedProbes()]).toEqual([[500], 0, 0]);
+    expect([pingsOf('b.test'), bench.member('a').strikes, failedProbes()]).toEqual([[500], 0, 0]);
     expect(bench.member('a').reachable).toBe(true);
   });
 

@@ -51,14 +51,14 @@ describe('IndirectProbes', () => {
       await bench.verify(...ours('a', 'b', 'c', 'd'));
       helpersFind(false);
       await probeA();
-      expect([bench.member('a').failedProbes, score()]).toEqual([1, 0]);
+      expect([bench.member('a').strikes, score()]).toEqual([1, 0]);
     });
 
     it('degrades local health for each missing nack', async () => {
       await bench.verify(...ours('a', 'b', 'c', 'd'));
       helpersFind(undefined);
       await probeA();
-      expect([bench.member('a').failedProbes, score()]).toEqual([1, 3]);
+      expect([bench.member('a').strikes, score()]).toEqual([1, 3]);
     });
 
     it('accepts a late answer from the member itself', async () => {
@@ -66,7 +66,7 @@ describe('IndirectProbes', () => {
       bench.transport.onSend = (to, message) =>
         to.host === TARGET.host ? bench.clock.sleep(900).then(() => answerOf(to, message)) : answerOf(to, message);
       await probeA();
-      expect([asked(), bench.member('a').failedProbes]).toEqual([['b.test'], 0]);
+      expect([asked(), bench.member('a').strikes]).toEqual([['b.test'], 0]);
     });
 
     it('does not use older nodes, suspects, unverified nodes or the target as helpers', async () => {
@@ -83,7 +83,7 @@ describe('IndirectProbes', () => {
       helpersFind(false);
       bench.gossip.members.learn(infoOf('a', { incarnation: 5 }), 'hearsay');
       await bench.clock.run(5000);
-      expect([asked(), bench.member('a').failedProbes]).toEqual([[], 1]);
+      expect([asked(), bench.member('a').strikes]).toEqual([[], 1]);
     });
 
     it('ignores an ACK that is late or comes from a node that was not asked', async () => {
@@ -98,9 +98,9 @@ describe('IndirectProbes', () => {
         return answerOf(to, message);
       };
       await probeA();
-      expect(bench.member('a').failedProbes).toBe(1);
+      expect(bench.member('a').strikes).toBe(1);
       if (request !== undefined) bench.gossip.receive(pingAck(request, 'b', true));
-      expect([request?.to, bench.member('a').failedProbes]).toEqual(['a', 1]);
+      expect([request?.to, bench.member('a').strikes]).toEqual(['a', 1]);
     });
   });
 
@@ -124,7 +124,7 @@ describe('IndirectProbes', () => {
       await bench.clock.run(0);
       expect(answers()).toEqual([['b.test', 'm-a', acked]]);
       expect(bench.transport.of('PING', 'a.test')[0]).toMatchObject({ timeoutMs: 400, message: { to: 'a' } });
-      expect(bench.member('a').failedProbes).toBe(0);
+      expect(bench.member('a').strikes).toBe(0);
     });
 
     it('nacks a PINGREQ for an unknown target', async () => {

@@ -45,8 +45,8 @@ describe('ProbeRota', () => {
 
 describe('outOfTurn', () => {
   const alive = (id, heardMs) => ({ id, state: 'alive', verified: true, heardMs, signOfLifeMs: 0 });
-  const suspects = (count, failedProbes = 1, refusals = 0) =>
-    Array.from({ length: count }, () => ({ state: 'suspect', verified: true, sinceMs: 50, failedProbes, refusals }));
+  const suspects = (count, strikes = 1, refusals = 0) =>
+    Array.from({ length: count }, () => ({ state: 'suspect', verified: true, sinceMs: 50, strikes, refusals }));
   const members = [alive('recent', 60), alive('quiet', 40), alive('probed', 10), alive('quietest', 20)];
 
   it.each([

@@ -26,8 +26,8 @@ describe('Suspicions', () => {
   });
 
   /** Evidence against a member that has been unresponsive since time 0. */
-  const silent = (failedProbes: number): OwnEvidence => ({ failedProbes, refusals: 0, heardMs: 0, signOfLifeMs: 0 });
-  const refused = (refusals: number, failedProbes = refusals): OwnEvidence => ({ ...silent(failedProbes), refusals });
+  const silent = (strikes: number): OwnEvidence => ({ strikes, refusals: 0, heardMs: 0, signOfLifeMs: 0 });
+  const refused = (refusals: number, strikes = refusals): OwnEvidence => ({ ...silent(strikes), refusals });
   const CALM = { able: 3, stretch: 1 };
   const isDue = (own: OwnEvidence, circumstances = CALM) => suspicions.isDue('a', own, circumstances);
   const deadlineMs = (own = silent(3), circumstances = CALM) =>
@@ -171,7 +171,7 @@ describe('Suspicions', () => {
   });
 
   it('evicts a member that sends messages but is unreachable after 30 failed probes', () => {
-    const speaks = (failedProbes: number): OwnEvidence => ({ ...silent(failedProbes), heardMs: clock.monotonicMs() });
+    const speaks = (strikes: number): OwnEvidence => ({ ...silent(strikes), heardMs: clock.monotonicMs() });
     clock.advance(3_600_000);
     expect([isDue(speaks(29)), isDue(speaks(30))]).toEqual([false, true]);
   });
@@ -206,7 +206,7 @@ describe('SuspicionWatch', () => {
     members = new MemberTable({ clock, log: new RecordingLog(), metrics }, SELF);
     health = new LocalHealth({ metrics }, { enabled: localHealth });
     told = [];
-    const accuse = (_kind: string, { id, failedProbes }: Member) => void told.push(`${id} ${failedProbes}`);
+    const accuse = (_kind: string, { id, strikes }: Member) => void told.push(`${id} ${strikes}`);
     watch = new SuspicionWatch({ clock, metrics, rng: new SeededRng(1) }, TIMING, members, health, { accuse });
     suspicions = watch.suspicions;
   }

@@ -62,7 +62,7 @@ describe('UpdateReceiver', () => {
       bench.transport.onSend = (to, message) => (to.host === 'a.test' ? { kind: 'refused' } : answerOf(to, message));
       tell('b', claim('dead', 'b'));
       await bench.clock.run(0);
-      expect([stateOf('a'), bench.member('a').failedProbes]).toEqual(['dead', 1]);
+      expect([stateOf('a'), bench.member('a').strikes]).toEqual(['dead', 1]);
     });
   });
 

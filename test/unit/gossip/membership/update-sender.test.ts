@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
-import { Capacities } from '../../../../src/gossip/membership/capacity.js';
 import type { MemberTable } from '../../../../src/gossip/membership/member-table.js';
+import { RoomTable } from '../../../../src/gossip/membership/room.js';
 import { PROFILES } from '../../../../src/gossip/membership/timing.js';
 import {
   DEATH_FACTOR,
@@ -259,7 +259,7 @@ describe('UpdateSender', () => {
     };
     const peers = new Peers(ports, SELF);
     members = peers.members;
-    updates = new UpdateSender(ports, PROFILES.lan, peers, new Capacities(members));
+    updates = new UpdateSender(ports, PROFILES.lan, peers, new RoomTable(members));
   });
 
   afterEach(() => updates.stop());

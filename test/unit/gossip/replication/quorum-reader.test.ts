@@ -10,11 +10,11 @@ import { entry } from '../../../support/entries.js';
 import { GossipBench, infoOf } from '../../../support/gossip-bench.js';
 
 type Read = ReplicaReply<'read'>;
-type Answer = Omit<Read, 'op'> | 'silent' | 'refused' | Promise<Omit<Read, 'op'>>;
+type ScriptedRead = Omit<Read, 'op'> | 'silent' | 'refused' | Promise<Omit<Read, 'op'>>;
 
 let bench: GossipBench;
 /** What each member answers to a read. */
-let answers: Map<string, Answer>;
+let answers: Map<string, ScriptedRead>;
 /** The entries sent as read repairs, with their recipients. */
 let given: [string, Entry][];
 

@@ -29,27 +29,27 @@ afterEach(() => {
 });
 
 /** A server's response to a query, or `undefined` for no response. */
-type Answer = (query: Packet) => Packet | undefined;
+type DnsResponder = (query: Packet) => Packet | undefined;
 
 const RCODES = { FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP: 4, REFUSED: 5 } as const;
 
 const TRUNCATED = 0x200;
 
 const says =
-  (rcode: keyof typeof RCODES): Answer =>
+  (rcode: keyof typeof RCODES): DnsResponder =>
   ({ id, questions }) =>
     ({ type: 'response', id, questions, flags: RCODES[rcode] }) as Packet;
 const knows =
-  (text: string): Answer =>
+  (text: string): DnsResponder =>
   ({ id, questions }) =>
     ({ type: 'response', id, questions, answers: [{ type: 'TXT', name: 'a.test', ttl: 1, data: [text] }] }) as Packet;
-const isSilent: Answer = () => undefined;
+const isSilent: DnsResponder = () => undefined;
 
 /**
  * Starts a DNS server on loopback. With `overTcp` it also listens on TCP, and binds that port first because TCP ports
  * are more often in use.
  */
-async function serve(answer: Answer, overTcp?: Answer) {
+async function serve(answer: DnsResponder, overTcp?: DnsResponder) {
   const tcp = createServer((socket) => {
     socket.on('data', (bytes) => socket.end(streamEncode(overTcp?.(decode(bytes.subarray(2))) as Packet)));
   });
@@ -76,7 +76,7 @@ it.each([
   ['does not respond', isSilent, FOUND],
   [
     'responds with the wrong query id',
-    ((query) => ({ ...knows('forged')(query), id: (query.id ?? 0) ^ 1 })) as Answer,
+    ((query) => ({ ...knows('forged')(query), id: (query.id ?? 0) ^ 1 })) as DnsResponder,
     FOUND,
   ],
   ['returns NXDOMAIN', says('NXDOMAIN'), { kind: 'none' }],
@@ -87,7 +87,7 @@ it.each([
 });
 
 it('retries over TCP if the answer is truncated', async () => {
-  const cut: Answer = ({ id, questions }) => ({ type: 'response', id, questions, flags: TRUNCATED }) as Packet;
+  const cut: DnsResponder = ({ id, questions }) => ({ type: 'response', id, questions, flags: TRUNCATED }) as Packet;
   const long = 'x'.repeat(200);
   const servers = [await serve(cut, knows(long)), await serve(knows('second'))];
   expect(await new DnsResolver(servers).txt('a.test')).toEqual({ kind: 'found', records: [long] });

@@ -13,7 +13,7 @@ afterEach(() => world.stop());
 const PARENT = { id: 'parent', address: 'seed.test', http_port: 8080 };
 
 describe('tree status', () => {
-  it('a substrate reports its children and its free capacity', () => {
+  it('a substrate reports its children and its room', () => {
     expect(treeStatus(world.tree)).toEqual({ role: 'substrate', children: 0, room: 2 });
     expect(treeTopology(world.tree)).toEqual({ role: 'substrate', children: [] });
     world.child('a');

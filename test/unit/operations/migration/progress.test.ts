@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Progress, sizeText } from '../../../../src/operations/migration/progress.js';
+import { CatchUpProgress, sizeText } from '../../../../src/operations/migration/progress.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
 const MIB = 1024 ** 2;
@@ -25,14 +25,14 @@ test.each([
   [undefined, { values: 15, bytes: 2 * MIB }, '15 keys, 2.0 MiB, 512.0 KiB/s'],
 ])('with target %j and %j after two seconds, reports "%s"', async (wanted, held, text) => {
   const clock = new VirtualClock();
-  const progress = new Progress(clock, { values: 10, bytes: MIB }, wanted);
+  const progress = new CatchUpProgress(clock, { values: 10, bytes: MIB }, wanted);
   await clock.advance(2000);
   expect(progress.textOf(held)).toBe(text);
 });
 
 test('omits the time left if nothing has arrived for a while', async () => {
   const clock = new VirtualClock();
-  const progress = new Progress(clock, { values: 0, bytes: 0 }, { values: 30, bytes: 3 * MIB });
+  const progress = new CatchUpProgress(clock, { values: 0, bytes: 0 }, { values: 30, bytes: 3 * MIB });
   const held = { values: 10, bytes: MIB };
   await clock.advance(2000);
   expect(progress.textOf(held)).toContain('4 s left');

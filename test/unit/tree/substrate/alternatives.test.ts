@@ -17,10 +17,10 @@ const far = (id: string) => infoOf(id, { enclave: 'other' });
 
 function choose(
   members: readonly NodeInfo[],
-  capacities: Readonly<Record<string, number>> = {},
+  rooms: Readonly<Record<string, number>> = {},
   rng = new SeededRng(1),
 ): readonly Candidate[] {
-  const candidates = members.map((member) => candidateOf(member, capacities[member.id]));
+  const candidates = members.map((member) => candidateOf(member, rooms[member.id]));
   return chooseAlternatives(rng, candidates, CHILD);
 }
 
@@ -46,7 +46,7 @@ describe('chooseAlternatives', () => {
     expect(ids(choose([infoOf('full'), far('x')], { full: 0, x: 0 }))).toEqual(['full', 'x']);
   });
 
-  it('weights by capacity, so a member with nine times the capacity comes first nine times as often', () => {
+  it('weights by room, so a member with nine times the room comes first nine times as often', () => {
     const members = [infoOf('large'), infoOf('small')];
     const rng = new SeededRng(9);
     const firsts = Array.from({ length: 2000 }, () => choose(members, { large: 90, small: 10 }, rng)[0]?.id);
@@ -55,7 +55,7 @@ describe('chooseAlternatives', () => {
     expect(share).toBeLessThan(0.93);
   });
 
-  it('assumes a default capacity for a member that has announced none', () => {
+  it('assumes a default for a member that has announced none', () => {
     const members = [infoOf('unknown'), infoOf('tight')];
     const rng = new SeededRng(9);
     const firsts = Array.from({ length: 1000 }, () => choose(members, { tight: 1 }, rng)[0]?.id);
@@ -66,45 +66,45 @@ describe('chooseAlternatives', () => {
 
 const ENCLAVE = 'default';
 
-function among(capacities: Readonly<Record<string, number>>): {
+function among(rooms: Readonly<Record<string, number>>): {
   readonly cluster: FakeCluster;
   readonly balancer: LoadBalancer;
 } {
   const cluster = new FakeCluster();
-  cluster.members = Object.keys(capacities).map((id) => infoOf(id));
-  for (const [id, capacity] of Object.entries(capacities)) cluster.capacities.set(id, capacity);
+  cluster.members = Object.keys(rooms).map((id) => infoOf(id));
+  for (const [id, room] of Object.entries(rooms)) cluster.rooms.set(id, room);
   return { cluster, balancer: new LoadBalancer(cluster.gossip) };
 }
 
 describe('LoadBalancer', () => {
-  it('redirects if the capacity difference exceeds the slack', () => {
+  it('redirects if the room difference exceeds the slack', () => {
     const { balancer } = among({ a: 10 + MIN_SLACK });
-    expect(balancer.isUneven(ENCLAVE, { capacity: 10, size: MIN_CHILDREN })).toBe(false);
-    expect(balancer.isUneven(ENCLAVE, { capacity: 9, size: MIN_CHILDREN })).toBe(true);
+    expect(balancer.isUneven(ENCLAVE, { room: 10, size: MIN_CHILDREN })).toBe(false);
+    expect(balancer.isUneven(ENCLAVE, { room: 9, size: MIN_CHILDREN })).toBe(true);
   });
 
   it('does not redirect while there are few children', () => {
     const { balancer } = among({ a: 1000 });
-    expect(balancer.isUneven(ENCLAVE, { capacity: 1, size: MIN_CHILDREN - 1 })).toBe(false);
-    expect(balancer.isUneven(ENCLAVE, { capacity: 1, size: MIN_CHILDREN })).toBe(true);
+    expect(balancer.isUneven(ENCLAVE, { room: 1, size: MIN_CHILDREN - 1 })).toBe(false);
+    expect(balancer.isUneven(ENCLAVE, { room: 1, size: MIN_CHILDREN })).toBe(true);
   });
 
   it('uses a share of the child count as slack if that is larger', () => {
     const size = 200;
     const { balancer } = among({ a: 10 + size * SLACK_SHARE });
-    expect(balancer.isUneven(ENCLAVE, { capacity: 10, size })).toBe(false);
-    expect(balancer.isUneven(ENCLAVE, { capacity: 9, size })).toBe(true);
+    expect(balancer.isUneven(ENCLAVE, { room: 10, size })).toBe(false);
+    expect(balancer.isUneven(ENCLAVE, { room: 9, size })).toBe(true);
   });
 
-  it('ignores other enclaves and members that have announced no capacity', () => {
+  it('ignores other enclaves and members that have announced no room', () => {
     const { cluster, balancer } = among({ a: 100 });
     cluster.members = [infoOf('silent'), infoOf('a', { enclave: 'other' })];
-    expect(balancer.isUneven(ENCLAVE, { capacity: 1, size: 50 })).toBe(false);
+    expect(balancer.isUneven(ENCLAVE, { room: 1, size: 50 })).toBe(false);
     expect(balancer.choose(ENCLAVE)).toBeUndefined();
     expect(balancer.choose('other')?.id).toBe('a');
   });
 
-  it('chooses the member with the most capacity, minus the children already redirected there', () => {
+  it('chooses the member with the most room, minus the children already redirected there', () => {
     const { balancer } = among({ a: 12, b: 11 });
     const chosen = Array.from({ length: 5 }, () => balancer.choose(ENCLAVE)?.id);
     expect(chosen).toEqual(['a', 'a', 'b', 'a', 'b']);
@@ -113,16 +113,16 @@ describe('LoadBalancer', () => {
       address: 'a.test',
       httpPort: 8080,
       enclave: ENCLAVE,
-      capacity: 9,
+      room: 9,
     });
   });
 
-  it("resets a member's redirect count when it announces a new capacity", () => {
+  it("resets a member's redirect count when it announces a new number", () => {
     const { cluster, balancer } = among({ a: 6 });
     for (let sent = 0; sent < 6; sent++) balancer.choose(ENCLAVE);
     expect(balancer.choose(ENCLAVE)).toBeUndefined();
-    cluster.capacities.set('a', 3);
-    expect(balancer.choose(ENCLAVE)).toMatchObject({ id: 'a', capacity: 3 });
+    cluster.rooms.set('a', 3);
+    expect(balancer.choose(ENCLAVE)).toMatchObject({ id: 'a', room: 3 });
   });
 
   it('forgets members that have left', () => {
@@ -133,6 +133,6 @@ describe('LoadBalancer', () => {
     cluster.members = [b];
     balancer.choose(ENCLAVE);
     cluster.members = [a, b];
-    expect(balancer.choose(ENCLAVE)).toMatchObject({ id: 'a', capacity: 2 });
+    expect(balancer.choose(ENCLAVE)).toMatchObject({ id: 'a', room: 2 });
   });
 });

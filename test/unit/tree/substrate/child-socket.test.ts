@@ -24,7 +24,7 @@ const closings = (name: string, cause: string): number => bench.metrics.value(na
 describe('hello', () => {
   it('from a repram-node is answered with a welcome and a view of the cluster', () => {
     bench.cluster.members = [infoOf('a'), infoOf('far', { enclave: 'other' })];
-    bench.cluster.capacities.set('a', 7);
+    bench.cluster.rooms.set('a', 7);
     const link = bench.greet('child');
     expect(link.types).toEqual(['welcome', 'view']);
     const [welcome] = link.of('welcome');
@@ -43,8 +43,8 @@ describe('hello', () => {
         type: 'view',
         replicas: 2,
         members: [
-          { id: 'self', address: 'self.test', httpPort: 8080, enclave: 'default', capacity: 99 },
-          { id: 'a', address: 'a.test', httpPort: 8080, enclave: 'default', capacity: 7 },
+          { id: 'self', address: 'self.test', httpPort: 8080, enclave: 'default', room: 99 },
+          { id: 'a', address: 'a.test', httpPort: 8080, enclave: 'default', room: 7 },
           { id: 'far', address: 'far.test', httpPort: 8080, enclave: 'other' },
         ],
       },

@@ -198,7 +198,7 @@ describe('releasing all children', () => {
     bench.cluster.members = [infoOf('a')];
     bench.greet('child');
     release();
-    expect(bench.substrate.capacity).toBe(0);
+    expect(bench.substrate.room).toBe(0);
     for (const id of ['new', 'child']) {
       const link = bench.greet(id);
       expect(link.of('goodbye').map(({ reason, alternatives }) => [reason, alternatives.length])).toEqual([

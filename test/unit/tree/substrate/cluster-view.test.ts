@@ -19,7 +19,7 @@ function change(kind: MemberEventKind, id: string): MemberEvent {
   const flags = { introduced: true, reachable: true, verified: true, saidGoodbye: false, speaksExtension: false };
   const member: Member = {
     ...{ id, address: { host: `${id}.test`, port: 8080 }, gossipPort: 9090, enclave, extension: undefined },
-    ...{ state: 'alive', arrival: 1, failedProbes: 0, refusals: 0, ...times, ...flags },
+    ...{ state: 'alive', arrival: 1, strikes: 0, refusals: 0, ...times, ...flags },
   };
   return { kind, member };
 }
@@ -87,15 +87,15 @@ describe('membership changes', () => {
 });
 
 describe('a view', () => {
-  it('is sent every ten seconds with the current capacities', () => {
+  it('is sent every ten seconds with the current room of each member', () => {
     const ours = bench.greet('ours');
     bench.cluster.members = [infoOf('a')];
-    bench.cluster.capacities.set('a', 5);
+    bench.cluster.rooms.set('a', 5);
     bench.greet('another');
     bench.live(10_000);
     const last = ours.of('view').at(-1);
     expect(ours.of('view')).toHaveLength(2);
-    expect(last?.members.map(({ id, capacity }) => [id, capacity])).toEqual([
+    expect(last?.members.map(({ id, room }) => [id, room])).toEqual([
       ['self', 98],
       ['a', 5],
     ]);

@@ -129,7 +129,7 @@ describe('a contested id', () => {
     const old = bench.greet('child');
     const link = bench.greet('child');
     bench.clock.advance(2000);
-    expect([old.code, link.types[0], bench.substrate.capacity]).toEqual(['terminated', 'welcome', 0]);
+    expect([old.code, link.types[0], bench.substrate.room]).toEqual(['terminated', 'welcome', 0]);
   });
 });
 
@@ -137,17 +137,17 @@ describe('admission', () => {
   it('rejects a child and suggests alternatives if the substrate is full', () => {
     bench = new SubstrateBench({ maxChildren: 2 });
     bench.cluster.members = [infoOf('a'), infoOf('full'), infoOf('far', { enclave: 'other' })];
-    bench.cluster.capacities.set('a', 3).set('full', 0);
+    bench.cluster.rooms.set('a', 3).set('full', 0);
     bench.greet('one');
     bench.greet('two');
-    expect(bench.substrate.capacity).toBe(0);
+    expect(bench.substrate.room).toBe(0);
     const link = bench.greet('three');
     expect(link.of('goodbye')).toEqual([
       {
         type: 'goodbye',
         reason: 'at capacity',
         alternatives: [
-          { id: 'a', address: 'a.test', httpPort: 8080, enclave: 'default', capacity: 3 },
+          { id: 'a', address: 'a.test', httpPort: 8080, enclave: 'default', room: 3 },
           { id: 'far', address: 'far.test', httpPort: 8080, enclave: 'other' },
         ],
       },
@@ -165,17 +165,17 @@ describe('admission', () => {
     expect([bench.ids, bench.cluster.foreigners]).toEqual([['blue', 'nameless'], ['green']]);
   });
 
-  it('redirects a repram-node child once if another member has much more capacity', () => {
+  it('redirects a repram-node child once if another member has much more room', () => {
     const first = Array.from({ length: MIN_CHILDREN }, (_, index) => `c${index}`);
     for (const id of first) bench.greet(id);
     bench.cluster.members = [infoOf('a'), infoOf('b')];
-    bench.cluster.capacities.set('a', 95).set('b', 91);
+    bench.cluster.rooms.set('a', 95).set('b', 91);
     const link = bench.greet('child');
     expect(link.of('goodbye')).toEqual([
       {
         type: 'goodbye',
         reason: 'more room elsewhere',
-        alternatives: [{ id: 'a', address: 'a.test', httpPort: 8080, enclave: 'default', capacity: 95 }],
+        alternatives: [{ id: 'a', address: 'a.test', httpPort: 8080, enclave: 'default', room: 95 }],
       },
     ]);
     expect([link.code, bench.ids]).toEqual([1000, first]);
@@ -190,7 +190,7 @@ describe('admission', () => {
     for (let index = 0; index < MIN_CHILDREN; index++) bench.greet(`c${index}`);
     const link = bench.greet('child', { instance: 'p' });
     bench.cluster.members = [infoOf('a')];
-    bench.cluster.capacities.set('a', 99);
+    bench.cluster.rooms.set('a', 99);
     bench.live(20_000);
     expect(link.of('goodbye')).toEqual([]);
     // A process that reconnects gets its own slot back.
@@ -256,7 +256,7 @@ describe('stop', () => {
     bench.cluster.members = [infoOf('a')];
     bench.substrate.stop();
     expect([waiting.code, attached.code, contesting.code]).toEqual([1001, 1001, 1001]);
-    expect([bench.clock.pendingTimers, bench.ids, bench.substrate.capacity]).toEqual([0, [], 0]);
+    expect([bench.clock.pendingTimers, bench.ids, bench.substrate.room]).toEqual([0, [], 0]);
     for (const link of [waiting, attached, contesting]) link.end();
     expect(bench.open().code).toBe(1001);
     expect(bench.substrate.mayAccept).toBe(false);

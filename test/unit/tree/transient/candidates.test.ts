@@ -124,13 +124,13 @@ describe('Candidates', () => {
     expect(metrics.value('repram_tree_candidates_dropped_total')).toBe(3);
   });
 
-  it("spreads a thousand children in proportion to each alternative's capacity", () => {
-    const capacities = { a: 10, b: 30, c: 60, full: 0 };
+  it("spreads a thousand children in proportion to each alternative's room", () => {
+    const rooms = { a: 10, b: 30, c: 60, full: 0 };
     const firsts: Record<string, number> = { a: 0, b: 0, c: 0, full: 0 };
     for (let child = 0; child < 1000; child++) {
       candidates = create(child);
       candidates.setAlternatives(
-        Object.entries(capacities).map(([id, capacity]) => candidate(id, { capacity })),
+        Object.entries(rooms).map(([id, room]) => candidate(id, { room })),
         'any',
       );
       const order = round();

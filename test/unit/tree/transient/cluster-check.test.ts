@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { candidateOf, type WelcomeFrame } from '../../../../src/tree/frame.js';
 import { ClusterCheck } from '../../../../src/tree/transient/cluster-check.js';
-import type { Target } from '../../../../src/tree/transient/parent.js';
+import type { ParentTarget } from '../../../../src/tree/transient/parent.js';
 import { seedOf } from '../../../support/belonging.js';
 import { infoOf, SELF } from '../../../support/gossip-bench.js';
 
@@ -27,8 +27,8 @@ function welcome(
   return { type: 'welcome', parentId, topology: [...others.map((id) => infoOf(id)), parent], depth: 1 };
 }
 
-const MEMBER: Target = { id: 'a', address: seedOf('a') };
-const SEED: Target = { address: seedOf('seed') };
+const MEMBER: ParentTarget = { id: 'a', address: seedOf('a') };
+const SEED: ParentTarget = { address: seedOf('seed') };
 
 describe('in the first round', () => {
   it.each([

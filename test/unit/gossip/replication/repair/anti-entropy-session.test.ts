@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import {
-  type Ask,
+  type AskReplica,
   MAX_PULLED_BYTES,
   MAX_SESSION_MS,
 } from '../../../../../src/gossip/replication/repair/anti-entropy-session.js';
@@ -38,7 +38,7 @@ async function run(parts: CompareOptions = {}): Promise<{ outcome: string; moved
 }
 
 /** Passes requests to the other replica, but drops a request if `fails` returns true. */
-function failing(fails: (op: ReplicaOp, count: number) => boolean): { readonly ask: Ask } {
+function failing(fails: (op: ReplicaOp, count: number) => boolean): { readonly ask: AskReplica } {
   let count = 0;
   return {
     ask: <Op extends ReplicaOp>(question: QuestionOf<Op>): Promise<ReplicaReply<Op> | undefined> =>
@@ -47,7 +47,7 @@ function failing(fails: (op: ReplicaOp, count: number) => boolean): { readonly a
 }
 
 /** Passes requests to the other replica, but returns the false answer `lie` for requests of type `op`. */
-function lying(op: ReplicaOp, lie: object): { readonly ask: Ask } {
+function lying(op: ReplicaOp, lie: object): { readonly ask: AskReplica } {
   return {
     ask: <Op extends ReplicaOp>(question: QuestionOf<Op>): Promise<ReplicaReply<Op> | undefined> =>
       Promise.resolve(question.op === op ? ({ op, ...lie } as unknown as ReplicaReply<Op>) : there.answer(question)),
@@ -188,7 +188,7 @@ describe("a session's transfers", () => {
       other.put('both', { text: 'y'.repeat(40_000) });
       await run();
       let moved = 0;
-      const ask: Ask = async (question) => {
+      const ask: AskReplica = async (question) => {
         const reply = there.answer(question);
         for (const part of [question, reply] as const) if ('entries' in part) moved += part.entries.length;
         return reply;
@@ -224,7 +224,7 @@ describe("a session's transfers", () => {
     const maxTtl = 60;
     here.put('long', { ttlSeconds: 600, agoMs: 61_000 });
     here.put('long too', { ttlSeconds: 600, agoMs: 59_000 });
-    const ask: Ask = async (question) => {
+    const ask: AskReplica = async (question) => {
       const reply = there.answer(question);
       return question.op === 'leaves' ? { ...reply, maxTtl } : reply;
     };
@@ -283,7 +283,7 @@ describe('a session with a misbehaving peer', () => {
     there.put('both', { agoMs: 3000 });
     const version = { ms: clock.nowMs() - 5000, logical: 0, origin: 'other' };
     let pages = 0;
-    const ask: Ask = async (question) => {
+    const ask: AskReplica = async (question) => {
       if (question.op !== 'list') return there.answer(question);
       pages += 1;
       return { op: 'list', items: [{ key: 'both', version, bytes: 5 }], cursor: 'both' } as never;

@@ -2,9 +2,9 @@ import { isLive, type MemberEvent } from './member.js';
 import type { MemberTable } from './member-table.js';
 
 /** Tracks how many more nodes can attach to this node and to each member, as last reported. */
-export class Capacities {
+export class RoomTable {
   readonly #members: MemberTable;
-  /** Each member's last reported capacity. An entry is deleted when its member dies, leaves or is removed. */
+  /** Each member's last reported room. An entry is deleted when its member dies, leaves or is removed. */
   readonly #said = new Map<string, number>();
   #own: number | undefined;
 
@@ -13,28 +13,28 @@ export class Capacities {
     members.subscribe((event) => this.#memberChanged(event));
   }
 
-  /** Sets how many more nodes can attach to this node. No capacity is announced before the first call. */
-  announce(capacity: number): void {
-    this.#own = capacity;
+  /** Sets how many more nodes can attach to this node. No room is announced before the first call. */
+  announce(room: number): void {
+    this.#own = room;
   }
 
   /** Returns the field to piggyback on a probe or its reply. */
-  along(): { readonly capacity?: number } {
-    return this.#own === undefined ? {} : { capacity: this.#own };
+  along(): { readonly room?: number } {
+    return this.#own === undefined ? {} : { room: this.#own };
   }
 
   of(memberId: string): number | undefined {
     return this.#said.get(memberId);
   }
 
-  /** Records the capacity that `memberId` reported in a message, if any. */
-  said(memberId: string, capacity: number | undefined): void {
+  /** Records the room that `memberId` reported in a message, if any. */
+  said(memberId: string, room: number | undefined): void {
     const member = this.#members.get(memberId);
-    if (capacity !== undefined && member !== undefined && isLive(member)) this.#said.set(memberId, capacity);
+    if (room !== undefined && member !== undefined && isLive(member)) this.#said.set(memberId, room);
   }
 
   /**
-   * Forgets the capacity of a member that is no longer live. Uses the current state, because the member may have come
+   * Forgets the room of a member that is no longer live. Uses the current state, because the member may have come
    * back since the event.
    */
   #memberChanged({ member: { id } }: MemberEvent): void {
