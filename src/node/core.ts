@@ -13,7 +13,7 @@ import type { ResolveName } from '../omega/seed-names.js';
 import type { SeedSearch } from '../omega/seed-search.js';
 import { type SeedSource, Seeds } from '../omega/seeds.js';
 import { buildOperations, type ControlPlane, type OperationsPorts } from '../operations/build.js';
-import { type Place, SPARE } from '../operations/healing/provisioning.js';
+import { type ConfiguredSlot, SPARE } from '../operations/healing/provisioning.js';
 import type { NodeAnswer } from '../operations/operations.js';
 import { buildTree } from '../tree/build.js';
 import type { LinkDialer } from '../tree/ports.js';
@@ -161,6 +161,11 @@ function answerOf(dataPlane: DataPlane): NodeAnswer {
 }
 
 /** Returns the slot in a manager group that the node is configured to fill, if any. */
-function placeOf({ group, groupSize: size, logicalId: place, healStart: start }: NodeConfig): Place | undefined {
+function placeOf({
+  group,
+  groupSize: size,
+  logicalId: place,
+  healStart: start,
+}: NodeConfig): ConfiguredSlot | undefined {
   return group === undefined || size === undefined ? undefined : { group, size, place: place ?? SPARE, start };
 }

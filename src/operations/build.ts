@@ -7,7 +7,7 @@ import type { Seeds } from '../omega/seeds.js';
 import type { TreeManager } from '../tree/tree-manager.js';
 import { ClusterGroups, type Groups } from './healing/cluster-groups.js';
 import { Healer } from './healing/healer.js';
-import type { Place, Provisioner } from './healing/provisioning.js';
+import type { ConfiguredSlot, Provisioner } from './healing/provisioning.js';
 import { Invitations } from './invitations.js';
 import { type MoveParts, Moves } from './migration/moves.js';
 import type { MoveMemory, Reached, Remembered } from './migration/record.js';
@@ -39,7 +39,7 @@ interface Layers {
 
 interface Options extends Pick<MoveParts, 'replication' | 'abortAfterMs'> {
   /** Only set if this node is a manager. */
-  readonly place: Place | undefined;
+  readonly place: ConfiguredSlot | undefined;
   readonly healAfterMs: number;
   readonly healTimeoutMs: number;
 }

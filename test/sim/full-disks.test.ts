@@ -114,7 +114,7 @@ test('a new voter saves the expiry of the claims that it learns', async () => {
   }
 });
 
-test('a renewal of a lost claim is told so while all disks are full', async () => {
+test('a renewal of a lost claim gets 412 even if all disks are full', async () => {
   const nodes = await start(3);
   setFault(nodes, FULL);
   expect(await renewLost(nodes[0])).toMatchObject({ kind: 'unmet' });
