@@ -12,6 +12,14 @@ const TIMED = { maxWorkers: 4, isolate: false, sequence: { groupOrder: 1 } };
 /** Meant to catch hangs, not slow tests. On a busy machine everything can take ten times as long as usual. */
 const HANGS_MS = 120_000;
 
+/** `.ci/run` runs the simulations at low priority, so they can wait minutes for a core. */
+const SIMULATED = { ...COMPUTING, testTimeout: 5 * HANGS_MS, hookTimeout: 5 * HANGS_MS };
+
+/** Contract tests that take over 20 s each. They run with the cluster tests, to keep `npm test` under two minutes. */
+const LONG_CONTRACT = ['rotation', 'stalled-clients', 'tree'].map((name) => `test/contract/${name}.test.ts`);
+
+const filesIn = (folder: string): string => `test/${folder}/**/*.test.ts`;
+
 /**
  * Defines a Vitest project. Each project starts its own workers and loads the code again. To save time, similar folders
  * share one project.
@@ -19,7 +27,7 @@ const HANGS_MS = 120_000;
 const project = (name: string, options: Record<string, unknown>, folders: readonly string[] = [name]) => ({
   test: {
     name,
-    include: folders.map((folder) => `test/${folder}/**/*.test.ts`),
+    include: folders.map(filesIn),
     testTimeout: HANGS_MS,
     hookTimeout: HANGS_MS,
     expect: { poll: { timeout: HANGS_MS / 2, interval: 50 } },
@@ -30,12 +38,14 @@ const project = (name: string, options: Record<string, unknown>, folders: readon
 export default defineConfig({
   test: {
     projects: [
-      project('computing', COMPUTING, ['unit', 'property', 'compat', 'sim']),
-      project('contract', TIMED),
-      project('cluster', TIMED),
-      // Not part of `npm test`, because it needs system programs and takes minutes.
+      project('computing', COMPUTING, ['unit', 'property', 'compat']),
+      project('contract', { ...TIMED, exclude: LONG_CONTRACT }),
+      // The remaining projects aren't part of a plain `npm test`. These two take too long.
+      project('sim', SIMULATED),
+      project('cluster', { ...TIMED, include: [filesIn('cluster'), ...LONG_CONTRACT] }),
+      // Needs system programs.
       project('deploy', TIMED),
-      // Not part of `npm test`, because it needs Wine.
+      // Needs Wine.
       project('windows', TIMED),
     ],
   },
