@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ClaimsMemory } from '../../../../src/gossip/voting/claims-memory.js';
+import { ClaimsMemory, leftSince } from '../../../../src/gossip/voting/claims-memory.js';
 import { RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
@@ -53,4 +53,49 @@ test('covers nothing while writes fail, logs that once, and retries until it is 
   memory.start();
   await clock.run(3000);
   expect([memory.isFailing, disk.writes, memory.covers(55_000)]).toEqual([false, 5, true]);
+});
+
+test.each([
+  ['both clocks agree', { wallMs: 110_000, upMs: 60_000 }, 20_000],
+  ['the wall clock jumped forward', { wallMs: 900_000, upMs: 60_000 }, 20_000],
+  ['the wall clock jumped back', { wallMs: 0, upMs: 60_000 }, 30_000],
+  ['the machine rebooted', { wallMs: 110_000, upMs: 1000 }, 20_000],
+  ['the record has expired', { wallMs: 200_000, upMs: 150_000 }, 0],
+])('a saved duration never ends early: %s', (_, now, leftMs) => {
+  expect(leftSince(30_000, { wallMs: 100_000, upMs: 50_000 }, now)).toBe(leftMs);
+});
+
+test('a node counts as new only if it has a data directory without a record', () => {
+  const diskless = new ClaimsMemory({ clock: new VirtualClock(), log: new RecordingLog() }, undefined);
+  const restarted = remembering({ leftMs: 0, voters: VOTERS }).memory;
+  expect([remembering(undefined).memory.isNew, restarted.isNew, diskless.isNew]).toEqual([true, false, false]);
+  expect(diskless.covers(60_000)).toBe(true);
+});
+
+test('one record serves five seconds of votes, and is renewed before it runs out', async () => {
+  const { now, records, memory } = remembering(undefined);
+  memory.covers(20_000);
+  await Promise.resolve();
+  const coversAfter = (ms) => {
+    now.monotonicMs += ms;
+    now.wallMs += ms;
+    return [memory.covers(20_000), records.length];
+  };
+  expect(coversAfter(5000)).toEqual([true, 1]);
+  expect(coversAfter(1)).toEqual([true, 2]);
+});
+
+test('voters that change during a write are saved by a second write', async () => {
+  const { records, memory } = remembering(undefined);
+  memory.knows([]);
+  memory.knows(VOTERS);
+  await Promise.resolve();
+  expect(records.map(({ voters }) => voters)).toEqual([[], VOTERS]);
+});
+
+test("an operator can discard the previous process's record", () => {
+  const { memory } = remembering({ leftMs: 50_000, voters: VOTERS });
+  expect([memory.leftMs, memory.formerVoters]).toEqual([50_000, VOTERS]);
+  memory.forget();
+  expect([memory.leftMs, memory.formerVoters]).toEqual([0, []]);
 });
