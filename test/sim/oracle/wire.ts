@@ -70,11 +70,17 @@ export function writesIn(body: Uint8Array): readonly WireMessage[] {
   return message?.puts ?? NONE;
 }
 
+/** Several invariants read each reply, so it is parsed only once too. */
+const replies = new WeakMap<Uint8Array, WireMessage | undefined>();
+
 /** Extracts the reply from the HTTP response to a gossip message. */
-export function readReply(answer: Pick<HostAnswer, 'status' | 'body'>): WireMessage | undefined {
-  if (answer.status !== 200) return undefined;
-  const fields = parsed(answer.body);
-  return messageOf(answer.body[0] === ACK_OPENING ? fields : objectIn(objectIn(fields, 'x'), 'reply'));
+export function readReply({ status, body }: Pick<HostAnswer, 'status' | 'body'>): WireMessage | undefined {
+  if (status !== 200) return undefined;
+  if (!replies.has(body)) {
+    const fields = parsed(body);
+    replies.set(body, messageOf(body[0] === ACK_OPENING ? fields : objectIn(objectIn(fields, 'x'), 'reply')));
+  }
+  return replies.get(body);
 }
 
 function messageOf(fields: Fields | undefined): WireMessage | undefined {
