@@ -12,9 +12,6 @@ const TIMED = { maxWorkers: 4, isolate: false, sequence: { groupOrder: 1 } };
 /** Meant to catch hangs, not slow tests. On a busy machine everything can take ten times as long as usual. */
 const HANGS_MS = 120_000;
 
-/** `.ci/run` runs the simulations at low priority, so they can wait minutes for a core. */
-const SIMULATED = { ...COMPUTING, testTimeout: 5 * HANGS_MS, hookTimeout: 5 * HANGS_MS };
-
 /** Contract tests that take over 20 s each. They run with the cluster tests, to keep `npm test` under two minutes. */
 const LONG_CONTRACT = ['rotation', 'stalled-clients', 'tree'].map((name) => `test/contract/${name}.test.ts`);
 
@@ -41,7 +38,7 @@ export default defineConfig({
       project('computing', COMPUTING, ['unit', 'property', 'compat']),
       project('contract', { ...TIMED, exclude: LONG_CONTRACT }),
       // The remaining projects aren't part of a plain `npm test`. These two take too long.
-      project('sim', SIMULATED),
+      project('sim', COMPUTING),
       project('cluster', { ...TIMED, include: [filesIn('cluster'), ...LONG_CONTRACT] }),
       // Needs system programs.
       project('deploy', TIMED),
