@@ -440,7 +440,7 @@ function isAnswer(outcome: ReplicaOutcome<'voters'>): boolean {
 const READY_MS = 200;
 
 /** Chooses which nodes should be voters. `VoterKeeper` then proposes the change. */
-class VoterChoice {
+export class VoterChoice {
   readonly #peers: Peers;
   readonly #client: ReplicaClient;
   readonly #voters: Voters;

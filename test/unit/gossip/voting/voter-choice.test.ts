@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { VoterChoice } from '../../../../src/gossip/voting/voter-choice.js';
+import { VoterChoice } from '../../../../src/gossip/voting/voter-keeper.js';
 
 /** Earlier letters have been running longer. */
 const processOf = (id) => ({ instance: id, incarnation: id.charCodeAt(0) });
