@@ -1,5 +1,16 @@
+import type { QuestionClock } from '../gossip/questions.js';
+
 /** Timer delays must fit in 31 bits. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
+
+/** The platform's clock and timers. The timers keep the process alive. */
+export const platformClock: QuestionClock = {
+  monotonicMs: () => performance.now(),
+  setTimer(ms, task) {
+    const timer = setTimeout(task, Math.max(0, Math.min(ms, MAX_TIMER_MS)));
+    return { cancel: () => clearTimeout(timer) };
+  },
+};
 
 /** The abort reason for a timeout. */
 export class TimeUp extends Error {}

@@ -28,15 +28,20 @@ export class Ticker {
   }
 
   #schedule(): Timer {
-    const leftMs = this.#periodMs - (this.#clock.monotonicMs() % this.#periodMs);
-    // Timers can fire slightly early. Don't tick twice for the same period.
-    const dueMs = leftMs < this.#periodMs / 2 ? leftMs + this.#periodMs : leftMs;
+    const dueMs = untilTickMs(this.#clock, this.#periodMs);
     const atMs = this.#clock.monotonicMs() + dueMs;
     return this.#clock.setTimer(Math.ceil(dueMs), () => {
       this.#timer = this.#schedule();
       this.#tick(Math.max(0, this.#clock.monotonicMs() - atMs));
     });
   }
+}
+
+/** Returns the milliseconds until a ticker's next tick, which falls on a multiple of `periodMs`. */
+export function untilTickMs(clock: Clock, periodMs: number): number {
+  const leftMs = periodMs - (clock.monotonicMs() % periodMs);
+  // Timers can fire slightly early. Don't tick twice for the same period.
+  return leftMs < periodMs / 2 ? leftMs + periodMs : leftMs;
 }
 
 /** A handle to an item in `Deadlines`. */

@@ -1,4 +1,5 @@
-import { within } from '../time.js';
+import { Silence } from '../../gossip/questions.js';
+import { platformClock, within } from '../time.js';
 import { canShareWork } from './platform.js';
 
 /**
@@ -28,17 +29,17 @@ export class Pulse {
 
   /** Calls `onHung` if the node sends no response at all for `ms`. Returns a function that stops watching. */
   watch(url: string, ms: number, onHung: () => void): () => void {
-    let sinceMs = performance.now();
-    let isAsked = false;
-    const look = () => {
-      if (isAsked && !this.hasHeard(url, sinceMs)) return onHung();
-      isAsked = !this.hasHeard(url, sinceMs);
-      if (isAsked) this.#check(url, ms / 2);
-      else sinceMs = performance.now();
-      timer = setTimeout(look, ms / 2);
-    };
-    let timer = setTimeout(look, ms / 2);
-    return () => clearTimeout(timer);
+    const silence = new Silence(platformClock, {
+      ticks: 2,
+      nextTickMs: () => ms / 2,
+      received: () => this.#heardMs.get(url) ?? -1,
+      onTick: (isQuiet) => {
+        if (isQuiet) this.#check(url, ms / 2);
+      },
+      onSilence: onHung,
+    });
+    silence.start();
+    return () => silence.stop();
   }
 
   #check(url: string, ms: number): void {

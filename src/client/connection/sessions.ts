@@ -1,30 +1,23 @@
+import { type Question, Questions } from '../../gossip/questions.js';
 import { isArrayBuffer, type RequestBody } from '../arguments.js';
 import { type ClientAnswer, whole } from '../entry.js';
 import { BY_HTTP, MAX_BATCH_BYTES, MAX_BODY_BYTES, OPERATIONS, SESSION_PATH } from '../session-format.js';
-import { noAnswerWithin, onAbort, pause } from '../time.js';
+import { noAnswerWithin, onAbort, pause, platformClock } from '../time.js';
 import type { WebSocketClass, WebSocketLike } from '../types.js';
 import type { NodeRequest } from './nodes.js';
 import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from './session-frames.js';
 
-/** Interval between timeout checks. */
+/** Interval between checks for an idle session. */
 const LOOK_MS = 100;
+
+/** Calls that time out within this time of each other fail together. */
+const SLACK_MS = 50;
 
 /** An idle session is closed after this time. Keep it short, because an open session prevents Node.js from exiting. */
 const IDLE_MS = 300;
 
 /** Timeout for opening a session. Ordinary calls use HTTP in the meantime. */
 const OPENING_MS = 5000;
-
-interface PendingCall {
-  readonly sinceMs: number;
-  readonly endMs: number;
-  /** Receives `undefined` if the session closes before the answer arrives. */
-  readonly resolve: (answer: SessionAnswer | undefined) => void;
-  readonly reject: (reason: unknown) => void;
-  readonly forget: () => void;
-  /** Whether the call is a long poll. */
-  readonly isHeld: boolean;
-}
 
 interface SessionOwner {
   /** Whether HTTP calls are in flight. If so, the session stays open, since more calls may follow when they finish. */
@@ -52,8 +45,11 @@ type SessionEnd = 'unused' | 'lost' | 'refused' | 'silent';
 class Session {
   readonly #socket: WebSocketLike;
   readonly #owner: SessionOwner;
-  /** Pending calls, oldest first. Needs no limit, since each entry has a caller waiting for it. */
-  readonly #asked = new Map<number, PendingCall>();
+  /** Pending calls. Needs no limit, since each has a caller waiting for it. */
+  readonly #asked = new Questions<SessionAnswer | undefined, undefined>(platformClock, {
+    slackMs: SLACK_MS,
+    onTimeout: (overdue) => this.#timedOut(overdue),
+  });
   /**
    * The long polls that the node hasn't answered. This includes aborted polls, which the node can't know about. Bounded
    * by `MAX_HELD`.
@@ -66,7 +62,6 @@ class Session {
   #isFlushComing = false;
   /** Stops hang detection. Set only while calls are pending. */
   #endWatch: (() => void) | undefined;
-  #nextId = 0;
   #usedMs: number = performance.now();
   #heardMs = 0;
 
@@ -100,18 +95,20 @@ class Session {
    * with the abort reason if `signal` aborts.
    */
   ask(call: SessionCall, ms: number, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
-    return new Promise((resolve, reject) => {
-      signal?.throwIfAborted();
-      const id = this.#nextId;
-      this.#nextId = (id + 1) % 2 ** 32;
-      const sinceMs = performance.now();
-      this.#usedMs = sinceMs;
-      const forget = onAbort(signal, () => this.#settle(id)?.reject(signal?.reason));
-      const isHeld = call.operation === OPERATIONS.WAIT || call.operation === OPERATIONS.WATCH;
-      this.#asked.set(id, { sinceMs, endMs: sinceMs + ms, resolve, reject, forget, isHeld });
-      if (isHeld) this.#held.add(id);
+    if (signal?.aborted) return Promise.reject(signal.reason);
+    const { id, answer, sinceMs } = this.#asked.open(ms, undefined);
+    this.#usedMs = sinceMs;
+    if (signal !== undefined) {
+      const forget = onAbort(signal, () => this.#asked.fail(id, signal.reason));
+      answer.then(forget, forget);
+    }
+    if (call.operation === OPERATIONS.WAIT || call.operation === OPERATIONS.WATCH) this.#held.add(id);
+    try {
       this.#send(id, call);
-    });
+    } catch (error) {
+      this.#asked.fail(id, error);
+    }
+    return answer;
   }
 
   #send(id: number, call: SessionCall): void {
@@ -134,37 +131,30 @@ class Session {
     this.#heardMs = performance.now();
     const take = (id: number, answer: SessionAnswer) => {
       this.#held.delete(id);
-      this.#settle(id)?.resolve(answer);
+      this.#asked.settle(id, answer);
     };
     if (!isArrayBuffer(data) || !readAnswers(data, take)) this.#end();
   }
 
-  /** Removes and returns a pending call. Returns `undefined` if the call has already been aborted or timed out. */
-  #settle(id: number): PendingCall | undefined {
-    const asked = this.#asked.get(id);
-    if (asked === undefined) return undefined;
-    this.#asked.delete(id);
-    asked.forget();
-    return asked;
+  #timedOut(overdue: readonly Question<unknown, unknown>[]): void {
+    for (const { id, timeoutMs } of overdue) this.#asked.fail(id, noAnswerWithin(timeoutMs));
+    if (overdue.some(({ sinceMs }) => this.#heardMs < sinceMs)) this.#end('silent');
+  }
+
+  /** Whether any call other than a long poll is pending. */
+  get #isExpecting(): boolean {
+    for (const { id } of this.#asked.all()) if (!this.#held.has(id)) return true;
+    return false;
   }
 
   #look(): void {
     const nowMs = performance.now();
-    let isSilent = false;
-    let isExpecting = false;
-    for (const [id, { sinceMs, endMs, isHeld }] of this.#asked) {
-      isExpecting ||= !isHeld;
-      if (nowMs < endMs) continue;
-      isSilent ||= this.#heardMs < sinceMs;
-      this.#settle(id)?.reject(noAnswerWithin(endMs - sinceMs));
-    }
-    if (!isExpecting) this.#forgetWatch();
+    if (!this.#isExpecting) this.#forgetWatch();
     else this.#endWatch ??= this.#owner.watch(() => this.#end());
     const isNeeded = this.#isOpen && (this.#asked.size > 0 || this.#owner.isCalling());
     if (isNeeded) this.#usedMs = nowMs;
     const unusedMs = nowMs - this.#usedMs;
-    if (isSilent) this.#end('silent');
-    else if (!this.#isOpen && unusedMs >= OPENING_MS) this.#end();
+    if (!this.#isOpen && unusedMs >= OPENING_MS) this.#end();
     else if (this.#isOpen && unusedMs >= IDLE_MS) this.#end('unused');
   }
 
@@ -180,7 +170,7 @@ class Session {
     clearInterval(this.#looking);
     this.#forgetWatch();
     this.#socket.close();
-    for (const id of this.#asked.keys()) this.#settle(id)?.resolve(undefined);
+    this.#asked.settleAll(undefined);
     this.#owner.ended(end);
   }
 }

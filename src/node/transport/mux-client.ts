@@ -5,9 +5,11 @@ import { TLSSocket } from 'node:tls';
 import { type RawData, WebSocket } from 'ws';
 import { formatHostPort, type HostPort } from '../../gossip/address.js';
 import type { SendOutcome } from '../../gossip/ports/transport.js';
+import { type QuestionClock, Questions, Silence } from '../../gossip/questions.js';
 import { MAX_WAITING_MESSAGES } from '../../gossip/sender.js';
 import { MUX_HEADER, MUX_PATH, MUX_WITH_CBOR } from '../envelope/paths.js';
 import { NO_PROGRESS_MS } from '../envelope/transfers.js';
+import { systemClock } from '../runtime/system-clock.js';
 import { connectOptions, type DialTls, isPrivate } from './dialing.js';
 import { decodeFrames, type Frame, FrameBatch, MAX_BATCH_BYTES, QUESTION, READ_LIMITS } from './mux-frames.js';
 import { ATTEMPT_MS, MAX_QUEUED_BYTES, MAX_QUEUED_REQUESTS, type PeerRequest, type PeerResult } from './peer-link.js';
@@ -23,16 +25,16 @@ export const PROMPT_MS = 400;
  * peer may be gone, or a middlebox may have dropped the connection. TCP alone would take minutes to notice.
  */
 export const SILENT_MS = 2000;
+const SILENCE_TICK_MS = 100;
+
+/** Unlike `systemClock`, this clock stops while the machine sleeps, as timers do. */
+const AWAKE_CLOCK: QuestionClock = { monotonicMs: () => performance.now(), setTimer: systemClock.setTimer };
 
 const NO_BODY = new Uint8Array(0);
 
 interface Posted {
-  readonly sinceMs: number;
-  readonly bytes: number;
   readonly keepBytes: number;
   readonly followsProgress: boolean;
-  timer: NodeJS.Timeout;
-  readonly settle: (result: PeerResult) => void;
 }
 
 /**
@@ -44,16 +46,27 @@ export class Mux {
   readonly #socket: Socket | undefined;
   readonly #onLost: () => void;
   readonly #batch = new FrameBatch();
-  /** Unanswered posts by id, oldest first. Bounded by `MAX_QUEUED_REQUESTS` and `MAX_QUEUED_BYTES`. */
-  readonly #posted = new Map<number, Posted>();
-  #bytes = 0;
-  /**
-   * A timer that runs while we wait for any response from the peer, even for a post that has timed out. Every message
-   * from the peer resets it.
-   */
-  #silence: NodeJS.Timeout | undefined;
-  #silentSinceMs = Number.POSITIVE_INFINITY;
-  #nextId = 0;
+  readonly #posted = new Questions<PeerResult, Posted>(AWAKE_CLOCK, {
+    maxCount: MAX_QUEUED_REQUESTS,
+    maxBytes: MAX_QUEUED_BYTES,
+    onTimeout: (overdue) => {
+      for (const { id } of overdue) this.#posted.settle(id, failed('timeout'));
+    },
+  });
+  /** Runs while we wait for any response from the peer, even for a post that has timed out. */
+  readonly #silence = new Silence(AWAKE_CLOCK, {
+    ticks: SILENT_MS / SILENCE_TICK_MS,
+    nextTickMs: () => SILENCE_TICK_MS,
+    received: () => this.#received,
+    onTick: () => {
+      if (this.#waitingSinceMs === Number.POSITIVE_INFINITY) this.#silence.stop();
+    },
+    onSilence: () => this.#end('reset'),
+  });
+  /** Counts the peer's messages and progress reports. */
+  #received = 0;
+  /** Since when we have been waiting for the peer's next message. Infinite if the peer owes us nothing. */
+  #waitingSinceMs = Number.POSITIVE_INFINITY;
   #isOver = false;
   /** When the last post or PING was sent. */
   #usedMs = performance.now();
@@ -86,8 +99,8 @@ export class Mux {
    * pending that we couldn't resend them all after a disconnect.
    */
   get takesMore(): boolean {
-    const [oldest] = this.#posted.values();
-    const sinceMs = Math.min(oldest?.sinceMs ?? Number.POSITIVE_INFINITY, this.#silentSinceMs);
+    const [oldest] = this.#posted.all();
+    const sinceMs = Math.min(oldest?.sinceMs ?? Number.POSITIVE_INFINITY, this.#waitingSinceMs);
     return performance.now() - sinceMs < PROMPT_MS && this.#posted.size < MAX_WAITING_MESSAGES;
   }
 
@@ -102,23 +115,15 @@ export class Mux {
     keepBytes: number,
   ): Promise<PeerResult> {
     if (this.#isOver) return Promise.resolve(failed('aborted'));
-    const bytes = body.byteLength;
-    if (this.#posted.size >= MAX_QUEUED_REQUESTS || this.#bytes + bytes > MAX_QUEUED_BYTES) {
-      return Promise.resolve(failed('overflow'));
-    }
-    return new Promise((settle) => {
-      const id = this.#nextId;
-      this.#nextId = (id + 1) % 2 ** 32;
-      const timer = setTimeout(() => this.#settle(id, failed('timeout')), timeoutMs);
-      timer.unref();
-      this.#usedMs = performance.now();
-      this.#posted.set(id, { sinceMs: this.#usedMs, bytes, keepBytes, followsProgress, timer, settle });
-      this.#bytes += bytes;
-      if (this.#silence === undefined) this.#expectAnswer();
-      if (this.#batch.bytes === 0) queueMicrotask(this.#flush);
-      this.#batch.add({ id, status: isQuestion ? QUESTION : 0, headers, body });
-      if (this.#batch.bytes >= MAX_BATCH_BYTES) this.#flush();
-    });
+    if (!this.#posted.hasRoomFor(body.byteLength)) return Promise.resolve(failed('overflow'));
+    const { id, answer, sinceMs } = this.#posted.open(timeoutMs, { keepBytes, followsProgress }, body.byteLength);
+    this.#usedMs = sinceMs;
+    this.#waitingSinceMs = Math.min(this.#waitingSinceMs, sinceMs);
+    this.#silence.start();
+    if (this.#batch.bytes === 0) queueMicrotask(this.#flush);
+    this.#batch.add({ id, status: isQuestion ? QUESTION : 0, headers, body });
+    if (this.#batch.bytes >= MAX_BATCH_BYTES) this.#flush();
+    return answer;
   }
 
   /**
@@ -148,31 +153,19 @@ export class Mux {
     const answers = Buffer.isBuffer(data) ? decodeFrames(data) : undefined;
     if (answers === undefined) return this.#lose();
     for (const answer of answers) this.#answered(answer);
-    clearTimeout(this.#silence);
-    this.#silence = undefined;
-    this.#silentSinceMs = Number.POSITIVE_INFINITY;
-    if (this.#posted.size > 0) this.#expectAnswer();
+    this.#received++;
+    this.#waitingSinceMs = this.isIdle ? Number.POSITIVE_INFINITY : performance.now();
   }
 
   /** The peer reports that a message is still arriving. Its pong has a payload, unlike the pong that answers a ping. */
   #progressed(): void {
-    this.#silence?.refresh();
-    for (const [id, posted] of this.#posted) {
-      if (!posted.followsProgress) continue;
-      clearTimeout(posted.timer);
-      posted.timer = setTimeout(() => this.#settle(id, failed('timeout')), NO_PROGRESS_MS).unref();
-    }
-  }
-
-  #expectAnswer(): void {
-    this.#silentSinceMs = performance.now();
-    this.#silence = setTimeout(() => this.#end('reset'), SILENT_MS);
-    this.#silence.unref();
+    this.#received++;
+    for (const { id, note } of this.#posted.all()) if (note.followsProgress) this.#posted.extend(id, NO_PROGRESS_MS);
   }
 
   #answered({ id, status, headers, body }: Frame): void {
-    const keepBytes = this.#posted.get(id)?.keepBytes ?? 0;
-    this.#settle(id, { answer: { status, headers, body: body.byteLength <= keepBytes ? body : NO_BODY } });
+    const keepBytes = this.#posted.get(id)?.note.keepBytes ?? 0;
+    this.#posted.settle(id, { answer: { status, headers, body: body.byteLength <= keepBytes ? body : NO_BODY } });
   }
 
   #lose(): void {
@@ -184,18 +177,9 @@ export class Mux {
   #end(kind: 'aborted' | 'reset'): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    clearTimeout(this.#silence);
+    this.#silence.stop();
     this.#ws.terminate();
-    for (const id of [...this.#posted.keys()]) this.#settle(id, failed(kind));
-  }
-
-  #settle(id: number, result: PeerResult): void {
-    const posted = this.#posted.get(id);
-    if (posted === undefined) return;
-    this.#posted.delete(id);
-    this.#bytes -= posted.bytes;
-    clearTimeout(posted.timer);
-    posted.settle(result);
+    this.#posted.settleAll(failed(kind));
   }
 }
 

@@ -1,7 +1,8 @@
 import type { Clock, Timer } from '../../gossip/ports/ports.js';
+import type { Silence } from '../../gossip/questions.js';
 import { fullBucket, type TokenBucket, takeToken } from '../../gossip/timers.js';
 import type { Candidate, DecodedFrame, Frame, HelloFrame } from '../frame.js';
-import { Heartbeat } from '../heartbeat.js';
+import { heartbeatOf } from '../heartbeat.js';
 import type { FrameCodec } from '../messages/payloads.js';
 import { type ChildLink, CLOSE, type CloseCode, type LinkCodec } from '../ports.js';
 import {
@@ -85,7 +86,7 @@ export class ChildSocket {
   #hello: HelloFrame | undefined;
   #sinceMs: number;
   /** Pings the child while it is attached. */
-  readonly #heartbeat: Heartbeat;
+  readonly #heartbeat: Silence;
   #ownBytes = 0;
   /** Either the hello timeout, or the delay between rejecting a child and closing its socket. */
   #timer: Timer | undefined;
@@ -100,7 +101,7 @@ export class ChildSocket {
     this.#listener = listener;
     this.#sinceMs = clock.monotonicMs();
     this.#frameBucket = fullBucket(FRAME_LIMIT, this.#sinceMs);
-    this.#heartbeat = new Heartbeat(clock, link, () => this.feed('silent'));
+    this.#heartbeat = heartbeatOf(clock, link, () => this.feed('silent'));
     this.#timer = clock.setTimer(HELLO_TIMEOUT_MS, () => this.feed('no-hello'));
     link.onMessage = (data, arrivingMs = 0) => this.#receive(data, arrivingMs);
     link.onPong = () => this.#ponged();

@@ -1,10 +1,11 @@
 import type { HostPort, Seed } from '../../gossip/address.js';
-import type { Clock, Counter, Ports, Timer } from '../../gossip/ports/ports.js';
+import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
+import { type Question, Questions, type Silence } from '../../gossip/questions.js';
 import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
 import type { Self } from '../../gossip/self.js';
 import type { PingMessage } from '../../gossip/wire/message.js';
-import type { AnswerFrame, AskFrame, AskKind, Frame, WelcomeFrame } from '../frame.js';
-import { Heartbeat } from '../heartbeat.js';
+import type { AnswerFrame, AskKind, Frame, WelcomeFrame } from '../frame.js';
+import { heartbeatOf } from '../heartbeat.js';
 import type { FrameCodec, FrameFault } from '../messages/payloads.js';
 import { CLOSE, type CloseCode, type Link } from '../ports.js';
 
@@ -113,87 +114,20 @@ export const MAX_QUESTIONS = 64;
 
 export type ParentAnswer = Pick<AnswerFrame, 'status' | 'body'>;
 
-interface PendingAnswer {
-  timer: Timer;
-  readonly settle: (answer: ParentAnswer) => void;
+/**
+ * What a request's timeout does. A client waits for a `read`, so it fails at once. A `replica` request doesn't time out
+ * while it or its response may be under way, which takes two round trips to rule out:
+ *
+ * - `confirm-request`: the first proves that the parent has the request. The parent then gets the whole timeout again.
+ * - `confirm-no-response`: the second proves that no response is on its way.
+ */
+interface TimeoutStep {
+  next: 'fail' | 'confirm-request' | 'confirm-no-response';
 }
 
 const NOTHING = new Uint8Array(0);
 const UNREACHED: ParentAnswer = { status: 'unreached', body: NOTHING };
 const OVERLOADED: ParentAnswer = { status: 'overloaded', body: NOTHING };
-
-/** Sends requests to the parent and matches responses to them. */
-export class Questions {
-  readonly #clock: Clock;
-  readonly #link: UpstreamLink;
-  readonly #refused: Counter;
-  /** Keyed by request id. Bounded by `MAX_QUESTIONS`. */
-  readonly #waiting = new Map<number, PendingAnswer>();
-  #lastId = 0;
-  #isOver = false;
-
-  constructor(ports: Pick<Ports, 'clock' | 'metrics'>, link: UpstreamLink) {
-    this.#clock = ports.clock;
-    this.#link = link;
-    this.#refused = ports.metrics.counter(
-      'repram_tree_questions_refused_total',
-      'Requests not sent to the parent because too many were in flight.',
-    );
-  }
-
-  /**
-   * Resolves with `unreached` on timeout, and with `overloaded` if too many requests are in flight. A client waits for
-   * a `read`, so its timeout is fixed. A `replica` request doesn't time out while it or its response may be under way.
-   */
-  ask(kind: AskKind, body: Uint8Array, timeoutMs: number): Promise<ParentAnswer> {
-    if (this.#isOver) return Promise.resolve(UNREACHED);
-    if (this.#waiting.size >= MAX_QUESTIONS) {
-      this.#refused.inc();
-      return Promise.resolve(OVERLOADED);
-    }
-    const id = ++this.#lastId;
-    return new Promise((resolve) => {
-      const timer = this.#clock.setTimer(timeoutMs, () =>
-        kind === 'replica' ? this.#late(id, timeoutMs) : this.#settle(id, UNREACHED),
-      );
-      this.#waiting.set(id, { timer, settle: resolve });
-      const ask: AskFrame = { type: 'ask', id, kind, body };
-      this.#link.send(ask);
-    });
-  }
-
-  answered({ id, status, body }: AnswerFrame): void {
-    this.#settle(id, { status, body });
-  }
-
-  /** Fails all pending requests. Called when the link closes. */
-  end(): void {
-    this.#isOver = true;
-    for (const id of [...this.#waiting.keys()]) this.#settle(id, UNREACHED);
-  }
-
-  /**
-   * The first round trip proves that the parent has the request. The parent then gets `timeoutMs` to respond, and the
-   * second round trip proves that no response is on its way.
-   */
-  #late(id: number, timeoutMs: number): void {
-    this.#link.afterRoundTrip(() => {
-      const waiting = this.#waiting.get(id);
-      if (waiting === undefined) return;
-      waiting.timer = this.#clock.setTimer(timeoutMs, () =>
-        this.#link.afterRoundTrip(() => this.#settle(id, UNREACHED)),
-      );
-    });
-  }
-
-  #settle(id: number, answer: ParentAnswer): void {
-    const waiting = this.#waiting.get(id);
-    if (waiting === undefined) return;
-    this.#waiting.delete(id);
-    waiting.timer.cancel();
-    waiting.settle(answer);
-  }
-}
 
 export interface ParentInfo {
   readonly id: string;
@@ -230,9 +164,11 @@ export class Parent {
   readonly #self: Self;
   readonly #link: UpstreamLink;
   readonly #listener: ParentListener;
-  readonly #heartbeat: Heartbeat;
-  readonly #questions: Questions;
+  readonly #heartbeat: Silence;
+  readonly #questions: Questions<ParentAnswer, TimeoutStep>;
+  readonly #refused: Counter;
   #resolveClosed: () => void = () => undefined;
+  #isClosed = false;
   #isLeft = false;
   #isLost = false;
   /** The number of large writes that the parent hasn't read yet. */
@@ -250,8 +186,17 @@ export class Parent {
     this.#self = self;
     this.#link = link;
     this.#listener = listener;
-    this.#heartbeat = new Heartbeat(ports.clock, link, () => this.#end('silent'));
-    this.#questions = new Questions(ports, link);
+    this.#heartbeat = heartbeatOf(ports.clock, link, () => this.#end('silent'));
+    this.#questions = new Questions(ports.clock, {
+      maxCount: MAX_QUESTIONS,
+      onTimeout: (overdue) => {
+        for (const question of overdue) this.#timedOut(question);
+      },
+    });
+    this.#refused = ports.metrics.counter(
+      'repram_tree_questions_refused_total',
+      'Requests not sent to the parent because too many were in flight.',
+    );
     this.closed = new Promise((resolve) => {
       this.#resolveClosed = resolve;
     });
@@ -295,9 +240,16 @@ export class Parent {
     this.#link.ping();
   }
 
-  /** See `Questions.ask`. Never rejects. */
+  /** Resolves with `unreached` on timeout, and with `overloaded` if too many requests are in flight. Never rejects. */
   ask(kind: AskKind, body: Uint8Array, timeoutMs: number): Promise<ParentAnswer> {
-    return this.#questions.ask(kind, body, timeoutMs);
+    if (this.#isClosed) return Promise.resolve(UNREACHED);
+    if (!this.#questions.hasRoomFor()) {
+      this.#refused.inc();
+      return Promise.resolve(OVERLOADED);
+    }
+    const { id, answer } = this.#questions.open(timeoutMs, { next: kind === 'replica' ? 'confirm-request' : 'fail' });
+    this.#link.send({ type: 'ask', id, kind, body });
+    return answer;
   }
 
   /** Sends a goodbye and closes the link. Frames in flight are still delivered in both directions. */
@@ -309,8 +261,16 @@ export class Parent {
     this.#link.close(CLOSE.normal, '');
   }
 
+  #timedOut({ id, note, timeoutMs }: Question<ParentAnswer, TimeoutStep>): void {
+    const fail = (): void => this.#questions.settle(id, UNREACHED);
+    if (note.next === 'fail') return fail();
+    if (note.next === 'confirm-no-response') return this.#link.afterRoundTrip(fail);
+    note.next = 'confirm-no-response';
+    this.#link.afterRoundTrip(() => this.#questions.extend(id, timeoutMs));
+  }
+
   #heard(frame: Frame): void {
-    if (frame.type === 'answer') this.#questions.answered(frame);
+    if (frame.type === 'answer') this.#questions.settle(frame.id, { status: frame.status, body: frame.body });
     else if (frame.type === 'put' || frame.type === 'ack') this.#listener.heard(this, frame);
     else if (this.#isLeft) return;
     else if (frame.type === 'ping') this.#pong(frame.message);
@@ -321,7 +281,8 @@ export class Parent {
   #end(cause: LossCause): void {
     if (this.#isLeft && cause === 'unreadable') return;
     this.#heartbeat.stop();
-    this.#questions.end();
+    this.#isClosed = true;
+    this.#questions.settleAll(UNREACHED);
     this.#resolveClosed();
     if (this.#isLeft) return;
     this.#isLeft = true;
