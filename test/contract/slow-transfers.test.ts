@@ -15,7 +15,7 @@ import {
   versionName,
 } from '../../src/node/envelope/transfers.js';
 import type { RunningNode } from '../../src/node/node.js';
-import { openMux } from '../../src/node/transport/mux-client.js';
+import { openMux } from '../../src/node/transport/mux.js';
 import { PeerConnections } from '../../src/node/transport/peer-connections.js';
 import { LANE_CONNECTIONS, type PeerRequest } from '../../src/node/transport/peer-link.js';
 import { putOf } from '../support/gossip-bench.js';
@@ -97,10 +97,16 @@ it('a post on a shared WebSocket outlasts its timeout while the peer reports pro
   const received = new Promise<Parameters<typeof echo>>((resolve) => {
     peer.behave = (...message) => resolve(message);
   });
-  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
   const result = mux?.post(POST, 100);
+  const fixed = mux?.post({ ...POST, followsProgress: false }, 100);
   const [ws, posts] = await received;
-  await afterProgress(() => ws.pong('more'), TIMEOUT_MS + 1);
+  ws.pong('more');
+  // The answer to this ping proves that the sender has read the progress report.
+  ws.ping();
+  await once(ws, 'pong');
+  vi.advanceTimersByTime(TIMEOUT_MS + 1);
+  expect(await fixed).toEqual({ failure: { kind: 'timeout' } });
   echo(ws, posts);
   expect(await result).toMatchObject({ answer: { status: 200 } });
   mux?.close();
