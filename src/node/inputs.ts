@@ -5,7 +5,7 @@ import type { FileRead } from '../omega/ports.js';
 import { groupProblems, hasRootListSource, hasSeeds, missingSecretProblems, tlsProblems } from './config/checks.js';
 import type { NodeConfig } from './config/node-config.js';
 import { checkDataDir } from './data-dir/data-dir.js';
-import { ClusterKeys } from './envelope/cluster-keys.js';
+import { ClusterKeys } from './envelope/authentication.js';
 import { ClientTokens } from './http/client-tokens.js';
 import { createSelf } from './identity.js';
 import { systemFiles } from './omega-io/files.js';

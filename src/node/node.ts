@@ -37,7 +37,7 @@ import { drainAndStop, NodeStop } from './shutdown.js';
 import { PeerTls } from './tls/peer-tls.js';
 import { resolveName } from './transport/dialing.js';
 import { ForwardProxy } from './transport/forward-proxy.js';
-import { dialPeer } from './transport/muxed-link.js';
+import { dialPeer } from './transport/mux.js';
 import { ATTEMPT_MS, type DialPeer } from './transport/peer-link.js';
 import { ProxyCheck } from './transport/proxy-check.js';
 import type { Environment } from './transport/proxy-variables.js';

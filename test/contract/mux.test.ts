@@ -3,9 +3,18 @@ import { createServer, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { MAX_WAITING_MESSAGES } from '../../src/gossip/sender.js';
 import { MESSAGE_PATH, MUX_HEADER } from '../../src/node/envelope/paths.js';
-import { type Mux, openMux, PROMPT_MS, SILENT_MS } from '../../src/node/transport/mux-client.js';
-import { MAX_MESSAGE_BYTES, MAX_POST_BYTES } from '../../src/node/transport/mux-frames.js';
-import { HOLD_MS, MAX_HELD, MuxedLink, RETRY_MS } from '../../src/node/transport/muxed-link.js';
+import {
+  HOLD_MS,
+  MAX_HELD,
+  MAX_MESSAGE_BYTES,
+  MAX_POST_BYTES,
+  type Mux,
+  MuxedLink,
+  openMux,
+  PROMPT_MS,
+  RETRY_MS,
+  SILENT_MS,
+} from '../../src/node/transport/mux.js';
 import { MAX_QUEUED_REQUESTS, type PeerLink, type PeerRequest } from '../../src/node/transport/peer-link.js';
 import { listening } from '../support/listening.js';
 import { echo, encodeFrames, MuxPeer, waitUntil } from './support/mux-world.js';

@@ -8,7 +8,7 @@ import type { AckMessage, PingMessage, SyncMessage } from '../../src/gossip/wire
 import { decodeMessage, encodeAnswer, encodeNodesAnswer } from '../../src/gossip/wire/message-codec.js';
 import { decodeBootstrapRequest, encodeBootstrapAnswer } from '../../src/gossip/wire/node-info.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../src/gossip/wire/replica-codec.js';
-import { signBody, verifyBody } from '../../src/node/envelope/signature.js';
+import { signBody, verifyBody } from '../../src/node/envelope/authentication.js';
 import { LANE_CONNECTIONS, MAX_QUEUED_REQUESTS } from '../../src/node/transport/peer-link.js';
 import { entry } from '../support/entries.js';
 import { infoOf, putOf, SELF } from '../support/gossip-bench.js';

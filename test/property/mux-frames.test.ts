@@ -1,6 +1,6 @@
 import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import { decodeFrames, type Frame } from '../../src/node/transport/mux-frames.js';
+import { decodeFrames, type Frame } from '../../src/node/transport/mux.js';
 import { encodeFrames } from '../contract/support/mux-world.js';
 
 const frames: fc.Arbitrary<Frame[]> = fc.array(

@@ -1,7 +1,6 @@
 import { ClusterClock } from '../../src/gossip/cluster-clock.js';
 import type { Clock } from '../../src/gossip/ports/ports.js';
-import { AgeBound } from '../../src/node/envelope/age-bound.js';
-import { ClusterKeys } from '../../src/node/envelope/cluster-keys.js';
+import { AgeBound, ClusterKeys } from '../../src/node/envelope/authentication.js';
 import { systemClock } from '../../src/node/runtime/system-clock.js';
 import { ReadableMetrics, RecordingLog } from './ports.js';
 

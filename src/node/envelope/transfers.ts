@@ -1,5 +1,5 @@
 import type { Version } from '../../gossip/version.js';
-import type { ClusterKeys } from './cluster-keys.js';
+import type { ClusterKeys } from './authentication.js';
 
 /**
  * Asks the receiver to send `102 Processing` while the body is arriving. The sender can't see that progress itself,

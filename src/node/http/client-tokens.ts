@@ -6,7 +6,7 @@ import type { NodeConfig } from '../config/node-config.js';
 import { OPTIONS } from '../config/options.js';
 import { type ClientToken, parseClientTokens } from '../config/tokens.js';
 import { flagOf } from '../config/value-types.js';
-import { nodeTokensOf } from '../envelope/signature.js';
+import { nodeTokensOf } from '../envelope/authentication.js';
 import { LastingFault } from '../runtime/lasting-fault.js';
 import { cannotStart, isAwaited } from '../runtime/start-faults.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';

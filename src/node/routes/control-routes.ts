@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { READY_PATH } from '../../client/http-api.js';
 import type { Gossip } from '../../gossip/gossip.js';
 import { isLive } from '../../gossip/membership/member.js';
 import type { Clock } from '../../gossip/ports/ports.js';
@@ -30,7 +31,6 @@ import { readinessOf, waitingOf } from '../status/readiness.js';
 import { Survey } from '../status/survey.js';
 
 export const LIVE_PATH = '/livez';
-export const READY_PATH = '/readyz';
 export const METRICS_PATH = '/v1/metrics';
 export const HEALTH_PATH = '/v1/health';
 export const STATUS_PATH = '/v1/status';

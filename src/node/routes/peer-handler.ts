@@ -9,9 +9,9 @@ import { decodeBootstrapRequest, encodeBootstrapAnswer, isDialable } from '../..
 import { decodePutsCbor, encodeAckCbor, isPutsCbor } from '../../gossip/wire/puts-cbor.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../gossip/wire/replica-codec.js';
 import type { Core } from '../core.js';
-import type { AgeBound } from '../envelope/age-bound.js';
+import type { AgeBound } from '../envelope/authentication.js';
+import { NO_SECRET, SIGNATURE_HEADER } from '../envelope/authentication.js';
 import { BOOTSTRAP_PATH, MESSAGE_PATH, MUX_HEADER, REPLICA_PATH } from '../envelope/paths.js';
-import { NO_SECRET, SIGNATURE_HEADER } from '../envelope/signature.js';
 import {
   decodeValueHeader,
   FIRST_REPORT_MS,

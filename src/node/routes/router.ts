@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { DATA_PREFIX } from '../../client/http-api.js';
+import { DATA_PREFIX, READY_PATH } from '../../client/http-api.js';
 import type { Repram } from '../../client/index.js';
 import { SESSION_PATH } from '../../client/session-format.js';
 import type { Clock, Counter, Log } from '../../gossip/ports/ports.js';
@@ -38,10 +38,9 @@ import {
   type Handler,
   LIVE_PATH,
   METRICS_PATH,
-  READY_PATH,
   STATUS_PATH,
 } from './control-routes.js';
-import { DataRoutes } from './data-routes.js';
+import { DataRoutes, PlainRoutes } from './data-routes.js';
 import { descriptionRoute } from './description-route.js';
 import { EVENTS_PATH, EventRoutes } from './event-routes.js';
 import { GroupRoutes } from './group-routes.js';
@@ -51,7 +50,6 @@ import { MCP_PATH, McpRoutes } from './mcp-routes.js';
 import { MigrationRoutes } from './migration-routes.js';
 import { OVERVIEW_PATH, PAGE_PATH, PageRoutes, wantsHtml } from './page-routes.js';
 import { PeerHandler, PeerRoutes } from './peer-handler.js';
-import { PlainRoutes } from './plain-routes.js';
 import { RolloutRoutes } from './rollout-routes.js';
 import { WATCH_PATH, WatchRoutes } from './watch-routes.js';
 

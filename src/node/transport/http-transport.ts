@@ -18,20 +18,12 @@ import { decodeBootstrapAnswer, encodeBootstrapRequest } from '../../gossip/wire
 import { decodeAckCbor, encodePutsCbor } from '../../gossip/wire/puts-cbor.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import type { TlsMode } from '../config/node-config.js';
-import { type AgeBound, TIME_HEADER } from '../envelope/age-bound.js';
-import type { ClusterKeys } from '../envelope/cluster-keys.js';
+import type { ClusterKeys } from '../envelope/authentication.js';
+import { type AgeBound, NO_SECRET, SIGNATURE_HEADER, TIME_HEADER } from '../envelope/authentication.js';
 import { BOOTSTRAP_PATH, MESSAGE_PATH, REPLICA_PATH, TLS_HEADER } from '../envelope/paths.js';
-import { NO_SECRET, SIGNATURE_HEADER } from '../envelope/signature.js';
 import { encodeValueHeader, type NamedValue, VALUE_HEADER, versionName } from '../envelope/transfers.js';
 import { quoted } from '../text.js';
-import {
-  type DialPeer,
-  outcomeOfStatus,
-  type PeerAnswer,
-  type PeerLink,
-  type PeerRequest,
-  type PeerResult,
-} from './peer-link.js';
+import type { DialPeer, PeerAnswer, PeerLink, PeerRequest, PeerResult } from './peer-link.js';
 
 /** Maximum number of peers with open connections. The least recently used peer is disconnected first. */
 const MAX_CONNECTED_PEERS = 4096;
@@ -347,4 +339,17 @@ function saysNoSecret(result: PeerResult): boolean {
 
 function headerText(value: string | string[] | undefined): string | undefined {
   return Array.isArray(value) ? value[0] : value;
+}
+
+/** Maps an HTTP status to a send outcome. In wire v1, anything but 200 is a failure, and 429 means "slow down". */
+export function outcomeOfStatus(status: number, retryAfter: string | undefined): SendOutcome {
+  if (status === 200) return { kind: 'ok' };
+  if (status === 429 || status === 503) return { kind: 'busy', retryAfterMs: retryAfterMs(retryAfter) };
+  if (status === 421) return { kind: 'misdirected' };
+  return { kind: 'rejected', status };
+}
+
+/** Parses the whole-seconds form of `Retry-After` (RFC 9110 section 10.2.3), capped at a minute. */
+function retryAfterMs(header: string | undefined): number | undefined {
+  return header !== undefined && /^\d{1,9}$/.test(header) ? Math.min(Number(header), 60) * 1000 : undefined;
 }

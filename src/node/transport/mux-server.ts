@@ -2,13 +2,13 @@ import type { Socket } from 'node:net';
 import type { RawData, WebSocket } from 'ws';
 import { faultOf } from '../../gossip/error.js';
 import type { Counter, Log, Ports } from '../../gossip/ports/ports.js';
+import { SIGNATURE_HEADER } from '../envelope/authentication.js';
 import { MUX_HEADER, MUX_PATH, MUX_WITH_CBOR } from '../envelope/paths.js';
-import { SIGNATURE_HEADER } from '../envelope/signature.js';
 import { FIRST_REPORT_MS } from '../envelope/transfers.js';
 import type { PeerReply } from '../http/replies.js';
 import { clientAddress, type RequestAdmission } from '../http/request-admission.js';
 import { type PeerHandler, refusesUnsigned } from '../routes/peer-handler.js';
-import { decodeFrames, type Frame, FrameBatch, MAX_MUXES, QUESTION, READ_LIMITS } from './mux-frames.js';
+import { decodeFrames, type Frame, FrameBatch, MAX_MUXES, QUESTION, READ_LIMITS } from './mux.js';
 import { type Opened, WebSocketEndpoint } from './websocket-endpoint.js';
 
 /** Maximum bytes of responses that a peer may leave unread. */

@@ -134,16 +134,3 @@ const REFUSED_OR_WITHOUT_FAMILY: ReadonlySet<string> = new Set(['ECONNREFUSED', 
 function isKnown(code: string): code is keyof typeof OUTCOME_OF_CODE {
   return Object.hasOwn(OUTCOME_OF_CODE, code);
 }
-
-/** Maps an HTTP status to a send outcome. In wire v1, anything but 200 is a failure, and 429 means "slow down". */
-export function outcomeOfStatus(status: number, retryAfter: string | undefined): SendOutcome {
-  if (status === 200) return { kind: 'ok' };
-  if (status === 429 || status === 503) return { kind: 'busy', retryAfterMs: retryAfterMs(retryAfter) };
-  if (status === 421) return { kind: 'misdirected' };
-  return { kind: 'rejected', status };
-}
-
-/** Parses the whole-seconds form of `Retry-After` (RFC 9110 section 10.2.3), capped at a minute. */
-function retryAfterMs(header: string | undefined): number | undefined {
-  return header !== undefined && /^\d{1,9}$/.test(header) ? Math.min(Number(header), 60) * 1000 : undefined;
-}

@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import { type WebSocket, WebSocketServer } from 'ws';
 import type { HostPort } from '../../../src/gossip/address.js';
 import { MUX_PATH } from '../../../src/node/envelope/paths.js';
-import { decodeFrames, type Frame, FrameBatch } from '../../../src/node/transport/mux-frames.js';
+import { decodeFrames, type Frame, FrameBatch } from '../../../src/node/transport/mux.js';
 
 export function encodeFrames(frames: readonly Frame[]): Buffer {
   const batch = new FrameBatch();

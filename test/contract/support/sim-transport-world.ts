@@ -1,5 +1,5 @@
 import type { HostPort } from '../../../src/gossip/address.js';
-import { SIGNATURE_HEADER } from '../../../src/node/envelope/signature.js';
+import { SIGNATURE_HEADER } from '../../../src/node/envelope/authentication.js';
 import { HttpTransport } from '../../../src/node/transport/http-transport.js';
 import { SimConnections } from '../../sim/world/connections.js';
 import type { SimListener } from '../../sim/world/links.js';

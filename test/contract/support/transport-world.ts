@@ -2,7 +2,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Socket } from 'node:net';
 import type { HostPort } from '../../../src/gossip/address.js';
 import { HttpTransport } from '../../../src/node/transport/http-transport.js';
-import { dialPeer } from '../../../src/node/transport/muxed-link.js';
+import { dialPeer } from '../../../src/node/transport/mux.js';
 import { listening } from '../../support/listening.js';
 import { peerGuards } from '../../support/peer-guards.js';
 import { ReadableMetrics } from '../../support/ports.js';

@@ -16,7 +16,7 @@ import { Writer } from '../../../src/gossip/replication/writes/writer.js';
 import type { Self } from '../../../src/gossip/self.js';
 import { Sender } from '../../../src/gossip/sender.js';
 import { Joiner } from '../../../src/gossip/topology/joiner.js';
-import { ClusterKeys } from '../../../src/node/envelope/cluster-keys.js';
+import { ClusterKeys } from '../../../src/node/envelope/authentication.js';
 import { MemoryStore } from '../../../src/node/store/memory-store.js';
 import { parseRootList, RootListVerifier, rootsOf } from '../../../src/omega/root-list.js';
 import { ChildSocket } from '../../../src/tree/substrate/child-socket.js';

@@ -3,7 +3,7 @@ import { type JoinTokens, MAX_USED_TOKENS } from '../../../../src/gossip/topolog
 import { MAX_JOIN_TOKEN_BYTES } from '../../../../src/gossip/wire/limits.js';
 import type { BootstrapRequest } from '../../../../src/gossip/wire/message.js';
 import { decodeMessage } from '../../../../src/gossip/wire/message-codec.js';
-import { ClusterKeys } from '../../../../src/node/envelope/cluster-keys.js';
+import { ClusterKeys } from '../../../../src/node/envelope/authentication.js';
 import { joinTokensOf, tokenOf } from '../../../support/join-tokens.js';
 import { ReadableMetrics } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';

@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { ClusterKeys } from '../../../../src/node/envelope/cluster-keys.js';
-import { signBody } from '../../../../src/node/envelope/signature.js';
+import { ClusterKeys, signBody } from '../../../../src/node/envelope/authentication.js';
 import { ReadableMetrics } from '../../../support/ports.js';
 
 const BODY = Buffer.from('{"type":"PING"}');

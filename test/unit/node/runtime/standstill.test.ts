@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
-import { AgeBound } from '../../../../src/node/envelope/age-bound.js';
+import { AgeBound } from '../../../../src/node/envelope/authentication.js';
 import { Standstill } from '../../../../src/node/runtime/standstill.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { StallingClock } from '../../../support/stalling-clock.js';

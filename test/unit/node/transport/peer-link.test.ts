@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { outcomeOfError, outcomeOfStatus } from '../../../../src/node/transport/peer-link.js';
+import { outcomeOfStatus } from '../../../../src/node/transport/http-transport.js';
+import { outcomeOfError } from '../../../../src/node/transport/peer-link.js';
 
 test.each([
   ['EAI_AGAIN', 'timeout'],
