@@ -115,15 +115,15 @@ export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || host.startsWith('127.');
 }
 
-/** Whether `host` always refers to the caller's own machine. This is true for loopback and wildcard addresses. */
-function isWhoeverDials(host: string): boolean {
+/** Such an address always refers to the caller's own machine. */
+function isLoopbackOrWildcard(host: string): boolean {
   return isLoopback(host) || /^(0\.0\.0\.0|[0:]+)$/.test(host);
 }
 
 /** Returns warnings for settings that are valid but probably unintended. */
 export function likelyMistakes(config: NodeConfig): readonly string[] {
-  const remote = [...config.peers, ...(config.seedDomains ?? [])].some(({ host }) => !isWhoeverDials(host));
-  const unreachable = remote && isWhoeverDials(config.address);
+  const remote = [...config.peers, ...(config.seedDomains ?? [])].some(({ host }) => !isLoopbackOrWildcard(host));
+  const unreachable = remote && isLoopbackOrWildcard(config.address);
   const isShut = config.joinPolicy === 'token' && !hasSeeds(config) && !hasRootListSource(config);
   const hasTokens = (config.clientToken ?? config.clientTokensFile) !== undefined;
   const isBesideOpenDoor = hasTokens && config.clusterSecrets.length === 0 && !isLoopback(config.host ?? '');
