@@ -64,9 +64,10 @@ interface Register {
  * unknown keys, so forgetting a key never breaks a promise.
  */
 export class Registers {
+  /** Called if a key's accepted value doesn't reach the store, for example because its proposer died. */
+  onUnshared: ((key: string, valueBytes: number) => void) | undefined;
   readonly #clock: ClusterClock;
   readonly #store: Store;
-  readonly #onUnshared: (key: string, valueBytes: number) => void;
   /** One register per key. Bounded by `MAX_REGISTERS`. */
   readonly #registers = new Map<string, Node<Register>>();
   /** The same registers, ordered by last change, oldest first. */
@@ -80,16 +81,9 @@ export class Registers {
   #forgetting: Timer | undefined;
   #sharing: Timer | undefined;
 
-  /**
-   * @param onUnshared called if a key's accepted value doesn't reach the store, for example because its proposer died
-   */
-  constructor(
-    ports: { readonly clock: ClusterClock; readonly store: Store; readonly metrics: Metrics },
-    onUnshared: (key: string, valueBytes: number) => void,
-  ) {
+  constructor(ports: { readonly clock: ClusterClock; readonly store: Store; readonly metrics: Metrics }) {
     this.#clock = ports.clock;
     this.#store = ports.store;
-    this.#onUnshared = onUnshared;
     ports.metrics.gauge('repram_registers', 'Keys for which this voter stores decisions.', () => this.#registers.size);
   }
 
@@ -299,7 +293,7 @@ export class Registers {
       this.#unshared.push(register);
       if (monotonicMs - steppedMs < SHARED_MS) continue;
       register.steppedMs = monotonicMs;
-      this.#onUnshared(key, sizeOf(decided));
+      this.onUnshared?.(key, sizeOf(decided));
     }
     if (this.#unshared.length > 0) this.#sharing ??= this.#clock.setTimer(SHARED_MS, this.#share);
   };

@@ -42,11 +42,7 @@ export class Voting {
     repair: Pick<Repair, 'hasCaughtUp'>,
     options: VotingOptions,
   ) {
-    const recalls = new PendingValues(ports);
-    // A recall sends the value to every voter again. If it doesn't fit now, the registers report the key again later.
-    this.registers = new Registers(ports, (key, bytes) => {
-      if (recalls.take(bytes)) void this.decider.decide(key, RECALL).finally(() => recalls.release(bytes));
-    });
+    this.registers = new Registers(ports);
     this.voters = new Voters(
       ports,
       peers,
@@ -62,5 +58,10 @@ export class Voting {
       this.onDecided?.(entry, this.voters.list?.voters.length === 1),
     );
     this.writer = new ConditionalWriter(ports, options, this.voters, this.keeper, this.decider, this.registers);
+    const recalls = new PendingValues(ports);
+    // A recall sends the value to every voter again. If it doesn't fit now, the registers report the key again later.
+    this.registers.onUnshared = (key, bytes) => {
+      if (recalls.take(bytes)) void this.decider.decide(key, RECALL).finally(() => recalls.release(bytes));
+    };
   }
 }

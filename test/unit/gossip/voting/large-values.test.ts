@@ -20,7 +20,7 @@ function smallVoter() {
   const store = { capacity: Number.POSITIVE_INFINITY, lastVersion: (key) => stored.get(key) };
   const clock = new ClusterClock(time);
   const ports = { clock, metrics: new ReadableMetrics(), rng: new SeededRng(1), store, budgets: LEAST_BUDGETS };
-  const registers = new Registers(ports, () => undefined);
+  const registers = new Registers(ports);
   onTestFinished(() => registers.stop());
   const writer = new ConditionalWriter(ports, { maxSeconds: 60 }, {}, {}, {}, registers);
   const untilMs = clock.nowMs() + 60_000;

@@ -13,7 +13,7 @@ test("a new key is rejected immediately if the voters' registers are full", asyn
     rng: new SeededRng(1),
     store,
   };
-  const registers = new Registers(ports, () => undefined);
+  const registers = new Registers(ports);
   const steps = [];
   const ask = async (step) => {
     steps.push(step.kind);
@@ -53,7 +53,8 @@ function voter() {
   const clock = new ClusterClock(time);
   const [stored, unshared] = [new Map(), []];
   const store = { capacity: 100, lastVersion: (key) => stored.get(key) };
-  const registers = new Registers({ clock, metrics: new ReadableMetrics(), store }, (key) => unshared.push(key));
+  const registers = new Registers({ clock, metrics: new ReadableMetrics(), store });
+  registers.onUnshared = (key) => void unshared.push(key);
   const prepare = (key, ballot) => registers.take({ kind: 'prepare', key, ballot });
   const look = (key) => registers.take({ kind: 'look', key, ballot: ballot(0) });
   const accept = (key, ballot, bytes = new Uint8Array(1)) => {
