@@ -1,4 +1,4 @@
-import { type Member, speaksExtension } from './membership/member.js';
+import { type Member, supports } from './membership/member.js';
 import type { MemberTable } from './membership/member-table.js';
 import type { TaskBook } from './membership/task-book.js';
 import { wordToRemoved } from './membership/tombstones.js';
@@ -41,7 +41,7 @@ export class Notices {
 
   /** Sends a message directly to every live member. */
   async toAll(message: Message): Promise<Reach> {
-    const members = this.#members.live().filter(speaksExtension);
+    const members = this.#members.live().filter((member) => supports(member, 'membership'));
     const told = members.map(async (member) => {
       const { kind } = await this.#peers.sender.once(member, message, NOTICE_TIMEOUT_MS);
       return kind === 'ok' ? [] : [member.id];
@@ -61,7 +61,7 @@ export class Notices {
    */
   async share(task: Task): Promise<void> {
     const { composer, sender } = this.#peers;
-    const members = this.#members.live().filter((member) => member.state === 'alive' && speaksExtension(member));
+    const members = this.#members.live().filter((member) => member.state === 'alive' && supports(member, 'membership'));
     const message = composer.news(this.#tasks.updatesOf([task]));
     const told = sample(this.#rng, members, TOLD_AT_ONCE).map(async (member) => {
       const { kind } = await sender.once(member, message, NOTICE_TIMEOUT_MS);
@@ -83,7 +83,7 @@ export class Notices {
   async tellRemoved(member: Member): Promise<boolean> {
     const { self, composer, sender } = this.#peers;
     const tombstone = this.#members.tombstones.get(member.id);
-    if (!speaksExtension(member) || tombstone?.by !== self.id) return false;
+    if (!supports(member, 'membership') || tombstone?.by !== self.id) return false;
     await sender.once(member, composer.news(wordToRemoved(this.#members, tombstone)), NOTICE_TIMEOUT_MS);
     return true;
   }

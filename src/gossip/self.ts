@@ -1,5 +1,6 @@
 import type { HostPort } from './address.js';
 import type { BootstrapRequest, ClusterIdentity, NodeExtension, NodeInfo, Seat } from './wire/message.js';
+import { PROTOCOL } from './wire/protocol.js';
 
 /** The state that this node advertises about itself. */
 export interface Self {
@@ -130,8 +131,7 @@ function selfExtension(self: Self): NodeExtension {
     instance,
     ...(cluster !== undefined && { cluster }),
     identity,
-    spreads: true,
-    remarks: true,
+    protocol: PROTOCOL,
     ...(seat && { seat }),
     ...(learner && { learner }),
     ...(moves && { moves }),

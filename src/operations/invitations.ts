@@ -1,7 +1,7 @@
 import type { HostPort } from '../gossip/address.js';
 import type { ClusterClock } from '../gossip/cluster-clock.js';
 import type { Gossip } from '../gossip/gossip.js';
-import { isCapable } from '../gossip/membership/member.js';
+import { isAvailableFor } from '../gossip/membership/member.js';
 import { MAX_TOKEN_TTL_MS } from '../gossip/membership/task-book.js';
 import { type Rng, sample } from '../gossip/ports/ports.js';
 import type { Self } from '../gossip/self.js';
@@ -87,7 +87,11 @@ export class Invitations {
     if (tree.role !== 'substrate' || gossip.serving.removal !== undefined) {
       return { kind: 'no-member', detail: 'this node is not a cluster member; request the token from a member' };
     }
-    const others = sample(rng, gossip.members.enclavePeers().filter(isCapable), MAX_TOKEN_SEEDS - 1);
+    const others = sample(
+      rng,
+      gossip.members.enclavePeers().filter((member) => isAvailableFor(member, 'membership')),
+      MAX_TOKEN_SEEDS - 1,
+    );
     const made = tokens.create([self.address, ...others.map(({ address }) => address)], { ttlMs, once });
     if (made === undefined) {
       const detail =

@@ -8,6 +8,7 @@ import {
   lastSignMs,
   type Member,
   type MemberEvent,
+  supports,
 } from '../gossip/membership/member.js';
 import type { PresenceFinding } from '../gossip/membership/presence.js';
 import { newMember } from '../gossip/membership/transitions.js';
@@ -319,7 +320,7 @@ export class ClusterOperations implements Operations {
     if (gossip.serving.removal !== undefined) return false;
     return !gossip.members
       .live()
-      .some(({ id, state, speaksExtension }) => speaksExtension && state === 'alive' && id < self.id);
+      .some((member) => supports(member, 'membership') && member.state === 'alive' && member.id < self.id);
   }
 
   #ownReport(): NodeReport {

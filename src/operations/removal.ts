@@ -1,6 +1,6 @@
 import type { HostPort } from '../gossip/address.js';
 import type { Gossip } from '../gossip/gossip.js';
-import { type Member, speaksExtension } from '../gossip/membership/member.js';
+import { type Member, supports } from '../gossip/membership/member.js';
 import type { PresenceFinding } from '../gossip/membership/presence.js';
 import type { Clock } from '../gossip/ports/ports.js';
 import type { NodeAnswer } from './operations.js';
@@ -170,8 +170,8 @@ export class Removal {
       const answers = await this.#answers();
       asked = answers.length;
       const listing = answers.filter(({ answer }) => answer === undefined || answer.peers.includes(this.#id));
-      older = listing.filter(({ member }) => !speaksExtension(member)).map(({ member }) => member.id);
-      return listing.filter(({ member }) => speaksExtension(member)).map(({ member }) => member.id);
+      older = listing.filter(({ member }) => !supports(member, 'membership')).map(({ member }) => member.id);
+      return listing.filter(({ member }) => supports(member, 'membership')).map(({ member }) => member.id);
     });
     const note = older.length === 0 ? '' : `; these older nodes will drop it later: ${named(older)}`;
     if (wrong.length > 0) return { state: 'failed', detail: `not confirmed by ${named(wrong)}${note}` };

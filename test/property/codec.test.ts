@@ -45,6 +45,8 @@ const FIELDS = [
   'at',
   'lacking',
   'spreads',
+  'remarks',
+  'protocol',
   'k',
   'n',
   'inc',

@@ -61,10 +61,10 @@ const seats: fc.Arbitrary<Seat> = fc
 
 /** Extensions with the extra fields that a node announces about itself. */
 const ownExtensions: fc.Arbitrary<NodeExtension> = fc
-  .tuple(extensions, fc.boolean(), fc.boolean(), fc.option(seats, { nil: undefined }))
-  .map(([extension, spreads, returning, seat]) => ({
+  .tuple(extensions, fc.integer({ min: 1, max: 5 }), fc.boolean(), fc.option(seats, { nil: undefined }))
+  .map(([extension, protocol, returning, seat]) => ({
     ...extension,
-    ...(spreads && { spreads, remarks: spreads }),
+    ...(protocol > 1 && { protocol }),
     ...(returning && { returning }),
     ...(seat && { seat }),
   }));

@@ -1,6 +1,6 @@
 import { distinctHostPorts, type HostPort, type Seed, seedIsAt } from '../address.js';
 import { EventQueue } from '../event-queue.js';
-import { isCapable, isGone, isQuiet, type Member, type MemberEvent } from '../membership/member.js';
+import { isAvailableFor, isGone, isQuiet, type Member, type MemberEvent } from '../membership/member.js';
 import { addressOf } from '../membership/transitions.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
@@ -438,7 +438,7 @@ export class Belonging {
   #metInEnclave(member: Member): void {
     if (member.verified) this.#onMetEnclave();
     const isSeeking = member.extension?.seeking === true;
-    if (this.#hasMetEnclave || !(isSeeking || isCapable(member))) return;
+    if (this.#hasMetEnclave || !(isSeeking || isAvailableFor(member, 'membership'))) return;
     this.#hasMetEnclave = true;
     if (!isSeeking) this.#handle('found-enclave');
   }

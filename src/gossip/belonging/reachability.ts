@@ -1,5 +1,5 @@
 import { formatHostPort } from '../address.js';
-import { isCapable } from '../membership/member.js';
+import { isAvailableFor } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { Clock, Log, Ports } from '../ports/ports.js';
 import { Ticker, within } from '../timers.js';
@@ -129,7 +129,7 @@ export class Reachability {
 
   /** Whether this node should be receiving messages. Members that run repram-node probe each other regularly. */
   get #isAwaited(): boolean {
-    return this.#peers.members.live().some(isCapable);
+    return this.#peers.members.live().some((member) => isAvailableFor(member, 'membership'));
   }
 
   #look(): void {

@@ -2,7 +2,7 @@ import type { Peers } from '../peers.js';
 import { type Ports, sample } from '../ports/ports.js';
 import { within } from '../timers.js';
 import type { PingAckMessage, PingReqMessage } from '../wire/message.js';
-import { isCapable, isGone, type Member } from './member.js';
+import { isAvailableFor, isGone, type Member } from './member.js';
 import type { DetectorTiming } from './timing.js';
 
 /** Maximum number of concurrent probes on behalf of other nodes. Further requests fail immediately. */
@@ -46,7 +46,7 @@ export class IndirectProbes {
 
   /** Picks random live members that support indirect probes. */
   helpersFor(target: Member): readonly Member[] {
-    const able = this.#peers.members.live().filter(isCapable);
+    const able = this.#peers.members.live().filter((member) => isAvailableFor(member, 'membership'));
     return sample(
       this.#ports.rng,
       able.filter((member) => member !== target),

@@ -18,7 +18,6 @@ import {
   type MemberEvent,
   type MemberEventKind,
   memberInfo,
-  spreads,
   verifiedByEnclave,
 } from './member.js';
 import { Tombstones } from './tombstones.js';
@@ -425,15 +424,15 @@ export class MemberTable {
     const { fields, kind } = verdict;
     const previous = kind && { ...member };
     const entersState = fields.state !== undefined && fields.state !== member.state;
-    const { verified, enclave } = member;
+    const { verified, enclave, protocol } = member;
     const wasGone = isGone(member);
-    const [wasVoter, hasSpread] = [countsForQuorum(member), spreads(member)];
+    const wasVoter = countsForQuorum(member);
     Object.assign(member, fields);
     if (entersState) member.sinceMs = this.#clock.monotonicMs();
     if (entersState) this.#overdue.delete(member.id);
     if (wasGone && !isGone(member)) member.memberSinceMs = member.sinceMs;
     // Every message updates a member, so invalidate the cached lists only if a field they depend on has changed.
-    const isOfOtherKind = countsForQuorum(member) !== wasVoter || spreads(member) !== hasSpread;
+    const isOfOtherKind = countsForQuorum(member) !== wasVoter || member.protocol !== protocol;
     if (entersState || isOfOtherKind || member.verified !== verified || member.enclave !== enclave) this.#invalidate();
     if (kind === undefined || previous === undefined) return undefined;
     if (arrives(kind, previous, member)) member.arrival = ++this.#arrivals;

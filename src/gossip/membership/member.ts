@@ -1,5 +1,6 @@
 import type { HostPort } from '../address.js';
 import type { NodeExtension, NodeInfo } from '../wire/message.js';
+import { type Feature, hasFeature } from '../wire/protocol.js';
 
 /**
  * - `alive`: there is no sign of failure.
@@ -26,8 +27,8 @@ export interface Member {
    * starts the new process first.
    */
   readonly formerInstance?: string | undefined;
-  /** Whether the node supports the protocol extension, according to its latest introduction. */
-  readonly speaksExtension: boolean;
+  /** The protocol version of the member's current process, or 0 for an older node. Query it with `supports`. */
+  readonly protocol: number;
   readonly state: MemberState;
   /**
    * A counter that increases each time the member joins, returns or restarts. A change means that the member may have
@@ -80,19 +81,14 @@ export function isGone(member: Member): boolean {
   return member.state === 'left' || member.state === 'removed';
 }
 
-/** Whether the member supports the protocol extension. If not, it must only be sent what older nodes understand. */
-export function speaksExtension(member: Member): member is Member & { readonly extension: NodeExtension } {
-  return member.speaksExtension && member.extension !== undefined;
+/** Whether the member's protocol version has the feature. Older nodes have none of the features. */
+export function supports(member: Member, feature: Feature): member is Member & { readonly extension: NodeExtension } {
+  return hasFeature(member.protocol, feature);
 }
 
-/** Whether the member is alive, verified and supports the protocol extension. */
-export function isCapable(member: Member): boolean {
-  return member.state === 'alive' && member.verified && speaksExtension(member);
-}
-
-/** Whether the member accepts batched writes and relays them. */
-export function spreads({ speaksExtension, extension }: Member): boolean {
-  return speaksExtension && extension?.spreads === true;
+/** Whether the member is alive, verified and supports the feature. */
+export function isAvailableFor(member: Member, feature: Feature): boolean {
+  return member.state === 'alive' && member.verified && supports(member, feature);
 }
 
 /**

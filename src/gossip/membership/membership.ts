@@ -20,7 +20,7 @@ import type {
 } from '../wire/message.js';
 import { FailureDetector } from './failure-detector.js';
 import { IndirectProbes } from './indirect-probes.js';
-import { incarnationOf, isGone, lastSignMs, type Member, memberInfo, speaksExtension } from './member.js';
+import { incarnationOf, isGone, lastSignMs, type Member, memberInfo, supports } from './member.js';
 import type { MemberTable } from './member-table.js';
 import { PresenceCheck } from './presence.js';
 import { ProbeRound } from './probe.js';
@@ -290,7 +290,7 @@ export class UpdateReceiver {
    */
   goodbye(id: string, incarnation: number): void {
     const member = this.#members.get(id);
-    if (member === undefined || !speaksExtension(member) || incarnation < member.extension.incarnation) return;
+    if (member === undefined || !supports(member, 'membership') || incarnation < member.extension.incarnation) return;
     this.#members.leave(id, incarnation);
   }
 

@@ -4,7 +4,7 @@ import type { SendOutcome } from '../ports/transport.js';
 import { within } from '../timers.js';
 import { MAX_PROBE_TIMEOUT_MS } from '../wire/limits.js';
 import type { IndirectProbes } from './indirect-probes.js';
-import { isLive, type Member, speaksExtension } from './member.js';
+import { isLive, type Member, supports } from './member.js';
 import type { DetectorTiming, LocalHealth } from './timing.js';
 import type { UpdateSender } from './update-sender.js';
 
@@ -76,7 +76,7 @@ export class ProbeRound {
 
   #ask(member: Member, isAccused: boolean, timeoutMs: number): Promise<SendOutcome> {
     const { composer, sender } = this.#peers;
-    const accused = isAccused && speaksExtension(member) && { accused: member.extension.incarnation };
+    const accused = isAccused && supports(member, 'membership') && { accused: member.extension.incarnation };
     return sender.once(member, composer.ping(member.id, { ...accused, ...this.#updates.along(member) }), timeoutMs);
   }
 

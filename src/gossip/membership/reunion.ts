@@ -4,7 +4,7 @@ import type { Clock, Counter, Log, Ports } from '../ports/ports.js';
 import { SEND_TIMEOUT_MS } from '../sender.js';
 import { MAX_UPDATES } from '../wire/limits.js';
 import type { MembershipUpdate, NodeInfo, Tombstone } from '../wire/message.js';
-import { isGone, isLive, speaksExtension } from './member.js';
+import { isGone, isLive, supports } from './member.js';
 import type { UpdateSender } from './update-sender.js';
 
 /** Removals that are undone within this time of each other count as one split. */
@@ -84,7 +84,8 @@ export class Reunion {
     const { members, composer, sender } = this.#peers;
     const restored = tombstones.map((tombstone) => ({ kind: 'restored', tombstone }) as const);
     const news = composer.news(restored.slice(0, MAX_UPDATES));
-    for (const member of members.live().filter(speaksExtension)) void sender.send(member, news);
+    for (const member of members.live().filter((member) => supports(member, 'membership')))
+      void sender.send(member, news);
     const speaker = members.get(speakerId);
     const kept = members.tombstones.all().map((tombstone) => ({ kind: 'removed', tombstone }) as const);
     const ping = composer.ping(speakerId, { updates: [...restored, ...kept].slice(0, MAX_UPDATES) });

@@ -1,5 +1,5 @@
 import type { Clock, Counter, Ports, Timer } from '../ports/ports.js';
-import { lastSignMs, type Member, speaksExtension } from './member.js';
+import { lastSignMs, type Member, supports } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { RoundResult } from './probe.js';
 import {
@@ -424,5 +424,5 @@ export class SuspicionWatch {
 
 /** Older nodes can't confirm a suspicion, because they don't report unresponsive members. */
 function isAble(member: Member): boolean {
-  return member.state === 'alive' && speaksExtension(member);
+  return member.state === 'alive' && supports(member, 'membership');
 }

@@ -1,7 +1,7 @@
 import type { Clock, Counter, Metrics } from '../ports/ports.js';
 import { MAX_TIMESTAMP_MS } from '../wire/limits.js';
 import type { MembershipUpdate, NodeInfo, Tombstone } from '../wire/message.js';
-import { incarnationOf, isCapable, type Member, memberInfo, speaksExtension } from './member.js';
+import { incarnationOf, isAvailableFor, type Member, memberInfo, supports } from './member.js';
 import type { MemberTable } from './member-table.js';
 
 /** How long a removal bars a node. */
@@ -163,7 +163,7 @@ export function tombstoneFor(member: Member, removedAtMs: number, by: string): T
     // removal time is high enough, unless that process's clock was ahead: an incarnation starts at the process's start
     // time and only grows by one per refutation.
     incarnation: Math.max(incarnationOf(member), removedAtMs),
-    ...(speaksExtension(member) && { instance: member.extension.instance }),
+    ...(supports(member, 'membership') && { instance: member.extension.instance }),
     removedAtMs,
     expiresAtMs: removedAtMs + REMOVAL_MEMORY_MS,
     leftMs: REMOVAL_MEMORY_MS,
@@ -216,7 +216,9 @@ const MAX_TOLD = 16;
  */
 export function wordToRemoved(members: MemberTable, tombstone: Tombstone): readonly MembershipUpdate[] {
   const enclave = members.get(tombstone.id)?.enclave;
-  const there = members.live().filter((member) => isCapable(member) && member.enclave === (enclave ?? member.enclave));
+  const there = members
+    .live()
+    .filter((member) => isAvailableFor(member, 'membership') && member.enclave === (enclave ?? member.enclave));
   const others = members.tombstones.all().filter(({ id }) => id !== tombstone.id);
   const latest = others.toSorted((a, b) => (b.leftMs ?? 0) - (a.leftMs ?? 0)).slice(0, MAX_TOLD);
   return [

@@ -1,6 +1,7 @@
 import { type HostPort, sameHostPort } from '../address.js';
 import type { NodeExtension, NodeInfo } from '../wire/message.js';
-import { incarnationOf, isGone, isLive, type Member, type MemberEventKind, speaksExtension } from './member.js';
+import { protocolOf } from '../wire/protocol.js';
+import { incarnationOf, isGone, isLive, type Member, type MemberEventKind, supports } from './member.js';
 
 /** A member is evicted after this many probes in a row are refused or reset. */
 export const REFUSALS_TO_EVICT = 3;
@@ -56,7 +57,7 @@ export function newMember(info: NodeInfo, evidence: Evidence, nowMs: number, arr
     gossipPort: info.port,
     enclave: info.enclave,
     extension: info.extension,
-    speaksExtension: info.extension !== undefined,
+    protocol: protocolOf(info.extension),
     state: 'alive',
     arrival,
     memberSinceMs: nowMs,
@@ -149,7 +150,7 @@ export function introduced(known: Member, info: NodeInfo, nowMs: number): Member
  */
 export function mentioned(known: Member, info: NodeInfo): MemberChange | undefined {
   const settled = known.state === 'alive' && known.reachable;
-  if (isGone(known) || settled || speaksExtension(known) || !hasMoved(info, known)) return undefined;
+  if (isGone(known) || settled || supports(known, 'membership') || !hasMoved(info, known)) return undefined;
   return { fields: { address: addressOf(info), gossipPort: info.port, reachable: false }, kind: 'moved' };
 }
 
@@ -233,10 +234,7 @@ export function verification(known: Member): MemberChange | undefined {
   return known.verified ? undefined : { fields: { verified: true }, kind: 'verified' };
 }
 
-type MemberDetails = Pick<
-  Member,
-  'address' | 'formerInstance' | 'gossipPort' | 'enclave' | 'extension' | 'speaksExtension'
->;
+type MemberDetails = Pick<Member, 'address' | 'formerInstance' | 'gossipPort' | 'enclave' | 'extension' | 'protocol'>;
 
 /**
  * Extracts a member's details from `info`. Reuses the address object if the address is unchanged. If an older node has
@@ -246,27 +244,31 @@ type MemberDetails = Pick<
  * such reports.
  */
 function detailsOf(info: NodeInfo, known: Member): MemberDetails {
+  const extension = extensionOf(info, known);
   return {
     address: hasMoved(info, known) ? addressOf(info) : known.address,
     gossipPort: info.port,
     enclave: info.enclave,
-    extension: extensionOf(info, known),
+    extension,
     formerInstance: isSameProcess(info, known) ? known.formerInstance : known.extension?.instance,
-    speaksExtension: info.extension !== undefined,
+    protocol: protocolOf(info.extension && extension),
   };
 }
 
 /**
- * Returns the extension data to store. Earlier releases drop a manager's `seat` field when they forward its
- * description, so the known value is kept for the same process. An older node that replaces a manager doesn't inherit
- * it.
+ * Returns the extension data to store. Earlier releases drop `seat` and `protocol` when they forward a description, so
+ * the known values are kept for the same process. An older node that replaces a manager doesn't inherit its seat.
  */
-function extensionOf({ extension }: NodeInfo, known: Member): NodeExtension | undefined {
-  if (known.extension?.seat === undefined) return extension ?? known.extension;
-  const { seat, ...bound } = known.extension;
+function extensionOf({ extension }: NodeInfo, { extension: known }: Member): NodeExtension | undefined {
+  if (known === undefined) return extension;
+  const { seat, ...bound } = known;
   if (extension === undefined) return bound;
-  const isLeftOut = extension.seat === undefined && extension.instance === known.extension.instance;
-  return isLeftOut ? { ...extension, seat } : extension;
+  if (extension.instance !== known.instance) return extension;
+  return {
+    ...extension,
+    ...(seat && extension.seat === undefined && { seat }),
+    ...(protocolOf(known) > protocolOf(extension) && { protocol: protocolOf(known) }),
+  };
 }
 
 function hasMoved(info: NodeInfo, known: Member): boolean {

@@ -2,15 +2,7 @@ import type { Peers } from '../peers.js';
 import { type Clock, type Counter, type Ports, sample, type Timer } from '../ports/ports.js';
 import type { MembershipUpdate, NodeInfo, PingMessage, Tombstone } from '../wire/message.js';
 import { subjectOf, updateBytes } from '../wire/update-codec.js';
-import {
-  incarnationOf,
-  isGone,
-  lastSignMs,
-  type Member,
-  type MemberEvent,
-  memberInfo,
-  speaksExtension,
-} from './member.js';
+import { incarnationOf, isGone, lastSignMs, type Member, type MemberEvent, memberInfo, supports } from './member.js';
 import type { RoomTable } from './room.js';
 import { compareTasks } from './task-book.js';
 import { type DetectorTiming, restMs } from './timing.js';
@@ -365,7 +357,7 @@ export class UpdateSender {
    * really leaving.
    */
   along(member: Member): Pick<PingMessage, 'room' | 'updates'> {
-    if (!speaksExtension(member)) return {};
+    if (!supports(member, 'membership')) return {};
     const updates = member.state === 'left' ? [departureOf(member)] : this.#queue.take(ALONG.items, ALONG.bytes);
     return { ...this.#rooms.along(), ...(updates.length > 0 && { updates }) };
   }
@@ -383,7 +375,7 @@ export class UpdateSender {
   #round(lateMs: number): void {
     const { members, composer, sender } = this.#peers;
     const queue = this.#queue;
-    const audience = members.live().filter(speaksExtension);
+    const audience = members.live().filter((member) => supports(member, 'membership'));
     for (const member of sample(this.#ports.rng, audience, this.#timing.gossipFanOut)) {
       const updates = queue.take(ALONE.items, ALONE.bytes);
       if (updates.length === 0) break;

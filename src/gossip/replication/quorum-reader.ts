@@ -1,5 +1,5 @@
 import type { Belonging } from '../belonging/belonging.js';
-import { countsForQuorum, type Member, speaksExtension } from '../membership/member.js';
+import { countsForQuorum, type Member, supports } from '../membership/member.js';
 import type { MemberTable } from '../membership/member-table.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { type Counter, shuffled, type Uplink } from '../ports/ports.js';
@@ -163,7 +163,7 @@ export class QuorumReader {
     const peers = members.enclavePeers();
     const others = readQuorumSize(members.replicaCount(), replication) - members.ownCopies;
     const needed = members.ownCopies + (this.#belonging.mayBeAlone ? others : Math.max(1, others));
-    const askable = peers.filter((member) => countsForQuorum(member) && speaksExtension(member));
+    const askable = peers.filter((member) => countsForQuorum(member) && supports(member, 'replicaRequests'));
     const reading = new ReadTally(this.#ports.store.lastVersion(key), members.ownCopies, this.#progress.hasCaughtUp);
     if (needed === members.ownCopies) return this.#conclude(key, reading);
     const available = askable.length + members.ownCopies;
@@ -174,7 +174,7 @@ export class QuorumReader {
         key,
         reading,
         needed,
-        hasGaps: peers.some((member) => !member.verified && speaksExtension(member)),
+        hasGaps: peers.some((member) => !member.verified && supports(member, 'replicaRequests')),
         settle,
         waiting: asksSome ? shuffled(this.#ports.rng, askable) : [...askable],
         deadlineMs: this.#ports.clock.monotonicMs() + timeoutMs,
@@ -244,7 +244,7 @@ export class QuorumReader {
     const members = this.#members;
     const live = members.enclavePeers().filter(({ verified }) => verified);
     const hasDead = Math.max(replicas, members.replicaCount()) > live.length + 1;
-    const hasOlder = live.some((member) => !speaksExtension(member));
+    const hasOlder = live.some((member) => !supports(member, 'replicaRequests'));
     const why = [
       `${needed} replicas must answer, but only ${available} can`,
       ...(hasOlder ? ['older nodes do not support quorum reads'] : []),

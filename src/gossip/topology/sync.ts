@@ -1,4 +1,4 @@
-import { isGone, type Member, type MemberEvent, memberInfo, speaksExtension } from '../membership/member.js';
+import { isGone, type Member, type MemberEvent, memberInfo, supports } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { Peers } from '../peers.js';
 import { type Counter, type Ports, randomInt, sample, type Timer } from '../ports/ports.js';
@@ -167,7 +167,7 @@ export class TopologySync {
     const { sender, composer } = this.#peers;
     const digest = this.#view.digest();
     const { detector, tasks, updateReceiver } = this.#membership;
-    const message = speaksExtension(member) ? composer.ask(digest, tasks.hash()) : composer.sync();
+    const message = supports(member, 'digests') ? composer.ask(digest, tasks.hash()) : composer.sync();
     void sender.send(member, message).then((outcome) => {
       if (outcome.kind !== 'ok') return;
       if (outcome.updates !== undefined) updateReceiver.receive(outcome.updates);

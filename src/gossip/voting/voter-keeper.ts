@@ -1,11 +1,11 @@
 import {
   countsForQuorum,
-  isCapable,
+  isAvailableFor,
   isGone,
   isLive,
   type Member,
   type MemberEvent,
-  speaksExtension,
+  supports,
 } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
@@ -158,9 +158,9 @@ export class VoterKeeper {
     const replicas = members.replicaCount();
     const isShort = list === undefined ? !hasAsked : list.voters.length < votersFor(replicas);
     if (!isShort || replicas > MAX_SEATS) return NOBODY;
-    const mayVote = ({ extension }: Member): boolean =>
-      extension?.remarks === true && (list === undefined || isIn(list.voters, extension));
-    return members.enclavePeers().filter((member) => isCapable(member) && mayVote(member));
+    const mayVote = (member: Member): boolean =>
+      supports(member, 'remarks') && (list === undefined || isIn(list.voters, member.extension));
+    return members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests') && mayVote(member));
   }
 
   get report(): VotersReport {
@@ -182,7 +182,9 @@ export class VoterKeeper {
    */
   async search(): Promise<'found' | 'none' | 'unknown'> {
     if (this.areThere) return 'found';
-    const askable = this.#peers.members.enclavePeers().filter((member) => member.verified && speaksExtension(member));
+    const askable = this.#peers.members
+      .enclavePeers()
+      .filter((member) => member.verified && supports(member, 'replicaRequests'));
     const outcomes = await this.#askForListAt(sample(this.#ports.rng, askable, FULL_FAN_OUT));
     if (this.areThere) return 'found';
     const { list, isSettled, hasFormerVoters } = this.#voters;
@@ -340,7 +342,10 @@ export class VoterKeeper {
     const { self, members } = this.#peers;
     const isFirst = !members
       .enclavePeers()
-      .some((member) => isCapable(member) && member.id < self.id && !this.#choice.isOlder(member));
+      .some(
+        (member) =>
+          isAvailableFor(member, 'replicaRequests') && member.id < self.id && !this.#choice.rejectsVoting(member),
+      );
     // Normally the node with the lowest id starts the era. If a majority of the voters was lost, the other nodes
     // occasionally try too. The lowest node may have started after the loss and not know about it.
     const isOthers = losses === 0 ? !isFirst : !isFirst && this.#ports.rng.next() > LATER_SHARE;
@@ -394,7 +399,7 @@ export class VoterKeeper {
   /** Announces the list to its current and former voters, and to a few random members. */
   #tell(list: VoterList): void {
     const { members, self } = this.#peers;
-    const capable = members.enclavePeers().filter(isCapable);
+    const capable = members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
     const concerned = capable.filter(({ extension }) => extension && isIn([...list.voters, ...list.former], extension));
     const others = sample(this.#ports.rng, capable, ASKED);
     for (const member of new Set([...concerned, ...others])) {
@@ -404,7 +409,7 @@ export class VoterKeeper {
   }
 
   async #askForList(): Promise<void> {
-    const capable = this.#peers.members.enclavePeers().filter(isCapable);
+    const capable = this.#peers.members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
     const outcomes = await this.#askForListAt(sample(this.#ports.rng, capable, ASKED));
     this.#voters.hasAsked ||= outcomes.every(({ kind }) => kind === 'ok' || kind === 'rejected');
   }
@@ -453,8 +458,8 @@ export class VoterChoice {
     this.#voters = voters;
   }
 
-  /** Whether the member runs a release without voting. */
-  isOlder({ id }: Member): boolean {
+  /** Only some releases with protocol version 2 can vote, so this node has to find out by asking. */
+  rejectsVoting({ id }: Member): boolean {
     return this.#silent.has(id);
   }
 
@@ -484,7 +489,7 @@ export class VoterChoice {
     // A verified member without voting support can't become a voter until it restarts, so don't wait for it.
     const others = members
       .enclavePeers()
-      .filter((member) => speaksExtension(member) || !member.verified)
+      .filter((member) => supports(member, 'replicaRequests') || !member.verified)
       .filter(({ id }) => !this.#silent.has(id) && !able.some((voter) => voter.id === id));
     const isLater = able.length < size && others.length > 0;
     return { ...(!isSame && wanted.length > 0 && { voters: wanted }), isLater };
@@ -495,7 +500,9 @@ export class VoterChoice {
     const { self, members } = this.#peers;
     const others = members
       .enclavePeers()
-      .filter((member) => isCapable(member) && countsForQuorum(member) && !member.extension?.seeking);
+      .filter(
+        (member) => isAvailableFor(member, 'replicaRequests') && countsForQuorum(member) && !member.extension?.seeking,
+      );
     const able = others.flatMap((member) => (member.extension ? [voterOf(member, member.extension)] : []));
     if (!this.#voters.isLeaving && members.ownCopies > 0) able.push(voterOf(self, self));
     return able.filter((voter) => !isIn(voters, voter)).sort((a, b) => a.incarnation - b.incarnation);

@@ -34,13 +34,8 @@ export interface NodeExtension {
   readonly cluster?: string;
   /** Absent if an earlier release sent or forwarded the description. */
   readonly identity?: ClusterIdentity;
-  /** The node accepts batches of writes and forwards them (`spreads`). Absent for earlier releases. */
-  readonly spreads?: true;
-  /**
-   * The node understands the ACK fields that warn of a possibly lost write (see `Remark`). Earlier releases would
-   * reject a CBOR ACK with those fields.
-   */
-  readonly remarks?: true;
+  /** The node's protocol version, which determines its features (see `protocol.ts`). Absent for version 1. */
+  readonly protocol?: number;
   /** The node's slot in a manager group, if it has one. */
   readonly seat?: Seat;
   /**

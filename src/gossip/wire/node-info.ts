@@ -34,6 +34,7 @@ import type {
   Seat,
   ViewDigest,
 } from './message.js';
+import { protocolJson, readProtocol } from './protocol.js';
 
 /** The JSON form of `node_info`. */
 export interface NodeInfoJson {
@@ -75,8 +76,7 @@ export function readNodeExtension(fields: FieldReader): NodeExtension {
     instance: fields.id('instance', MAX_INSTANCE_BYTES),
     ...readCluster(fields),
     ...readIdentity(fields),
-    ...(fields.flag('spreads') && { spreads: true }),
-    ...(fields.flag('remarks') && { remarks: true }),
+    ...readProtocol(fields),
     ...readSeatOf(fields),
     ...(fields.flag('learner') && { learner: true }),
     ...(fields.flag('moves') && { moves: true }),
@@ -135,15 +135,13 @@ export function nodeInfoJson(info: NodeInfo): NodeInfoJson {
 
 export function nodeExtensionJson(extension: NodeExtension | undefined): JsonObject | undefined {
   if (extension === undefined) return undefined;
-  const { incarnation, instance, cluster, identity, spreads, remarks, seat, learner, moves, seeking, returning } =
-    extension;
+  const { incarnation, instance, cluster, identity, seat, learner, moves, seeking, returning } = extension;
   return {
     incarnation,
     instance,
     ...(cluster !== undefined && { cluster }),
     ...(identity && identityJson(identity)),
-    ...(spreads && { spreads }),
-    ...(remarks && { remarks }),
+    ...protocolJson(extension),
     ...(seat && { seat }),
     ...(learner && { learner }),
     ...(moves && { moves }),

@@ -1,5 +1,5 @@
 import { distinctHostPorts, type HostPort } from '../../gossip/address.js';
-import { isCapable, isLive } from '../../gossip/membership/member.js';
+import { isAvailableFor, isLive } from '../../gossip/membership/member.js';
 import type { Log, Metrics } from '../../gossip/ports/ports.js';
 import type { Seeds } from '../../omega/seeds.js';
 import type { Invitations } from '../invitations.js';
@@ -139,7 +139,7 @@ export class Provisioning {
    */
   #peers(): readonly HostPort[] {
     const { self, gossip, seeds } = this.#parts;
-    const members = gossip.members.enclavePeers().filter(isCapable);
+    const members = gossip.members.enclavePeers().filter((member) => isAvailableFor(member, 'membership'));
     const lost = [...gossip.members.all()].filter(
       (member) => !isLive(member) && !member.saidGoodbye && member.extension?.seat !== undefined,
     );

@@ -1,4 +1,4 @@
-import { countsForQuorum, incarnationOf, isCapable, type Member, speaksExtension } from '../../membership/member.js';
+import { countsForQuorum, incarnationOf, isAvailableFor, type Member, supports } from '../../membership/member.js';
 import type { MemberTable } from '../../membership/member-table.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
@@ -117,7 +117,9 @@ export class HandOver {
 
   get copies(): Copies {
     const members = this.#staying().filter(countsForQuorum);
-    const older = this.#members.enclavePeers().filter((member) => member.verified && !speaksExtension(member));
+    const older = this.#members
+      .enclavePeers()
+      .filter((member) => member.verified && !supports(member, 'replicaRequests'));
     const quorum = quorumSize(members.length + older.length, this.#replication);
     const holders = members.filter((member) => this.#lackedBy(member) === 0).length;
     return { values: this.#values, holders, wanted: Math.min(quorum, members.length) };
@@ -156,7 +158,9 @@ export class HandOver {
   /** Tries the dead members. Any that answers is marked alive and receives values like the others. */
   async #askDead(): Promise<void> {
     const { enclave } = this.#peers.self;
-    const dead = this.#members.dead().filter((member) => member.enclave === enclave && speaksExtension(member));
+    const dead = this.#members
+      .dead()
+      .filter((member) => member.enclave === enclave && supports(member, 'replicaRequests'));
     await Promise.all(dead.map((member) => this.#client.ask(member, OFFER, STAYS_MS)));
     this.#hasAskedDead = true;
   }
@@ -183,7 +187,8 @@ export class HandOver {
 
   /** Live members that are not stopping. */
   #staying(): readonly Member[] {
-    const isStaying = (member: Member): boolean => speaksExtension(member) && !this.#recipientOf(member).isLeaving;
+    const isStaying = (member: Member): boolean =>
+      supports(member, 'replicaRequests') && !this.#recipientOf(member).isLeaving;
     return this.#members.enclavePeers().filter(isStaying);
   }
 
@@ -201,7 +206,7 @@ export class HandOver {
     const isLastCopy = this.#leastLacked() > 0;
     const failures = (member: Member): number => this.#recipientOf(member).failures;
     return this.#staying()
-      .filter((member) => isCapable(member) && this.#lackedBy(member) > 0)
+      .filter((member) => isAvailableFor(member, 'replicaRequests') && this.#lackedBy(member) > 0)
       .filter(
         (member) => this.#recipientOf(member).giving === undefined && (isLastCopy || !this.#recipientOf(member).isFull),
       )

@@ -1,4 +1,4 @@
-import { isGone, type Member, speaksExtension } from '../../membership/member.js';
+import { isGone, type Member, supports } from '../../membership/member.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Counter } from '../../ports/ports.js';
@@ -102,7 +102,7 @@ export class HintedHandoff {
   async flush(): Promise<number> {
     const older = this.#peers.members
       .enclavePeers()
-      .filter((member) => member.state === 'alive' && !speaksExtension(member));
+      .filter((member) => member.state === 'alive' && !supports(member, 'replicaRequests'));
     await Promise.all(older.map((member) => this.#resend(member)));
     return Math.min(...older.map(({ id }) => this.keptFor(id)));
   }
@@ -114,7 +114,7 @@ export class HintedHandoff {
   #resendAll(): void {
     for (const id of this.#hints.keys()) {
       const member = this.#peers.members.get(id);
-      if (member === undefined || speaksExtension(member)) this.forget(id);
+      if (member === undefined || supports(member, 'replicaRequests')) this.forget(id);
       else void this.#resend(member);
     }
   }

@@ -1,13 +1,13 @@
 import type { Belonging } from '../../belonging/belonging.js';
 import {
   incarnationOf,
-  isCapable,
+  isAvailableFor,
   isGone,
   isLive,
   type Member,
   type MemberEvent,
   type MemberEventKind,
-  speaksExtension,
+  supports,
 } from '../../membership/member.js';
 import type { MemberTable } from '../../membership/member-table.js';
 import type { Peers } from '../../peers.js';
@@ -158,7 +158,7 @@ export class Repair {
 
   /** Called when an enclave member missed a write. */
   missed(member: Member, key: string): void {
-    if (speaksExtension(member)) this.#antiEntropy.missed(member.id);
+    if (supports(member, 'replicaRequests')) this.#antiEntropy.missed(member.id);
     else this.hints.add(member, key);
   }
 
@@ -255,11 +255,11 @@ class MemberPartners implements Partners {
   }
 
   get exist(): boolean {
-    return this.#members.enclavePeers().some(speaksExtension);
+    return this.#members.enclavePeers().some((member) => supports(member, 'replicaRequests'));
   }
 
   get mustTell(): boolean {
-    return this.#members.enclavePeers().some((member) => speaksExtension(member) && this.#awaits(member));
+    return this.#members.enclavePeers().some((member) => supports(member, 'replicaRequests') && this.#awaits(member));
   }
 
   get unheld(): number {
@@ -284,7 +284,9 @@ class MemberPartners implements Partners {
     for (const [id, untilMs] of this.#newcomers) if (untilMs <= nowMs) this.#newcomers.delete(id);
     const able = this.#members
       .enclavePeers()
-      .filter((member) => isCapable(member) && (phase !== 'catching-up' || this.#awaits(member)))
+      .filter(
+        (member) => isAvailableFor(member, 'replicaRequests') && (phase !== 'catching-up' || this.#awaits(member)),
+      )
       .filter(({ id }) => phase !== 'settled' || !this.#newcomers.has(id));
     const member = able.find(({ id }) => id === again) ?? able[randomInt(this.#rng, able.length)];
     if (member?.extension === undefined) return undefined;
@@ -320,7 +322,7 @@ class MemberPartners implements Partners {
 
   /** Whether this node must still sync with the member. */
   #awaits(member: Member): boolean {
-    if (speaksExtension(member)) return !this.#through.has(member.extension.instance);
+    if (supports(member, 'replicaRequests')) return !this.#through.has(member.extension.instance);
     // Older nodes can't sync, so they aren't awaited. But wait for a member that hasn't answered yet, because it may
     // turn out to run repram-node.
     return member.state === 'alive' && !member.reachable && member.strikes === 0;

@@ -1,6 +1,6 @@
 import type { ClusterClock } from '../../cluster-clock.js';
 import { EventQueue } from '../../event-queue.js';
-import { type Member, speaksExtension } from '../../membership/member.js';
+import { type Member, supports } from '../../membership/member.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Counter } from '../../ports/ports.js';
@@ -245,7 +245,8 @@ export class Receiver {
       else if (this.#mayBeOvertaken(put)) overtaken.push(at);
       isOutdated ||= outcome === 'outdated';
     }
-    const readsRemarks = members.get(from)?.extension?.remarks;
+    const sender = members.get(from);
+    const readsRemarks = sender !== undefined && supports(sender, 'remarks');
     return {
       ...(lacking.length > 0 && { lacking }),
       ...(readsRemarks && overtaken.length > 0 && { overtaken }),
@@ -313,7 +314,7 @@ export class Receiver {
   isSpread({ from }: PutMessage): boolean {
     const { self, members } = this.#peers;
     const origin = members.get(from);
-    return origin?.extension?.spreads === true && origin.speaksExtension && origin.enclave === self.enclave;
+    return origin !== undefined && supports(origin, 'batches') && origin.enclave === self.enclave;
   }
 
   /**
@@ -337,5 +338,5 @@ export class Receiver {
 }
 
 function isOlder(member: Member | undefined): boolean {
-  return member === undefined || !speaksExtension(member);
+  return member === undefined || !supports(member, 'replicaRequests');
 }

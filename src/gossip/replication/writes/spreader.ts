@@ -1,4 +1,4 @@
-import { isCapable, isLive, type Member, type MemberEvent, spreads } from '../../membership/member.js';
+import { isAvailableFor, isLive, type Member, type MemberEvent, supports } from '../../membership/member.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Clock, Timer } from '../../ports/ports.js';
@@ -149,13 +149,13 @@ export class Spreader implements BatchListener {
   }
 
   #canRelay(member: Member): boolean {
-    return isCapable(member) && this.#mayRelay(member);
+    return isAvailableFor(member, 'batches') && this.#mayRelay(member);
   }
 
   #mayRelay(member: Member): boolean {
     const untilMs = this.#passedOver.get(member.id);
     const isPassedOver = untilMs !== undefined && untilMs > this.#ports.clock.monotonicMs();
-    return spreads(member) && member.state === 'alive' && !isPassedOver;
+    return supports(member, 'batches') && member.state === 'alive' && !isPassedOver;
   }
 
   #announce(): void {
@@ -199,12 +199,17 @@ export class Spreader implements BatchListener {
     const near = isWhole(part) ? group : members.filter(({ id }) => isWithin(part, id));
     let rank = 0;
     for (const member of near) {
-      if (member.id === except || !spreads(member)) continue;
-      this.#batcher.add(member, undefined, writes, isCapable(member) ? urgencyOf(rank++, acks, soon) : 'later');
+      if (member.id === except || !supports(member, 'batches')) continue;
+      this.#batcher.add(
+        member,
+        undefined,
+        writes,
+        isAvailableFor(member, 'batches') ? urgencyOf(rank++, acks, soon) : 'later',
+      );
     }
     if (!isWhole(part)) return;
     for (const other of otherGroups) this.#handOn(other, writes, urgencyOf(rank++, acks, soon));
-    const older = members.filter((member) => !spreads(member) && member.id !== except);
+    const older = members.filter((member) => !supports(member, 'batches') && member.id !== except);
     if (older.length > 0) for (const write of writes) this.#sendToOlder(older, write);
   }
 

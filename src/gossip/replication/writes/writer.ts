@@ -7,7 +7,7 @@ import {
   isGone,
   type Member,
   type MemberEvent,
-  spreads,
+  supports,
 } from '../../membership/member.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
@@ -401,7 +401,7 @@ export class Writer {
         peers,
         voters: peers.filter(countsForQuorum).map(({ id }) => id),
         newcomers: forwards(peers.length) ? [] : peers.filter((member) => !member.verified && member.strikes > 0),
-        hasOlder: peers.some((member) => !spreads(member)),
+        hasOlder: peers.some((member) => !supports(member, 'batches')),
       };
     }
     return this.#known;

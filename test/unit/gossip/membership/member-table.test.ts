@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { type MemberState, speaksExtension } from '../../../../src/gossip/membership/member.js';
+import { type MemberState, supports } from '../../../../src/gossip/membership/member.js';
 import { DEAD_MEMORY_MS, MAX_MEMBERS, MemberTable } from '../../../../src/gossip/membership/member-table.js';
 import { REFUSALS_TO_EVICT } from '../../../../src/gossip/membership/transitions.js';
 import type { NodeInfo } from '../../../../src/gossip/wire/message.js';
@@ -327,7 +327,7 @@ describe('MemberTable', () => {
     prove();
     for (const step of when) step();
     const member = table.get('a');
-    expect(member && speaksExtension(member)).toBe(expected);
+    expect(member && supports(member, 'membership')).toBe(expected);
     expect(member?.extension?.incarnation).toBeGreaterThanOrEqual(5);
   });
 

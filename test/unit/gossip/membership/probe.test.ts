@@ -55,7 +55,7 @@ describe('ProbeRound', () => {
       helpersFor: () => helpers,
       ask: (_target, _helpers, timeoutMs) => clock.sleep(timeoutMs).then(() => found),
     };
-    const updates: Pick<UpdateSender, 'along'> = { along: (to) => (to.speaksExtension ? { updates: [NEWS] } : {}) };
+    const updates: Pick<UpdateSender, 'along'> = { along: (to) => (to.protocol > 0 ? { updates: [NEWS] } : {}) };
     return new ProbeRound(clock, PROFILES.lan, peers, health, indirect, updates);
   }
 

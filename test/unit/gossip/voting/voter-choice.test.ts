@@ -12,7 +12,7 @@ const listOf = (names) => ({ voters: [...names].map((id) => ({ id, ...processOf(
  */
 function choosing(peers, { isLeaving = false } = {}) {
   const address = { host: 'host', port: 8080 };
-  const healthy = { address, state: 'alive', verified: true, speaksExtension: true };
+  const healthy = { address, state: 'alive', verified: true, protocol: 3 };
   const all = Object.entries(peers).map(([id, fields]) => ({ id, ...healthy, extension: processOf(id), ...fields }));
   const members = {
     ownCopies: 1,
@@ -63,7 +63,7 @@ test.each([
 test('does not wait for a release without voting', async () => {
   const { choice, members, wanted } = choosing({ b: {}, c: { reply: { kind: 'rejected' } } });
   expect(await wanted('a')).toEqual({ names: undefined, isLater: false });
-  expect(['b', 'c'].map((id) => choice.isOlder(members.get(id)))).toEqual([false, true]);
+  expect(['b', 'c'].map((id) => choice.rejectsVoting(members.get(id)))).toEqual([false, true]);
 });
 
 test("a node's rank counts only the live voters before it", () => {

@@ -16,7 +16,7 @@ afterEach(() => {
 function change(kind: MemberEventKind, id: string): MemberEvent {
   const { enclave } = infoOf(id);
   const times = { sinceMs: 0, failedProbeMs: 0, heardMs: 0, signOfLifeMs: 0 };
-  const flags = { introduced: true, reachable: true, verified: true, saidGoodbye: false, speaksExtension: false };
+  const flags = { introduced: true, reachable: true, verified: true, saidGoodbye: false, protocol: 0 };
   const member: Member = {
     ...{ id, address: { host: `${id}.test`, port: 8080 }, gossipPort: 9090, enclave, extension: undefined },
     ...{ state: 'alive', arrival: 1, strikes: 0, refusals: 0, ...times, ...flags },

@@ -8,7 +8,7 @@ const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'r', 's', 't', 'u', 'v', 'w'];
 
 let bench: GossipBench;
 
-const ours = (id) => ({ ...infoOf(id), extension: { incarnation: 1, instance: id, spreads: true } });
+const ours = (id) => ({ ...infoOf(id), extension: { incarnation: 1, instance: id, protocol: 2 } });
 const ackOf = (to, message) =>
   message.type === 'PUTS'
     ? {

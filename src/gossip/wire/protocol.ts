@@ -1,0 +1,51 @@
+import type { FieldReader, JsonObject } from './fields.js';
+import type { NodeExtension } from './message.js';
+
+/** The protocol version of this release. Raise it when peers must know about a feature before they use it. */
+export const PROTOCOL = 3;
+
+/** The first version that supports each feature. Every version supports the features of the versions below it. */
+const SINCE = {
+  /** Incarnations, membership updates, indirect probes, goodbyes, removals and tasks. */
+  membership: 1,
+  /** Topology sync by digest, answered in one response. */
+  digests: 1,
+  /** Anti-entropy, quorum reads and the other requests between replicas. */
+  replicaRequests: 1,
+  /** Accepts batches of writes (PUTS) and relays them. */
+  batches: 2,
+  /** Sends and reads remarks in ACKs. Lower versions reject a CBOR ACK that has one. */
+  remarks: 3,
+} as const;
+
+export type Feature = keyof typeof SINCE;
+
+export function hasFeature(protocol: number, feature: Feature): boolean {
+  return protocol >= SINCE[feature];
+}
+
+/** Returns the version in a node's description. Older nodes send no extension, and have version 0. */
+export function protocolOf(extension: NodeExtension | undefined): number {
+  return extension === undefined ? 0 : (extension.protocol ?? 1);
+}
+
+/**
+ * Reads the version from `x`. Earlier releases don't send `protocol`, and drop it from the descriptions that they
+ * forward, so their flags give a lower bound. An unknown, higher version is kept, so that it is forwarded unchanged.
+ */
+export function readProtocol(x: FieldReader): Pick<NodeExtension, 'protocol'> {
+  const [spreads, remarks] = [x.flag('spreads'), x.flag('remarks')];
+  const implied = spreads ? (remarks ? SINCE.remarks : SINCE.batches) : 1;
+  const protocol = Math.max(implied, x.optionalCount('protocol', Number.MAX_SAFE_INTEGER));
+  return protocol > 1 ? { protocol } : {};
+}
+
+/** Writes the version, and the flags that earlier releases read instead. */
+export function protocolJson({ protocol }: NodeExtension): JsonObject {
+  if (protocol === undefined) return {};
+  return {
+    ...(hasFeature(protocol, 'batches') && { spreads: true }),
+    ...(hasFeature(protocol, 'remarks') && { remarks: true }),
+    protocol,
+  };
+}
