@@ -11,6 +11,8 @@ import type { RoomTable } from './membership/room.js';
 import type { TaskBook } from './membership/task-book.js';
 import { tombstoneFor } from './membership/tombstones.js';
 import { Notices } from './notices.js';
+import { HintedHandoff } from './older/hinted-handoff.js';
+import { OlderNodes } from './older/older-nodes.js';
 import { Peers } from './peers.js';
 import type { GossipPorts } from './ports/gossip-ports.js';
 import type { Uplink } from './ports/ports.js';
@@ -35,7 +37,6 @@ import type { ConditionalWriter } from './voting/conditional-writer.js';
 import type { VoterKeeper } from './voting/voter-keeper.js';
 import { Voting, type VotingOptions } from './voting/voting.js';
 import type {
-  AckMessage,
   ConsentMessage,
   Message,
   MoveMessage,
@@ -88,6 +89,8 @@ export class Gossip {
   readonly proxyWriter: ProxyWriter;
   /** Applies the writes of other nodes. */
   readonly receiver: Receiver;
+  /** Exchanges writes with nodes that don't use batches. */
+  readonly older: OlderNodes;
   /** Handles requests from other replicas. */
   readonly replica: ReplicaHandler;
   /** Keeps replicas in sync. */
@@ -145,13 +148,14 @@ export class Gossip {
 
     // A write timeout of 0 means that writes don't wait for a quorum, but reads and proxied writes still do.
     const timeoutMs = options.writeTimeoutMs || SEND_TIMEOUT_MS;
-    const applier = new Applier(ports, options.ttl);
+    const applier = new Applier(ports, peers, options.ttl);
     this.#applier = applier;
     this.writes = applier.writes;
     this.applier = applier;
     const local = new LocalReplica(ports, (entry) => applier.merge(entry), options);
     const client = new ReplicaClient(ports, peers, applier, options.timing);
-    this.repair = new Repair(ports, peers, local, client, options.replication, belonging);
+    const hints = new HintedHandoff(ports, peers);
+    this.repair = new Repair(ports, peers, local, client, hints, options.replication, belonging);
     const voting = new Voting(ports, peers, client, belonging, this.repair, {
       timeoutMs,
       maxSeconds: options.ttl.maxSeconds,
@@ -165,9 +169,10 @@ export class Gossip {
     const quorum = { replication: options.replication, timeoutMs };
     this.reader = new QuorumReader(ports, quorum, members, client, applier, this.conditional, belonging, this.repair);
     this.receiver = new Receiver(ports, peers, applier, voting.registers);
-    this.#spreader = new Spreader(ports, peers, this.repair, this.voters, quorum);
+    this.older = new OlderNodes(ports, peers, this.receiver, this.repair, hints, timeoutMs);
+    this.#spreader = new Spreader(ports, peers, this.repair, this.older, this.voters, quorum);
     this.writer = new Writer(ports, options, peers, applier, this.repair, this.#spreader, belonging, this.conditional);
-    this.proxyWriter = new ProxyWriter(ports, peers, applier, this.#spreader, quorum);
+    this.proxyWriter = new ProxyWriter(ports, peers, applier, this.#spreader, this.older, quorum);
 
     const help = 'Gossip messages received, by type.';
     this.#received = countMessages(ports.metrics, 'repram_messages_received_total', help);
@@ -190,6 +195,7 @@ export class Gossip {
     this.#membership.start();
     this.#sync.start();
     this.#spreader.start();
+    this.older.start();
     this.repair.start();
     this.voters.start();
     this.belonging.start();
@@ -307,12 +313,12 @@ export class Gossip {
 
   #dispatch(message: Message): Receipt {
     switch (message.type) {
-      case 'PUT':
-        return this.#receivePut(message);
       case 'PUTS':
         return this.#receivePuts(message);
+      case 'PUT':
+        return this.older.receivePut(message);
       case 'ACK':
-        this.#receiveAck(message);
+        this.older.receiveAck(message);
         return OK;
       case 'SYNC':
         return { kind: 'ok', ...this.#sync.receive(message) };
@@ -343,23 +349,6 @@ export class Gossip {
   }
 
   /**
-   * If the sender expects the ACK in the HTTP response, duplicates are acknowledged too, because the first response
-   * must have been lost.
-   */
-  #receivePut(message: PutMessage): Receipt {
-    const outcome = this.receiver.receive(message);
-    if (outcome === 'full') return { kind: 'full' };
-    if (outcome === 'ignored' || (outcome === 'repeated' && !message.wantsReply)) return OK;
-    const origin = this.members.get(message.from);
-    if (origin === undefined || isGone(origin)) return OK;
-    const ack = this.#peers.composer.ack(message);
-    if (message.wantsReply) return { kind: 'ok', reply: ack };
-    if (this.receiver.isSpread(message)) return OK;
-    void this.#peers.sender.send(origin, ack);
-    return OK;
-  }
-
-  /**
    * Applies a batch of writes, and forwards it if the sender asked for that. If this node returns no ACK, the sender
    * reaches the remaining nodes by another route.
    */
@@ -374,12 +363,6 @@ export class Gossip {
       if (this.#applier.dedup.add(messageId)) this.#spreader.passOn(message, part);
     }
     return { kind: 'ok', reply: this.#peers.composer.ackAll(message, notes) };
-  }
-
-  /** The ACK may be for a local write or a proxied one. */
-  #receiveAck(message: AckMessage): void {
-    this.writer.receiveAck(message);
-    this.proxyWriter.receiveAck(message);
   }
 
   /**
@@ -407,6 +390,7 @@ export class Gossip {
     this.#spreader.stop();
     this.#membership.stop();
     this.#sync.stop();
+    this.older.stop();
     this.repair.stop();
     this.voters.stop();
     this.belonging.stop();

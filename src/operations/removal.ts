@@ -104,7 +104,7 @@ export class Removal {
 
   async #tell(): Promise<StepResult> {
     const { gossip } = this.#parts;
-    this.#keptBefore = gossip.repair.hints.keptFor(this.#id);
+    this.#keptBefore = gossip.older.hints.keptFor(this.#id);
     const tombstone = this.#isBarred ? gossip.members.tombstones.get(this.#id) : gossip.remove(this.#id, this.#member);
     if (tombstone === undefined) return { state: 'failed', detail: 'the node is no longer known' };
     let taken = 0;
@@ -137,7 +137,7 @@ export class Removal {
   }
 
   async #dropKept(): Promise<StepResult> {
-    const left = this.#parts.gossip.repair.hints.keptFor(this.#id);
+    const left = this.#parts.gossip.older.hints.keptFor(this.#id);
     if (left > 0) return { state: 'failed', detail: `writes still queued for the node: ${left}` };
     return { state: 'done', detail: `queued writes dropped: ${this.#keptBefore}` };
   }

@@ -6,7 +6,7 @@ import type { OnAck } from '../../src/gossip/ports/ports.js';
 import type { ReadOutcome } from '../../src/gossip/replication/quorum-reader.js';
 import type { ReplicaAnswer, ReplicaRequest } from '../../src/gossip/replication/requests.js';
 import type { ProxyOutcome } from '../../src/gossip/replication/writes/proxy-writer.js';
-import type { Remark } from '../../src/gossip/replication/writes/remarks.js';
+import type { Remark } from '../../src/gossip/replication/writes/receiver.js';
 import type { NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
 import type { HelloFrame } from '../../src/tree/frame.js';
 import type { LinkCodec } from '../../src/tree/ports.js';

@@ -1,4 +1,5 @@
-import type { Lineage, Remark } from '../replication/writes/remarks.js';
+import type { Remark } from '../replication/writes/receiver.js';
+import type { Lineage } from '../replication/writes/writer.js';
 import type { Version } from '../version.js';
 import type { ChangeOutcome, ConditionalChange } from '../voting/outcomes.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';

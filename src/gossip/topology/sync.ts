@@ -1,5 +1,6 @@
-import { isGone, type Member, type MemberEvent, memberInfo, supports } from '../membership/member.js';
+import { isGone, type Member, type MemberEvent, supports } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
+import { syncOneByOne } from '../older/one-by-one-sync.js';
 import type { Peers } from '../peers.js';
 import { type Counter, type Ports, randomInt, sample, type Timer } from '../ports/ports.js';
 import { FULL_FAN_OUT } from '../replication/quorum.js';
@@ -35,8 +36,7 @@ interface SyncSent {
  * a third node is applied but not answered.
  *
  * A repram-node peer sends a digest of its member list. If the lists differ, the reply contains the differences, and
- * the replying node sends its own digest. An exchange is therefore one request each way. Older nodes instead get one
- * SYNC per known node, ending with this node.
+ * the replying node sends its own digest. An exchange is therefore one request each way.
  *
  * A new node may know other new nodes, for example when two groups meet. Syncs are therefore frequent after a node
  * joins and then back off.
@@ -133,7 +133,7 @@ export class TopologySync {
       return undefined;
     }
     if (!wantsReply) {
-      void this.#tellAll(member);
+      void syncOneByOne(this.#peers, member);
       return undefined;
     }
     const { nodes, updates } = this.#view.answer(member.id, digest);
@@ -191,17 +191,6 @@ export class TopologySync {
     for (const [index, info] of nodes.entries()) {
       this.#peers.members.learn(info, index === 0 && info.id === askedId ? 'direct' : 'hearsay');
     }
-  }
-
-  /** Sends one SYNC for each live node, ending with this node. Stops if the peer is unreachable. */
-  async #tellAll(member: Member): Promise<void> {
-    const { members, composer, sender } = this.#peers;
-    const others = members.live().filter((other) => other.id !== member.id);
-    for (const info of others.map(memberInfo)) {
-      const outcome = await sender.send(member, composer.sync(info));
-      if (outcome.kind !== 'ok') return;
-    }
-    await sender.send(member, composer.sync());
   }
 
   #schedule(): Timer {

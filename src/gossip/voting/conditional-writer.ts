@@ -3,7 +3,7 @@ import { type Budgets, budgetsOf } from '../ports/budgets.js';
 import type { Counter, Metrics, Uplink } from '../ports/ports.js';
 import type { Entry, Store } from '../ports/store.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
-import { PendingValues } from '../replication/writes/pending-values.js';
+import { PendingValues } from '../replication/writes/writer.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
 import {
   CONCLUDE,

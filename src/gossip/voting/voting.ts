@@ -4,7 +4,7 @@ import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Entry } from '../ports/store.js';
 import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
-import { PendingValues } from '../replication/writes/pending-values.js';
+import { PendingValues } from '../replication/writes/writer.js';
 import { type ClaimsFile, ClaimsMemory } from './claims-memory.js';
 import { type ConditionalOptions, ConditionalWriter } from './conditional-writer.js';
 import { Decider, RECALL } from './decider.js';

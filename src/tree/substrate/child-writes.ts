@@ -2,7 +2,7 @@ import type { Composer } from '../../gossip/composer.js';
 import type { Gossip } from '../../gossip/gossip.js';
 import type { Clock, Counter, Metrics, Ports, Timer } from '../../gossip/ports/ports.js';
 import { Dedup } from '../../gossip/replication/writes/dedup.js';
-import { withRemark } from '../../gossip/replication/writes/remarks.js';
+import { withRemark } from '../../gossip/replication/writes/receiver.js';
 import type { Self } from '../../gossip/self.js';
 import { versionOf } from '../../gossip/version.js';
 import type { AckMessage, PutMessage } from '../../gossip/wire/message.js';

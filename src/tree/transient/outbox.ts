@@ -3,7 +3,7 @@ import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Clock, Counter, Timer, UplinkWrite } from '../../gossip/ports/ports.js';
 import { quorumSize } from '../../gossip/replication/quorum.js';
 import { Bandwidth } from '../../gossip/replication/repair/bandwidth.js';
-import type { Remark } from '../../gossip/replication/writes/remarks.js';
+import type { Remark } from '../../gossip/replication/writes/receiver.js';
 import type { Self } from '../../gossip/self.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
 import { costOf, MAX_QUEUED_UP_BYTES, MAX_WELCOME_MEMBERS, type ViewFrame, type WelcomeFrame } from '../frame.js';

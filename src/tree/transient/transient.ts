@@ -3,7 +3,7 @@ import type { Clock, Counter, Histogram, Ports, Uplink, UplinkRead, UplinkWrite 
 import type { Entry } from '../../gossip/ports/store.js';
 import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import type { QuestionOf } from '../../gossip/replication/requests.js';
-import { type Remark, remarkIn } from '../../gossip/replication/writes/remarks.js';
+import { type Remark, remarkIn } from '../../gossip/replication/writes/receiver.js';
 import type { Self } from '../../gossip/self.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/sender.js';
 import { Ticker } from '../../gossip/timers.js';

@@ -1,5 +1,6 @@
 import { countsForQuorum, incarnationOf, isAvailableFor, type Member, supports } from '../../membership/member.js';
 import type { MemberTable } from '../../membership/member-table.js';
+import type { HintedHandoff } from '../../older/hinted-handoff.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Ports } from '../../ports/ports.js';
@@ -9,7 +10,6 @@ import { isLive } from '../../voting/register.js';
 import { quorumSize } from '../quorum.js';
 import type { ReplicaClient } from '../replica-client.js';
 import { AntiEntropySession, SETTLING_MS } from './anti-entropy-session.js';
-import type { HintedHandoff } from './hinted-handoff.js';
 import { LEAVES } from './key-space.js';
 import { batches, costOf, type LocalReplica } from './local-replica.js';
 

@@ -10,6 +10,7 @@ import {
   supports,
 } from '../../membership/member.js';
 import type { MemberTable } from '../../membership/member-table.js';
+import type { HintedHandoff } from '../../older/hinted-handoff.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { type Clock, type Ports, type Rng, randomInt } from '../../ports/ports.js';
@@ -29,7 +30,6 @@ import {
 import type { SessionOutcome } from './anti-entropy-session.js';
 import type { Arrivals } from './arrivals.js';
 import { HandOver, RemovalHandOver } from './hand-over.js';
-import { HintedHandoff } from './hinted-handoff.js';
 import type { LocalReplica } from './local-replica.js';
 
 /** Member events after which a member may have missed writes. */
@@ -50,19 +50,17 @@ const YOUNG_MS = 15_000;
 const MERGING_MS = 30_000;
 
 /**
- * Brings the replicas of an enclave back in sync after missed writes. It runs `AntiEntropy` against the members, and
- * uses `HintedHandoff` for older nodes, which have no anti-entropy. It also creates the `HandOver` when this node stops
- * or is removed.
+ * Brings the replicas of an enclave back in sync after missed writes, by running `AntiEntropy` against the members. It
+ * also creates the `HandOver` when this node stops or is removed.
  */
 export class Repair {
-  /** Writes that older nodes missed. */
-  readonly hints: HintedHandoff;
   readonly arrivals: Arrivals;
   readonly stalls: Stalls;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #local: LocalReplica;
   readonly #client: ReplicaClient;
+  readonly #hints: HintedHandoff;
   readonly #partners: MemberPartners;
   readonly #antiEntropy: AntiEntropy;
   readonly #replication: number;
@@ -76,6 +74,7 @@ export class Repair {
     peers: Peers,
     local: LocalReplica,
     client: ReplicaClient,
+    hints: HintedHandoff,
     replication: number,
     belonging: Pick<Belonging, 'isSettled' | 'settled'>,
   ) {
@@ -88,7 +87,7 @@ export class Repair {
     this.#replication = replication;
     this.#partners = new MemberPartners(ports, peers, client);
     this.#antiEntropy = new AntiEntropy(ports, local, this.#partners, belonging);
-    this.hints = new HintedHandoff(ports, peers);
+    this.#hints = hints;
     ports.metrics.gauge(
       'repram_repair_ranges_left',
       'Key ranges that the current anti-entropy session has yet to compare.',
@@ -156,10 +155,10 @@ export class Repair {
     this.#antiEntropy.hurry();
   }
 
-  /** Called when an enclave member missed a write. */
+  /** Called when an enclave member missed a write. A member without anti-entropy gets a hint instead. */
   missed(member: Member, key: string): void {
     if (supports(member, 'replicaRequests')) this.#antiEntropy.missed(member.id);
-    else this.hints.add(member, key);
+    else this.#hints.add(member, key);
   }
 
   /** Stops anti-entropy and returns the handover for a node that is shutting down. */
@@ -186,17 +185,15 @@ export class Repair {
 
   #handOver(): HandOver {
     void this.#antiEntropy.stop();
-    return new HandOver(this.#ports, this.#local, this.#peers, this.#client, this.hints, this.#replication);
+    return new HandOver(this.#ports, this.#local, this.#peers, this.#client, this.#hints, this.#replication);
   }
 
   start(): void {
-    this.hints.start();
     this.#antiEntropy.start();
   }
 
   stop(): void {
     this.#removalHandOver?.stop();
-    this.hints.stop();
     void this.#antiEntropy.stop();
   }
 
@@ -207,7 +204,6 @@ export class Repair {
     const ageMs = Math.min(this.#antiEntropy.ageMs, this.#ports.clock.monotonicMs() - this.#mergedMs);
     this.#partners.memberChanged(event, ageMs < YOUNG_MS);
     if (kind === 'evicted' || isGone(member)) this.#antiEntropy.forget(member.id);
-    if (isGone(member)) this.hints.forget(member.id);
     if (ALARMING.has(kind)) this.#antiEntropy.hurry();
     const isNew = this.#antiEntropy.phase !== 'settled';
     if (kind === 'returned') this.#antiEntropy.compareWithin(this.#soonMs(isNew), member.id);

@@ -1,13 +1,12 @@
 import { countsForQuorum, isGone } from '../../membership/member.js';
+import type { OlderNodes } from '../../older/older-nodes.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Counter, OnAck, Timer } from '../../ports/ports.js';
 import type { AckMessage, PutMessage } from '../../wire/message.js';
-import { type QuorumOptions, quorumSize, writeTargets } from '../quorum.js';
-import type { Applier } from './receiver.js';
-import { withRemark } from './remarks.js';
-import type { Spreader } from './spreader.js';
-import type { AckWaiter } from './write-batcher.js';
+import { type QuorumOptions, quorumSize } from '../quorum.js';
+import { type Applier, withRemark } from './receiver.js';
+import type { AckWaiter, Spreader } from './spreader.js';
 
 /** Maximum number of proxied writes that can be waiting for ACKs. */
 export const MAX_PROXIED_WRITES = 65_536;
@@ -30,6 +29,7 @@ interface Proxied {
    * count duplicates. Bounded by the size of the enclave.
    */
   readonly acked: Set<string>;
+  readonly waiter: AckWaiter;
   readonly timer: Timer;
 }
 
@@ -42,17 +42,26 @@ export class ProxyWriter {
   readonly #peers: Peers;
   readonly #applier: Applier;
   readonly #spreader: Spreader;
+  readonly #older: OlderNodes;
   readonly #options: QuorumOptions;
   /** Keyed by message id. Bounded by `MAX_PROXIED_WRITES`; the oldest entry is evicted first. */
   readonly #proxied = new Map<string, Proxied>();
   readonly #writes: Counter;
   readonly #displaced: Counter;
 
-  constructor(ports: GossipPorts, peers: Peers, applier: Applier, spreader: Spreader, options: QuorumOptions) {
+  constructor(
+    ports: GossipPorts,
+    peers: Peers,
+    applier: Applier,
+    spreader: Spreader,
+    older: OlderNodes,
+    options: QuorumOptions,
+  ) {
     this.#ports = ports;
     this.#peers = peers;
     this.#applier = applier;
     this.#spreader = spreader;
+    this.#older = older;
     this.#options = options;
     this.#writes = ports.metrics.counter('repram_relayed_writes_total', 'Writes forwarded for attached nodes.');
     this.#displaced = ports.metrics.counter(
@@ -66,51 +75,27 @@ export class ProxyWriter {
    * the write timeout. It is never called synchronously.
    */
   write({ wantsReply: _, ...put }: PutMessage, enclave: string, onAck: OnAck): ProxyOutcome {
-    const { self } = this.#peers;
+    const { self, members } = this.#peers;
     const { dedup } = this.#applier;
     const message: PutMessage = { ...put, ...this.#sentNow(put), from: self.id, enclave };
     const isOurs = enclave === self.enclave;
     // A write that arrived from a member may not be in the dedup set, so check the stored version too.
     const isNew = dedup.add(message.messageId) && !this.#applier.holds(message);
-    const entry = this.#applier.entryOf(message, false);
+    const entry = this.#applier.entryOf(message);
     const outcome = isOurs && isNew ? this.#applier.apply(entry) : undefined;
     if (outcome === 'expired' || outcome === 'full') dedup.remove(message.messageId);
     if (outcome === 'expired') return 'dropped';
     this.#writes.inc();
-    this.#await(message.messageId, enclave, onAck);
-    if (isOurs) this.#spread(message);
-    else this.#sendElsewhere(message, enclave);
+    const acks = quorumSize(members.replicaCount(), this.#options.replication) - members.ownCopies;
+    const waiter = this.#await(message, enclave, acks, onAck);
+    if (isOurs) this.#spreader.begin({ message, waiter }, acks);
+    else this.#older.sendToEnclave(enclave, message, waiter);
     if (!isOurs || outcome === 'full') return 'passed';
     return isNew ? 'held' : 'repeated';
   }
 
-  #spread(message: PutMessage): void {
-    const { self, members } = this.#peers;
-    const { timestampS, messageId, key } = message;
-    const acks = quorumSize(members.replicaCount(), this.#options.replication) - members.ownCopies;
-    const proxied = this.#proxied.get(messageId);
-    const waiter: AckWaiter = {
-      get isWaiting() {
-        return proxied !== undefined && proxied.acked.size < acks;
-      },
-      settled: ({ id: from }, isTaken, remark) => {
-        if (isTaken)
-          this.receiveAck(withRemark({ type: 'ACK', from, timestampS, messageId, to: self.id, key }, remark));
-      },
-    };
-    this.#spreader.begin({ message, waiter }, acks);
-  }
-
-  /** Sends a write to members of another enclave, which then spread it among themselves. */
-  #sendElsewhere(message: PutMessage, enclave: string): void {
-    const peers = this.#peers.members.live().filter((member) => member.enclave === enclave);
-    for (const member of writeTargets(this.#ports.rng, peers)) {
-      void this.#peers.sender.send(member, { ...message, wantsReply: true }, this.#options.timeoutMs);
-    }
-  }
-
-  /** Handles an incoming ACK. Ignores it unless it belongs to a proxied write. */
-  receiveAck(ack: AckMessage): void {
+  /** Passes on a member's ACK. If the write was repeated in the meantime, the latest sender gets the ACK. */
+  #acknowledged(ack: AckMessage): void {
     const proxied = this.#proxied.get(ack.messageId);
     const member = this.#peers.members.get(ack.from);
     if (proxied === undefined || member === undefined || isGone(member) || !countsForQuorum(member)) return;
@@ -128,19 +113,32 @@ export class ProxyWriter {
     return sentMs === undefined ? {} : { sentMs: clock.clusterMs(), ageMs: ageMs + clock.sinceMs(sentMs) };
   }
 
-  #await(messageId: string, enclave: string, onAck: OnAck): void {
+  /** Returns the waiter that passes the write's ACKs to `onAck` until the write times out. */
+  #await({ messageId, timestampS, key, from: to }: PutMessage, enclave: string, acks: number, onAck: OnAck): AckWaiter {
     this.#forget(messageId);
     const [oldest] = this.#proxied.keys();
     if (oldest !== undefined && this.#proxied.size >= MAX_PROXIED_WRITES) {
       this.#displaced.inc();
       this.#forget(oldest);
     }
-    const timer = this.#ports.clock.setTimer(this.#options.timeoutMs, () => this.#proxied.delete(messageId));
-    this.#proxied.set(messageId, { enclave, onAck, acked: new Set(), timer });
+    const acked = new Set<string>();
+    const waiter: AckWaiter = {
+      get isWaiting() {
+        return acked.size < acks;
+      },
+      settled: ({ id: from }, isTaken, remark) => {
+        if (isTaken) this.#acknowledged(withRemark({ type: 'ACK', from, timestampS, messageId, to, key }, remark));
+      },
+    };
+    const timer = this.#ports.clock.setTimer(this.#options.timeoutMs, () => this.#forget(messageId));
+    this.#proxied.set(messageId, { enclave, onAck, acked, waiter, timer });
+    return waiter;
   }
 
   #forget(messageId: string): void {
-    this.#proxied.get(messageId)?.timer.cancel();
+    const proxied = this.#proxied.get(messageId);
+    proxied?.timer.cancel();
+    proxied?.waiter.onEnd?.();
     this.#proxied.delete(messageId);
   }
 }

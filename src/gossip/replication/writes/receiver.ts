@@ -1,21 +1,17 @@
 import type { ClusterClock } from '../../cluster-clock.js';
 import { EventQueue } from '../../event-queue.js';
-import { type Member, supports } from '../../membership/member.js';
+import { supports } from '../../membership/member.js';
+import { UnversionedWrites } from '../../older/unversioned-writes.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Counter } from '../../ports/ports.js';
 import { type Entry, endOf, expiredEntry, type PutOutcome, type Store } from '../../ports/store.js';
 import { isForeign } from '../../self.js';
-import { compareVersions, RAISED, readingAfter, type Version, versionOf, writeIdOf } from '../../version.js';
+import { compareVersions, type Version, versionOf, writeIdOf } from '../../version.js';
 import type { Registers } from '../../voting/registers.js';
-import type { AckNotes, PutMessage, PutsMessage } from '../../wire/message.js';
-import { forwards, writeTargets } from '../quorum.js';
+import type { AckMessage, AckNotes, PutMessage, PutsMessage } from '../../wire/message.js';
 import type { ExpiredKey } from '../requests.js';
 import { Dedup } from './dedup.js';
-import type { Remark } from './remarks.js';
-
-/** The longest that a write from an older node can be in flight. Equals the request timeout of older nodes. */
-const ON_ITS_WAY_MS = 5000;
 
 /** The range of TTLs that a node allows. */
 export interface TtlRange {
@@ -42,9 +38,11 @@ export class Applier {
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #ttl: TtlRange;
+  readonly #unversioned: UnversionedWrites;
   readonly #merged: Counter;
 
-  constructor(ports: Omit<GossipPorts, 'transport'>, ttl: TtlRange) {
+  constructor(ports: Omit<GossipPorts, 'transport'>, peers: Peers, ttl: TtlRange) {
+    this.#unversioned = new UnversionedWrites(ports, peers);
     this.dedup = new Dedup(ports);
     this.writes = new EventQueue(ports.log, 'writes');
     this.#clock = ports.clock;
@@ -113,22 +111,14 @@ export class Applier {
     this.apply(expiredEntry(expired.key, expired));
   }
 
-  /**
-   * Builds the entry for a write from another node. Writes from repram-node carry their creation time, so all copies
-   * expire together. Older nodes count the TTL from arrival, and this node does the same for their writes.
-   *
-   * @param isFromOlder true if the sender itself is an older node, false if a repram-node peer forwarded an older
-   * node's write
-   */
-  entryOf(message: PutMessage, isFromOlder: boolean): Entry {
-    const stamped = versionOf(message);
-    const version = stamped.exact ? stamped.version : this.#afterHeld(message, stamped.version, isFromOlder);
-    // A repram-node writer has already clamped the TTL to its own range. Raising it here would make the copies expire
-    // at different times.
-    const ttlSeconds = stamped.exact
-      ? Math.min(message.ttlSeconds, this.#ttl.maxSeconds)
-      : clampTtl(message.ttlSeconds, this.#ttl);
-    const createdMs = stamped.exact ? this.#createdMs(message, version, ttlSeconds) : this.#clock.nowMs();
+  /** Builds the entry for a write from another node. The write carries its creation time, so all copies expire together. */
+  entryOf(message: PutMessage): Entry {
+    const { version, exact } = versionOf(message);
+    if (!exact) return this.#unversioned.entryOf(message, version, clampTtl(message.ttlSeconds, this.#ttl));
+    // The writer has already clamped the TTL to its own range. Raising it here would make the copies expire at
+    // different times.
+    const ttlSeconds = Math.min(message.ttlSeconds, this.#ttl.maxSeconds);
+    const createdMs = this.#createdMs(message, version, ttlSeconds);
     const expiresAtMs = createdMs + ttlSeconds * 1000;
     return { key: message.key, bytes: message.data, createdMs, ttlSeconds, expiresAtMs, version };
   }
@@ -146,25 +136,6 @@ export class Applier {
     return isHeld ? known.expiresAtMs - ttlSeconds * 1000 : Math.min(nowMs, version.ms);
   }
 
-  /**
-   * Chooses a version for a write from an older node. Older nodes have no versions and keep whichever write arrives
-   * last. The write therefore beats the local value, unless that value was created while the write was in flight. The
-   * transit time is estimated from the write's timestamp, if that is plausible.
-   *
-   * Two writes sent directly by the same older node share a clock, so the later one wins regardless of arrival order.
-   */
-  #afterHeld({ key, timestampS }: PutMessage, derived: Version, isFromOlder: boolean): Version {
-    const known = this.#store.lastVersion(key);
-    if (known === undefined || compareVersions(derived, known) > 0) return derived;
-    const heldForMs = this.#clock.nowMs() - (this.#store.entry(key)?.createdMs ?? Number.NEGATIVE_INFINITY);
-    const isOwn = isFromOlder && isStampedBy(derived, known);
-    // Timestamps have one-second resolution, so assume that the write was sent at the end of that second. The result
-    // may be negative.
-    const sinceMs = this.#clock.wallMs() - (timestampS * 1000 + 999);
-    const onItsWayMs = isOwn ? ON_ITS_WAY_MS : sinceMs <= ON_ITS_WAY_MS ? sinceMs : 0;
-    return heldForMs < onItsWayMs ? derived : raisedAbove(known, derived);
-  }
-
   #bounded(entry: Entry): Entry {
     const { maxSeconds } = this.#ttl;
     const lastMs = entry.createdMs + maxSeconds * 1000;
@@ -175,30 +146,18 @@ export class Applier {
   }
 }
 
-/** Whether both versions come from the same writer's clock, and so reflect the order of its writes. */
-function isStampedBy({ origin }: Version, known: Version): boolean {
-  return known.origin === origin && known.logical < RAISED;
-}
-
-function raisedAbove({ ms, logical }: Version, { origin }: Version): Version {
-  return { ...readingAfter({ ms, logical: Math.max(logical, RAISED - 1) }), origin };
-}
-
 /**
  * - `applied`: this node has stored the write and should acknowledge it.
  * - `outdated`: like `applied`, but this node has a newer version of the key.
  * - `repeated`: the write is a duplicate and was already applied.
- * - `ignored`: the write is this node's own, has expired, or is for another enclave or cluster.
+ * - `ignored`: the write has expired.
  * - `full`: the store has no room. The write may be retried.
  */
 export type ReceiveOutcome = 'applied' | 'outdated' | 'repeated' | 'ignored' | 'full';
 
-/**
- * Handles writes from other nodes. It applies each write once through `Applier`, and forwards the write if its origin
- * doesn't send it to the whole enclave.
- */
+/** Handles writes from other nodes. It applies each write once through `Applier`, and works out what the ACK must say. */
 export class Receiver {
-  readonly #ports: Pick<GossipPorts, 'clock' | 'rng' | 'metrics'>;
+  readonly #ports: Pick<GossipPorts, 'clock' | 'metrics'>;
   readonly #peers: Peers;
   readonly #applier: Applier;
   readonly #registers: Pick<Registers, 'mayOvertake'>;
@@ -207,7 +166,7 @@ export class Receiver {
   readonly #foreign: Counter;
 
   constructor(
-    ports: Pick<GossipPorts, 'clock' | 'rng' | 'metrics'>,
+    ports: Pick<GossipPorts, 'clock' | 'metrics'>,
     peers: Peers,
     applier: Applier,
     registers: Pick<Registers, 'mayOvertake'>,
@@ -235,12 +194,8 @@ export class Receiver {
     const overtaken: number[] = [];
     let isOutdated = false;
     for (const [at, put] of puts.entries()) {
-      const origin = members.get(put.from);
-      if (this.#isForeign(put, origin)) {
-        this.#foreign.inc();
-        return undefined;
-      }
-      const outcome = put.from === self.id ? 'repeated' : this.#take(put, origin);
+      if (!this.accepts(put)) return undefined;
+      const outcome = put.from === self.id ? 'repeated' : this.take(put);
       if (outcome === 'full' || outcome === 'ignored') lacking.push(at);
       else if (this.#mayBeOvertaken(put)) overtaken.push(at);
       isOutdated ||= outcome === 'outdated';
@@ -265,29 +220,12 @@ export class Receiver {
     return id !== undefined && this.#registers.mayOvertake(put.key, id.version);
   }
 
-  /** Applies a write, and forwards it if its origin relies on forwarding. */
-  receive(message: PutMessage): ReceiveOutcome {
-    const { self, members } = this.#peers;
-    const origin = members.get(message.from);
-    if (message.from === self.id) return 'ignored';
-    if (this.#isForeign(message, origin)) {
-      this.#foreign.inc();
-      return 'ignored';
-    }
-    // Only the origin sets `wantsReply`, so the flag proves that the origin is alive, even on a duplicate. A forwarded
-    // write proves nothing about the origin.
-    if (message.wantsReply) members.heard(message.from);
-    const outcome = this.#take(message, origin);
-    if ((outcome === 'applied' || outcome === 'outdated') && !this.isSpread(message)) this.#forward(message);
-    return outcome;
-  }
-
   /**
    * Deduplicates and applies a write. A write that carries its own version is deduplicated by that version, so its id
    * isn't stored. Writes from older nodes are deduplicated by id, because those nodes keep forwarding a write as long
    * as any node treats it as new.
    */
-  #take(message: PutMessage, origin: Member | undefined): ReceiveOutcome {
+  take(message: PutMessage): ReceiveOutcome {
     const { dedup, writes } = this.#applier;
     const isStamped = message.writeId !== undefined;
     if (!isStamped && !dedup.add(message.messageId)) {
@@ -298,7 +236,7 @@ export class Receiver {
       this.#repeated.inc();
       return 'applied';
     }
-    const outcome = this.#applier.apply(this.#applier.entryOf(message, isOlder(origin)));
+    const outcome = this.#applier.apply(this.#applier.entryOf(message));
     if (outcome === 'full' || outcome === 'expired') {
       if (!isStamped) dedup.remove(message.messageId);
       if (outcome === 'full') writes.add(message);
@@ -310,33 +248,55 @@ export class Receiver {
     return 'applied';
   }
 
-  /** Whether the write reaches the whole enclave without this node forwarding it. Writes from older nodes don't. */
-  isSpread({ from }: PutMessage): boolean {
-    const { self, members } = this.#peers;
-    const origin = members.get(from);
-    return origin !== undefined && supports(origin, 'batches') && origin.enclave === self.enclave;
-  }
-
   /**
-   * Whether the write is meant for another enclave or cluster. Checks the message's own fields first, because the
-   * sender may have meant a node that used this address before.
+   * Returns false, and counts the write, if it is meant for another enclave or cluster. Checks the message's own fields
+   * first, because the sender may have meant a node that used this address before.
    */
-  #isForeign(message: PutMessage, origin: Member | undefined): boolean {
-    const { self } = this.#peers;
-    const enclave = message.enclave ?? origin?.enclave ?? self.enclave;
-    return enclave !== self.enclave || isForeign(self, message);
-  }
-
-  /** Forwards a write without asking for a reply. The receivers send their ACKs to the origin, not to this node. */
-  #forward(message: PutMessage): void {
-    const peers = this.#peers.members.enclavePeers();
-    if (!forwards(peers.length)) return;
-    const { wantsReply: _, ...forwarded } = message;
-    const targets = writeTargets(this.#ports.rng, peers, message.from);
-    for (const member of targets) void this.#peers.sender.send(member, forwarded);
+  accepts(message: PutMessage): boolean {
+    const { self, members } = this.#peers;
+    const enclave = message.enclave ?? members.get(message.from)?.enclave ?? self.enclave;
+    const isOurs = enclave === self.enclave && !isForeign(self, message);
+    if (!isOurs) this.#foreign.inc();
+    return isOurs;
   }
 }
 
-function isOlder(member: Member | undefined): boolean {
-  return member === undefined || !supports(member, 'replicaRequests');
+/**
+ * A warning in an ACK that the write may be lost.
+ *
+ * A replica acknowledges a write even if it already stores a higher version. That is usually correct, because the two
+ * writes are concurrent and either may win. In two cases, however, the new write should have won:
+ *
+ * - A conditional write got a higher version without having seen this write.
+ * - The writer's clock was behind cluster time, so an earlier write has the higher version.
+ *
+ * After a remark, the writer checks whether the write was lost, and if so repeats it under a new version.
+ */
+export interface Remark {
+  /** True if a conditional write may have been ordered after this write without seeing it. */
+  readonly isOvertaken: boolean;
+  /** The cluster time reported by a replica that already has a higher version. 0 if no replica has a higher version. */
+  readonly clusterMs: number;
+}
+
+/**
+ * Extracts the remark for one write from an ACK.
+ *
+ * @param position the write's index in the acknowledged batch
+ */
+export function remarkIn({ overtaken, clusterMs = 0 }: AckMessage, position = 0): Remark | undefined {
+  const isOvertaken = overtaken?.includes(position) === true;
+  return isOvertaken || clusterMs > 0 ? { isOvertaken, clusterMs } : undefined;
+}
+
+/** The inverse of `remarkIn`, for the ACK of a single write. */
+export function withRemark(ack: AckMessage, remark: Remark | undefined): AckMessage {
+  if (remark === undefined) return ack;
+  const { isOvertaken, clusterMs } = remark;
+  return { ...ack, ...(isOvertaken && { overtaken: [0] }), ...(clusterMs > 0 && { clusterMs }) };
+}
+
+export function bothRemarks(a: Remark | undefined, b: Remark | undefined): Remark | undefined {
+  if (a === undefined || b === undefined) return a ?? b;
+  return { isOvertaken: a.isOvertaken || b.isOvertaken, clusterMs: Math.max(a.clusterMs, b.clusterMs) };
 }

@@ -1,22 +1,17 @@
 import { isAvailableFor, isLive, type Member, type MemberEvent, supports } from '../../membership/member.js';
+import type { OlderNodes } from '../../older/older-nodes.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import type { Clock, Timer } from '../../ports/ports.js';
+import type { Clock, Ports, Timer } from '../../ports/ports.js';
+import type { SendOutcome } from '../../ports/transport.js';
 import { Ticker } from '../../timers.js';
 import { VOTE_TIMEOUT_MS } from '../../voting/polls.js';
 import type { VoterKeeper } from '../../voting/voter-keeper.js';
-import type { Part, PutMessage, PutsMessage } from '../../wire/message.js';
-import { FULL_FAN_OUT, fanOut, type QuorumOptions } from '../quorum.js';
+import type { AckMessage, Part, PutMessage, PutsMessage } from '../../wire/message.js';
+import { FULL_FAN_OUT, type QuorumOptions } from '../quorum.js';
 import type { Repair } from '../repair/repair.js';
-import { bothRemarks, type Remark } from './remarks.js';
-import {
-  type AckWaiter,
-  type Batch,
-  type BatchListener,
-  type OutgoingWrite,
-  type Urgency,
-  WriteBatcher,
-} from './write-batcher.js';
+import { askTimeoutMs } from '../replica-client.js';
+import { bothRemarks, type Remark, remarkIn } from './receiver.js';
 
 /** How long a member that missed writes is skipped as a relay. */
 const PASSED_OVER_MS = 5000;
@@ -25,9 +20,29 @@ const KEEP_MS = 20_000;
 /** Delay between the last membership change and refreshing the connections, since changes come in bursts. */
 const SETTLED_MS = 1000;
 
+/** Waits for the ACKs of a write. */
+export interface AckWaiter {
+  /** Whether more ACKs are needed. */
+  readonly isWaiting: boolean;
+  /** Called with each member's result. `isTaken` is true if the member accepted the write. */
+  settled(member: Member, isTaken: boolean, remark?: Remark): void;
+  /** Set by `OlderNodes` while it keeps this waiter. The waiter must call it when it no longer takes ACKs. */
+  onEnd?: (() => void) | undefined;
+}
+
+/** A write being sent to other members. */
+export interface OutgoingWrite {
+  readonly message: PutMessage;
+  readonly waiter?: AckWaiter;
+  /** Ids of the members that were asked for an ACK. Bounded by the size of the enclave. */
+  asked?: string[];
+  /** A cached message that contains only this write. It may be large, so it is built once for all members. */
+  alone?: PutsMessage;
+}
+
 /**
  * Delivers each write to every member of the enclave, with few duplicates. `WriteBatcher` does the sending, and missed
- * writes go to `Repair`.
+ * writes go to `Repair`. Members that don't accept batches are left to `OlderNodes`.
  *
  * A large enclave is split into groups, and the first eligible member of each group is its relay. A node sends its
  * writes to its own group's relay, which forwards them to the rest of that group and to the other relays.
@@ -36,6 +51,7 @@ export class Spreader implements BatchListener {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #repair: Repair;
+  readonly #older: OlderNodes;
   readonly #voters: Pick<VoterKeeper, 'awaited'>;
   readonly #options: QuorumOptions;
   readonly #everybody: Part;
@@ -53,6 +69,7 @@ export class Spreader implements BatchListener {
     ports: GossipPorts,
     peers: Peers,
     repair: Repair,
+    older: OlderNodes,
     voters: Pick<VoterKeeper, 'awaited'>,
     options: QuorumOptions,
   ) {
@@ -60,6 +77,7 @@ export class Spreader implements BatchListener {
     this.#ports = ports;
     this.#peers = peers;
     this.#repair = repair;
+    this.#older = older;
     this.#options = options;
     this.#everybody = { from: peers.self.id, until: peers.self.id };
     this.#batcher = new WriteBatcher(ports, peers, options.timeoutMs, this);
@@ -87,6 +105,7 @@ export class Spreader implements BatchListener {
    */
   begin(write: OutgoingWrite, acks: number): void {
     const { message, waiter } = write;
+    if (waiter !== undefined) this.#older.expectAcks(message, waiter);
     const { awaited } = this.#voters;
     if (waiter === undefined || awaited.length === 0) return this.#start([write], acks);
     const { members } = this.#place;
@@ -209,8 +228,7 @@ export class Spreader implements BatchListener {
     }
     if (!isWhole(part)) return;
     for (const other of otherGroups) this.#handOn(other, writes, urgencyOf(rank++, acks, soon));
-    const older = members.filter((member) => !supports(member, 'batches') && member.id !== except);
-    if (older.length > 0) for (const write of writes) this.#sendToOlder(older, write);
+    this.#older.send(members, writes, except);
   }
 
   /** Sends the writes to another group's relay, or directly to the group's members if it has no relay. */
@@ -218,21 +236,6 @@ export class Spreader implements BatchListener {
     const relay = this.#relayOf(part);
     if (relay === undefined) this.#cover(part, writes);
     else this.#batcher.add(relay, part, writes, urgency);
-  }
-
-  /** Older nodes don't accept batches, and relays don't forward writes to them, so each gets every write directly. */
-  #sendToOlder(members: readonly Member[], { message, waiter }: OutgoingWrite): void {
-    const isOwn = message.from === this.#peers.self.id;
-    const put: PutMessage = isOwn ? { ...message, wantsReply: true } : message;
-    const verified = members.filter((member) => member.verified);
-    const fresh = members.filter((member) => !member.verified);
-    for (const member of [...verified, ...fanOut(this.#ports.rng, fresh)]) {
-      void this.#peers.sender.send(member, put, this.#options.timeoutMs).then(({ kind }) => {
-        if (kind === 'ok') return;
-        this.#repair.missed(member, put.key);
-        waiter?.settled(member, false);
-      });
-    }
   }
 
   #memberChanged({ kind, member }: MemberEvent): void {
@@ -343,4 +346,243 @@ class HeldAcks {
   left(member: Member): void {
     for (const [holder, silent] of this.#waiting) if (silent.has(member.id)) holder.settled(member, false, UNSAID);
   }
+}
+
+/**
+ * How urgently a member needs a write.
+ *
+ * - `now`: a client is waiting for this copy. It is sent as soon as the pending events have been handled.
+ * - `soon`: the copy is needed to reach the configured replication.
+ * - `later`: the copy exceeds the configured replication.
+ */
+type Urgency = 'now' | 'soon' | 'later';
+
+/** Interval between messages to a member at urgency `soon`. */
+const SOON_MS = 2;
+/**
+ * Interval between messages to a member at urgency `later`. A longer interval saves little, and the larger batches
+ * would block the receiver long enough to delay its clients.
+ */
+const LATER_MS = 150;
+/**
+ * After an idle period, this many messages are sent without delay, so that a client that writes a few values can read
+ * them on any node immediately.
+ */
+const PROMPT_MESSAGES = 32;
+/**
+ * Maximum size of the writes in one message, unless a single write is larger. Much larger messages need their own
+ * connection.
+ */
+const MAX_BATCH_BYTES: number = 48 * 1024;
+/** How long to wait for a member's ACK before resending a message. */
+const PATIENCE_MS = 500;
+
+/** Writes sent to one member in one message. */
+interface Batch {
+  readonly member: Member;
+  /** The part of the enclave that the member should relay the writes to. */
+  readonly part: Part | undefined;
+  readonly writes: readonly OutgoingWrite[];
+}
+
+interface Gathered extends Batch {
+  readonly writes: OutgoingWrite[];
+  bytes: number;
+  /** Whether the batch goes out with the next send. */
+  isDue: boolean;
+}
+
+/** The send queue for one member and one relay range (`Part`). */
+interface SendQueue {
+  /** The batch being filled. */
+  gathered: Gathered | undefined;
+  /** Whether the queue is waiting out the interval between two messages. */
+  isPausing: boolean;
+}
+
+/** Receives notifications of delivery problems. */
+interface BatchListener {
+  /** Called when the member didn't accept these writes on the first attempt. */
+  late(batch: Batch): void;
+  /** Called when delivery has failed. If the batch has a `part`, the writes must reach that part by another route. */
+  missed(batch: Batch): void;
+}
+
+/**
+ * Collects the writes for each member and sends them in batches. Each write's `Urgency` sets how long it may wait. ACKs
+ * go to the write's `AckWaiter`, and failures to the `BatchListener`.
+ */
+class WriteBatcher {
+  readonly #ports: Pick<Ports, 'clock' | 'rng'>;
+  readonly #peers: Peers;
+  readonly #writeTimeoutMs: number;
+  readonly #listener: BatchListener;
+  /**
+   * Keyed by member and part. Idle queues are dropped only when the membership changes. Adding and deleting an entry
+   * for every message would leave old hash tables behind, and V8 keeps their entries alive until a full garbage
+   * collection.
+   */
+  readonly #lines = new Map<string, SendQueue>();
+  /** Number of queues with `isPausing` set. */
+  #pauses = 0;
+  #prompt = PROMPT_MESSAGES;
+  /** Full batches waiting to be sent on the next turn of the event loop. */
+  #full: Gathered[] = [];
+  /** Set while a send is scheduled. */
+  #departure: Timer | undefined;
+
+  constructor(ports: Pick<Ports, 'clock' | 'rng'>, peers: Peers, writeTimeoutMs: number, listener: BatchListener) {
+    this.#ports = ports;
+    this.#peers = peers;
+    this.#writeTimeoutMs = writeTimeoutMs;
+    this.#listener = listener;
+    peers.members.subscribe(() => this.#dropUnused());
+  }
+
+  /**
+   * Queues writes for a member. They are sent on the next event loop turn, or when the pause after the previous message
+   * ends.
+   */
+  add(member: Member, part: Part | undefined, writes: readonly OutgoingWrite[], urgency: Urgency): void {
+    const line = this.#lineOf(part === undefined ? member.id : `${member.id} ${part.from} ${part.until}`);
+    for (const write of writes) this.#gather(line, member, part, write);
+    if (urgency === 'now') {
+      this.#depart(line);
+    } else if (!line.isPausing) {
+      this.#depart(line);
+      this.#pause(line, urgency);
+    } else if (this.#prompt > 0) {
+      this.#prompt--;
+      this.#depart(line);
+    }
+  }
+
+  /** Sends all queued writes immediately. */
+  flush(): void {
+    this.#sendFull();
+    for (const line of this.#lines.values()) this.#sendNow(line);
+  }
+
+  #lineOf(name: string): SendQueue {
+    const known = this.#lines.get(name);
+    if (known !== undefined) return known;
+    const line: SendQueue = { gathered: undefined, isPausing: false };
+    this.#lines.set(name, line);
+    return line;
+  }
+
+  #dropUnused(): void {
+    for (const [name, { gathered, isPausing }] of this.#lines) {
+      if (gathered === undefined && !isPausing) this.#lines.delete(name);
+    }
+  }
+
+  #gather(line: SendQueue, member: Member, part: Part | undefined, write: OutgoingWrite): void {
+    const bytes = sizeOf(write.message);
+    const { gathered } = line;
+    if (gathered !== undefined && gathered.bytes + bytes <= MAX_BATCH_BYTES) {
+      gathered.writes.push(write);
+      gathered.bytes += bytes;
+      return;
+    }
+    if (gathered !== undefined) {
+      this.#full.push(gathered);
+      this.#departSoon();
+    }
+    line.gathered = { member, part, writes: [write], bytes, isDue: false };
+  }
+
+  #depart({ gathered }: SendQueue): void {
+    if (gathered !== undefined) gathered.isDue = true;
+    this.#departSoon();
+  }
+
+  /** Defers sending until the pending events are handled, so that all messages to a member go out together. */
+  #departSoon(): void {
+    this.#departure ??= this.#ports.clock.setTimer(0, () => {
+      this.#departure = undefined;
+      this.#sendFull();
+      for (const line of this.#lines.values()) if (line.gathered?.isDue) this.#sendNow(line);
+    });
+  }
+
+  /**
+   * Starts the interval before the next message. It is jittered, so that members don't all get their messages at the
+   * same moment.
+   */
+  #pause(line: SendQueue, urgency: Urgency): void {
+    const { clock, rng } = this.#ports;
+    const pauseMs = urgency === 'soon' ? SOON_MS : LATER_MS;
+    const end = (): void => {
+      line.isPausing = false;
+      this.#pauses--;
+      if (line.gathered !== undefined) {
+        this.#sendNow(line);
+        this.#pause(line, urgency);
+      } else if (this.#pauses === 0) {
+        this.#prompt = PROMPT_MESSAGES;
+      }
+    };
+    this.#pauses++;
+    line.isPausing = true;
+    clock.setTimer(pauseMs * (0.5 + rng.next()), end);
+  }
+
+  #sendFull(): void {
+    const full = this.#full;
+    this.#full = [];
+    for (const batch of full) void this.#send(batch);
+  }
+
+  #sendNow(line: SendQueue): void {
+    const batch = line.gathered;
+    line.gathered = undefined;
+    if (batch !== undefined) void this.#send(batch);
+  }
+
+  async #send(batch: Gathered): Promise<void> {
+    const { member, part, writes, bytes } = batch;
+    const patienceMs = askTimeoutMs(PATIENCE_MS, bytes);
+    const isAwaited = part === undefined && writes.some(({ waiter }) => waiter?.isWaiting);
+    const withinMs = isAwaited ? Math.max(this.#writeTimeoutMs, patienceMs) : 2 * patienceMs;
+    const onLate = (): void => this.#listener.late(batch);
+    // Resending is safe, because receivers detect duplicates by id.
+    const patience = { ms: patienceMs, onLate };
+    // A large write doesn't time out while it makes progress, but its client shouldn't wait for a slow member.
+    const slow = bytes > MAX_BATCH_BYTES ? this.#ports.clock.setTimer(patienceMs, onLate) : undefined;
+    const outcome = await this.#peers.sender.send(member, this.#messageOf(batch), withinMs, patience);
+    slow?.cancel();
+    const ack = ackOf(member, outcome);
+    const lacking = new Set(ack === undefined ? writes.keys() : ack.lacking);
+    if (outcome.kind === 'ok' && lacking.size > 0) onLate();
+    for (const [at, { waiter }] of writes.entries())
+      waiter?.settled(member, !lacking.has(at), ack && remarkIn(ack, at));
+    if (lacking.size === 0) return;
+    const missed = writes.filter((_, at) => lacking.has(at));
+    this.#listener.missed({ member, part: ack === undefined ? part : undefined, writes: missed });
+  }
+
+  #messageOf({ part, writes }: Batch): PutsMessage {
+    const { composer } = this.#peers;
+    const [first] = writes;
+    if (part === undefined && writes.length === 1 && first !== undefined) {
+      first.alone ??= composer.puts([first.message]);
+      return first.alone;
+    }
+    return composer.puts(
+      writes.map(({ message }) => message),
+      part,
+    );
+  }
+}
+
+/** Returns the member's ACK, if any. Ignores a reply from a different node that has started at the same address. */
+function ackOf(member: Member, outcome: SendOutcome): AckMessage | undefined {
+  const reply = outcome.kind === 'ok' ? outcome.reply : undefined;
+  return reply?.type === 'ACK' && reply.from === member.id ? reply : undefined;
+}
+
+/** Approximate encoded size of a write, in bytes. */
+function sizeOf({ key, data, from }: PutMessage): number {
+  return 320 + 2 * from.length + key.length + Math.ceil(data.byteLength / 3) * 4;
 }

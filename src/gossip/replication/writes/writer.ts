@@ -1,29 +1,23 @@
 import type { Belonging } from '../../belonging/belonging.js';
 import type { ClusterClock } from '../../cluster-clock.js';
 import { faultOf } from '../../error.js';
-import {
-  countsForQuorum,
-  isAnotherProcess,
-  isGone,
-  type Member,
-  type MemberEvent,
-  supports,
-} from '../../membership/member.js';
+import { countsForQuorum, isAnotherProcess, type Member, type MemberEvent } from '../../membership/member.js';
 import type { Peers } from '../../peers.js';
+import { type Budgets, budgetsOf } from '../../ports/budgets.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Counter, Log, Uplink } from '../../ports/ports.js';
 import type { Entry } from '../../ports/store.js';
 import { Deadlines, within } from '../../timers.js';
+import { compareVersions, type Version } from '../../version.js';
 import type { ConditionalWriter } from '../../voting/conditional-writer.js';
 import { VOTE_TIMEOUT_MS } from '../../voting/polls.js';
-import type { AckMessage, PutMessage } from '../../wire/message.js';
+import { MAX_FORMER } from '../../voting/register.js';
+import type { PutMessage } from '../../wire/message.js';
 import { forwards, quorumSize } from '../quorum.js';
+import { LARGE_VALUE_BYTES } from '../repair/arrivals.js';
 import type { Repair } from '../repair/repair.js';
-import { PendingValues } from './pending-values.js';
-import type { Applier } from './receiver.js';
-import { bothRemarks, fateOf, type Remark } from './remarks.js';
-import type { Spreader } from './spreader.js';
-import type { AckWaiter } from './write-batcher.js';
+import { type Applier, bothRemarks, type Remark } from './receiver.js';
+import type { AckWaiter, Spreader } from './spreader.js';
 
 /**
  * A write waiting for its quorum. Counts the distinct members that have acknowledged it. It uses arrays because only a
@@ -32,6 +26,7 @@ import type { AckWaiter } from './write-batcher.js';
 export class PendingWrite implements AckWaiter {
   /** The members' remarks so far, combined. */
   remark: Remark | undefined;
+  onEnd: (() => void) | undefined;
   /** Number of ACKs needed in addition to the writer's own copy. */
   #needed: number;
   #onSettled: ((reached: boolean) => void) | undefined;
@@ -96,7 +91,9 @@ export class PendingWrite implements AckWaiter {
     // The write stays queued for other members for a while. Drop the callback so that the client's request can be
     // garbage collected.
     this.#onSettled = undefined;
-    onSettled?.(reached);
+    if (onSettled === undefined) return;
+    this.onEnd?.();
+    onSettled(reached);
   }
 }
 
@@ -158,10 +155,6 @@ export class Writer {
   readonly #decisions: Pick<ConditionalWriter, 'lineage'>;
   /** The writes that are waiting for a quorum. Bounded by `MAX_PENDING_WRITES`. */
   readonly #pending: Deadlines<PendingWrite>;
-  /**
-   * Pending writes by message id, because older nodes acknowledge by id. Only filled if the enclave has older nodes.
-   */
-  readonly #byId = new Map<string, PendingWrite>();
   readonly #values: PendingValues;
   #known: WritePeers | undefined;
   /**
@@ -294,19 +287,6 @@ export class Writer {
   }
 
   /**
-   * Counts an ACK from a verified enclave member. Unverified members aren't replicas, so their copies don't count
-   * towards the quorum.
-   */
-  receiveAck(message: AckMessage): void {
-    const { self, members } = this.#peers;
-    const member = members.get(message.from);
-    if (member === undefined || isGone(member) || member.enclave !== self.enclave) return;
-    members.heard(member.id);
-    if (!countsForQuorum(member)) return;
-    this.#byId.get(message.messageId)?.ack(member.id);
-  }
-
-  /**
    * Updates the pending writes after a membership change. A restarted member has lost its copies, and a member that is
    * gone sends no ACKs. The quorum shrinks only if an operator removed the member. It doesn't shrink when a member
    * leaves, because that member's handover may not include the write.
@@ -376,7 +356,7 @@ export class Writer {
   /** Sends the write to the enclave and waits for the quorum. Unverified members are neither counted nor waited for. */
   #replicate(message: PutMessage, onSettled: (reached: boolean, remark?: Remark) => void): void {
     const { members } = this.#peers;
-    const { voters, newcomers, hasOlder } = this.#enclave;
+    const { voters, newcomers } = this.#enclave;
     const needed = quorumSize(members.replicaCount(), this.#options.replication) - members.ownCopies;
     for (const member of newcomers) this.#repair.missed(member, message.key);
     if (needed === 0 || voters.length < needed) {
@@ -385,11 +365,9 @@ export class Writer {
     }
     const write: PendingWrite = new PendingWrite(needed, forwards(voters.length) ? undefined : voters, (reached) => {
       this.#pending.delete(deadline);
-      if (hasOlder) this.#byId.delete(message.messageId);
       onSettled(reached, write.remark);
     });
     const deadline = this.#pending.add(write);
-    if (hasOlder) this.#byId.set(message.messageId, write);
     this.#spreader.begin({ message, waiter: write }, needed);
   }
 
@@ -401,7 +379,6 @@ export class Writer {
         peers,
         voters: peers.filter(countsForQuorum).map(({ id }) => id),
         newcomers: forwards(peers.length) ? [] : peers.filter((member) => !member.verified && member.strikes > 0),
-        hasOlder: peers.some((member) => !supports(member, 'batches')),
       };
     }
     return this.#known;
@@ -414,5 +391,65 @@ interface WritePeers {
   readonly voters: readonly string[];
   /** Members that have just joined and haven't answered yet. Repair sends them the write once they do. */
   readonly newcomers: readonly Member[];
-  readonly hasOlder: boolean;
+}
+
+/** Large values are admitted only up to this share of the budget, so that they can't block small writes. */
+const LARGE_SHARE = 3 / 4;
+
+/**
+ * Limits the bytes of the client writes that haven't been answered yet. Such a write keeps its value and an encoded
+ * copy in memory, even if the key has been overwritten since.
+ */
+export class PendingValues {
+  readonly #maxBytes: number;
+  #bytes = 0;
+
+  constructor(ports: { readonly budgets?: Budgets | undefined }) {
+    this.#maxBytes = budgetsOf(ports).writes;
+  }
+
+  /** Returns true if a value of this size fits. The caller must then call `release` once the write is answered. */
+  take(bytes: number): boolean {
+    const fits = this.#bytes + bytes <= this.#maxBytes * (bytes > LARGE_VALUE_BYTES ? LARGE_SHARE : 1);
+    if (fits) this.#bytes += bytes;
+    return fits;
+  }
+
+  release(bytes: number): void {
+    this.#bytes -= bytes;
+  }
+}
+
+/** Clock differences up to this size are ignored, because they may come from rounding to milliseconds. */
+const ROUNDING_MS = 2;
+
+/**
+ * Returns the versions that the voters have decided for a key, newest first, or `undefined` if they can't be
+ * determined.
+ */
+export type Lineage = (key: string) => Promise<readonly Version[] | undefined>;
+
+/**
+ * - `stands`: the write is correctly ordered.
+ * - `lost`: the write must be repeated.
+ * - `unknown`: the voters didn't answer, or their history no longer reaches back to the write.
+ */
+type Fate = 'stands' | 'lost' | 'unknown';
+
+/**
+ * Determines whether a write that was acknowledged with a remark was lost. Advances the clock past any version that
+ * beat the write.
+ */
+async function fateOf(clock: ClusterClock, entry: Entry, remark: Remark, lineageOf: Lineage): Promise<Fate> {
+  const { key, version, createdMs } = entry;
+  const wasBehind = remark.clusterMs > version.ms + (clock.nowMs() - createdMs) + ROUNDING_MS;
+  clock.follow({ ms: remark.clusterMs, logical: 0 });
+  const lineage = remark.isOvertaken ? await lineageOf(key) : [];
+  if (lineage === undefined) return 'unknown';
+  // A conditional write saw this write and replaced it. Repeating the write would bring the old value back.
+  if (lineage.some((each) => compareVersions(each, version) === 0)) return 'stands';
+  const later = lineage.filter((each) => compareVersions(each, version) > 0);
+  if (later[0] === undefined) return wasBehind ? 'lost' : 'stands';
+  clock.follow(later[0]);
+  return later.length > MAX_FORMER ? 'unknown' : 'lost';
 }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
-import { PendingValues } from '../../../../src/gossip/replication/writes/pending-values.js';
+import { PendingValues } from '../../../../src/gossip/replication/writes/writer.js';
 import { MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES, MAX_VALUE_BYTES } from '../../../../src/gossip/wire/limits.js';
 import { BodyBudget, SMALL_BODY_BYTES } from '../../../../src/node/http/bodies.js';
 import { CHECK_MS, Collector, GROWTH_BYTES, processMemory } from '../../../../src/node/runtime/collector.js';

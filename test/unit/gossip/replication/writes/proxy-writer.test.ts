@@ -72,20 +72,19 @@ describe('ProxyWriter', () => {
     bench.gossip.members.learn(infoOf('unverified'), 'hearsay');
     bench.gossip.members.leave('b');
     write(putOf('child', 'm1'));
-    for (const id of ['stranger', 'far', 'unverified', 'b', SELF.id])
-      bench.gossip.proxyWriter.receiveAck(ackOf(id, 'm1'));
-    bench.gossip.proxyWriter.receiveAck(ackOf('a', 'another write'));
+    for (const id of ['stranger', 'far', 'unverified', 'b', SELF.id]) bench.gossip.older.receiveAck(ackOf(id, 'm1'));
+    bench.gossip.older.receiveAck(ackOf('a', 'another write'));
     expect(acks).toEqual([]);
-    bench.gossip.proxyWriter.receiveAck(ackOf('a', 'm1'));
+    bench.gossip.older.receiveAck(ackOf('a', 'm1'));
     expect(authors()).toEqual(['a']);
   });
 
   it('drops an ACK that arrives after the write timeout', async () => {
     write(putOf('child', 'm1'));
     await bench.clock.run(WRITE_TIMEOUT_MS - 1);
-    bench.gossip.proxyWriter.receiveAck(ackOf('a', 'm1'));
+    bench.gossip.older.receiveAck(ackOf('a', 'm1'));
     await bench.clock.run(1);
-    bench.gossip.proxyWriter.receiveAck(ackOf('b', 'm1'));
+    bench.gossip.older.receiveAck(ackOf('b', 'm1'));
     expect(authors()).toEqual(['a']);
   });
 
@@ -97,7 +96,7 @@ describe('ProxyWriter', () => {
     const again = bench.gossip.proxyWriter.write(putOf('child', 'm1'), 'default', ({ from }) => void later.push(from));
     expect(again).toBe('repeated');
     await bench.clock.run(0);
-    bench.gossip.proxyWriter.receiveAck(ackOf('a', 'm1'));
+    bench.gossip.older.receiveAck(ackOf('a', 'm1'));
     expect([acks, later]).toEqual([[], ['a']]);
     expect(bench.store.get('k')).toEqual(before);
     expect(bench.transport.of('PUT')).toHaveLength(2 * sent);
@@ -132,7 +131,7 @@ describe('ProxyWriter', () => {
     await bench.clock.run(0);
     expect(bench.store.get('k')).toBeUndefined();
     expect(bench.transport.of('PUT').map(({ to }) => to.host)).toEqual(['a.test', 'b.test']);
-    bench.gossip.proxyWriter.receiveAck(ackOf('a', 'large'));
+    bench.gossip.older.receiveAck(ackOf('a', 'large'));
     expect(authors()).toEqual(['a']);
     expect(write({ ...large, data: new Uint8Array(10) })).toBe('held');
   });

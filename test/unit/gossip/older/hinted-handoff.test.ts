@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { MAX_HINTS, RESEND_TO_OLDER_MS } from '../../../../../src/gossip/replication/repair/hinted-handoff.js';
-import { entry } from '../../../../support/entries.js';
-import { answerOf, GossipBench, infoOf } from '../../../../support/gossip-bench.js';
+import { MAX_HINTS, RESEND_TO_OLDER_MS } from '../../../../src/gossip/older/hinted-handoff.js';
+import { entry } from '../../../support/entries.js';
+import { answerOf, GossipBench, infoOf } from '../../../support/gossip-bench.js';
 
 let bench: GossipBench;
 /** Whether the older node refuses writes. */
@@ -11,7 +11,7 @@ beforeEach(async () => {
   bench = new GossipBench();
   isDeaf = true;
   await bench.verify(infoOf('a', { incarnation: 1 }), infoOf('old'));
-  bench.gossip.repair.start();
+  bench.gossip.older.start();
   bench.transport.onSend = (to, message) =>
     isDeaf && to.host === 'old.test' && message.type === 'PUT' ? { kind: 'refused' } : answerOf(to, message);
 });
@@ -38,9 +38,9 @@ describe('hinted handoff to an older node', () => {
   it('flushes missed writes before this node stops', async () => {
     await write('k');
     await write('l');
-    expect(await bench.gossip.repair.hints.flush()).toBe(2);
+    expect(await bench.gossip.older.hints.flush()).toBe(2);
     isDeaf = false;
-    expect(await bench.gossip.repair.hints.flush()).toBe(0);
+    expect(await bench.gossip.older.hints.flush()).toBe(0);
   });
 
   it('drops a hint once other nodes could mistake it for a new write', async () => {
@@ -82,9 +82,9 @@ describe('hinted handoff to an older node', () => {
     const removed = bench.member('old');
     gossip.remove('old');
     await clock.run(0);
-    expect(gossip.repair.hints.keptFor('old')).toBe(0);
+    expect(gossip.older.hints.keptFor('old')).toBe(0);
     gossip.repair.missed(removed, 'k');
-    expect(gossip.repair.hints.keptFor('old')).toBe(0);
+    expect(gossip.older.hints.keptFor('old')).toBe(0);
   });
 
   it('caps the number of hints, and gives unverified nodes only half', () => {
@@ -92,7 +92,7 @@ describe('hinted handoff to an older node', () => {
     bench.store.put(entry(bench.clock.nowMs(), { key: 'k' }));
     const add = (count: number, verified: boolean): void => {
       for (let i = 0; i < count; i++)
-        gossip.repair.hints.add({ ...bench.member('old'), id: `${verified}${i}`, verified }, 'k');
+        gossip.older.hints.add({ ...bench.member('old'), id: `${verified}${i}`, verified }, 'k');
     };
     add(MAX_HINTS, false);
     expect(kept()).toBe(MAX_HINTS / 2);

@@ -1,10 +1,10 @@
-import { isGone, type Member, supports } from '../../membership/member.js';
-import type { Peers } from '../../peers.js';
-import type { GossipPorts } from '../../ports/gossip-ports.js';
-import type { Counter } from '../../ports/ports.js';
-import type { Entry } from '../../ports/store.js';
-import { Ticker } from '../../timers.js';
-import { compareVersions, type Version } from '../../version.js';
+import { isGone, type Member, supports } from '../membership/member.js';
+import type { Peers } from '../peers.js';
+import type { GossipPorts } from '../ports/gossip-ports.js';
+import type { Counter } from '../ports/ports.js';
+import type { Entry } from '../ports/store.js';
+import { Ticker } from '../timers.js';
+import { compareVersions, type Version } from '../version.js';
 
 /** Maximum number of hints, across all older nodes. */
 export const MAX_HINTS = 65_536;
@@ -46,6 +46,9 @@ export class HintedHandoff {
     this.#ports = ports;
     this.#peers = peers;
     this.#ticker = new Ticker(clock, PERIOD_MS, () => this.#resendAll());
+    peers.members.subscribe(({ member }) => {
+      if (isGone(member)) this.#forget(member.id);
+    });
     this.#kept = metrics.counter('repram_hints_kept_total', 'Hints stored for writes that an older node missed.');
     this.#delivered = metrics.counter('repram_hints_delivered_total', 'Hints delivered to older nodes.');
     this.#dropped = metrics.counter(
@@ -62,7 +65,7 @@ export class HintedHandoff {
   /** Discards all hints. */
   stop(): void {
     this.#ticker.stop();
-    for (const id of this.#hints.keys()) this.forget(id);
+    for (const id of this.#hints.keys()) this.#forget(id);
   }
 
   /**
@@ -89,7 +92,7 @@ export class HintedHandoff {
   }
 
   /** Drops the hints for a member that is gone or doesn't need them. Also stops any attempt in progress. */
-  forget(memberId: string): void {
+  #forget(memberId: string): void {
     this.#count -= this.keptFor(memberId);
     this.#hints.get(memberId)?.versions.clear();
     this.#hints.delete(memberId);
@@ -114,7 +117,7 @@ export class HintedHandoff {
   #resendAll(): void {
     for (const id of this.#hints.keys()) {
       const member = this.#peers.members.get(id);
-      if (member === undefined || supports(member, 'replicaRequests')) this.forget(id);
+      if (member === undefined || supports(member, 'replicaRequests')) this.#forget(id);
       else void this.#resend(member);
     }
   }
