@@ -111,7 +111,7 @@ export class Applier {
     this.apply(expiredEntry(expired.key, expired));
   }
 
-  /** Builds the entry for a write from another node. The write carries its creation time, so all copies expire together. */
+  /** Builds the entry for another node's write. It carries its creation time, so all copies expire together. */
   entryOf(message: PutMessage): Entry {
     const { version, exact } = versionOf(message);
     if (!exact) return this.#unversioned.entryOf(message, version, clampTtl(message.ttlSeconds, this.#ttl));
@@ -155,7 +155,7 @@ export class Applier {
  */
 export type ReceiveOutcome = 'applied' | 'outdated' | 'repeated' | 'ignored' | 'full';
 
-/** Handles writes from other nodes. It applies each write once through `Applier`, and works out what the ACK must say. */
+/** Applies each write from another node once, through `Applier`, and decides what its ACK says. */
 export class Receiver {
   readonly #ports: Pick<GossipPorts, 'clock' | 'metrics'>;
   readonly #peers: Peers;
