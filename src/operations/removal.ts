@@ -1,6 +1,6 @@
 import type { HostPort } from '../gossip/address.js';
 import type { Gossip } from '../gossip/gossip.js';
-import { type Member, speaksExtension } from '../gossip/membership/member.js';
+import { type Member, supports } from '../gossip/membership/member.js';
 import type { PresenceFinding } from '../gossip/membership/presence.js';
 import type { Clock } from '../gossip/ports/ports.js';
 import type { NodeAnswer } from './operations.js';
@@ -104,7 +104,7 @@ export class Removal {
 
   async #tell(): Promise<StepResult> {
     const { gossip } = this.#parts;
-    this.#keptBefore = gossip.repair.hints.keptFor(this.#id);
+    this.#keptBefore = gossip.older.hints.keptFor(this.#id);
     const tombstone = this.#isBarred ? gossip.members.tombstones.get(this.#id) : gossip.remove(this.#id, this.#member);
     if (tombstone === undefined) return { state: 'failed', detail: 'the node is no longer known' };
     let taken = 0;
@@ -137,7 +137,7 @@ export class Removal {
   }
 
   async #dropKept(): Promise<StepResult> {
-    const left = this.#parts.gossip.repair.hints.keptFor(this.#id);
+    const left = this.#parts.gossip.older.hints.keptFor(this.#id);
     if (left > 0) return { state: 'failed', detail: `writes still queued for the node: ${left}` };
     return { state: 'done', detail: `queued writes dropped: ${this.#keptBefore}` };
   }
@@ -170,8 +170,8 @@ export class Removal {
       const answers = await this.#answers();
       asked = answers.length;
       const listing = answers.filter(({ answer }) => answer === undefined || answer.peers.includes(this.#id));
-      older = listing.filter(({ member }) => !speaksExtension(member)).map(({ member }) => member.id);
-      return listing.filter(({ member }) => speaksExtension(member)).map(({ member }) => member.id);
+      older = listing.filter(({ member }) => !supports(member, 'membership')).map(({ member }) => member.id);
+      return listing.filter(({ member }) => supports(member, 'membership')).map(({ member }) => member.id);
     });
     const note = older.length === 0 ? '' : `; these older nodes will drop it later: ${named(older)}`;
     if (wrong.length > 0) return { state: 'failed', detail: `not confirmed by ${named(wrong)}${note}` };

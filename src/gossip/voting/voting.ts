@@ -4,7 +4,7 @@ import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Entry } from '../ports/store.js';
 import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
-import { PendingValues } from '../replication/writes/pending-values.js';
+import { PendingValues } from '../replication/writes/writer.js';
 import { type ClaimsFile, ClaimsMemory } from './claims-memory.js';
 import { type ConditionalOptions, ConditionalWriter } from './conditional-writer.js';
 import { Decider, RECALL } from './decider.js';
@@ -42,11 +42,7 @@ export class Voting {
     repair: Pick<Repair, 'hasCaughtUp'>,
     options: VotingOptions,
   ) {
-    const recalls = new PendingValues(ports);
-    // A recall sends the value to every voter again. If it doesn't fit now, the registers report the key again later.
-    this.registers = new Registers(ports, (key, bytes) => {
-      if (recalls.take(bytes)) void this.decider.decide(key, RECALL).finally(() => recalls.release(bytes));
-    });
+    this.registers = new Registers(ports);
     this.voters = new Voters(
       ports,
       peers,
@@ -62,5 +58,10 @@ export class Voting {
       this.onDecided?.(entry, this.voters.list?.voters.length === 1),
     );
     this.writer = new ConditionalWriter(ports, options, this.voters, this.keeper, this.decider, this.registers);
+    const recalls = new PendingValues(ports);
+    // A recall sends the value to every voter again. If it doesn't fit now, the registers report the key again later.
+    this.registers.onUnshared = (key, bytes) => {
+      if (recalls.take(bytes)) void this.decider.decide(key, RECALL).finally(() => recalls.release(bytes));
+    };
   }
 }
