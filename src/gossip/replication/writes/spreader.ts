@@ -104,12 +104,13 @@ export class Spreader implements BatchListener {
    * doesn't set `wantsReply`.
    */
   begin(write: OutgoingWrite, acks: number): void {
-    const { message, waiter } = write;
-    if (waiter !== undefined) this.#older.expectAcks(message, waiter);
+    const { message } = write;
+    if (write.waiter === undefined) return this.#start([write], acks);
     const { awaited } = this.#voters;
-    if (waiter === undefined || awaited.length === 0) return this.#start([write], acks);
-    const { members } = this.#place;
-    this.#start([{ message, waiter: this.#heldAcks.hold(waiter, awaited) }], members.length);
+    const isHeld = awaited.length > 0;
+    const waiter = isHeld ? this.#heldAcks.hold(write.waiter, awaited) : write.waiter;
+    this.#older.expectAcks(message, waiter);
+    this.#start([{ message, waiter }], isHeld ? this.#place.members.length : acks);
   }
 
   /**
@@ -331,6 +332,9 @@ class HeldAcks {
     const holder: AckWaiter = {
       get isWaiting() {
         return waiter.isWaiting;
+      },
+      set onEnd(onEnd: (() => void) | undefined) {
+        waiter.onEnd = onEnd;
       },
       settled: (member, isTaken, remark) => {
         acks.push([member, isTaken]);

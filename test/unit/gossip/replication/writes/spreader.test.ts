@@ -129,6 +129,25 @@ describe('in an enclave with one group', () => {
   });
 });
 
+it("holds an older node's ACK until the voters have answered, since they may have a remark", async () => {
+  const voter = { ...infoOf('a'), extension: { incarnation: 1, instance: 'a', protocol: 3 } };
+  await bench.verify(voter, infoOf('old'));
+  let letVoterAnswer = () => {};
+  const released = new Promise<void>((resolve) => {
+    letVoterAnswer = resolve;
+  });
+  bench.transport.onSend = (to, message) =>
+    message.type === 'PUTS' ? released.then(() => ackOf(to, message)) : ackOf(to, message);
+  const outcomes: string[] = [];
+  void begin().then((outcome) => outcomes.push(outcome));
+  await bench.clock.run(100);
+  expect(bench.transport.of('PUT')).toHaveLength(1);
+  expect(outcomes).toEqual([]);
+  letVoterAnswer();
+  await bench.clock.run(0);
+  expect(outcomes).toEqual(['quorum']);
+});
+
 describe('in an enclave with several groups', () => {
   beforeEach(() => bench.verify(...NAMES.map(ours)));
 
