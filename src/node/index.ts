@@ -7,6 +7,7 @@ export type {
   ClusterGroup,
   ClusterGroupMember,
   ClusterGroupPlan,
+  ClusterMigration,
   ClusterNode,
   ClusterTask,
   ClusterTaskStep,
@@ -42,13 +43,11 @@ export {
   type OpenHttpStream,
   type StreamCall,
 } from './api-client/http.js';
-export type { ClusterMigration } from './api-client/migration.js';
 export type { NodeConfig } from './config/node-config.js';
 export { defaultConfig } from './config/resolve.js';
+export type { EventManager, EventMember } from './events/event-json.js';
 export type { NodeEventListener, NodeEvents, SubscribeOptions } from './events/event-log.js';
 export {
-  type EventManager,
-  type EventMember,
   type GapEvent,
   type HelloEvent,
   NODE_EVENT_KINDS,

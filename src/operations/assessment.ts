@@ -2,10 +2,12 @@ import type { Member, MemberState } from '../gossip/membership/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/replication/quorum.js';
 import { majorityOf } from '../gossip/voting/voter-list.js';
 
+export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
+
 /** How well the cluster works, as seen from one node. `status`, `next` and the status page all show it. */
 export interface Assessment {
   /** `stalled`, `not ready` and `removed` describe the assessing node. The other states describe its cluster. */
-  readonly state: 'healthy' | 'degraded' | 'no quorum' | 'stalled' | 'not ready' | 'removed';
+  readonly state: (typeof ASSESSMENT_STATES)[number];
   /** What is wrong and what still works, in one line. */
   readonly detail: string;
   /** What to do about dead nodes. */

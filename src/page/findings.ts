@@ -1,4 +1,5 @@
-import type { Overview, OverviewAssessment, OverviewNode } from '../node/status/overview-json.js';
+import type { Overview, OverviewNode } from '../node/status/overview-json.js';
+import type { Assessment } from '../operations/assessment.js';
 import type { DisplayedCluster } from './cluster.js';
 import { count, duration, names } from './format.js';
 
@@ -44,7 +45,7 @@ export function findingsOf(overview: Overview, cluster: DisplayedCluster, recent
 }
 
 /** The advice to link to for each state. */
-const TOPICS: Readonly<Record<Exclude<OverviewAssessment['state'], 'healthy'>, Topic>> = {
+const TOPICS: Readonly<Record<Exclude<Assessment['state'], 'healthy'>, Topic>> = {
   degraded: 'down',
   'no quorum': 'down',
   stalled: 'slow',

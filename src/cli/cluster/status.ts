@@ -1,7 +1,7 @@
 import { formatHostPort, normaliseHost } from '../../gossip/address.js';
 import { DEFAULT_ENCLAVE } from '../../gossip/wire/message.js';
 import type { NodeStatus, Topology } from '../../node/api-client/answers.js';
-import type { EventMember } from '../../node/events/node-event.js';
+import type { EventMember } from '../../node/events/event-json.js';
 import { sizeText } from '../../operations/migration/progress.js';
 import { type ClientFlags, clientOf, print } from '../client-options.js';
 import type { CliIo } from '../io.js';

@@ -1,7 +1,7 @@
 import { RepramError } from '../../gossip/error.js';
-import type { ClusterTask } from '../../node/api-client/answers.js';
+import type { ClusterMigration, ClusterTask } from '../../node/api-client/answers.js';
 import type { ApiClient } from '../../node/api-client/api-client.js';
-import { type ClusterMigration, migrationOf } from '../../node/api-client/migration.js';
+import { migrationOf } from '../../node/api-client/migration.js';
 import { quoted } from '../../node/text.js';
 import { MOVE } from '../../operations/migration/record.js';
 import { askAny, type ClientFlags, type NodeClients, print } from '../client-options.js';

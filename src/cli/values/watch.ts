@@ -1,11 +1,7 @@
 import type { Change } from '../../client/types.js';
 import { backoffMs } from '../../gossip/timers.js';
-import {
-  type EventMember,
-  NODE_EVENT_KINDS,
-  type NodeEventKind,
-  type StreamEvent,
-} from '../../node/events/node-event.js';
+import type { EventMember } from '../../node/events/event-json.js';
+import { NODE_EVENT_KINDS, type NodeEventKind, type StreamEvent } from '../../node/events/node-event.js';
 import { systemRng } from '../../node/runtime/system-clock.js';
 import { counted, jsonLine, printable } from '../../node/text.js';
 import { type ClientFlags, clientOf, clusterClient } from '../client-options.js';

@@ -33,6 +33,7 @@ import type {
   Begun,
   ClusterGroup,
   ClusterGroupPlan,
+  ClusterMigration,
   ClusterNode,
   ClusterTask,
   Joined,
@@ -68,7 +69,6 @@ import {
   unreachable,
 } from './exchange.js';
 import { type HttpAnswer, type HttpCall, type HttpStream, readBody } from './http.js';
-import type { ClusterMigration } from './migration.js';
 
 /** Maximum size of a JSON response. Far larger than a full page of maximum-length keys. */
 const MAX_JSON_BYTES = 256 * 1024 * 1024;

@@ -1,44 +1,13 @@
 import { z } from 'zod';
-import {
-  type EventMember,
-  isNodeEventKind,
-  NODE_EVENT_KINDS,
-  NODE_EVENTS,
-  type StreamEvent,
-} from '../events/node-event.js';
-import { eventParent, texts, time, whole } from './answers.js';
-
-const eventMember: z.ZodType<EventMember> = z.looseObject({
-  ...texts('id', 'address', 'enclave', 'state'),
-  http_port: whole,
-  incarnation: whole.optional(),
-});
+import { DETAILS } from '../events/event-json.js';
+import { isNodeEventKind, NODE_EVENT_KINDS, NODE_EVENTS, type StreamEvent } from '../events/node-event.js';
+import { time, whole } from './schema-parts.js';
 
 const base = z.looseObject({
   id: whole,
   at: time,
   kind: z.string(),
 });
-
-/** The fields of each event, keyed by the event's subject. */
-const DETAILS = {
-  hello: z.looseObject({ node_id: z.string(), members: z.array(eventMember) }),
-  gap: z.looseObject({ after: whole }),
-  member: z.looseObject({ member: eventMember, cause: z.string().optional() }),
-  child: z.looseObject({ child: z.looseObject({ id: z.string(), enclave: z.string() }), cause: z.string() }),
-  parent: z.looseObject({
-    parent: eventParent,
-    cause: z.string(),
-    duration_ms: z.number().optional(),
-  }),
-  start: z.looseObject({
-    manager: z.looseObject({ group: z.string(), logical_id: z.string() }),
-    by: z.string(),
-    cause: z.string().optional(),
-  }),
-  recovery: z.looseObject({ outcome: z.enum(['recovered', 'stopped']) }),
-  node: z.looseObject({}),
-} as const;
 
 /** Returns a schema that matches every event this release knows. */
 export function eventSchema(): z.ZodType {

@@ -11,8 +11,9 @@ import type { TaskBook } from '../../gossip/membership/task-book.js';
 import type { Task } from '../../gossip/wire/message.js';
 import { startedPlace } from '../../operations/healing/cluster-groups.js';
 import type { Core } from '../core.js';
+import type { EventMember } from './event-json.js';
 import type { EventLog } from './event-log.js';
-import type { EventMember, NodeEventDraft } from './node-event.js';
+import type { NodeEventDraft } from './node-event.js';
 
 const RESTARTED = 'restarted';
 

@@ -1,51 +1,4 @@
-import type { RecoveryOutcome } from '../../omega/seed-search.js';
-
-/** A member as it appears in events: the fields from `/v1/topology` plus its state. */
-export interface EventMember {
-  readonly id: string;
-  readonly address: string;
-  readonly http_port: number;
-  readonly enclave: string;
-  /** Absent for older nodes. */
-  readonly incarnation?: number | undefined;
-  /** The state after the event: `alive`, `suspect`, `dead`, `left` or `removed`. */
-  readonly state: string;
-}
-
-/** The node that this one is attached to. */
-export interface EventParent {
-  readonly id: string;
-  readonly address: string;
-  readonly http_port: number;
-}
-
-/** The slot in a manager group for which a new manager is being started. */
-export interface EventManager {
-  readonly group: string;
-  /** The slot's name: `L1`, `L2` and so on. */
-  readonly logical_id: string;
-}
-
-/** Event fields, grouped by what the event is about. */
-interface Details {
-  readonly member: { readonly member: EventMember; readonly cause?: string | undefined };
-  readonly recovery: { readonly outcome: RecoveryOutcome };
-  readonly child: { readonly child: { readonly id: string; readonly enclave: string }; readonly cause: string };
-  readonly parent: {
-    readonly parent: EventParent;
-    readonly cause: string;
-    /** How long this node was without a parent, in milliseconds. Only set on `attached` events. */
-    readonly duration_ms?: number | undefined;
-  };
-  readonly start: {
-    readonly manager: EventManager;
-    /** Id of the manager that is starting the new manager. */
-    readonly by: string;
-    /** Why starting the manager succeeded or failed. */
-    readonly cause?: string | undefined;
-  };
-  readonly node: object;
-}
+import type { Details } from './event-json.js';
 
 /**
  * All event kinds and their subjects. To add a kind, add a line here; filters, help texts and the client pick it up.
@@ -84,7 +37,7 @@ export type NodeEventKind = keyof typeof NODE_EVENTS;
 
 export const NODE_EVENT_KINDS: readonly NodeEventKind[] = Object.keys(NODE_EVENTS) as NodeEventKind[];
 
-type DetailsOf<Kind extends NodeEventKind> = Details[(typeof NODE_EVENTS)[Kind]];
+type DetailsOf<Kind extends NodeEventKind> = Details<(typeof NODE_EVENTS)[Kind]>;
 
 /** An event without its id and time. */
 export type NodeEventDraft = { [Kind in NodeEventKind]: { readonly kind: Kind } & DetailsOf<Kind> }[NodeEventKind];
@@ -101,24 +54,21 @@ export type NodeEvent = {
  * The first event of a stream. It lists the members that are live right now, so any replayed events after it are
  * already reflected in the list.
  */
-export interface HelloEvent {
+export interface HelloEvent extends Details<'hello'> {
   /** The stream continues after this id. */
   readonly id: number;
   readonly at: string;
   readonly kind: 'hello';
-  readonly node_id: string;
-  readonly members: readonly EventMember[];
 }
 
 /**
  * Reports that the events between `after` and `id` are lost. Either the node dropped them, or `after` came from another
  * process.
  */
-export interface GapEvent {
+export interface GapEvent extends Details<'gap'> {
   readonly id: number;
   readonly at: string;
   readonly kind: 'gap';
-  readonly after: number;
 }
 
 /** An event on `GET /v1/events`. */

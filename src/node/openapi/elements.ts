@@ -84,19 +84,10 @@ export const FLAG: Json = { type: 'boolean', default: false };
 
 const seconds = { type: 'integer', minimum: 0 };
 
-type HeaderName =
-  | 'ETag'
-  | 'X-Created-At'
-  | 'X-Original-TTL'
-  | 'X-Remaining-TTL'
-  | 'X-Fencing-Number'
-  | 'X-Value-Size'
-  | 'Retry-After'
-  | 'Location'
-  | 'WWW-Authenticate';
+type HeaderName = keyof typeof HEADERS;
 
 /** Response headers shared between operations. */
-export const HEADERS: Readonly<Record<HeaderName, Json>> = {
+export const HEADERS = {
   ETag: { description: 'Quoted tag that identifies the write. It is the same on every node.', schema: TEXT },
   'X-Created-At': { description: 'When the value was written.', schema: { ...TEXT, format: 'date-time' } },
   'X-Original-TTL': { description: 'The TTL that the node applied, in seconds.', schema: seconds },
@@ -108,10 +99,10 @@ export const HEADERS: Readonly<Record<HeaderName, Json>> = {
   'WWW-Authenticate': { description: 'The required authentication scheme.', schema: { ...TEXT, const: 'Bearer' } },
 };
 
-export type RefusalName = 'Unauthorized' | 'Forbidden' | 'TooManyRequests' | 'Unavailable' | 'Moved' | 'Failed';
+export type RefusalName = keyof typeof REFUSALS;
 
 /** Error responses shared by many routes. */
-export const REFUSALS: Readonly<Record<RefusalName, ApiResponse>> = {
+export const REFUSALS = {
   Unauthorized: text('The node requires a token, and none was sent.', 'WWW-Authenticate'),
   Forbidden: text('The token is invalid or does not allow this operation.'),
   TooManyRequests: text('Too many requests from this address.', 'Retry-After'),

@@ -4,6 +4,7 @@ import { isName } from '../../gossip/wire/fields.js';
 import { MAX_ID_BYTES } from '../../gossip/wire/limits.js';
 import type { Task } from '../../gossip/wire/message.js';
 import type { NodeReport, Operations, RemovalAnswer } from '../../operations/operations.js';
+import type { ClusterNode } from '../api-client/answers.js';
 import {
   BEGIN_PATH,
   DRAIN_PATH,
@@ -208,7 +209,7 @@ function refusalOf(
   }
 }
 
-function nodeJson({ answer, ...report }: NodeReport): object {
+function nodeJson({ answer, ...report }: NodeReport): ClusterNode {
   return {
     id: report.id,
     address: report.address.host,

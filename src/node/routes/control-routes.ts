@@ -1,14 +1,12 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Gossip } from '../../gossip/gossip.js';
-import { isLive } from '../../gossip/membership/member.js';
 import type { Clock } from '../../gossip/ports/ports.js';
-import { quorumSize } from '../../gossip/replication/quorum.js';
 import type { Self } from '../../gossip/self.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
-import { enclavesOf, type Problems } from '../../operations/assessment.js';
+import type { Problems } from '../../operations/assessment.js';
 import type { AskNode } from '../../operations/removal.js';
-import type { ReattachmentStatus, TransientStatus } from '../../tree/transient/transient.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
+import type { Topology, TopologyPeer } from '../api-client/answers.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Core, DataPlane } from '../core.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../envelope/paths.js';
@@ -25,8 +23,8 @@ import { rateLimitFor } from '../http/request-admission.js';
 import type { RequestTarget } from '../http/request-target.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { type ClusterView, viewOf } from '../status/cluster-view.js';
-import type { Overview } from '../status/overview-json.js';
 import { readinessOf, waitingOf } from '../status/readiness.js';
+import { parentJson, statusOf, storageOf } from '../status/status-fields.js';
 import { Survey } from '../status/survey.js';
 
 export const LIVE_PATH = '/livez';
@@ -53,52 +51,28 @@ export function controlRoutes(
     metrics,
     askNode,
   }: { readonly clock: Clock; readonly metrics: PrometheusMetrics; readonly askNode: AskNode },
-  config: Pick<NodeConfig, 'network' | 'replication' | 'rateLimit' | 'trustProxy'>,
+  config: Pick<NodeConfig, 'network' | 'rateLimit' | 'trustProxy'>,
   { id: nodeId, enclave }: Self,
   core: Core,
   description: Handler,
   omega?: { status(): OmegaStatus },
 ): ControlRoutes {
-  const { network, replication } = config;
-  const { gossip, tree, belonging } = core;
+  const { network } = config;
+  const { gossip, tree } = core;
   const startedMs = clock.monotonicMs();
   const health = (): object => {
     const word = core.serving.removal === undefined ? 'healthy' : 'removed';
     return { status: word, node_id: nodeId, network, enclave };
   };
 
-  const status = (): object => {
-    const { rss, heapUsed, heapTotal, external } = process.memoryUsage();
-    const memory = { rss, heap_used: heapUsed, heap_total: heapTotal, external };
-    const uptime = `${Math.floor((clock.monotonicMs() - startedMs) / 1000)}s`;
-    const report = belonging.alone;
-    const why = report && { alone: { cause: report.cause, detail: report.detail } };
-    const list = omega && { omega: omega.status() };
-    const cluster = tree.role === 'substrate' ? clusterStatus(gossip, replication) : {};
-    const storage = storageOf(core.store);
-    const place = { cluster_id: core.self.identity.id || null, belonging: belonging.state, ...waitingOf(core) };
-    return {
-      ...health(),
-      uptime,
-      memory,
-      storage,
-      ...place,
-      ...cluster,
-      ...why,
-      ...stalledOf(core),
-      ...treeStatus(tree),
-      ...list,
-    };
-  };
   const survey = new Survey(clock, askNode);
-  // The assessment waits for the other nodes, so it is only made on request. Health checks need a prompt answer.
-  const assessedStatus = async (): Promise<object> => {
+  // The view waits for the other nodes, so it is only made on request. Health checks need a prompt answer.
+  const surveyed = async (): Promise<ClusterView> => {
     survey.ask(gossip.members.live());
     await survey.answered();
-    const view = viewOf(core, problemsOf(core), survey);
-    return { ...status(), ...(tree.role === 'substrate' && countsOf(view, replication)), assessment: view.assessment };
+    return viewOf(core, problemsOf(core), survey);
   };
-  const topologyOf = ({ query }: RequestTarget): object => {
+  const topologyOf = ({ query }: RequestTarget): Topology => {
     const known =
       tree.role === 'substrate'
         ? { peers: topology(gossip, isVerbose(query)), dead: deadOf(gossip), voters: votersOf(gossip) }
@@ -126,8 +100,10 @@ export function controlRoutes(
     [
       STATUS_PATH,
       async (req, res, target) => {
-        const body = isVerbose(target.query) ? await assessedStatus() : status();
-        return json(() => ({ ...body, rate_limit: rateLimitFor(req, config) }))(req, res, target);
+        const view = isVerbose(target.query) ? await surveyed() : undefined;
+        const uptimeMs = clock.monotonicMs() - startedMs;
+        const status = statusOf({ core, uptimeMs, rateLimit: rateLimitFor(req, config), omega, view });
+        return json(() => ({ ...health(), ...status }))(req, res, target);
       },
     ],
     [TOPOLOGY_PATH, json(topologyOf)],
@@ -167,47 +143,16 @@ function isVerbose(query: string): boolean {
 
 /** Returns what this node reports about itself for the assessment. */
 export function problemsOf(core: DataPlane): Problems {
+  const stalled = core.gossip.repair.stalls.report;
   return {
     ...waitingOf(core),
-    ...stalledOf(core),
+    ...(stalled !== undefined && { stalled }),
     ...(core.store.isFull && { full: true }),
     ...(core.gossip.voters.cannotSave && { unwritable: true }),
   };
 }
 
-/** Returns the `stalled` field, which is present while transfers to or from a peer keep timing out. */
-function stalledOf({ gossip }: Pick<Core, 'gossip'>): { readonly stalled?: string } {
-  const { report } = gossip.repair.stalls;
-  return report === undefined ? {} : { stalled: report };
-}
-
-/** Returns the node's storage usage and limit as JSON. */
-export function storageOf({ held, maxBytes }: Core['store']): Overview['storage'] {
-  return { keys: held.values, bytes: held.bytes, max_bytes: Number.isFinite(maxBytes) ? maxBytes : null };
-}
-
-/** Reports member counts, and whether enough replicas are live for a write to return 201. */
-function clusterStatus({ members }: Gossip, replication: number): object {
-  const quorum = {
-    needed: quorumSize(members.replicaCount(), replication),
-    live: members.liveReplicas,
-  };
-  return {
-    members: { up: members.live().length, down: members.dead().length },
-    quorum,
-  };
-}
-
-/** Like `clusterStatus`, but counts as the assessment does: with dead nodes that only others know, without suspects. */
-function countsOf({ members, facts }: ClusterView, replication: number): object {
-  const [own] = enclavesOf(facts, replication);
-  return {
-    members: { up: members.filter(isLive).length, down: members.filter(({ state }) => state === 'dead').length },
-    ...(own && { quorum: { needed: own.quorum, live: own.live } }),
-  };
-}
-
-function topology(gossip: Gossip, verbose: boolean): object[] {
+function topology(gossip: Gossip, verbose: boolean): TopologyPeer[] {
   return gossip.members.live().map((member) => ({
     id: member.id,
     address: member.address.host,
@@ -228,7 +173,7 @@ function topology(gossip: Gossip, verbose: boolean): object[] {
  * Lists dead members that still count towards the quorum. A restarted node needs this list to learn about members that
  * died before its restart.
  */
-function deadOf({ members }: Gossip): object[] {
+function deadOf({ members }: Gossip): TopologyPeer[] {
   const counted = members.dead().filter(({ verified }) => verified);
   return counted.map(({ id, address, enclave, extension }) => {
     const process = extension && { x: { incarnation: extension.incarnation, instance: extension.instance } };
@@ -237,40 +182,21 @@ function deadOf({ members }: Gossip): object[] {
 }
 
 /** An attached node lists the members it could attach to as its peers. */
-function parentCandidates({ transient }: TreeManager): object[] {
+function parentCandidates({ transient }: TreeManager): TopologyPeer[] {
   return transient.members.map(({ id, address, httpPort, enclave }) => ({ id, address, http_port: httpPort, enclave }));
 }
 
-/** This node's position in the tree, for `/v1/status`. */
-export function treeStatus({ role, substrate, transient }: TreeManager): Readonly<Record<string, unknown>> {
-  if (role === 'substrate') return { role, children: substrate.children.length, room: substrate.room };
-  const { state, parent, isParentCutOff, reattachments, outbox } = transient.status;
-  const { counts, last } = reattachments;
-  return {
-    role,
-    attachment: state,
-    parent: parentJson(parent),
-    ...(isParentCutOff && { parent_cut_off: true }),
-    reattachments: { ...counts, ...(last && { last: lastOf(last) }) },
-    writes_waiting: outbox.writes,
-  };
-}
-
 /** This node's position in the tree, for `/v1/topology`. */
-export function treeTopology({ role, substrate, transient }: TreeManager): Readonly<Record<string, unknown>> {
-  if (role === 'transient') return { role, parent: parentJson(transient.status.parent), children: [] };
+export function treeTopology({
+  role,
+  substrate,
+  transient,
+}: TreeManager): Pick<Topology, 'role' | 'parent' | 'children'> {
+  if (role === 'transient') return { role, parent: parentJson(transient.status), children: [] };
   return { role, children: substrate.children.map(({ id, enclave }) => ({ id, enclave })) };
 }
 
-function lastOf({ cause, durationMs, atMs }: NonNullable<ReattachmentStatus['last']>): object {
-  return { cause, duration_ms: Math.round(durationMs), at: new Date(atMs).toISOString() };
-}
-
-function parentJson(parent: TransientStatus['parent']): object | null {
-  return parent === undefined ? null : { id: parent.id, address: parent.address, http_port: parent.httpPort };
-}
-
-function votersOf({ voters }: Core['gossip']): object {
+function votersOf({ voters }: Core['gossip']): Topology['voters'] {
   const { list, seats, running, canVote } = voters.report;
   return { list, seats, running, can_vote: canVote };
 }

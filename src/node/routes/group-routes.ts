@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { GroupPlan, GroupReport, Groups } from '../../operations/healing/cluster-groups.js';
+import type { ClusterGroup, ClusterGroupPlan } from '../api-client/answers.js';
 import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } from '../http/replies.js';
 import { quoted } from '../text.js';
 
@@ -49,7 +50,7 @@ export class GroupRoutes {
   }
 }
 
-function groupJson({ name, size, quorum, leader, isPaused, members }: GroupReport): object {
+function groupJson({ name, size, quorum, leader, isPaused, members }: GroupReport): ClusterGroup {
   return {
     name,
     size,
@@ -60,7 +61,7 @@ function groupJson({ name, size, quorum, leader, isPaused, members }: GroupRepor
   };
 }
 
-function planJson({ name, detail, starts }: GroupPlan): object {
+function planJson({ name, detail, starts }: GroupPlan): ClusterGroupPlan {
   return {
     name,
     detail,

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MAX_TOKEN_TEXT_BYTES } from '../../gossip/wire/limits.js';
 import type { Invitations, JoinAnswer, TokenAnswer } from '../../operations/invitations.js';
+import type { JoinToken } from '../api-client/answers.js';
 import { LIFETIME_FORM, parseLifetime } from '../config/value-types.js';
 import type { BodyReader } from '../http/bodies.js';
 import { replyJson, replyMethodNotAllowed, replyText } from '../http/replies.js';
@@ -59,6 +60,6 @@ function faultOf(parsed: Parsed<unknown>): string {
   return (parsed.ok ? undefined : parsed.detail) ?? 'Bad request';
 }
 
-function tokenJson({ token, enclave, expiresMs, once }: Extract<TokenAnswer, { readonly kind: 'created' }>): object {
+function tokenJson({ token, enclave, expiresMs, once }: Extract<TokenAnswer, { readonly kind: 'created' }>): JoinToken {
   return { token, enclave, expires_at: new Date(expiresMs).toISOString(), once };
 }

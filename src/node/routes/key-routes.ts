@@ -5,6 +5,7 @@ import type { AnswerWriter } from '../http/answers.js';
 import { BASE_HEADERS, corsHeaders, type RawHeaders, replyMethodNotAllowed, replyText } from '../http/replies.js';
 import { countMalformed, flagIn, parameterIn } from '../http/request-target.js';
 import { factsOf } from '../store/entry-facts.js';
+import type { EntryFacts } from '../store/key-json.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 
 export const KEYS_PATH = '/v1/keys';
@@ -51,7 +52,7 @@ export class KeyRoutes {
   }
 
   /** Returns `undefined` if the value expired after its key was listed. */
-  #detailsOf(key: string): object | undefined {
+  #detailsOf(key: string): EntryFacts | undefined {
     const entry = this.#store.get(key);
     return entry && factsOf(entry, this.#clock.nowMs());
   }

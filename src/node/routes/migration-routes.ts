@@ -4,7 +4,7 @@ import { isName, type JsonObject, parseJsonObject } from '../../gossip/wire/fiel
 import { MAX_ID_BYTES } from '../../gossip/wire/limits.js';
 import type { Task } from '../../gossip/wire/message.js';
 import type { CancelAnswer, MoveAnswer, Moves, MoveWish } from '../../operations/migration/moves.js';
-import type { ClusterTask } from '../api-client/answers.js';
+import type { ClusterMigration, ClusterTask } from '../api-client/answers.js';
 import { migrationOf } from '../api-client/migration.js';
 import { didYouMean } from '../config/sources.js';
 import { MIGRATIONS_PATH, pathSegment } from '../envelope/paths.js';
@@ -100,7 +100,7 @@ export class MigrationRoutes {
     replyText(req, res, status, text);
   }
 
-  #json(task: Task): object {
+  #json(task: Task): ClusterMigration {
     return migrationOf(taskJson(this.#clock, task));
   }
 }

@@ -7,12 +7,13 @@ import type { AskNode } from '../../operations/removal.js';
 import type { Candidate } from '../../tree/frame.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Core } from '../core.js';
-import { problemsOf, storageOf } from '../routes/control-routes.js';
+import { problemsOf } from '../routes/control-routes.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { VERSION } from '../version.js';
 import { byId, viewOf } from './cluster-view.js';
 import type { Overview, OverviewNode } from './overview-json.js';
 import { readinessOf } from './readiness.js';
+import { storageOf } from './status-fields.js';
 import { Survey } from './survey.js';
 
 export interface OverviewParts {

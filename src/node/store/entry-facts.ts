@@ -2,6 +2,7 @@ import { crc32 } from 'node:zlib';
 import type { Entry } from '../../gossip/ports/store.js';
 import { EntryHash } from '../../gossip/replication/repair/key-space.js';
 import { isDeletion, isShareable } from '../../gossip/version.js';
+import type { EntryFacts } from './key-json.js';
 
 const hash = new EntryHash();
 
@@ -42,17 +43,6 @@ export function remainingSeconds(
   nowMs: number,
 ): number {
   return Math.max(0, Math.floor(Math.min(ttlSeconds * 1000, expiresAtMs - nowMs) / 1000));
-}
-
-/** A value's metadata, as shown in listings and events. */
-export interface EntryFacts {
-  readonly key: string;
-  /** In bytes. */
-  readonly size: number;
-  /** In seconds, like `remaining_ttl`. */
-  readonly original_ttl: number;
-  readonly remaining_ttl: number;
-  readonly etag: string;
 }
 
 export function factsOf(entry: Entry, nowMs: number): EntryFacts {

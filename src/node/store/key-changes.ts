@@ -2,7 +2,8 @@ import { randomInt } from 'node:crypto';
 import type { ClusterClock } from '../../gossip/cluster-clock.js';
 import type { Timer } from '../../gossip/ports/ports.js';
 import { RecentEvents, type Replay } from '../events/event-log.js';
-import { type EntryFacts, factsOf } from './entry-facts.js';
+import { factsOf } from './entry-facts.js';
+import type { EntryFacts, KeyChange } from './key-json.js';
 import type { MemoryStore } from './memory-store.js';
 
 /**
@@ -13,14 +14,6 @@ export const MAX_KEPT_CHANGES = 16_384;
 
 /** How long to keep recording after the last reader leaves, in case it reconnects. In milliseconds. */
 export const LINGER_MS = 60_000;
-
-/** A change to this node's store, as sent to clients. */
-export type KeyChange = {
-  /** Increases by one with each change. */
-  readonly id: number;
-  /** ISO 8601 timestamp from this node's clock. */
-  readonly at: string;
-} & (({ readonly kind: 'written' } & EntryFacts) | { readonly kind: 'expired' | 'deleted'; readonly key: string });
 
 /**
  * The number of change ids in one range. There are `RECORDS` ranges, and each recording starts in a random one. This

@@ -1,5 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { treeStatus, treeTopology } from '../../../../src/node/routes/control-routes.js';
+import type { Core } from '../../../../src/node/core.js';
+import { treeTopology } from '../../../../src/node/routes/control-routes.js';
+import { STATUS_FIELDS, type StatusSource } from '../../../../src/node/status/status-fields.js';
 import { TreeBench } from '../../../support/tree-bench.js';
 
 let world: TreeBench;
@@ -11,6 +13,22 @@ beforeEach(() => {
 afterEach(() => world.stop());
 
 const PARENT = { id: 'parent', address: 'seed.test', http_port: 8080 };
+
+const TREE_FIELDS = [
+  'role',
+  'children',
+  'room',
+  'attachment',
+  'parent',
+  'parent_cut_off',
+  'reattachments',
+  'writes_waiting',
+] as const;
+
+function treeStatus(tree: Core['tree']): object {
+  const source = { core: { tree } } as StatusSource;
+  return Object.fromEntries(TREE_FIELDS.map((name) => [name, STATUS_FIELDS[name].value(source)]));
+}
 
 describe('tree status', () => {
   it('a substrate reports its children and its room', () => {

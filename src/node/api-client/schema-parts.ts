@@ -1,0 +1,43 @@
+// Building blocks for the schemas of responses. Each response is declared once, as a schema: its TypeScript type, its
+// parser in `ApiClient` and its entry in the OpenAPI description all come from that.
+//
+// Loading zod slows startup, so the node imports modules with schemas only with `import type` or `await import`.
+// Don't re-export `z` or pass it around: the bundler would then have to keep all of zod.
+import { z } from 'zod';
+
+/** The type of the values that a schema accepts, read-only at every level. */
+export type Infer<Schema extends z.ZodType> = DeepReadonly<z.output<Schema>>;
+
+export type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReadonly<T[Key]> } : T;
+
+/** Like `z.looseObject`, this keeps fields that later releases add. Its type has only the declared fields. */
+export function object<Shape extends z.ZodRawShape>(shape: Shape): z.ZodObject<Shape> {
+  return z.looseObject(shape) as z.ZodObject<Shape>;
+}
+
+/** Builds a shape with a string field for each name. Spreading it hides the other fields' comments from `.d.ts` files. */
+export function texts<Name extends string>(...names: readonly Name[]): Record<Name, z.ZodString> {
+  return Object.fromEntries(names.map((name) => [name, z.string()])) as Record<Name, z.ZodString>;
+}
+
+export const openObject = z.looseObject;
+export const list = z.array;
+export const text = z.string();
+export const flag = z.boolean();
+export const number = z.number();
+/** An object whose fields aren't part of the API's contract. */
+export const anyObject = z.record(z.string(), z.unknown());
+export const whole = z.int().min(0);
+/** ISO 8601. */
+export const time = z.string().meta({ format: 'date-time' });
+
+/** A node's storage usage. */
+export const storage = object({
+  keys: whole,
+  bytes: whole,
+  /** `null` if there is no limit. */
+  max_bytes: whole.nullable(),
+});
+
+/** The node that this one is attached to. */
+export const parent = object({ ...texts('id', 'address'), http_port: whole });

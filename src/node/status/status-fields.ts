@@ -1,0 +1,226 @@
+import type { z } from 'zod';
+import { isLive } from '../../gossip/membership/member.js';
+import { quorumSize } from '../../gossip/replication/quorum.js';
+import type { OmegaStatus } from '../../omega/refresher.js';
+import { ASSESSMENT_STATES, enclavesOf } from '../../operations/assessment.js';
+import type { TransientStatus } from '../../tree/transient/transient.js';
+import type * as parts from '../api-client/schema-parts.js';
+import type { Core } from '../core.js';
+import type { ClusterView } from './cluster-view.js';
+import { waitingOf } from './readiness.js';
+
+/** What the fields of `GET /v1/status` are computed from. */
+export interface StatusSource {
+  readonly core: Core;
+  readonly uptimeMs: number;
+  /** The rate limit of the client that asks. */
+  readonly rateLimit: number | null;
+  readonly omega: { status(): OmegaStatus } | undefined;
+  /** Only set for `?verbose`. */
+  readonly view: ClusterView | undefined;
+}
+
+interface StatusField<Schema extends z.ZodType> {
+  /** Shown in the OpenAPI description. */
+  readonly description?: string;
+  /** A function, so that a node can report its status without loading zod. */
+  readonly schema: (from: typeof parts) => Schema;
+  /** `undefined` omits the field. */
+  readonly value: (source: StatusSource) => NoInfer<parts.Infer<Schema>> | undefined;
+}
+
+/** Lets the compiler check a field's value against its schema. */
+function field<Schema extends z.ZodType>(declared: StatusField<Schema>): StatusField<Schema> {
+  return declared;
+}
+
+/**
+ * The fields that `GET /v1/status` adds to those of `GET /v1/health`. The response, the `NodeStatus` type, the client's
+ * parser and the OpenAPI description all come from this table. Every field is optional, because earlier releases may
+ * not send it.
+ */
+export const STATUS_FIELDS = {
+  /** Sent only on request. Later releases may add states. */
+  assessment: field({
+    description: 'How well the cluster works. Sent only with `verbose`.',
+    schema: ({ object, text }) =>
+      object({
+        state: text.describe(oneOf(ASSESSMENT_STATES)),
+        /** What is wrong and what still works. Human-readable. */
+        detail: text,
+        /** What to do about dead nodes. Human-readable. */
+        advice: text.optional(),
+      }),
+    value: ({ view }) => view?.assessment,
+  }),
+  uptime: field({
+    schema: ({ text }) => text,
+    value: ({ uptimeMs }) => `${Math.floor(uptimeMs / 1000)}s`,
+  }),
+  memory: field({
+    schema: ({ anyObject }) => anyObject,
+    value: () => {
+      const { rss, heapUsed, heapTotal, external } = process.memoryUsage();
+      return { rss, heap_used: heapUsed, heap_total: heapTotal, external };
+    },
+  }),
+  members: field({
+    description: 'Number of other nodes that this node knows.',
+    schema: ({ object, whole }) => object({ up: whole, down: whole }),
+    value: ({ core: { gossip, tree }, view }) => {
+      if (tree.role === 'transient') return undefined;
+      if (view === undefined) return { up: gossip.members.live().length, down: gossip.members.dead().length };
+      // The view includes dead nodes that only other nodes know about.
+      const dead = view.members.filter(({ state }) => state === 'dead');
+      return { up: view.members.filter(isLive).length, down: dead.length };
+    },
+  }),
+  /** A write returns 201 if `live` is at least `needed`. Transients omit this field. */
+  quorum: field({
+    description: 'The number of copies a write needs, and the number of live replicas.',
+    schema: ({ object, whole }) => object({ needed: whole, live: whole }),
+    value: ({ core: { gossip, tree }, view }) => {
+      if (tree.role === 'transient') return undefined;
+      const { members, replication } = gossip;
+      // Agree with the assessment, which doesn't count suspects as live.
+      const own = view && enclavesOf(view.facts, replication)[0];
+      if (own !== undefined) return { needed: own.quorum, live: own.live };
+      return { needed: quorumSize(members.replicaCount(), replication), live: members.liveReplicas };
+    },
+  }),
+  storage: field({
+    schema: ({ storage }) => storage,
+    value: ({ core }) => storageOf(core.store),
+  }),
+  /** Omitted if the node has a peer. Later releases may add causes. */
+  alone: field({
+    description: 'Why the node has no peer to replicate to.',
+    schema: ({ object, texts }) => object(texts('cause', 'detail')),
+    value: ({ core }) => {
+      const { alone } = core.belonging;
+      return alone && { cause: alone.cause, detail: alone.detail };
+    },
+  }),
+  /** `null` until the node has found or started a cluster. */
+  cluster_id: field({
+    description: 'The identity of the cluster that the node belongs to.',
+    schema: ({ text }) => text.nullable(),
+    value: ({ core }) => core.self.identity.id || null,
+  }),
+  /** `seeking`, `returning`, `provisional`, `member`, `minority`, `unattached` or `transient`. */
+  belonging: field({
+    description: 'Whether the node has found its cluster and can reach a majority of it.',
+    schema: ({ text }) => text,
+    value: ({ core }) => core.belonging.state,
+  }),
+  /** Omitted once the node is ready. */
+  waiting: field({
+    description: 'Why the node is not ready.',
+    schema: ({ text }) => text,
+    value: ({ core }) => waitingOf(core).waiting,
+  }),
+  stalled: field({
+    description: 'Present while transfers to or from a peer keep timing out.',
+    schema: ({ text }) => text,
+    value: ({ core }) => core.gossip.repair.stalls.report,
+  }),
+  rate_limit: field({
+    description: 'Requests per second that the asking client may send. Null means no limit.',
+    schema: ({ number }) => number.nullable(),
+    value: ({ rateLimit }) => rateLimit,
+  }),
+  /** Omitted if no root list is configured. */
+  omega: field({
+    description: 'The signed root list that the node uses.',
+    schema: ({ openObject, object, list, text, texts, flag, whole }) =>
+      openObject({
+        state: text,
+        root: flag,
+        trusted_keys: list(text),
+        list: object({
+          version: text.optional(),
+          expires_unix_seconds: whole,
+          nodes: list(text),
+          key: text,
+        }).optional(),
+        last_refresh_unix_seconds: whole,
+        last_failure: object(texts('source', 'code')).optional(),
+      }),
+    value: ({ omega }) => omega && { ...omega.status() },
+  }),
+  /** Only a substrate sends `children` and `room`. Only a transient sends `attachment` and the fields after it. */
+  role: field({
+    description: '`substrate` or `transient`.',
+    schema: ({ text }) => text,
+    value: ({ core }) => core.tree.role,
+  }),
+  children: field({
+    description: 'Number of nodes attached to this node.',
+    schema: ({ whole }) => whole,
+    value: ({ core }) => asSubstrate(core)?.children.length,
+  }),
+  room: field({
+    description: 'Number of additional nodes that can attach.',
+    schema: ({ whole }) => whole,
+    value: ({ core }) => asSubstrate(core)?.room,
+  }),
+  /** Whether this transient is attached. */
+  attachment: field({
+    schema: ({ text }) => text,
+    value: ({ core }) => asTransient(core)?.state,
+  }),
+  parent: field({
+    description: 'The node that this one is attached to.',
+    schema: ({ parent }) => parent.nullable(),
+    value: ({ core }) => {
+      const status = asTransient(core);
+      return status && parentJson(status);
+    },
+  }),
+  parent_cut_off: field({
+    description: 'True while the parent cannot reach a majority of the enclave.',
+    schema: ({ flag }) => flag,
+    value: ({ core }) => asTransient(core)?.isParentCutOff || undefined,
+  }),
+  /** How often this transient has changed parents, by cause. `last` describes the most recent change. */
+  reattachments: field({
+    schema: ({ anyObject }) => anyObject,
+    value: ({ core }) => {
+      const { counts, last } = asTransient(core)?.reattachments ?? {};
+      if (last === undefined) return counts;
+      const { cause, durationMs, atMs } = last;
+      return { ...counts, last: { cause, duration_ms: Math.round(durationMs), at: new Date(atMs).toISOString() } };
+    },
+  }),
+  writes_waiting: field({
+    description: 'Number of writes on this node that are not yet known to have reached a quorum.',
+    schema: ({ whole }) => whole,
+    value: ({ core }) => asTransient(core)?.outbox.writes,
+  }),
+};
+
+/** Computes every field in `STATUS_FIELDS`. */
+export function statusOf(source: StatusSource): Readonly<Record<string, unknown>> {
+  return Object.fromEntries(Object.entries(STATUS_FIELDS).map(([name, { value }]) => [name, value(source)]));
+}
+
+export function storageOf({ held, maxBytes }: Core['store']): parts.Infer<typeof parts.storage> {
+  return { keys: held.values, bytes: held.bytes, max_bytes: Number.isFinite(maxBytes) ? maxBytes : null };
+}
+
+export function parentJson({ parent }: TransientStatus): parts.Infer<typeof parts.parent> | null {
+  return parent === undefined ? null : { id: parent.id, address: parent.address, http_port: parent.httpPort };
+}
+
+function asSubstrate({ tree }: Core): Core['tree']['substrate'] | undefined {
+  return tree.role === 'substrate' ? tree.substrate : undefined;
+}
+
+function asTransient({ tree }: Core): TransientStatus | undefined {
+  return tree.role === 'transient' ? tree.transient.status : undefined;
+}
+
+/** Formats `['a', 'b', 'c']` as "`a`, `b` or `c`.". */
+function oneOf(values: readonly string[]): string {
+  return `\`${values.slice(0, -1).join('`, `')}\` or \`${values.at(-1)}\`.`;
+}
