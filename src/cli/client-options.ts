@@ -1,4 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { firstToPass } from '../client/connection/majority.js';
 import { type NodeUrl, parseDuration, parseNodeUrl } from '../client/http-api.js';
 import type { Repram } from '../client/types.js';
 import { RepramError } from '../gossip/error.js';
@@ -255,8 +256,6 @@ export async function askMajority<T>(
   const { asked, answer } = await ask(clients, async (client) => ({ asked: client, answer: await question(client) }));
   if (!asked.isCutOff) return answer;
   const others = clients.filter((client) => client !== asked);
-  const checks = others.map(async (client) => ((await client.isWithMajority(SEARCH_MS)) ? client : Promise.reject()));
-  return Promise.any(checks)
-    .then(question)
-    .catch(() => answer);
+  const found = await firstToPass(others, (client) => client.isWithMajority(SEARCH_MS));
+  return found === undefined ? answer : question(found).catch(() => answer);
 }

@@ -1,6 +1,7 @@
 import type { Gossip } from '../gossip/gossip.js';
 import type { Clock, Log } from '../gossip/ports/ports.js';
 import type { HandOver } from '../gossip/replication/repair/hand-over.js';
+import { listed } from '../gossip/text.js';
 import type { TaskStep } from '../gossip/wire/message.js';
 import type { Substrate } from '../tree/substrate/substrate.js';
 import type { TreeManager } from '../tree/tree-manager.js';
@@ -177,7 +178,7 @@ function followChildren({ role, substrate }: { role: string; substrate: Substrat
         detail: role === 'transient' ? 'an attached node has no children' : 'no attached nodes',
       };
     }
-    const names = moved.length > 0 ? `: ${namesOf(moved)}` : '';
+    const names = moved.length > 0 ? `: ${listed(moved, MAX_NAMES)}` : '';
     const detail = `${moved.length} of ${attached} moved to another node${names}`;
     if (moved.length >= attached) return { state: 'done', detail };
     return { state: 'failed', detail: `${detail}; the rest were disconnected and will look for a new parent` };
@@ -282,9 +283,3 @@ export class StopSteps {
 
 /** Maximum number of ids listed in a step's detail, which is gossiped to every node. */
 const MAX_NAMES = 10;
-
-/** Lists the first `MAX_NAMES` ids and counts the rest. */
-function namesOf(ids: readonly string[]): string {
-  const more = ids.length - MAX_NAMES;
-  return ids.slice(0, MAX_NAMES).join(', ') + (more > 0 ? ` and ${more} more` : '');
-}

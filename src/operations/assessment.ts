@@ -1,5 +1,6 @@
 import type { Member, MemberState } from '../gossip/membership/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/replication/quorum.js';
+import { listed } from '../gossip/text.js';
 import { majorityOf } from '../gossip/voting/voter-list.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
@@ -52,8 +53,6 @@ export interface EnclaveCount {
   /** The number of copies that a write needs. */
   readonly quorum: number;
 }
-
-const MAX_NAMED = 3;
 
 export function standingOf({ verified, extension }: Member): Pick<NodeFacts, 'standing'> {
   if (!verified) return { standing: 'unverified' };
@@ -193,10 +192,4 @@ function allUp(nodes: readonly NodeFacts[]): string {
   const up = nodes.filter(({ state }) => state === 'alive').length;
   if (up === 1) return 'the only node is up';
   return up === 2 ? 'both nodes are up' : `all ${up} nodes are up`;
-}
-
-/** `a`, `a and b`, `a, b and c`, `a, b, c and 4 more`. */
-function listed(names: readonly string[]): string {
-  const shown = names.length > MAX_NAMED ? [...names.slice(0, MAX_NAMED), `${names.length - MAX_NAMED} more`] : names;
-  return shown.length < 2 ? shown.join() : `${shown.slice(0, -1).join(', ')} and ${shown.at(-1)}`;
 }

@@ -3,6 +3,7 @@ import type { Gossip } from '../gossip/gossip.js';
 import { type Member, speaksExtension } from '../gossip/membership/member.js';
 import type { PresenceFinding } from '../gossip/membership/presence.js';
 import type { Clock } from '../gossip/ports/ports.js';
+import { listed } from '../gossip/text.js';
 import type { NodeAnswer } from './operations.js';
 import type { RunnableStep, StepResult } from './task-runner.js';
 
@@ -18,8 +19,6 @@ const ATTEMPTS = 6;
 /** Maximum number of checks for whether the attached nodes have found a new parent. */
 const ATTEMPTS_OF_ORPHANS = 12;
 const AGAIN_MS = 250;
-/** Maximum number of node ids to list in a step's detail. */
-const MAX_NAMED = 3;
 
 export interface RemovalParts {
   readonly clock: Clock;
@@ -115,7 +114,7 @@ export class Removal {
     });
     const detail = `${taken} of ${taken + lacking.length} members acknowledged the removal`;
     if (lacking.length === 0) return { state: 'done', detail };
-    return { state: 'failed', detail: `${detail}; missing: ${named(lacking)}` };
+    return { state: 'failed', detail: `${detail}; missing: ${listed(lacking)}` };
   }
 
   async #disconnect(): Promise<StepResult> {
@@ -156,7 +155,7 @@ export class Removal {
     }, ATTEMPTS_OF_ORPHANS);
     const detail = `${this.#children.length - lost.length} of ${this.#children.length} attached nodes have reattached`;
     if (lost.length === 0) return { state: 'done', detail: detail + ended };
-    return { state: 'failed', detail: `${detail}; missing: ${named(lost)}${ended}` };
+    return { state: 'failed', detail: `${detail}; missing: ${listed(lost)}${ended}` };
   }
 
   /**
@@ -173,8 +172,8 @@ export class Removal {
       older = listing.filter(({ member }) => !speaksExtension(member)).map(({ member }) => member.id);
       return listing.filter(({ member }) => speaksExtension(member)).map(({ member }) => member.id);
     });
-    const note = older.length === 0 ? '' : `; these older nodes will drop it later: ${named(older)}`;
-    if (wrong.length > 0) return { state: 'failed', detail: `not confirmed by ${named(wrong)}${note}` };
+    const note = older.length === 0 ? '' : `; these older nodes will drop it later: ${listed(older)}`;
+    if (wrong.length > 0) return { state: 'failed', detail: `not confirmed by ${listed(wrong)}${note}` };
     return { state: 'done', detail: `no member lists the node (${asked - older.length} checked)${note}` };
   }
 
@@ -192,9 +191,4 @@ export class Removal {
       await this.#parts.clock.sleep(AGAIN_MS);
     }
   }
-}
-
-function named(ids: readonly string[]): string {
-  const more = ids.length - MAX_NAMED;
-  return ids.slice(0, MAX_NAMED).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }

@@ -44,10 +44,18 @@ export class MajoritySearch {
   }
 
   async #search(urls: readonly string[]): Promise<string | undefined> {
-    const checks = urls.map(async (url) => ((await this.#check(url)) ? url : Promise.reject()));
-    const found = await Promise.any(checks).catch(() => undefined);
+    const found = await firstToPass(urls, this.#check);
     this.#failedMs = found === undefined ? performance.now() : Number.NEGATIVE_INFINITY;
     this.#running = undefined;
     return found;
   }
+}
+
+/** Checks all candidates at once and returns the first to pass, or `undefined` if none does. */
+export function firstToPass<T>(
+  candidates: readonly T[],
+  check: (candidate: T) => Promise<boolean>,
+): Promise<T | undefined> {
+  const checks = candidates.map(async (candidate) => ((await check(candidate)) ? candidate : Promise.reject()));
+  return Promise.any(checks).catch(() => undefined);
 }

@@ -1,6 +1,7 @@
 import type { Member } from '../membership/member.js';
 import type { Clock, Log, Ports } from '../ports/ports.js';
 import type { ReplicaOutcome, SendOutcome } from '../ports/transport.js';
+import { listed } from '../text.js';
 
 /** A path is stalled once this many transfers have failed, over at least `STALLED_AFTER_MS`. */
 const MIN_FAILURES = 3;
@@ -9,8 +10,6 @@ export const STALLED_AFTER_MS = 15_000;
 export const FORGOTTEN_AFTER_MS = 120_000;
 /** Smaller writes fit in one packet on any path, so their failure says nothing about the MTU. */
 const MIN_WRITE_BYTES = 1024;
-/** Maximum number of peers named in a report. */
-const MAX_NAMED = 3;
 
 const ADVICE = 'the network may be dropping large packets: check the MTU of the path, such as a VPN or tunnel';
 
@@ -58,9 +57,7 @@ export class Stalls {
   get report(): string | undefined {
     const { peers } = this;
     if (peers.length === 0) return undefined;
-    const others = peers.length > MAX_NAMED ? ` and ${peers.length - MAX_NAMED} more` : '';
-    const names = peers.slice(0, MAX_NAMED).join(', ') + others;
-    return `transfers to or from ${names} keep timing out although small messages pass; ${ADVICE}`;
+    return `transfers to or from ${listed(peers)} keep timing out although small messages pass; ${ADVICE}`;
   }
 
   /**
