@@ -1,4 +1,4 @@
-import type { Counter, Log, Ports } from '../gossip/ports/ports.js';
+import { counters, type Log, type Ports } from '../gossip/ports/ports.js';
 import { encodeBase64, parseJsonText } from '../gossip/wire/fields.js';
 import { type Files, faultText } from './ports.js';
 import { canonicalText, type RootList } from './root-list.js';
@@ -20,7 +20,7 @@ export class RootListCache {
   readonly #files: Files;
   readonly #log: Log;
   readonly #paths: readonly string[];
-  readonly #failures: Counter;
+  readonly #counters;
   #hasWarned = false;
 
   /** @param paths the cache files, in the order to try them */
@@ -28,10 +28,9 @@ export class RootListCache {
     this.#files = files;
     this.#log = ports.log;
     this.#paths = paths;
-    this.#failures = ports.metrics.counter(
-      'repram_omega_cache_write_failures_total',
-      'Root lists that could not be written to any cache directory.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_omega_cache_write_failures_total: 'Root lists that could not be written to any cache directory.',
+    });
   }
 
   /** Returns the signed line from each usable cache file. */
@@ -59,7 +58,7 @@ export class RootListCache {
       if (written.kind === 'written') return true;
       reasons.push(`${path}: ${faultText(written.reason)}`);
     }
-    this.#failures.inc();
+    this.#counters.repram_omega_cache_write_failures_total.inc();
     if (!this.#hasWarned) {
       this.#hasWarned = true;
       this.#log.warn(

@@ -1,5 +1,5 @@
 import { type HostPort, sameHostPort } from '../gossip/address.js';
-import type { Counter, Log, Ports, Rng, Timer } from '../gossip/ports/ports.js';
+import { countersBy, type Log, type Ports, type Rng, type Timer } from '../gossip/ports/ports.js';
 import { ceilingMs, Ticker } from '../gossip/timers.js';
 import type { RootListCache } from './cache.js';
 import type { ListState, OmegaFault, RootListHolder, VerifiedRootList } from './root-list.js';
@@ -55,8 +55,7 @@ export class RootRefresher {
   readonly #holder: RootListHolder;
   readonly #cache: RootListCache;
   readonly #expiryTicker: Ticker;
-  readonly #succeeded: Counter;
-  readonly #failed: Counter;
+  readonly #refreshes;
   #isStopped = false;
   #loaded: Promise<void> | undefined;
   #running: Promise<void> | undefined;
@@ -75,10 +74,12 @@ export class RootRefresher {
     this.#holder = poller.holder;
     this.#cache = cache;
     this.#expiryTicker = new Ticker(ports.clock, EXPIRY_CHECK_MS, () => this.#checkExpiry());
-    const refreshes = (outcome: string): Counter =>
-      ports.metrics.counter('repram_omega_refreshes_total', 'Root list refreshes, by outcome.', { outcome });
-    this.#succeeded = refreshes('ok');
-    this.#failed = refreshes('failed');
+    this.#refreshes = countersBy(ports.metrics, {
+      name: 'repram_omega_refreshes_total',
+      help: 'Root list refreshes, by outcome.',
+      label: 'outcome',
+      values: ['ok', 'failed'],
+    });
     ports.metrics.gauge(
       'repram_omega_last_refresh_unix_seconds',
       'Time when a source last returned a valid root list, or 0 if never.',
@@ -171,10 +172,10 @@ export class RootRefresher {
       this.#failures = 0;
       this.#lastRefreshS = Math.floor(this.#ports.clock.nowMs() / 1000);
       this.#freshUntilMs = this.#ports.clock.monotonicMs() + FRESH_MS;
-      this.#succeeded.inc();
+      this.#refreshes.ok.inc();
     } else {
       this.#failures++;
-      this.#failed.inc();
+      this.#refreshes.failed.inc();
     }
     this.#saveToCache();
     this.#checkExpiry();

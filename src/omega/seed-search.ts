@@ -1,7 +1,7 @@
 import { formatSeed, type Seed } from '../gossip/address.js';
 import type { Belonging } from '../gossip/belonging/belonging.js';
 import type { MemberTable } from '../gossip/membership/member-table.js';
-import { type Counter, type Ports, shuffled } from '../gossip/ports/ports.js';
+import { counters, type Ports, shuffled } from '../gossip/ports/ports.js';
 import { backoffMs, within } from '../gossip/timers.js';
 import { type Joiner, NEXT_SEED_MS } from '../gossip/topology/joiner.js';
 import type { Seeds } from './seeds.js';
@@ -68,8 +68,7 @@ export class SeedSearch {
   readonly #options: SeedSearchOptions;
   readonly #gossip: GossipView;
   readonly #seeds: Seeds;
-  readonly #cycles: Counter;
-  readonly #recoveries: Counter;
+  readonly #counters;
   /** Stays small: each component subscribes once, before the node starts. */
   readonly #listeners: RecoveryListener[] = [];
   #state: 'new' | 'running' | 'stopped' = 'new';
@@ -88,14 +87,10 @@ export class SeedSearch {
     this.#options = options;
     this.#gossip = gossip;
     this.#seeds = seeds;
-    this.#cycles = ports.metrics.counter(
-      'repram_recovery_cycles_total',
-      'Recovery cycles started because the node had no live peers.',
-    );
-    this.#recoveries = ports.metrics.counter(
-      'repram_recoveries_total',
-      'Recovery cycles in which the node found peers.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_recovery_cycles_total: 'Recovery cycles started because the node had no live peers.',
+      repram_recoveries_total: 'Recovery cycles in which the node found peers.',
+    });
     seeds.subscribe(() => {
       gossip.belonging.book.endRests();
       this.#interrupt();
@@ -152,7 +147,7 @@ export class SeedSearch {
       end = resolve;
     });
     this.#cycle = { sinceMs: this.#ports.clock.monotonicMs(), over, end };
-    this.#cycles.inc();
+    this.#counters.repram_recovery_cycles_total.inc();
     this.#interrupt();
     this.#emit({ kind: 'started' });
   }
@@ -161,7 +156,7 @@ export class SeedSearch {
     const cycle = this.#cycle;
     if (cycle === undefined) return;
     this.#cycle = undefined;
-    if (outcome === 'recovered') this.#recoveries.inc();
+    if (outcome === 'recovered') this.#counters.repram_recoveries_total.inc();
     this.#interrupt();
     this.#emit({ kind: 'ended', outcome });
     cycle.end();

@@ -1,5 +1,5 @@
 import { normaliseHost } from '../gossip/address.js';
-import type { Counter, Ports } from '../gossip/ports/ports.js';
+import { countersBy, type Ports } from '../gossip/ports/ports.js';
 import { within } from '../gossip/timers.js';
 import { type Files, type HttpGet, type Resolver, TRUNCATED } from './ports.js';
 import {
@@ -172,7 +172,7 @@ export class SourcePoller {
   readonly holder: RootListHolder;
   readonly #ports: Omit<Ports, 'rng'>;
   readonly #sources: readonly RootListSource[];
-  readonly #failures: Readonly<Record<OmegaFault, Counter>>;
+  readonly #failures;
   #isStopped = false;
   /** Called when a source returns a valid list. Ends the current poll. */
   #onFound: () => void = () => undefined;
@@ -194,18 +194,12 @@ export class SourcePoller {
     this.#sources = sources;
     this.verifier = verifier;
     this.holder = holder;
-    const counter = (code: OmegaFault): Counter =>
-      ports.metrics.counter(
-        'repram_omega_failures_total',
-        'Root list fetches that returned no usable list, by reason.',
-        {
-          code,
-        },
-      );
-    this.#failures = Object.fromEntries(OMEGA_FAULTS.map((code) => [code, counter(code)])) as Record<
-      OmegaFault,
-      Counter
-    >;
+    this.#failures = countersBy(ports.metrics, {
+      name: 'repram_omega_failures_total',
+      help: 'Root list fetches that returned no usable list, by reason.',
+      label: 'code',
+      values: OMEGA_FAULTS,
+    });
   }
 
   /** The most recent source failure. Cleared when any source returns a valid list. */

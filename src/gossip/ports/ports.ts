@@ -116,6 +116,24 @@ export interface Metrics {
   ): Histogram;
 }
 
+/** Registers counters from a table of names and help texts, and returns them by name. */
+export function counters<Name extends string>(
+  metrics: Pick<Metrics, 'counter'>,
+  helps: Readonly<Record<Name, string>>,
+): Readonly<Record<Name, Counter>> {
+  const entries = Object.entries<string>(helps).map(([name, help]) => [name, metrics.counter(name, help)]);
+  return Object.fromEntries(entries);
+}
+
+/** Registers a counter with one series for each value of `label`, and returns the series by value. */
+export function countersBy<const Value extends string>(
+  metrics: Pick<Metrics, 'counter'>,
+  { name, help, label, values }: { name: string; help: string; label: string; values: readonly Value[] },
+): Readonly<Record<Value, Counter>> {
+  const entries = values.map((value) => [value, metrics.counter(name, help, { [label]: value })]);
+  return Object.fromEntries(entries);
+}
+
 /** The result of a write that a transient forwards to the cluster. See `WriteOutcome`. */
 export type UplinkWrite = 'quorum' | 'pending' | 'overloaded';
 

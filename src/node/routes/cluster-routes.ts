@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Counter, Metrics } from '../../gossip/ports/ports.js';
+import type { Metrics } from '../../gossip/ports/ports.js';
 import { isName } from '../../gossip/wire/fields.js';
 import { MAX_ID_BYTES } from '../../gossip/wire/limits.js';
 import type { Task } from '../../gossip/wire/message.js';
@@ -47,7 +47,7 @@ export class ClusterRoutes {
     readonly answer: ClusterRouteHandler;
   }[];
   readonly #clock: TaskClock;
-  readonly #malformed: Counter;
+  readonly #malformed;
   readonly #access: AdminAccess;
   readonly #operations: Operations;
 

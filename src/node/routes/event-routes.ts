@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { MemberTable } from '../../gossip/membership/member-table.js';
-import type { Counter, Ports } from '../../gossip/ports/ports.js';
+import type { Ports } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/timers.js';
 import { itemsOf } from '../config/value-types.js';
 import type { EventLog } from '../events/event-log.js';
@@ -51,8 +51,8 @@ const RETRY = ['Retry-After', '10'] as const;
 export class EventStreams<Filter> {
   readonly #readers: string;
   readonly #trustProxy: boolean;
-  readonly #refused: Counter;
-  readonly #dropped: Counter;
+  readonly #refused;
+  readonly #dropped;
   readonly #heartbeat: Ticker;
   readonly #onEmpty: () => void;
   /** Bounded by `MAX_EVENT_STREAMS`. */
@@ -229,7 +229,7 @@ export class EventRoutes {
   readonly #nodeId: string;
   readonly #members: Pick<MemberTable, 'live'>;
   readonly #events: EventLog;
-  readonly #malformed: Counter;
+  readonly #malformed;
   readonly #streams: EventStreams<KindFilter>;
 
   constructor(

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Clock, Counter, Metrics } from '../../gossip/ports/ports.js';
+import type { Clock, Metrics } from '../../gossip/ports/ports.js';
 import type { KeyQuery, Store } from '../../gossip/ports/store.js';
 import type { AnswerWriter } from '../http/answers.js';
 import { BASE_HEADERS, corsHeaders, type RawHeaders, replyMethodNotAllowed, replyText } from '../http/replies.js';
@@ -21,7 +21,7 @@ export class KeyRoutes {
   readonly #clock: Pick<Clock, 'nowMs'>;
   readonly #store: Pick<Store, 'keys' | 'get'>;
   readonly #answers: AnswerWriter;
-  readonly #malformed: Counter;
+  readonly #malformed;
 
   constructor(
     metrics: Metrics,

@@ -1,4 +1,4 @@
-import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
+import { type Clock, counters, type Ports } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/timers.js';
 import type { MemoryStore } from '../store/memory-store.js';
 
@@ -47,7 +47,7 @@ export class Waits {
   readonly #store: Pick<MemoryStore, 'observe'>;
   readonly #isNodeLeaving: () => boolean;
   readonly #isCutOff: () => boolean;
-  readonly #refused: Counter;
+  readonly #counters;
   readonly #ticker: Ticker;
   /** This and the next two collections are bounded by `MAX_WAITS`. */
   readonly #byKey = new Map<string, Set<Wait>>();
@@ -71,10 +71,9 @@ export class Waits {
     this.#isNodeLeaving = isNodeLeaving;
     this.#isCutOff = isCutOff;
     this.#ticker = new Ticker(clock, PERIOD_MS, () => this.#wakeOverdue());
-    this.#refused = metrics.counter(
-      'repram_waits_refused_total',
-      'Requests to wait for a value, rejected because too many were waiting.',
-    );
+    this.#counters = counters(metrics, {
+      repram_waits_refused_total: 'Requests to wait for a value, rejected because too many were waiting.',
+    });
     metrics.gauge('repram_waits', 'Requests currently waiting for a value.', () => this.#count);
   }
 
@@ -92,7 +91,7 @@ export class Waits {
         : (this.#byAddress.get(address) ?? 0) >= ofAddress
           ? `Too many requests from this address are waiting for values: the limit is ${ofAddress}`
           : undefined;
-    if (refusal !== undefined) this.#refused.inc();
+    if (refusal !== undefined) this.#counters.repram_waits_refused_total.inc();
     return refusal;
   }
 

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Counter, Ports, Timer } from '../../gossip/ports/ports.js';
+import type { Ports, Timer } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/timers.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
 import type { Core } from '../core.js';
@@ -51,7 +51,7 @@ export class WatchRoutes {
   readonly #tree: Pick<Core['tree'], 'isCutOff'>;
   /** Runs while clients are watching. */
   readonly #notices: Ticker;
-  readonly #malformed: Counter;
+  readonly #malformed;
   readonly #changes: KeyChanges;
   readonly #formatted = new EncodedOnce(formatEvent);
   readonly #streams: EventStreams<EventSubscription>;

@@ -1,6 +1,6 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import type { Counter, Ports } from '../../gossip/ports/ports.js';
+import { counters, type Ports } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/timers.js';
 import type { MemoryLimit } from './memory-limit.js';
 import { GARBAGE_BYTES, isTight } from './memory-plan.js';
@@ -42,7 +42,7 @@ export class Collector {
   readonly #limit: MemoryLimit;
   readonly #memory: ProcessMemory;
   readonly #ticker: Ticker;
-  readonly #collections: Counter;
+  readonly #counters;
   /** The lowest `bufferBytes` since the last collection. V8 frees buffers in the background, a moment later. */
   #lowestBytes = Number.POSITIVE_INFINITY;
 
@@ -50,10 +50,9 @@ export class Collector {
     this.#limit = limit;
     this.#memory = memory;
     this.#ticker = new Ticker(ports.clock, CHECK_MS, () => this.#check());
-    this.#collections = ports.metrics.counter(
-      'repram_memory_collections_total',
-      'Garbage collections forced because the process was close to its memory limit.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_memory_collections_total: 'Garbage collections forced because the process was close to its memory limit.',
+    });
   }
 
   /** @param storageCap in bytes, or 0 if there is none */
@@ -71,7 +70,7 @@ export class Collector {
     if (bytes - this.#lowestBytes < GROWTH_BYTES) return;
     if (this.#memory.residentBytes() < this.#limit.bytes - GARBAGE_BYTES) return;
     this.#memory.collect();
-    this.#collections.inc();
+    this.#counters.repram_memory_collections_total.inc();
     this.#lowestBytes = this.#memory.bufferBytes();
   }
 }

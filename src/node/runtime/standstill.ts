@@ -1,4 +1,4 @@
-import type { Clock, Histogram, Log, Ports } from '../../gossip/ports/ports.js';
+import type { Clock, Log, Ports } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/timers.js';
 
 const BEAT_MS = 1000;
@@ -20,7 +20,7 @@ const BACKLOG_MS = 5000;
 export class Standstill {
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #lag: Histogram;
+  readonly #lag;
   readonly #ticker: Ticker;
   #beatMs: number;
   /** Wall-clock time minus monotonic time. */

@@ -2,7 +2,7 @@ import { lookup } from 'node:dns/promises';
 import { formatHostPort, type HostPort, isPort, normaliseHost } from '../../gossip/address.js';
 import {
   type Clock,
-  type Counter,
+  counters,
   type Log,
   type LogFields,
   type Ports,
@@ -61,7 +61,7 @@ export class SeedDomains extends RefreshedSeeds {
   readonly #rng: Rng;
   readonly #log: Log;
   readonly #resolver: SeedResolver;
-  readonly #dropped: Counter;
+  readonly #counters;
   readonly #domains: readonly Domain[];
   #refreshedMs: number | undefined;
 
@@ -71,10 +71,9 @@ export class SeedDomains extends RefreshedSeeds {
     this.#rng = ports.rng;
     this.#log = ports.log;
     this.#resolver = resolver;
-    this.#dropped = ports.metrics.counter(
-      'repram_seeds_dropped_total',
-      'Seeds ignored because a DNS name returned too many records.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_seeds_dropped_total: 'Seeds ignored because a DNS name returned too many records.',
+    });
     this.#domains = domains.map((domain) => ({ ...domain, seeds: [], hasRecords: false, lastLogged: '' }));
   }
 
@@ -136,7 +135,7 @@ export class SeedDomains extends RefreshedSeeds {
       return host !== undefined && isPort(record.port) ? [{ ...record, host }] : [];
     });
     const inOrder = usable.sort((a, b) => a.priority - b.priority || (formatHostPort(a) < formatHostPort(b) ? -1 : 1));
-    this.#dropped.inc(Math.max(0, inOrder.length - MAX_SEEDS_OF_A_NAME));
+    this.#counters.repram_seeds_dropped_total.inc(Math.max(0, inOrder.length - MAX_SEEDS_OF_A_NAME));
     // A record with weight 0 still gets a small chance.
     const drawn = shuffledByWeight(this.#rng, inOrder.slice(0, MAX_SEEDS_OF_A_NAME), ({ weight }) => weight || 0.1);
     return drawn.sort((a, b) => a.priority - b.priority).map(({ host, port }) => ({ host, port }));

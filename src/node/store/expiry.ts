@@ -1,4 +1,4 @@
-import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
+import { type Clock, counters, type Ports } from '../../gossip/ports/ports.js';
 import type { Entry, ExpiredVersion } from '../../gossip/ports/store.js';
 import { BTree } from './key-index.js';
 import { NONE, SlotLists } from './slot-lists.js';
@@ -84,7 +84,7 @@ export const MAX_EXPIRED_VERSIONS = 32_768;
 export class ExpiredVersions {
   readonly #clock: Clock;
   readonly #memoryMs: number;
-  readonly #forgotten: Counter;
+  readonly #counters;
   /**
    * Keyed by the entry's key, in the order the entries were removed. Above `MAX_EXPIRED_VERSIONS`, the oldest are
    * dropped.
@@ -95,10 +95,10 @@ export class ExpiredVersions {
   constructor(ports: Pick<Ports, 'clock' | 'metrics'>, maxTtlSeconds: number) {
     this.#clock = ports.clock;
     this.#memoryMs = Math.max(EXPIRED_MEMORY_MS, maxTtlSeconds * 1000);
-    this.#forgotten = ports.metrics.counter(
-      'repram_expired_versions_forgotten_total',
-      'Versions of expired entries forgotten within a minute because too many entries expired.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_expired_versions_forgotten_total:
+        'Versions of expired entries forgotten within a minute because too many entries expired.',
+    });
   }
 
   /** Remembers the version of an expired entry. `key` must not share memory with a longer string: see `ownedText`. */
@@ -118,7 +118,8 @@ export class ExpiredVersions {
     for (const [key, expired] of this.#versions) {
       if (!this.#isOver(expired) && this.#versions.size <= MAX_EXPIRED_VERSIONS) return;
       this.#versions.delete(key);
-      if (this.#clock.nowMs() < expired.expiresAtMs + EXPIRED_MEMORY_MS) this.#forgotten.inc();
+      if (this.#clock.nowMs() < expired.expiresAtMs + EXPIRED_MEMORY_MS)
+        this.#counters.repram_expired_versions_forgotten_total.inc();
     }
   }
 

@@ -1,4 +1,4 @@
-import type { Clock, Counter, Ports, Timer } from '../../gossip/ports/ports.js';
+import { type Clock, counters, type Ports, type Timer } from '../../gossip/ports/ports.js';
 import {
   type Entry,
   type ExpiredVersion,
@@ -99,8 +99,7 @@ export class MemoryStore implements Store {
   readonly #ranges: RangeIndex;
   readonly #expiredVersions: ExpiredVersions;
   readonly #sweeper: Sweeper;
-  readonly #expired: Counter;
-  readonly #staleWrites: Counter;
+  readonly #counters;
   /** The number of entries that are values rather than deletions or markers. */
   #values = 0;
   #onRelease: ((entry: Entry) => void) | undefined;
@@ -120,11 +119,10 @@ export class MemoryStore implements Store {
       'Stored entries, including deletions, markers and expired entries not yet swept.',
       () => this.#entries.size,
     );
-    this.#expired = metrics.counter('repram_store_expired_total', 'Entries removed because they expired.');
-    this.#staleWrites = metrics.counter(
-      'repram_store_stale_writes_total',
-      'Writes ignored because a newer version was already stored.',
-    );
+    this.#counters = counters(metrics, {
+      repram_store_expired_total: 'Entries removed because they expired.',
+      repram_store_stale_writes_total: 'Writes ignored because a newer version was already stored.',
+    });
   }
 
   /**
@@ -165,7 +163,7 @@ export class MemoryStore implements Store {
     const nowMs = this.#clock.nowMs();
     const current = this.#current(entry.key, nowMs);
     if (this.#isSuperseded(entry, current)) {
-      this.#staleWrites.inc();
+      this.#counters.repram_store_stale_writes_total.inc();
       this.keepVersion(entry.key, endOf(entry));
       return 'stale';
     }
@@ -370,7 +368,7 @@ export class MemoryStore implements Store {
 
   #expire(slot: number): void {
     const entry = this.#slots.peekAt(slot);
-    if (!this.#slots.isMarker(slot)) this.#expired.inc();
+    if (!this.#slots.isMarker(slot)) this.#counters.repram_store_expired_total.inc();
     this.#remove(slot);
     this.#remember(entry.key, entry, endOf(entry));
   }

@@ -1,5 +1,5 @@
 import { getHeapStatistics } from 'node:v8';
-import type { Clock, Counter, Log, LogFields, Ports } from '../../gossip/ports/ports.js';
+import { type Clock, counters, type Log, type LogFields, type Ports } from '../../gossip/ports/ports.js';
 import { MAX_KEY_BYTES } from '../../gossip/wire/limits.js';
 import { MAX_PAGED_BYTES } from './value-pages.js';
 
@@ -65,7 +65,7 @@ export class StorageUse {
   readonly #maxHeapBytes: number;
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #rejectedFull: Counter;
+  readonly #counters;
   #entries = 0;
   #bytes = 0;
   #heapBytes = 0;
@@ -81,10 +81,9 @@ export class StorageUse {
     this.#log = log;
     metrics.gauge('repram_store_bytes', 'Bytes that count towards the storage cap.', () => this.#bytes);
     if (maxBytes > 0) metrics.gauge('repram_store_max_bytes', 'The storage cap in bytes.', () => maxBytes);
-    this.#rejectedFull = metrics.counter(
-      'repram_store_rejected_full_total',
-      'Writes rejected because the store was full.',
-    );
+    this.#counters = counters(metrics, {
+      repram_store_rejected_full_total: 'Writes rejected because the store was full.',
+    });
   }
 
   get bytes(): number {
@@ -141,7 +140,7 @@ export class StorageUse {
 
   /** Records a write that was rejected because the store is full. */
   refuse(): void {
-    this.#rejectedFull.inc();
+    this.#counters.repram_store_rejected_full_total.inc();
     const nowMs = this.#clock.monotonicMs();
     this.#lastRefusal = { atMs: nowMs, share: this.#share };
     if (nowMs - this.#fullLoggedMs < FULL_LOG_PERIOD_MS) return;

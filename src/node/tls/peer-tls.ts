@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { type SecureContext, TLSSocket } from 'node:tls';
 import { formatHostPort, type HostPort } from '../../gossip/address.js';
-import type { Clock, Counter, Log, Metrics } from '../../gossip/ports/ports.js';
+import { type Clock, counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
 import { TLS_HEADER } from '../envelope/paths.js';
 import { quoted } from '../text.js';
 import { certificateFault, isTlsFault } from './certificate-faults.js';
@@ -35,9 +35,9 @@ const UNREACHABLE = {
 export class PeerTls {
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #refusals: Counter;
+  readonly #counters;
   /** Counts connections without TLS. */
-  readonly unencrypted: Counter;
+  readonly unencrypted;
   readonly #tls: Pick<NodeTls, 'credentials' | 'mode'>;
   /** When each peer last caused a warning, in monotonic milliseconds. Bounded by `MAX_WARNED`. */
   readonly #warnedMs = new Map<string, number>();
@@ -49,10 +49,10 @@ export class PeerTls {
     this.#clock = clock;
     this.#log = log;
     this.#tls = tls;
-    this.#refusals = metrics.counter(
-      'repram_tls_refusals_total',
-      'Connections and requests that failed because of a certificate problem or a TLS mismatch.',
-    );
+    this.#counters = counters(metrics, {
+      repram_tls_refusals_total:
+        'Connections and requests that failed because of a certificate problem or a TLS mismatch.',
+    });
     this.unencrypted = metrics.counter(
       'repram_unencrypted_connections_total',
       'Plaintext connections accepted under --tls-mode allow or prefer.',
@@ -102,7 +102,7 @@ export class PeerTls {
   }
 
   #warn(message: string, peer: string, why: string): void {
-    this.#refusals.inc();
+    this.#counters.repram_tls_refusals_total.inc();
     const nowMs = this.#clock.monotonicMs();
     const isOld = (warnedMs: number | undefined): boolean =>
       warnedMs === undefined || nowMs - warnedMs >= WARNING_INTERVAL_MS;
