@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { STATUS_FIELDS } from '../status/status-fields.js';
 import * as parts from './schema-parts.js';
-import { type Infer, object, storage, texts, time, whole } from './schema-parts.js';
+import { type Infer, object, openObject, storage, texts, time, whole } from './schema-parts.js';
 
 // The Go implementation sends null for an empty list.
 function listOf<T>(item: z.ZodType<T>): z.ZodType<T[]> {
@@ -30,7 +30,7 @@ const identity = {
 };
 
 // The explicit type keeps the fields' comments in the published types.
-export const nodeStatus: z.ZodObject<typeof identity & StatusShape, z.core.$loose> = z.looseObject({
+export const nodeStatus: z.ZodObject<typeof identity & StatusShape, z.core.$loose> = openObject({
   ...identity,
   ...statusShape,
 });
@@ -39,7 +39,7 @@ export interface NodeStatus extends Infer<typeof nodeStatus> {}
 /** The root list section of a node's status. Nodes may add fields, states and codes. */
 export interface RootListStatus extends NonNullable<NodeStatus['omega']> {}
 
-export const topologyPeer = z.looseObject({
+export const topologyPeer = openObject({
   id: z.string(),
   address: z.string(),
   http_port: whole,
@@ -54,7 +54,7 @@ export const topologyPeer = z.looseObject({
 });
 export interface TopologyPeer extends Infer<typeof topologyPeer> {}
 
-export const topology = z.looseObject({
+export const topology = openObject({
   node_id: z.string(),
   enclave: z.string(),
   peers: listOf(topologyPeer),
@@ -98,7 +98,7 @@ export interface Begun extends Infer<typeof begun> {}
 
 export const keysAnswer = z.object({ keys: listOf(z.string()), next_cursor: z.string().optional() });
 
-export const clusterNode = z.looseObject({
+export const clusterNode = openObject({
   id: z.string(),
   address: z.string(),
   enclave: z.string(),
@@ -128,7 +128,7 @@ const taskStep = object(texts('name', 'state', 'detail'));
 /** A step of a task. Its `state` is `running`, `done`, `failed` or `skipped`. */
 export interface ClusterTaskStep extends Infer<typeof taskStep> {}
 
-export const clusterTask = z.looseObject({
+export const clusterTask = openObject({
   id: z.string(),
   kind: z.string(),
   target: z.string().describe('What the task acts on: a node id or a manager group.'),
@@ -146,7 +146,7 @@ export const clusterTask = z.looseObject({
 export interface ClusterTask extends Infer<typeof clusterTask> {}
 export const clusterTasks = z.object({ tasks: z.array(clusterTask) });
 
-export const clusterMigration = z.looseObject({
+export const clusterMigration = openObject({
   /** Id of the migration, which is also its task id. */
   id: z.string(),
   /** Id of the node being replaced. */
@@ -186,7 +186,7 @@ const groupMember = object({
 /** A slot in a manager group. */
 export interface ClusterGroupMember extends Infer<typeof groupMember> {}
 
-export const clusterGroup = z.looseObject({
+export const clusterGroup = openObject({
   name: z.string(),
   size: whole,
   quorum: whole.describe('Number of live managers needed for a majority.'),
@@ -212,7 +212,7 @@ const plannedStart = object({
 /** A manager that will be started next if nothing changes. */
 export interface PlannedStart extends Infer<typeof plannedStart> {}
 
-export const clusterGroupPlan = z.looseObject({
+export const clusterGroupPlan = openObject({
   name: z.string(),
   /** Describes the group's state. If no manager is going to be started, it also says why. */
   detail: z.string(),

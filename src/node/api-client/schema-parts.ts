@@ -10,7 +10,12 @@ export type Infer<Schema extends z.ZodType> = DeepReadonly<z.output<Schema>>;
 
 export type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReadonly<T[Key]> } : T;
 
-/** Like `z.looseObject`, this keeps fields that later releases add. Its type has only the declared fields. */
+/** Keeps fields that later releases add. Unlike with `z.looseObject`, the fields' comments reach the `.d.ts` files. */
+export function openObject<Shape extends z.ZodRawShape>(shape: Shape): z.ZodObject<Shape, z.core.$loose> {
+  return z.looseObject(shape) as z.ZodObject<Shape, z.core.$loose>;
+}
+
+/** Like `openObject`, but its type has only the declared fields. */
 export function object<Shape extends z.ZodRawShape>(shape: Shape): z.ZodObject<Shape> {
   return z.looseObject(shape) as z.ZodObject<Shape>;
 }
@@ -20,7 +25,6 @@ export function texts<Name extends string>(...names: readonly Name[]): Record<Na
   return Object.fromEntries(names.map((name) => [name, z.string()])) as Record<Name, z.ZodString>;
 }
 
-export const openObject = z.looseObject;
 export const list = z.array;
 export const text = z.string();
 export const flag = z.boolean();
