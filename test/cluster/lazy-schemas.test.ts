@@ -1,6 +1,9 @@
 import { execFile } from 'node:child_process';
+import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
+
+const ROOT = resolve(import.meta.dirname, '../..');
 
 const FORBID_ZOD = `
   export function resolve(name, context, next) {
@@ -13,7 +16,8 @@ const PROGRAM = `
   register(${JSON.stringify(`data:text/javascript,${encodeURIComponent(FORBID_ZOD)}`)});
   const { defaultConfig, startNode } = await import('repram-node');
   const place = { network: 'private', httpPort: 0, host: '127.0.0.1', address: '127.0.0.1' };
-  const node = await startNode({ ...defaultConfig(), ...place }, { log: { debug() {}, info() {}, warn() {}, error() {} } });
+  const log = { debug() {}, info() {}, warn() {}, error() {} };
+  const node = await startNode({ ...defaultConfig(), ...place }, { log });
   const { status } = await fetch(node.url + '/v1/status');
   await node.stop();
   process.stdout.write(String(status));`;

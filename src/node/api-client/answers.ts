@@ -2,8 +2,7 @@
 // plain strings and newer fields are optional.
 import { z } from 'zod';
 import { STATUS_FIELDS } from '../status/status-fields.js';
-import * as parts from './schema-parts.js';
-import { type Infer, object, openObject, storage, texts, time, whole } from './schema-parts.js';
+import { type Infer, object, openObject, parts, storage, texts, time, whole } from './schema-parts.js';
 
 // The Go implementation sends null for an empty list.
 function listOf<T>(item: z.ZodType<T>): z.ZodType<T[]> {

@@ -8,7 +8,7 @@ import { z } from 'zod';
 /** The type of the values that a schema accepts, read-only at every level. */
 export type Infer<Schema extends z.ZodType> = DeepReadonly<z.output<Schema>>;
 
-export type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReadonly<T[Key]> } : T;
+type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReadonly<T[Key]> } : T;
 
 /** Keeps fields that later releases add. Unlike with `z.looseObject`, the fields' comments reach the `.d.ts` files. */
 export function openObject<Shape extends z.ZodRawShape>(shape: Shape): z.ZodObject<Shape, z.core.$loose> {
@@ -25,12 +25,6 @@ export function texts<Name extends string>(...names: readonly Name[]): Record<Na
   return Object.fromEntries(names.map((name) => [name, z.string()])) as Record<Name, z.ZodString>;
 }
 
-export const list = z.array;
-export const text = z.string();
-export const flag = z.boolean();
-export const number = z.number();
-/** An object whose fields aren't part of the API's contract. */
-export const anyObject = z.record(z.string(), z.unknown());
 export const whole = z.int().min(0);
 /** ISO 8601. */
 export const time = z.string().meta({ format: 'date-time' });
@@ -45,3 +39,19 @@ export const storage = object({
 
 /** The node that this one is attached to. */
 export const parent = object({ ...texts('id', 'address'), http_port: whole });
+
+/** What the schemas in `STATUS_FIELDS` are built from. Add to it if a new field needs something else from zod. */
+export const parts = {
+  text: z.string(),
+  flag: z.boolean(),
+  number: z.number(),
+  /** An object whose fields aren't declared. */
+  anyObject: z.record(z.string(), z.unknown()),
+  list: z.array,
+  whole,
+  object,
+  openObject,
+  texts,
+  storage,
+  parent,
+};

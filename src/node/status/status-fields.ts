@@ -4,7 +4,7 @@ import { quorumSize } from '../../gossip/replication/quorum.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
 import { ASSESSMENT_STATES, enclavesOf } from '../../operations/assessment.js';
 import type { TransientStatus } from '../../tree/transient/transient.js';
-import type * as parts from '../api-client/schema-parts.js';
+import type { Infer, parts } from '../api-client/schema-parts.js';
 import type { Core } from '../core.js';
 import type { ClusterView } from './cluster-view.js';
 import { waitingOf } from './readiness.js';
@@ -26,7 +26,7 @@ interface StatusField<Schema extends z.ZodType> {
   /** A function, so that a node can report its status without loading zod. */
   readonly schema: (from: typeof parts) => Schema;
   /** `undefined` omits the field. */
-  readonly value: (source: StatusSource) => NoInfer<parts.Infer<Schema>> | undefined;
+  readonly value: (source: StatusSource) => NoInfer<Infer<Schema>> | undefined;
 }
 
 /** Lets the compiler check a field's value against its schema. */
@@ -204,11 +204,11 @@ export function statusOf(source: StatusSource): Readonly<Record<string, unknown>
   return Object.fromEntries(Object.entries(STATUS_FIELDS).map(([name, { value }]) => [name, value(source)]));
 }
 
-export function storageOf({ held, maxBytes }: Core['store']): parts.Infer<typeof parts.storage> {
+export function storageOf({ held, maxBytes }: Core['store']): Infer<typeof parts.storage> {
   return { keys: held.values, bytes: held.bytes, max_bytes: Number.isFinite(maxBytes) ? maxBytes : null };
 }
 
-export function parentJson({ parent }: TransientStatus): parts.Infer<typeof parts.parent> | null {
+export function parentJson({ parent }: TransientStatus): Infer<typeof parts.parent> | null {
   return parent === undefined ? null : { id: parent.id, address: parent.address, http_port: parent.httpPort };
 }
 
