@@ -1,0 +1,57 @@
+// Building blocks for the schemas of responses. Each response is declared once, as a schema: its TypeScript type, its
+// parser in `ApiClient` and its entry in the OpenAPI description all come from that.
+//
+// Loading zod slows startup, so the node imports modules with schemas only with `import type` or `await import`.
+// Don't re-export `z` or pass it around: the bundler would then have to keep all of zod.
+import { z } from 'zod';
+
+/** The type of the values that a schema accepts, read-only at every level. */
+export type Infer<Schema extends z.ZodType> = DeepReadonly<z.output<Schema>>;
+
+type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReadonly<T[Key]> } : T;
+
+/** Keeps fields that later releases add. Unlike with `z.looseObject`, the fields' comments reach the `.d.ts` files. */
+export function openObject<Shape extends z.ZodRawShape>(shape: Shape): z.ZodObject<Shape, z.core.$loose> {
+  return z.looseObject(shape) as z.ZodObject<Shape, z.core.$loose>;
+}
+
+/** Like `openObject`, but its type has only the declared fields. */
+export function object<Shape extends z.ZodRawShape>(shape: Shape): z.ZodObject<Shape> {
+  return z.looseObject(shape) as z.ZodObject<Shape>;
+}
+
+/** Builds a shape with a string field for each name. Spreading it hides the other fields' comments from `.d.ts` files. */
+export function texts<Name extends string>(...names: readonly Name[]): Record<Name, z.ZodString> {
+  return Object.fromEntries(names.map((name) => [name, z.string()])) as Record<Name, z.ZodString>;
+}
+
+export const whole = z.int().min(0);
+/** ISO 8601. */
+export const time = z.string().meta({ format: 'date-time' });
+
+/** A node's storage usage. */
+export const storage = object({
+  keys: whole,
+  bytes: whole,
+  /** `null` if there is no limit. */
+  max_bytes: whole.nullable(),
+});
+
+/** The node that this one is attached to. */
+export const parent = object({ ...texts('id', 'address'), http_port: whole });
+
+/** What the schemas in `STATUS_FIELDS` are built from. Add to it if a new field needs something else from zod. */
+export const parts = {
+  text: z.string(),
+  flag: z.boolean(),
+  number: z.number(),
+  /** An object whose fields aren't declared. */
+  anyObject: z.record(z.string(), z.unknown()),
+  list: z.array,
+  whole,
+  object,
+  openObject,
+  texts,
+  storage,
+  parent,
+};
